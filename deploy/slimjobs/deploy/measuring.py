@@ -91,7 +91,7 @@ def _exchange(
 def _read_answer(connection: socket.socket) -> None:
     """Read one complete answer."""
     received = b""
-    while not _has_enough_voters(received):
+    while not _is_complete(received):
         if not (more := connection.recv(65536)):
             raise ConnectionResetError("the node closed a connection instead of answering")
         received += more
@@ -99,7 +99,7 @@ def _read_answer(connection: socket.socket) -> None:
         raise Refused(int(received.split(maxsplit=2)[1]), json.loads(received.partition(b"\r\n\r\n")[2]))
 
 
-def _has_enough_voters(received: bytes) -> bool:
+def _is_complete(received: bytes) -> bool:
     head, _, body = received.partition(b"\r\n\r\n")
     length = head.lower().partition(b"content-length:")[2].partition(b"\r\n")[0]
     return length != b"" and len(body) >= int(length)

@@ -56,7 +56,7 @@ class Exchange:
         # A proxy may disagree on where a chunked body ends, so no request may follow it: see `http1`.
         self._is_last = any(name == b"transfer-encoding" for name, _ in request.headers)
         self._is_read = False
-        self._has_enough_voters = False
+        self._is_complete = False
         self._is_gone = False
         self._broken = 0
         self._head = b""
@@ -68,7 +68,7 @@ class Exchange:
         That holds for methods that only read, and for a POST whose body is still arriving. Other requests are passed on
         to the service before their body is complete.
         """
-        lacks_body = self._is_read and not self._has_enough_voters and self._protocol.our_state is h11.SEND_RESPONSE
+        lacks_body = self._is_read and not self._is_complete and self._protocol.our_state is h11.SEND_RESPONSE
         return self._only_asks or lacks_body
 
     @property
@@ -79,21 +79,21 @@ class Exchange:
     async def receive(self) -> ASGIReceiveEvent:
         """The next piece of the body. After the last one, wait until the client has gone and report that."""
         self._is_read = self._is_post
-        if self._has_enough_voters:
+        if self._is_complete:
             await self._line.until_gone()
             self._is_gone = True
             return GONE
         try:
             piece = self._arrived()
-            while not piece and not self._has_enough_voters:
+            while not piece and not self._is_complete:
                 self._protocol.receive_data(await self._line.receive())
                 piece = self._arrived()
         except h11.RemoteProtocolError as error:
             self._broken = error.error_status_hint
             return GONE
-        if not self._has_enough_voters:
+        if not self._is_complete:
             await trio.lowlevel.checkpoint()
-        return {"type": "http.request", "body": piece, "more_body": not self._has_enough_voters}
+        return {"type": "http.request", "body": piece, "more_body": not self._is_complete}
 
     async def send(self, event: ASGISendEvent) -> None:
         """Send a part of the answer."""
@@ -124,7 +124,7 @@ class Exchange:
     async def _begin(self, status: int, headers: list[Header]) -> None:
         self._let_go_of_body()
         is_stream = status not in (204, 304) and all(name.lower() != b"content-length" for name, _ in headers)
-        if is_stream or self._is_last or not self._has_enough_voters or self._line.ending:
+        if is_stream or self._is_last or not self._is_complete or self._line.ending:
             self._line.take_no_more()
             headers.append(CLOSE)
         headers.append(DATE.header())
@@ -139,14 +139,14 @@ class Exchange:
         while len(pieces) < PIECES_AT_ONCE:
             event = self._protocol.next_event()
             if not isinstance(event, h11.Data):
-                self._has_enough_voters = isinstance(event, h11.EndOfMessage)
+                self._is_complete = isinstance(event, h11.EndOfMessage)
                 break
             pieces.append(bytes(event.data))
         return b"".join(pieces)
 
     def _let_go_of_body(self) -> None:
         """Read the rest of the body if it has already arrived, so that the connection can go on."""
-        if not self._has_enough_voters and not self._broken:
+        if not self._is_complete and not self._broken:
             try:
                 self._arrived()
             except h11.RemoteProtocolError as error:

@@ -283,10 +283,11 @@ async def test_all_others_have_their_turn_while_a_long_batch_is_read(service: Me
     assert passes > 50  # a dozen bring its last byte here
 
 
+@pytest.mark.parametrize("not_ready", ["", "this node is catching up"])
 async def test_long_batches_are_taken_one_after_the_other_and_short_ones_beside_them(
-    service: MemoryService, inside: Client
+    service: MemoryService, inside: Client, not_ready: str
 ) -> None:
-    service.gate = trio.Event()
+    service.gate, service.not_ready = trio.Event(), not_ready
     async with trio.open_nursery() as nursery:
         for _ in range(3):
             nursery.start_soon(inside.post, "/jobs", LONG_BATCH)
@@ -308,7 +309,7 @@ async def test_long_batches_do_not_wait_for_each_other_while_nobody_leads(
             nursery.start_soon(inside.post, "/jobs", LONG_BATCH)
         await trio.testing.wait_all_tasks_blocked(0.05)
         assert len(service.commands) == 1
-        service.gate, service.not_ready = without_leader, "no leader is known"
+        service.gate, service.knows_leader = without_leader, False
         first.set()
         nursery.start_soon(inside.post, "/jobs", LONG_BATCH)
         await trio.testing.wait_all_tasks_blocked(0.05)

@@ -282,4 +282,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "        return",
         ("eventlog/test_fast_path.py::test_a_task_that_is_woken_by_what_was_taken_runs_at_once",),
     ),
+    Mutant(
+        "voter-that-lacks-committed-entries-is-ready",
+        "eventlog/raft/core.py",
+        " and self.last_index >= self.leader_commit",
+        "",
+        (
+            "core/machine/test_cluster_stories.py"
+            "::test_a_voter_that_comes_back_is_not_ready_until_it_has_what_it_missed",
+        ),
+    ),
 )

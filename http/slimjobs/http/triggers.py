@@ -64,12 +64,12 @@ async def trigger(surface: Surface, asked: Asked, name: str, path: str, key: byt
 async def trigger_batch(surface: Surface, asked: Asked, key: bytes | None, body: bytes) -> Answer:
     """`POST /jobs`: accepts all triggers of a batch or none. Long batches are accepted one after the other."""
     # While nobody leads, each is refused after its own patience, so none may wait for the others.
-    if len(body) > READ_AT_ONCE and not surface.service.not_ready:
+    if len(body) > READ_AT_ONCE and surface.service.standing.knows_leader:
         async with in_turn(surface.long_batches[asked.caller.internal], TURN_SECONDS) as has_turn:
             if not has_turn:
                 reply = Reply(Index(surface.newest_index), NoLeader("other long batches are before it"))
                 return surface.refusal(reply, asked)
-            if not surface.service.not_ready:
+            if surface.service.standing.knows_leader:
                 return await _trigger_batch(surface, asked, key, body)
     return await _trigger_batch(surface, asked, key, body)
 

@@ -23,6 +23,7 @@ from slimjobs.core.decide.commands import (
 from slimjobs.core.decide.refusals import NoLeader, NoRoom, NotPossible, OutcomeUnknown
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import HandOver, PeersExpected
+from slimjobs.core.machine.machine import BACKLOG
 from slimjobs.core.machine.outputs import StopReason
 from slimjobs.core.machine.peer_messages import Answered, PeerMessage, Piece, PieceWanted
 from slimjobs.core.machine.queries import ListRuns, ShowRun
@@ -882,3 +883,53 @@ def test_a_leader_that_hands_over_sleeps_until_there_is_something_to_do() -> Non
     assert world.leader is leader
     assert question in world.promises.answers
     assert sum(f"{leader.name} takes Tick" in line for line in world.transcript) < 100
+
+
+# Readiness ----------------------------------------------------------------------------------------------------------
+
+
+def complete_runs(world: ClusterWorld, runs: range) -> None:
+    """Trigger these runs, and wait until all live nodes know of their ends."""
+    for run in runs:
+        world.told(the_leader(world).name, trigger(run))
+    world.run_until(lambda: not world.chronicle.state.queued and not world.chronicle.state.active and level(world))
+    world.run_for(1)
+
+
+# A rolling update takes the next node away as soon as this one is ready.
+@pytest.mark.parametrize(("missed_runs", "lost"), [(50, Piece), (1, Append)], ids=["snapshot", "log"])
+def test_a_voter_that_comes_back_is_not_ready_until_it_has_what_it_missed(
+    missed_runs: int, lost: type[PeerMessage]
+) -> None:
+    world = three_nodes(OFTEN)
+    away = followers(world)[0]
+    complete_runs(world, range(1, 12))
+    world.crash(away.name)
+    complete_runs(world, range(12, 12 + missed_runs))
+    world.network.loses = lambda message: isinstance(message, lost) and message.to == away.disk.node
+    world.boot(away.name)
+    world.run_for(3)
+    assert away.machine.not_ready == "this node is catching up"
+    assert world.told(away.name, ListRuns("fib", True)) == NoLeader("this node is catching up")
+    world.network.loses = lambda _: False
+    world.run_until(lambda: away.machine.ready)
+    assert away.raft.last_index == world.chronicle.last_index
+
+
+def test_a_voter_that_is_not_ready_names_whom_it_misses_before_it_has_read_its_log() -> None:
+    world = three_nodes()
+    away = followers(world)[0]
+    world.crash(away.name)
+    world.boot(away.name)
+    assert away.machine.not_ready == "no leader is known; not reachable: node-0, node-2"
+
+
+def test_a_voter_is_not_ready_with_the_state_of_an_old_snapshot() -> None:
+    world = three_nodes(MachineSettings(snapshot_interval_entries=100))
+    away = followers(world)[0]
+    complete_runs(world, range(1, 40))
+    world.crash(away.name)
+    world.boot(away.name)
+    assert 0 < away.machine.standing.applied_index < world.chronicle.last_index - BACKLOG
+    world.run_until(lambda: away.machine.ready)
+    assert level(world)

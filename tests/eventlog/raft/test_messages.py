@@ -32,7 +32,7 @@ ON_THE_WIRE: list[tuple[Message, list[object]]] = [
     (VoteAnswer(ME, A, T, granted=False), [4, 1, 2, 3, False]),
     (Append(ME, A, T, PLACE, T, PLACE, (ENTRY,)), [5, 1, 2, 3, 4, 3, 4, [[5, 3, 0, b"x"]]]),
     (AppendAnswer(ME, A, T, False, PLACE, PLACE, T), [6, 1, 2, 3, False, 4, 4, 3]),
-    (Heartbeat(ME, A, T, PLACE, 9), [7, 1, 2, 3, 4, 9]),
+    (Heartbeat(ME, A, T, PLACE, 9, Index(5)), [7, 1, 2, 3, 4, 9, 5]),
     (HeartbeatAnswer(ME, A, T, 9), [8, 1, 2, 3, 9]),
     (CommitNotice(ME, A, T, PLACE), [9, 1, 2, 3, 4]),
     (SnapshotOffer(ME, A, T, PLACE, T, Membership((ME,), (A,))), [10, 1, 2, 3, 4, 3, [[1], [2]]]),

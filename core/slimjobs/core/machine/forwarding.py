@@ -265,9 +265,10 @@ class Forwarding:
                 self._outbox.answer(token, self._journal.committed, told_too_late(said, "the leader does not respond"))
         for reading in self._reading.values():
             late = [request for request in reading.requests if request.until_ns <= now.monotonic_ns]
+            why = "this node is catching up" if reading.index else "the leader does not respond"
             for request in late:
                 reading.requests.remove(request)
-                self._outbox.answer(request.token, self._journal.committed, told_too_late(request))
+                self._outbox.answer(request.token, self._journal.committed, told_too_late(request, why))
 
     def deadlines(self) -> Iterator[int]:
         """The deadlines of callers, and the times at which something must be asked again."""

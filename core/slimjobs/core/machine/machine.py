@@ -189,7 +189,7 @@ class Machine:
             return "this node is not a voter yet; it is still catching up"
         if not raft.leader:
             return self._members.why_no_service() or "no leader is known"
-        if raft.log.term_at(raft.commit) != raft.term or len(self._backlog) >= BACKLOG:
+        if not raft.is_caught_up or raft.commit - self._journal.applied_index >= BACKLOG:
             return "this node is catching up"
         if raft.leader == raft.id and not (self.leads and self._members.has_enough_voters):
             return self._members.why_no_service() or "this node is taking over as leader"

@@ -371,11 +371,11 @@ class Members:
         """Why nothing is decided at present; empty if there is no particular reason."""
         if self._raft.leader == self._raft.id:
             return "" if self.has_enough_voters else "not enough nodes have joined the cluster yet"
+        not_met = sorted(self._expected.keys() - {*self._met, self._settings.name})
         if not self._raft.last_index and not self._raft.leader:
-            away = sorted(self._expected.keys() - {*self._met, self._settings.name})
             return (
-                f"the cluster is not formed yet; not connected: {', '.join(away)}"
-                if away
+                f"the cluster is not formed yet; not connected: {', '.join(not_met)}"
+                if not_met
                 else "the cluster is not formed yet"
             )
         if self._raft.leader:
@@ -386,6 +386,8 @@ class Members:
             return "this node was removed from the cluster; it can rejoin only with an empty data directory"
         others = [each for each in self._raft.membership.voters if each != self._raft.id]
         away = sorted(self.name_of(each) for each in others if not self.reaches(each))
+        if "" in away:  # after a restart, the log's names are applied only once a leader says that they are committed
+            away = not_met
         return f"no leader is known; not reachable: {', '.join(away)}" if away else "no leader is known"
 
     def view(self) -> ClusterView:

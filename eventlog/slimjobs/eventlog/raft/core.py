@@ -90,6 +90,12 @@ class Raft(State):
         """Whether this node follows a known leader."""
         return self.role is Role.FOLLOWER and self.leader != NOBODY
 
+    # A leader streams entries before it announces their commit, so load alone does not make a follower lack any.
+    @property
+    def is_caught_up(self) -> bool:
+        """Whether this node has committed an entry of this term, and has all that it knows to be committed."""
+        return self.log.term_at(self.commit) == self.term and self.last_index >= self.leader_commit
+
     @property
     def applied(self) -> Index:
         """How far committed entries were handed out."""

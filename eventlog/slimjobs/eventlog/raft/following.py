@@ -17,18 +17,19 @@ from slimjobs.eventlog.raft.types import Index, Membership, NodeId, Role, Term
 
 
 # Figure 2, candidates: a candidate that hears the leader of its own term becomes its follower.
-def heed(state: State, leader: NodeId) -> None:
-    """Follows this term's leader, and restarts the election timeout."""
+def heed(state: State, leader: NodeId, commit: Index) -> None:
+    """Follows this term's leader, which has committed at least so far, and restarts the election timeout."""
     if state.role is not Role.FOLLOWER or state.leader != leader:
         state.become_follower(state.term, leader)
     state.election_elapsed = 0
+    state.leader_commit = max(state.leader_commit, commit)
 
 
 # Figure 2, AppendEntries 2-5. Entries that are committed here equal the leader's (leader completeness). So an append
 # that begins before them is not examined, and answered with the commit index.
 def on_append(state: State, append: Append) -> None:
     """Appends the entries if the logs agree before them."""
-    heed(state, append.sender)
+    heed(state, append.sender, append.commit)
     log = state.log
     if append.prev_index < log.commit:
         accept(state, append.sender, log.commit)
@@ -67,21 +68,21 @@ def refuse(state: State, append: Append) -> None:
 
 def on_heartbeat(state: State, heartbeat: Heartbeat) -> None:
     """Acknowledges the leader, and learns the commit index."""
-    heed(state, heartbeat.sender)
+    heed(state, heartbeat.sender, heartbeat.leader_commit)
     state.commit_to(heartbeat.commit)
     state.send(HeartbeatAnswer(state.id, heartbeat.sender, state.term, heartbeat.round))
 
 
 def on_commit_notice(state: State, notice: CommitNotice) -> None:
     """Learns of a commit without waiting for the next heartbeat."""
-    heed(state, notice.sender)
+    heed(state, notice.sender, notice.commit)
     state.commit_to(notice.commit)
 
 
 # Figure 13, InstallSnapshot 6: a log that contains the snapshot's last entry needs no snapshot.
 def on_snapshot_offer(state: State, offer: SnapshotOffer) -> None:
     """Requests the snapshot, unless the log already reaches as far."""
-    heed(state, offer.sender)
+    heed(state, offer.sender, offer.index)
     if state.log.matches(offer.index, offer.snapshot_term):
         state.commit_to(offer.index)
     if offer.index <= state.log.commit:

@@ -68,10 +68,14 @@ class AppendAnswer(Addressed, frozen=True, tag=6):
 
 
 class Heartbeat(Addressed, frozen=True, tag=7):
-    """I still lead, and what you have up to `commit` is committed. An answer to `round` confirms reads."""
+    """I still lead, and what you have up to `commit` is committed. An answer to `round` confirms reads.
+
+    `leader_commit` is my own commit index. It commits nothing at your end, but tells whether you are behind.
+    """
 
     commit: Index
     round: Natural = 0
+    leader_commit: Index = Index(0)
 
 
 class HeartbeatAnswer(Addressed, frozen=True, tag=8):

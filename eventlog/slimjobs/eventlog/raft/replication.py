@@ -24,7 +24,7 @@ def broadcast(state: State) -> None:
     for node, progress in state.progress.items():
         if state.heartbeat_due:
             commit = min(state.log.commit, progress.match)
-            state.send(Heartbeat(state.id, node, state.term, commit, state.reads.round))
+            state.send(Heartbeat(state.id, node, state.term, commit, state.reads.round, state.log.commit))
         replicate(state, node, progress)
     state.heartbeat_due = False
     leading.confirm_reads(state)

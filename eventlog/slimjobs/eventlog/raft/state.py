@@ -35,6 +35,7 @@ class State:
         self.term, self.vote = start.hard_state.term, start.hard_state.vote
         self.role = Role.FOLLOWER
         self.leader = NOBODY
+        self.leader_commit = Index(0)
         self.log = Log(start, options.max_cached_bytes)
         in_log = [each for each in start.configurations if each[0] <= self.log.last_index]
         self.memberships = Memberships((start.snapshot_index, start.membership), in_log)

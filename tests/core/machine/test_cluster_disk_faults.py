@@ -6,6 +6,7 @@ Each fault has tests of its own. Then all of them come at random, as in a quarte
 
 from __future__ import annotations
 
+import errno
 import gc
 import os
 from collections.abc import Callable, Iterator
@@ -18,7 +19,7 @@ from slimjobs.core.decide.refusals import NoRoom
 from slimjobs.core.machine.peer_messages import Piece
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.raft import Index, Role
-from slimjobs.eventlog.raft.messages import Append, PreVoteRequest
+from slimjobs.eventlog.raft.messages import Append, PreVoteRequest, VoteAnswer
 from slimjobs.eventlog.storage import snapshots
 from slimjobs.eventlog.storage.identity import IDENTITY
 from slimjobs.eventlog.storage.requests import SnapshotRefused
@@ -300,6 +301,34 @@ def test_a_vote_is_given_on_a_disk_that_is_full_to_the_last_byte() -> None:
     world.run_until(lambda: other.raft.role is Role.LEADER)
     state = world.disk_of(full.name).storage.hard_state
     assert (state.term > term, state.vote) == (True, other.disk.node)
+
+
+# On a copy-on-write file system, even a write in place needs room.
+@pytest.mark.parametrize("slot", SLOT_OFFSETS)
+def test_a_vote_whose_write_runs_out_of_room_halfway_is_not_given(slot: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    world = three_nodes()
+    leader, (full, other) = the_leader(world), followers(world)
+    accept(world, leader, 1)
+    agree(world)
+    files = world.disk_of(full.name).files
+    write = files.write
+
+    def write_half(file: int, content: bytes, offset: int) -> None:
+        if (files.name_of(file), offset) == (HARD_STATE, slot):
+            write(file, content[: len(content) // 2], offset)
+            raise OSError(errno.ENOSPC, "No space left on device")
+        write(file, content, offset)
+
+    world.network.loses = lambda message: isinstance(message, PreVoteRequest) and message.sender == full.disk.node
+    world.crash(leader.name)
+    with monkeypatch.context() as patch:
+        patch.setattr(files, "write", write_half)
+        world.run_until(lambda: full.process is None)
+    assert other.raft.role is Role.CANDIDATE
+    assert not any(isinstance(each, VoteAnswer) and each.term == other.raft.term for each in world.messages)
+    world.boot(leader.name)
+    come_to_rest(world, 1)
+    assert not world.set_aside
 
 
 # Rot ----------------------------------------------------------------------------------------------------------------

@@ -99,6 +99,10 @@ class SimulatedFiles:
         self._handles = self._last_of_the_dead = 0
         self._lock: int | None = None
 
+    def name_of(self, file: int) -> str:
+        """The name of an open file; empty if it has none any more."""
+        return next((name for name, contents in self._seen.items() if contents is self._open[file]), "")
+
     # What happens to the disk.
 
     def crash(self, chance: Random) -> None:

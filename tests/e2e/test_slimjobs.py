@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import pytest
 
+from slimjobs.projections.run_tables import SHOWN_SECONDS
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
 from tests.core.orchestrators.kubernetes.test_cron_jobs import FIBONACCI
@@ -119,6 +120,18 @@ def test_what_the_api_server_answered_is_in_the_metrics(
         counted = calls(running)
     assert counted["create", "2xx"] == 1
     assert {("list", "2xx"), ("watch", "2xx"), ("patch", "2xx")} <= counted.keys()
+
+
+def test_a_run_takes_three_writes_until_nothing_is_left_of_it(
+    plane: ControlPlane, namespace: Namespace, tmp_path: Path
+) -> None:
+    brief = {**BATCH, "TtlSecondsAfterFinished": SHOWN_SECONDS}  # the run and its Job are due together, as by default
+    with serving(plane, namespace, tmp_path / "data", {"fibonacci": brief}) as running:
+        runs = [running.trigger("fibonacci", "3") for _ in range(10)]
+        running.until_status("fibonacci", runs[-1], "Succeeded")
+        until(lambda: not namespace.jobs(), "all Jobs are gone", SECONDS)
+        writes = {call: count for call, count in calls(running).items() if call[0] not in ("get", "list", "watch")}
+    assert writes == {("create", "2xx"): len(runs), ("patch", "2xx"): 2 * len(runs)}
 
 
 def test_a_node_that_starts_again_writes_nothing_about_earlier_runs(

@@ -162,7 +162,34 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "return self._quiet_at_ns if self._by_deadline else None",
         (
             "core/supervisor/test_expiries.py::"
-            "test_where_it_is_never_quiet_they_wait_a_minute_and_never_beyond_the_time_to_live",
+            "test_where_it_is_never_quiet_they_wait_a_minute_or_half_of_the_time_to_live",
+        ),
+    ),
+    Mutant(
+        "expiry-is-never-requested",
+        "core/machine/supervising.py",
+        "self._start(run, Step.EXPIRE, now)",
+        "pass",
+        ("core/machine/test_cluster_chaos.py::test_promises_are_kept_whatever_happens",),
+    ),
+    Mutant(
+        "object-that-does-not-expire-is-waited-for-for-ever",
+        "core/supervisor/supervisor.py",
+        "self._expiring.pop(run, None) != job.uid",
+        "self._expiring.get(run) != job.uid",
+        (
+            "core/supervisor/test_supervisor.py"
+            "::test_an_object_whose_run_has_left_is_deleted_only_if_it_does_not_expire_soon",
+        ),
+    ),
+    Mutant(
+        "refused-effects-come-back-together",
+        "core/supervisor/supervisor.py",
+        "least * (1 + jitter)",
+        "least",
+        (
+            "core/supervisor/test_supervisor.py"
+            "::test_effects_that_are_refused_together_come_back_apart_and_no_sooner_than_asked",
         ),
     ),
     Mutant(

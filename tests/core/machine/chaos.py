@@ -235,6 +235,12 @@ class Chaos:
         membership, nodes = world.chronicle.membership, {host.disk.node for host in world.hosts.values()}
         troubles = [f"{run.hex()} is under way" for run in (*state.queued, *state.active, *state.deleted)]
         troubles += [f"{name} is nobody's" for name in self.orphans()]
+        ended = [job for job in world.orchestrator.objects.values() if job.run in state.finished]
+        troubles += [
+            f"{job.name} never expires"
+            for job in ended
+            if job.ttl_seconds is None and job.uid not in world.orchestrator.strangers
+        ]
         troubles += [f"{caller} waits" for caller in world.promises.waiting.values()]
         if world.under_way:
             troubles.append(f"{world.under_way} requests are under way")

@@ -596,7 +596,7 @@ def test_what_may_pass_keeps_the_slot_and_says_why(world: World) -> None:
     detail = world.told(show(1))
     assert isinstance(detail, RunDetail)
     assert [(why.kind, why.detail) for why in detail.why] == [(WhyKind.RETRY, "quota exceeded")]
-    world.pass_time(SECOND)
+    world.pass_time(3 * SECOND // 2)  # a second, and its jitter
     assert len(world.in_flight) == 1
 
 

@@ -84,11 +84,13 @@ def test_an_object_that_nobody_wants_is_deleted_by_a_node_alone_that_hears_nothi
     world = World({"fib": definition(cap=2, ttl_seconds=3)})
     world.settle()
     world.told(trigger(1))
-    is_expiring = False
-    while not is_expiring:
+    for _ in range(1000):
         things = [thing for thing in world.possible() if thing != world.wake and not collects(world, thing)]
         (things or [world.wake])[0]()
-        is_expiring = not things and any(job.ttl_seconds is not None for job in world.orchestrator.objects.values())
+        if not things and any(job.ttl_seconds is not None for job in world.orchestrator.objects.values()):
+            break
+    else:
+        raise AssertionError("it never gets its time to live")
     for _ in range(100):
         while world.disk.pending:
             world.write()

@@ -11,10 +11,8 @@ SECOND = 1_000_000_000
 RUN, ANOTHER = RunId(b"0123456789"), RunId(b"9876543210")
 
 
-@pytest.mark.parametrize(("ttl_seconds", "longest"), [(LONGEST_WAIT_SECONDS + 1, LONGEST_WAIT_SECONDS), (5, 5), (0, 0)])
-def test_where_it_is_never_quiet_they_wait_a_minute_and_never_beyond_the_time_to_live(
-    ttl_seconds: int, longest: int
-) -> None:
+@pytest.mark.parametrize(("ttl_seconds", "longest"), [(3600, LONGEST_WAIT_SECONDS), (60, 30), (0, 0)])
+def test_where_it_is_never_quiet_they_wait_a_minute_or_half_of_the_time_to_live(ttl_seconds: int, longest: int) -> None:
     expiries, now = Expiries(), 0
     expiries.disturb(now)
     expiries.add(RUN, ttl_seconds, now)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from slimjobs.core.orchestrators.kubernetes.api import CALLS_AT_ONCE
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     AlreadyExists,
@@ -28,7 +29,13 @@ from slimjobs.core.orchestrators.ports import (
 )
 from slimjobs.core.supervisor.expiries import QUIET_SECONDS
 from slimjobs.core.supervisor.plan import Step
-from slimjobs.core.supervisor.supervisor import EFFECTS_AT_ONCE, EXPIRIES_AT_ONCE, RunLookup, Supervisor
+from slimjobs.core.supervisor.supervisor import (
+    EFFECTS_AT_ONCE,
+    EXPIRIES_AT_ONCE,
+    EXPIRY_GRACE_SECONDS,
+    RunLookup,
+    Supervisor,
+)
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import RunAdmitted, RunBound, RunDeleted, RunGone, RunId, RunsExpired, RunSucceeded
@@ -64,7 +71,7 @@ class Books:
         for run in self.supervisor.due(self.now):
             step = self.supervisor.step(run, self.now)
             if step is Step.CHECK_ORPHAN:
-                step = Step.DELETE
+                step = Step.NOTHING if self.supervisor.leave_to_expire(run, self.now) else Step.DELETE
             if step is Step.EXPIRE:
                 self.supervisor.expire_later(run, lookup(), self.now)
             elif step is not Step.NOTHING:
@@ -168,11 +175,26 @@ def test_what_may_pass_is_tried_again_from_1_to_30_seconds_apart(books: Books) -
         assert books.look() == []
         due = books.supervisor.next_due_ns()
         assert due is not None
-        waits.append((due - books.now) // SECOND)
+        waits.append((due - books.now) / SECOND)
         books.now = due - 1
         assert books.look() == []
         books.now = due
-    assert waits == [1, 2, 4, 8, 16, 30, 30, 30]
+    assert all(least <= wait < 1.5 * least for least, wait in zip((1, 2, 4, 8, 16), waits[:5], strict=True))
+    assert waits[5:] == [30, 30, 30]
+
+
+def test_effects_that_are_refused_together_come_back_apart_and_no_sooner_than_asked() -> None:
+    books = Books()
+    books.commit(*(RunAdmitted(RunId(number.to_bytes(10, "big"))) for number in range(EFFECTS_AT_ONCE)))
+    for effect_id, _ in books.look():
+        books.end(effect_id, Unavailable("too many requests", retry_after_seconds=10))
+    by_second = []
+    for second in range(1, 16):
+        books.now = second * SECOND - 1
+        by_second.append(len(books.look()))
+    assert not any(by_second[:10])
+    assert all(by_second[10:])
+    assert sum(by_second) == EFFECTS_AT_ONCE
 
 
 def test_trouble_is_told_since_it_began_and_over_with_the_next_success(books: Books) -> None:
@@ -221,7 +243,7 @@ def test_a_release_refused_for_good_is_tried_again_since_nothing_else_can_be_don
     books = Books()
     books.commit(RunAdmitted(RUN), RunBound(RUN, "uid"))
     books.end(books.only()[0], Rejected("?"))
-    books.now += SECOND
+    books.now += 3 * SECOND // 2
     assert books.only()[1] == Release(RUN, "name", "uid")
 
 
@@ -230,7 +252,7 @@ def test_a_name_that_another_object_has_taken_is_waited_for(books: Books, other:
     books.end(books.only()[0], AlreadyExists(other))
     assert books.supervisor.trouble(RUN)[0] == "'name' already exists and belongs to somebody else"
     assert books.supervisor.mirror.seen(RUN).job is None, "it is not ours"
-    books.now += SECOND
+    books.now += 3 * SECOND // 2
     assert isinstance(books.only()[1], Create)
 
 
@@ -317,10 +339,23 @@ def test_expiries_wait_until_no_run_was_started_for_a_second() -> None:
 def test_a_run_does_not_wait_for_the_expiries_of_thousands() -> None:
     books = Books()
     runs_that_ended(books, 5000)
-    assert len(books.look()) == EXPIRIES_AT_ONCE
+    assert len(books.look()) == EXPIRIES_AT_ONCE < CALLS_AT_ONCE
     assert books.supervisor.next_due_ns() is None, "an answer comes first"
     books.commit(RunAdmitted(RUN))
     assert isinstance(books.only()[1], Create)
+
+
+def test_an_object_whose_run_has_left_is_deleted_only_if_it_does_not_expire_soon() -> None:
+    books = Books()
+    expires, stays = runs_that_ended(books, 2)
+    for effect_id, _ in books.look():
+        books.end(effect_id, Accepted())
+    books.commit(RunsExpired((expires, stays)))
+    assert books.look() == []
+    books.supervisor.observe("c1", Vanished(observed(expires, phase=Phase.SUCCEEDED)))
+    books.now += EXPIRY_GRACE_SECONDS * SECOND
+    assert books.supervisor.next_due_ns() == books.now
+    assert books.only()[1] == Delete(stays, "name", "uid")
 
 
 def test_a_new_leader_does_not_repeat_expiries() -> None:

@@ -44,7 +44,8 @@ class Supervising:
             step = self._supervisor.step(run, now.monotonic_ns)
             if step is Step.CHECK_ORPHAN:
                 self._orphans.pop(run, None)  # so that it goes to the end, as barriers rise
-                self._orphans[run] = self._answers.next_barrier()
+                if not self._supervisor.leave_to_expire(run, now.monotonic_ns):
+                    self._orphans[run] = self._answers.next_barrier()
             elif step is Step.EXPIRE:
                 self._supervisor.expire_later(run, self._lookup, now.monotonic_ns)
             elif step is not Step.NOTHING:

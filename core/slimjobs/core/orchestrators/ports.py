@@ -264,9 +264,13 @@ class Rejected(msgspec.Struct, frozen=True, tag=True):
 
 
 class Unavailable(msgspec.Struct, frozen=True, tag=True):
-    """Not done, or the result is unknown. Retrying may help (403 because of a quota, 429, 5xx, no answer)."""
+    """Not done, or the result is unknown. Retrying may help (403 because of a quota, 429, 5xx, no answer).
+
+    `retry_after_seconds` is the pause that the orchestrator asked for, if any.
+    """
 
     detail: str
+    retry_after_seconds: float = 0.0
 
 
 Outcome = Created | AlreadyExists | Accepted | Missing | Rejected | Unavailable

@@ -16,7 +16,7 @@ QUIET_SECONDS: Final = 1
 """An expiry waits until no other effect was started for this long."""
 
 LONGEST_WAIT_SECONDS: Final = 60
-"""The longest wait, so that not too many pile up. A shorter time to live ends it earlier."""
+"""The longest wait, so that not too many pile up. Half of the time to live ends it too, if that is earlier."""
 
 _SECOND_NS: Final = 1_000_000_000
 
@@ -36,7 +36,7 @@ class Expiries:
         """Let the expiry of a run wait, unless it does already."""
         if run not in self._waiting:
             self._waiting.add(run)
-            longest = min(ttl_seconds, LONGEST_WAIT_SECONDS) * _SECOND_NS
+            longest = min(ttl_seconds // 2, LONGEST_WAIT_SECONDS) * _SECOND_NS
             heapq.heappush(self._by_deadline, (now_ns + longest, run))
 
     def disturb(self, now_ns: int) -> None:

@@ -39,10 +39,16 @@ from slimjobs.core.supervisor.mirror import Mirror
 from slimjobs.core.supervisor.plan import Step, is_stranger, plan
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.raft.entropy import Entropy
 from slimjobs.projections.desired import Desired, DesiredRun, Wanted
 
 EFFECTS_AT_ONCE = 32
-EXPIRIES_AT_ONCE = 8
+EXPIRIES_AT_ONCE = 4
+"""Half of the calls that the Kubernetes client makes at once, so that slow expiries leave room for runs."""
+
+EXPIRY_GRACE_SECONDS = 5
+"""How long after its run has left the lists an object may take to expire by itself."""
+
 FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS = 1, 30
 
 _STEPS: Final = {
@@ -132,23 +138,12 @@ class Supervisor:
         self._to_look_at[run] = None
         if effect_id < self._first_of_reign:
             return  # from an earlier leadership: what is still wanted is requested again
+        if (failure := self._failure(effect, outcome)) is not None:
+            self._try_again(run, failure, now_ns, now_ms)
+            return
         match outcome:
-            case Unavailable(detail):
-                self._try_again(run, progress, detail, now_ns, now_ms)
-                return
-            case Rejected(detail) if isinstance(effect, Create):
-                progress.rejected = detail
             case Rejected(detail):
-                self._try_again(run, progress, detail, now_ns, now_ms)
-                return
-            case AlreadyExists(job) if not _is_ours(job, effect):
-                self._try_again(
-                    run, progress, f"'{job.name}' already exists and belongs to somebody else", now_ns, now_ms
-                )
-                return
-            case AlreadyExists(job) if self.mirror.has_another(job):
-                self._try_again(run, progress, f"it is not clear whose object '{job.name}' is", now_ns, now_ms)
-                return
+                progress.rejected = detail
             case Created(job) | AlreadyExists(job):
                 self.mirror.answered(job)
             case Missing():
@@ -162,17 +157,34 @@ class Supervisor:
                 progress.accepted_uid = "" if isinstance(effect, Create) else effect.uid
         progress.failures, progress.trouble, progress.trouble_since_ms = 0, "", -1
 
+    def _failure(self, effect: Effect, outcome: Outcome) -> Unavailable | None:
+        """Why an effect must be tried again; None if its outcome is final."""
+        match outcome:
+            case Unavailable():
+                return outcome
+            case Rejected(detail) if not isinstance(effect, Create):
+                return Unavailable(detail)
+            case AlreadyExists(job) if not _is_ours(job, effect):
+                return Unavailable(f"'{job.name}' already exists and belongs to somebody else")
+            case AlreadyExists(job) if self.mirror.has_another(job):
+                return Unavailable(f"it is not clear whose object '{job.name}' is")
+        return None
+
     # Another object may have the name. That the one that the effect was about is missing says nothing about it.
     def _is_about(self, run: RunId, effect: Effect) -> bool:
         job = self.mirror.seen(run).job
         return job is None or isinstance(effect, Create) or job.uid == effect.uid
 
-    def _try_again(self, run: RunId, progress: Progress, detail: str, now_ns: int, now_ms: int) -> None:
-        wait = min(FIRST_RETRY_SECONDS << min(progress.failures, 10), LAST_RETRY_SECONDS)
+    def _try_again(self, run: RunId, failure: Unavailable, now_ns: int, now_ms: int) -> None:
+        progress = self._progress[run]
+        self._pause(run, _retry_seconds(run, progress.failures, failure.retry_after_seconds), now_ns)
         progress.failures += 1
-        progress.trouble = detail
+        progress.trouble = failure.detail
         progress.trouble_since_ms = now_ms if progress.trouble_since_ms < 0 else progress.trouble_since_ms
-        progress.retry_at_ns = now_ns + wait * 1_000_000_000
+
+    def _pause(self, run: RunId, seconds: float, now_ns: int) -> None:
+        progress = self._progress.setdefault(run, Progress())
+        progress.retry_at_ns = now_ns + int(seconds * 1_000_000_000)
         heapq.heappush(self._retries, (progress.retry_at_ns, run))
 
     # What to do -----------------------------------------------------------------------------------------------------
@@ -184,12 +196,12 @@ class Supervisor:
         for progress in self._progress.values():
             progress.accepted, progress.rejected = None, ""
         self._expiring.clear()
-        self._expiries = Expiries()
         self._to_look_at.update(dict.fromkeys(self.desired.runs))
 
     def end_leading(self) -> None:
         """Stop leading: what was seen is out of date from now on. Effects under way still end here."""
         self.mirror = Mirror()
+        self._expiries = Expiries()
 
     def begin_anew(self, desired: Desired) -> None:
         """The state was rebuilt, and with it what is wanted. Changes went unseen, so look at all runs in progress."""
@@ -302,6 +314,16 @@ class Supervisor:
         else:
             self._expiries.add(run, ttl, now_ns)
 
+    # A run's time to live counts from its pod's end, and a Job's from its completion, a second later. Deleting it
+    # in between would be a fourth write for nearly every run.
+    def leave_to_expire(self, run: RunId, now_ns: int) -> bool:
+        """Give an unwanted object that has its time to live a moment to go by itself, once. Returns whether it did."""
+        job = self.mirror.seen(run).job
+        if job is None or self._expiring.pop(run, None) != job.uid:
+            return False
+        self._pause(run, EXPIRY_GRACE_SECONDS, now_ns)
+        return True
+
     def next_to_expire(self, now_ns: int) -> RunId | None:
         """The next run whose expiry is due, while there is room. Start it before you take the next."""
         return self._expiries.take(now_ns) if self._has_room_for_expiry else None
@@ -325,6 +347,14 @@ class Supervisor:
         self._effects[effect_id] = run, effect
         self._progress.setdefault(run, Progress()).under_way = effect_id
         return effect_id, effect
+
+
+# Effects that were refused together must not come back together. The jitter follows from the run's id, which is random.
+def _retry_seconds(run: RunId, failures: int, asked_seconds: float) -> float:
+    """The pause after this many earlier failures: it doubles, is no shorter than asked for, and up to half longer."""
+    least = max(FIRST_RETRY_SECONDS << min(failures, 10), asked_seconds)
+    jitter = Entropy(int.from_bytes(run) + failures).below(500) / 1000
+    return min(least * (1 + jitter), LAST_RETRY_SECONDS)
 
 
 def _uid_in_question(desired: DesiredRun | None, seen: Seen) -> str:

@@ -100,7 +100,7 @@ class KubernetesJobs:
         if isinstance(outcome, Rejected):
             return why_rejected(outcome, len(msgspec.json.encode(body)))
         if outcome is not None:
-            return outcome
+            return _with_pause(outcome, answer)
         there = await self._api.get(jobs_path(self._namespace, job.name))
         return of_look_up(job.name, there.status, there.body)
 
@@ -125,7 +125,7 @@ class KubernetesJobs:
         outcome = of_change(effect.name, answer.status, answer.body)
         if isinstance(outcome, Missing) and not isinstance(effect, Expire):
             return await self._what_is_left(effect)
-        return outcome
+        return _with_pause(outcome, answer)
 
     # If somebody deletes a Job with kubectl, by default it is gone before its pods are.
     async def _what_is_left(self, effect: Release | GiveUp | Delete) -> Outcome:
@@ -147,6 +147,11 @@ class KubernetesJobs:
         left = [pod.name for pod in living if pod.deletion_timestamp is None and not pod.owner_references]
         said = f"{effect.name} was deleted without its pods; delete them by hand: {' and '.join(left)}"
         return Unavailable(said) if left else Accepted()
+
+
+def _with_pause(outcome: Outcome, answer: Answer) -> Outcome:
+    """The outcome, with the answer's `Retry-After` if it may pass."""
+    return Unavailable(outcome.detail, answer.retry_after or 0.0) if isinstance(outcome, Unavailable) else outcome
 
 
 @asynccontextmanager

@@ -8,11 +8,12 @@ import tempfile
 from collections.abc import Sequence
 from functools import partial
 from pathlib import Path
+from signal import SIGKILL, SIGSTOP, Signals
 from typing import Final
 
 from tests.bench.bare_way import BareWay
 from tests.bench.contenders import CALLERS, FAILOVER_CALLERS, KILLS, ROUNDS, Contender, Puts, Writer, in_rounds, ratio
-from tests.bench.etcd import running_etcd
+from tests.bench.etcd import Etcd
 from tests.bench.ours import OverHttp, Slimjobs
 from tests.bench.processors import rate_allowed
 from tests.bench.table import Row, fdatasync_p50_ms, judged
@@ -45,14 +46,15 @@ class Disk:
 
 
 def main() -> list[Row]:
-    with tempfile.TemporaryDirectory(dir=".") as folder, running_etcd(Path(folder) / "etcd") as etcd:
+    with tempfile.TemporaryDirectory(dir=".") as folder:
         place = Path(folder)
-        ours = Slimjobs(place)
+        ours, etcd = Slimjobs(place), Etcd(place)
         return [
             *beside_the_disk(ours, place),
             *rates([ours, etcd]),
             *http_rates(OverHttp(place), etcd),
-            *outages([ours, etcd]),
+            *outages([ours, etcd], SIGKILL),
+            *outages([ours, etcd], SIGSTOP),
         ]
 
 
@@ -138,15 +140,16 @@ def _shown(slices: Sequence[Puts], last: Sequence[Puts]) -> str:
     return f"{text} = {more:.2f} times the rate, {slower:.2f} times the p50"
 
 
-def outages(contenders: Sequence[Contender]) -> list[Row]:
-    """How long no record is acknowledged after the leader was killed."""
-    measured = in_rounds(contenders, lambda each: each.outage_seconds(), KILLS, "kills")
-    what = f"{KILLS} kills of the leader under {FAILOVER_CALLERS} callers, to the next acknowledgement"
+def outages(contenders: Sequence[Contender], how: Signals) -> list[Row]:
+    """How long no record is acknowledged after the leader was killed, or fell silent as on a lost machine."""
+    measured = in_rounds(contenders, lambda each: each.outage_seconds(how), KILLS, how.name)
+    what = f"{KILLS} times {how.name} to the leader under {FAILOVER_CALLERS} callers, to the next acknowledgement"
     last = measured[contenders[-1].name]
     rows = []
     for name, taken in measured.items():
         median, worst = statistics.median(taken), max(taken)
         sooner = median <= statistics.median(last) and worst <= max(last)
-        goal = "" if taken is last else judged("not above etcd's", sooner, "for an election takes that long")
+        has_goal = how is SIGKILL and taken is not last
+        goal = judged("not above etcd's", sooner, "for an election takes that long") if has_goal else ""
         rows.append(Row(f"{name}, {what}", f"median {median:.2f} s, worst {worst:.2f} s", goal))
     return rows

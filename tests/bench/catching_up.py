@@ -6,6 +6,7 @@ The two start with a log that was written for them, identical to what they would
 from __future__ import annotations
 
 import secrets
+import statistics
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -22,15 +23,15 @@ from slimjobs.eventlog.raft import Membership, encode_membership
 from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState, Index, NodeId, Term
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
+from tests.bench.contenders import ROUNDS
 from tests.bench.peer_callers import PADDING
 from tests.bench.table import Row, judged
-from tests.bench.three_nodes import JOB, Member, three_nodes
+from tests.bench.three_nodes import JOB, START_SECONDS, Member, three_nodes
+from tests.deploy.nodes import until
 
 RECORDS: Final = 1_000_000
 HOPED_FOR: Final = 100_000  # records per second
 BATCH: Final = 1_000
-BEHIND_AT_MOST: Final = 1_000
-"""A node that is at most this many entries behind counts as caught up, and is promoted."""
 
 NO_SNAPSHOTS: Final[Mapping[str, str]] = {
     "SlimData__SnapshotIntervalEntries": "1000000000",
@@ -40,16 +41,21 @@ NO_SNAPSHOTS: Final[Mapping[str, str]] = {
 
 
 def main() -> list[Row]:
+    rates = sorted(RECORDS / _seconds() for _ in range(ROUNDS))
+    rate = statistics.median(rates)
+    goal = judged(f"at least {HOPED_FOR:,}", rate >= HOPED_FOR, "for the late node folds in one processor's time")
+    shown = f"{rate:,.0f} records/s ({rates[0]:,.0f} to {rates[-1]:,.0f})"
+    return [Row(f"an empty node, {RECORDS:,} records behind, until it is ready", shown, goal)]
+
+
+def _seconds() -> float:
     with tempfile.TemporaryDirectory(dir=".") as folder:
         place = Path(folder)
         write_logs([place / "node-0", place / "node-1"])
         with three_nodes(place, absent=("node-2",), **NO_SNAPSHOTS) as nodes:
             leader, late = nodes.leader, nodes.all[2]
             late.start()
-            seconds = until_caught_up(leader, late.name)
-    rate = RECORDS / seconds
-    goal = judged(f"at least {HOPED_FOR:,}", rate >= HOPED_FOR, "for the late node folds in one processor's time")
-    return [Row(f"an empty node, {RECORDS:,} records behind", f"{rate:,.0f} records/s", goal)]
+            return until_caught_up(leader, late)
 
 
 def write_logs(directories: Sequence[Path]) -> None:
@@ -87,19 +93,15 @@ def _decisions(members: Mapping[str, NodeId]) -> Iterator[tuple[Event, ...]]:
         yield (RunEnqueued(RunId(secrets.token_bytes(10)), JOB, 2, overrides),)
 
 
-def until_caught_up(leader: Member, name: str) -> float:
-    """The seconds from the leader's first report of that node's log until the node has nearly all of it."""
-    begun = 0.0
-    while True:
-        row = _row(leader, name)
-        if row["Index"] >= 0 and not begun:
-            begun = time.perf_counter()
-        if begun and 0 <= row["LagEntries"] <= BEHIND_AT_MOST:
-            return time.perf_counter() - begun
-        time.sleep(0.02)
+def until_caught_up(leader: Member, late: Member) -> float:
+    """The seconds from the leader's first report of that node's log until the node has applied all of it, and votes."""
+    until(lambda: _row(leader, late.name)["Index"] >= 0, "it has joined", START_SECONDS)
+    begun = time.perf_counter()
+    until(lambda: late.get("/ready")[0] == 200, "it is ready", START_SECONDS)
+    return time.perf_counter() - begun
 
 
 def _row(leader: Member, name: str) -> Mapping[str, Any]:
     status, view = leader.get("/cluster")
     rows = view["Members"] if status == 200 else []
-    return next((row for row in rows if row["Name"] == name), {"Index": -1, "LagEntries": -1})
+    return next((row for row in rows if row["Name"] == name), {"Index": -1})

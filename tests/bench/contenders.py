@@ -1,6 +1,6 @@
 """What is compared: systems of three nodes on loopback that commit small records.
 
-In each round every contender is measured once, right after the other, while the others are idle. Disks and machines
+In each round every contender is measured once, right after the other, on new and empty nodes. Disks and machines
 change their speed within seconds, so only results of the same round are compared. The median of the rounds counts.
 """
 
@@ -10,6 +10,7 @@ import statistics
 import sys
 import time
 from collections.abc import Callable, Mapping, Sequence
+from signal import Signals
 from typing import Final, Protocol, TypeVar
 
 import msgspec
@@ -54,11 +55,11 @@ class Writer(Protocol):
 class Contender(Writer, Protocol):
     """Three nodes that commit records through their leader. Neither they nor their callers run in this process."""
 
-    def outage_seconds(self) -> float:
-        """Kill the leader with SIGKILL, under FAILOVER_CALLERS that know all three nodes.
+    def outage_seconds(self, how: Signals) -> float:
+        """Send the leader SIGKILL or SIGSTOP, under FAILOVER_CALLERS that know all three nodes.
 
-        Returns the time from before the kill to the first acknowledgement of a record that was begun after the leader
-        was certainly dead. By then all three run again and have caught up.
+        Returns the time from before the signal to the first acknowledgement of a record that was begun after the leader
+        was certainly dead or stopped.
         """
 
 

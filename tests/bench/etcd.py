@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import subprocess
+import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from signal import Signals
 
 import msgspec
 
@@ -23,38 +25,33 @@ from tests.cluster.etcd import Members, three_members
 
 
 class Etcd:
-    """Three running members of etcd."""
+    """Three members of etcd."""
 
     name = "etcd"
 
-    def __init__(self, members: Members) -> None:
-        self.members = members
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
 
     def puts(self, callers: int) -> Puts:
         """Puts through the leader's endpoint. Each caller has a key of its own."""
-        leader = self.members.leader.endpoint
-        command = _callers((leader,), callers, SLICE_SECONDS, f"-warm-up={WARM_UP_SECONDS}")
-        printed = subprocess.run(command, check=True, capture_output=True, stdin=subprocess.DEVNULL).stdout
+        with self._members() as members:
+            command = _callers((members.leader.endpoint,), callers, SLICE_SECONDS, f"-warm-up={WARM_UP_SECONDS}")
+            printed = subprocess.run(command, check=True, capture_output=True, stdin=subprocess.DEVNULL).stdout
         return msgspec.json.decode(printed, type=Puts)
 
-    def outage_seconds(self) -> float:
+    def outage_seconds(self, how: Signals) -> float:
         """See `Contender`. The callers use all three endpoints, and retry 5 ms after a failure."""
-        leader = self.members.leader.part
-        given_up = f"-timeout={GIVEN_UP_SECONDS}"
-        command = _callers(self.members.endpoints, FAILOVER_CALLERS, OUTAGE_AT_MOST_SECONDS, given_up, "-marks")
-        taken = outage_seconds(command, leader.kill)
-        leader.start()
-        assert self.members.leader.part.is_running  # all three agree again
-        return taken
+        with self._members() as members:
+            given_up = f"-timeout={GIVEN_UP_SECONDS}"
+            command = _callers(members.endpoints, FAILOVER_CALLERS, OUTAGE_AT_MOST_SECONDS, given_up, "-marks")
+            return outage_seconds(command, members.leader.part.pid, how)
+
+    @contextmanager
+    def _members(self) -> Iterator[Members]:
+        with tempfile.TemporaryDirectory(dir=self._directory) as place, three_members(Path(place)) as members:
+            yield members
 
 
 def _callers(endpoints: tuple[str, ...], callers: int, seconds: float, *more: str) -> list[str]:
     load = [f"-clients={callers}", f"-seconds={seconds}", f"-bytes={PAYLOAD_BYTES}"]
     return [str(built()), "puts", f"-endpoints={','.join(endpoints)}", *load, *more]
-
-
-@contextmanager
-def running_etcd(directory: Path) -> Iterator[Etcd]:
-    """A running etcd, with its files in this directory."""
-    with three_members(directory) as members:
-        yield Etcd(members)

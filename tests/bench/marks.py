@@ -6,22 +6,25 @@ request that was begun after it. So a late answer of a leader that is already de
 
 from __future__ import annotations
 
+import os
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from signal import Signals
 from typing import Final
 
 OUTAGE_AT_MOST_SECONDS: Final = 60.0
 STEADY_SECONDS: Final = 1.5  # of load before the kill
 
 
-def outage_seconds(command: Sequence[str], kill: Callable[[], None]) -> float:
-    """The time from right before the kill to the first acknowledgement after it. The callers start and end here."""
+def outage_seconds(command: Sequence[str], leader_pid: int, how: Signals) -> float:
+    """The time from right before the signal to the first acknowledgement after it. The callers start and end here."""
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as callers:
         _after_a_mark(callers)
         time.sleep(STEADY_SECONDS)
         killed_at_ns = time.time_ns()
-        kill()
+        os.kill(leader_pid, how)
+        os.waitid(os.P_PID, leader_pid, os.WEXITED | os.WSTOPPED | os.WNOWAIT)
         acknowledged_at_ns = _after_a_mark(callers)
         assert callers.stdin is not None
         callers.stdin.close()

@@ -194,8 +194,9 @@ async def _measure() -> list[Row]:
         ours, direct, least = await _rates(world)
         writes, reads = _asked(world, asked)
         runs, ratio = ROUNDS * RUNS, direct.seconds / ours.seconds
-        if (left := FINISHED + 2 * runs - len(world.seen.complete)) > 0:  # the node does not see the direct ones
+        if (left := FINISHED - sum(name.startswith("once-") for name in world.seen.complete)) > 0:
             await world.seen.until(world.seen.complete, await world.trigger(left))
+            await world.until_quiet()
         return [
             Row(
                 f"{RUNS:,} runs of a job that ends at once, cap {CAP}, complete/s beside the same Jobs made directly",
@@ -205,6 +206,11 @@ async def _measure() -> list[Row]:
             Row(
                 "  beside Jobs made directly with nothing but an image, a command and resources",
                 f"{runs / least.seconds:.1f}: {least.seconds / ours.seconds:.2f} times",
+                "",
+            ),
+            Row(
+                "  under lasting load, where expiries cannot wait for the end: by processor time, beside the same Jobs",
+                f"{(direct.node + direct.cluster) / (ours.node + ours.cluster):.2f} times",
                 "",
             ),
             *alone,

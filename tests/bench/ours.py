@@ -1,7 +1,4 @@
-"""This project as a contender: three nodes, and callers in a process that uses our own transport.
-
-Every measurement has new nodes, because runs accumulate, while the callers of etcd overwrite their keys.
-"""
+"""This project as a contender: three nodes, and callers in a process that uses our own transport."""
 
 from __future__ import annotations
 
@@ -11,6 +8,7 @@ import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
+from signal import Signals
 
 import msgspec
 
@@ -22,7 +20,7 @@ from tests.bench.three_nodes import JOB, Nodes, three_nodes
 
 
 class Slimjobs:
-    """Triggers whose record is as long as the value of an etcd put."""
+    """Triggers whose record is as long as the value of an etcd put. Those that arrive together share one."""
 
     name = "slimjobs"
 
@@ -37,12 +35,12 @@ class Slimjobs:
             printed = subprocess.run(command, check=True, capture_output=True, stdin=subprocess.DEVNULL).stdout
         return msgspec.json.decode(printed, type=Puts)
 
-    def outage_seconds(self) -> float:
+    def outage_seconds(self, how: Signals) -> float:
         """See `Contender`. The callers use all three peer ports, and give up and retry as those of etcd do."""
         with self._nodes() as nodes:
             given_up = f"--timeout={GIVEN_UP_SECONDS}"
             command = _callers(nodes, FAILOVER_CALLERS, OUTAGE_AT_MOST_SECONDS, given_up, "--marks")
-            return outage_seconds(command, nodes.leader.kill)
+            return outage_seconds(command, nodes.leader.pid, how)
 
     @contextmanager
     def _nodes(self) -> Iterator[Nodes]:

@@ -8,8 +8,9 @@ import time
 from pathlib import Path
 from typing import Final
 
+from tests.bench.contenders import ROUNDS
 from tests.bench.served import served_node
-from tests.bench.table import Row
+from tests.bench.table import Row, judged
 
 QUEUED: Final = 100_000
 BATCH: Final = 100
@@ -17,9 +18,18 @@ MORE: Final = 200
 """The entries between the last batch and the one that triggers the snapshot. As many follow after it."""
 
 MAX_TRIGGERS: Final = 2_000
+LONGEST_MS: Final = 100
 
 
 def main() -> list[Row]:
+    pauses = [_longest_trigger_ms() for _ in range(ROUNDS)]
+    median = statistics.median(pauses)
+    goal = judged(f"at most {LONGEST_MS} ms", median <= LONGEST_MS, "for the state is encoded in one go")
+    shown = f"median {median:.0f} ms, worst {max(pauses):.0f} ms"
+    return [Row(f"longest trigger, a snapshot of {QUEUED:,} runs meanwhile", shown, goal)]
+
+
+def _longest_trigger_ms() -> float:
     interval = {"SlimData__SnapshotIntervalEntries": str(QUEUED // BATCH + MORE)}
     with tempfile.TemporaryDirectory(dir=".") as place, served_node(Path(place) / "data", **interval) as node:
         client, taken, left = node.client, list[float](), MORE
@@ -32,8 +42,7 @@ def main() -> list[Row]:
             taken.append(time.perf_counter() - begun)
             left -= _has_snapshot(Path(place))
             assert len(taken) < MAX_TRIGGERS, "no snapshot was written"
-    shown = f"{1000 * max(taken):.0f} ms (median {1000 * statistics.median(taken):.1f} ms)"
-    return [Row(f"longest trigger, a snapshot of {QUEUED:,} runs meanwhile", shown, "at most 100 ms")]
+    return 1000 * max(taken)
 
 
 def _has_snapshot(place: Path) -> bool:

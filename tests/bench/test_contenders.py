@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from signal import SIGKILL, Signals
 
 import pytest
 
@@ -24,7 +25,7 @@ class Paced:
             rate=callers / self.outage_seconds(), p50_us=1e6 * self._seconds, p99_us=2e6 * self._seconds, failed=0
         )
 
-    def outage_seconds(self) -> float:
+    def outage_seconds(self, how: Signals = SIGKILL) -> float:
         self._calls.append(self.name)
         return self._seconds
 
@@ -59,7 +60,7 @@ def test_a_goal_that_is_not_reached_says_so_and_what_limits_it() -> None:
 
 def test_an_outage_is_told_by_its_median_and_its_worst() -> None:
     calls: list[str] = []
-    (row,) = outages([Paced("ours", 1.5, calls)])
+    (row,) = outages([Paced("ours", 1.5, calls)], SIGKILL)
     assert row.measured == "median 1.50 s, worst 1.50 s"
     assert len(calls) == KILLS
 

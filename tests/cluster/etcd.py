@@ -78,7 +78,7 @@ def three_members(directory: Path) -> Iterator[Members]:
         yield three
     finally:
         for member in members:
-            member.part.end()
+            member.part.kill()
 
 
 def _member(directory: Path, name: str, endpoint: str, peers: Mapping[str, str]) -> Member:

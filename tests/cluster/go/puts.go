@@ -151,7 +151,7 @@ func (c *caller) run(ctx context.Context, value string, timeout time.Duration, c
 			continue
 		}
 		markers.acknowledged(begun, ended)
-		if begun.After(countFrom) && ctx.Err() == nil {
+		if ended.After(countFrom) && ctx.Err() == nil {
 			c.latencies = append(c.latencies, ended.Sub(begun))
 		}
 	}

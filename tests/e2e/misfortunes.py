@@ -21,7 +21,7 @@ from tests.cluster.parts import free_ports
 from tests.deploy.nodes import Node, configuration, slimjobs, until
 from tests.e2e.pods_of_slimfaas import new_namespace
 from tests.e2e.proxy import Proxy, api_proxy
-from tests.e2e.recorder import CLUSTER, Recorder, judge, outcomes, recording
+from tests.e2e.recorder import CLUSTER, JOB, RUN, Recorder, judge, outcomes, recording
 
 IMAGE: Final = "axaguildev/fibonacci-batch:latest"
 ROOM: Final = {"Requests": {"cpu": "1m", "memory": "1Mi"}, "Limits": {"cpu": "1m", "memory": "1Mi"}}
@@ -207,13 +207,15 @@ def world(plane: ControlPlane, place: Path, names: list[str]) -> Iterator[World]
     with recording(plane, namespace) as recorder, api_proxy(plane) as proxy:
         made = World(plane, namespace, proxy, recorder, place)
         made.furnish(names)
-        _add_what_is_of_others(made)
+        _add_job(made, "own", {})
+        _add_job_of_another_cluster(made, "a" * 16)
         try:
             for name in names:
                 made.start(name)
             for name in names:
                 made.nodes[name].ready()
             until(lambda: _all_vote(made), "all nodes vote", SECONDS)
+            _add_job_of_another_cluster(made, "b" * 16)  # the first is for the list, this one for the watch
             yield made
             made.judge()
         finally:
@@ -226,11 +228,14 @@ def _all_vote(made: World) -> bool:
     return len(members) == len(made.nodes) and all(each["Voter"] for each in members)
 
 
-def _add_what_is_of_others(made: World) -> None:
-    """Add a Job of another installation, and one without our labels. Neither is started."""
-    for name, labels in (("others", {CLUSTER: "0123456789abcdef", "slimfaas-job-element-id": "a" * 16}), ("own", {})):
-        job = {"metadata": {"name": name, "labels": labels}, "spec": {"suspend": True, "template": TEMPLATE}}
-        assert made.admin.post(f"/apis/batch/v1/namespaces/{made.namespace}/jobs", job).status == 201
+def _add_job_of_another_cluster(made: World, run: str) -> None:
+    """Add a Job that only the cluster's id tells from an orphan of this service."""
+    _add_job(made, f"quick-slimfaas-job-{run}", {CLUSTER: "0123456789abcdef", RUN: run, JOB: "quick"})
+
+
+def _add_job(made: World, name: str, labels: Mapping[str, str]) -> None:
+    job = {"metadata": {"name": name, "labels": labels}, "spec": {"suspend": True, "template": TEMPLATE}}
+    assert made.admin.post(f"/apis/batch/v1/namespaces/{made.namespace}/jobs", job).status == 201
 
 
 def after(seconds: float) -> None:

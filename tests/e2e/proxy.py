@@ -16,6 +16,7 @@ import re
 import socket
 import ssl
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -24,15 +25,20 @@ from typing import Any, Final
 from tests.cluster.control_plane import ControlPlane
 
 ANSWER_SECONDS: Final = 120.0
+RETRY_AFTER_SECONDS: Final = 2
 PIECE: Final = 65536
 GONE: Final = (OSError, http.client.HTTPException)
 _OF_THE_CONNECTION: Final = frozenset({"host", "connection", "transfer-encoding", "content-length", "accept-encoding"})
 
 
 class Rule:
-    """What happens to a matching request. `met`: one has come. `done`: the API server has answered it."""
+    """What happens to a matching request. `met`: one has come. `done`: the API server has answered it.
+
+    `met_at`: when each has come, in monotonic seconds.
+    """
 
     def __init__(self, times: int = 1) -> None:
+        self.met_at: list[float] = []
         self.left = times
         self.met = threading.Event()
         self.done = threading.Event()
@@ -110,6 +116,7 @@ class Proxy:
             for rule, its_method, its_path, its_body in self._rules:
                 if rule.left and method == its_method and its_path.search(path) and its_body.encode() in body:
                     rule.left -= 1
+                    rule.met_at.append(time.monotonic())
                     return rule
         return None
 
@@ -214,7 +221,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(len(content)))
         if status == http.client.TOO_MANY_REQUESTS:
-            self.send_header("Retry-After", "1")
+            self.send_header("Retry-After", str(RETRY_AFTER_SECONDS))
         self.end_headers()
         self.wfile.write(content)
 

@@ -6,6 +6,7 @@ At the end of each test, `recorder` checks what must always hold against what th
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,7 +18,7 @@ from tests.cluster.control_plane import ControlPlane
 from tests.deploy.nodes import until
 from tests.e2e.misfortunes import SECONDS, TEMPLATE, World, after, world
 from tests.e2e.pods_of_slimfaas import await_account
-from tests.e2e.proxy import Hold, HoldAnswer, LoseAnswer, Refuse
+from tests.e2e.proxy import RETRY_AFTER_SECONDS, Hold, HoldAnswer, LoseAnswer, Refuse, Rule
 
 ALONE: Final = ["node-0"]
 THREE: Final = ["node-0", "node-1", "node-2"]
@@ -34,6 +35,14 @@ def one(plane: ControlPlane, tmp_path: Path) -> Iterator[World]:
 def three(plane: ControlPlane, tmp_path: Path) -> Iterator[World]:
     with world(plane, tmp_path, THREE) as made:
         yield made
+
+
+def _held_up(service: World, job: str, method: str, body: str = "") -> tuple[str, Hold]:
+    """Trigger a run, and hold back its first such request."""
+    held = service.proxy.rule(Hold(), method, "/jobs", body)
+    run = service.trigger(job)
+    assert held.met.wait(SECONDS)
+    return run, held
 
 
 # The connection to the API server -------------------------------------------------------------------------------------
@@ -68,11 +77,13 @@ def test_a_watch_that_falls_silent_is_not_believed_for_ever(one: World) -> None:
     silence.let_go()
 
 
-@pytest.mark.parametrize("status", [429, 500])
-def test_what_is_refused_for_now_is_asked_for_again(one: World, status: int) -> None:
-    for method in ("POST", "PATCH"):
-        one.proxy.rule(Refuse(status, 2), method, "/jobs")
-    one.until_status("Succeeded", *[one.trigger("quick") for _ in range(3)])
+@pytest.mark.parametrize(("status", "pause_seconds"), [(429, RETRY_AFTER_SECONDS), (500, 1)])
+def test_what_is_refused_for_now_is_asked_for_again_after_a_pause(one: World, status: int, pause_seconds: int) -> None:
+    refusals = [one.proxy.rule(Refuse(status, 2), method, "/jobs") for method in ("POST", "PATCH")]
+    one.until_status("Succeeded", one.trigger("quick"))
+    for refusal in refusals:
+        first, second = refusal.met_at
+        assert second - first >= pause_seconds
 
 
 @pytest.mark.parametrize("method", ["POST", "PATCH"])
@@ -87,9 +98,7 @@ def test_what_was_done_and_never_answered_is_done_once(one: World, method: str) 
 
 
 def test_a_node_that_dies_between_commit_and_create_creates_it_in_its_next_life(one: World) -> None:
-    held = one.proxy.rule(Hold(), "POST", "/jobs")
-    run = one.trigger("brief")
-    assert held.met.wait(SECONDS)
+    run, held = _held_up(one, "brief", "POST")
     one.kill("node-0")
     one.start("node-0")
     one.until_status("Succeeded", run)
@@ -98,18 +107,32 @@ def test_a_node_that_dies_between_commit_and_create_creates_it_in_its_next_life(
     assert held.status == 409, "its name is taken"
 
 
-def test_a_node_that_dies_between_create_and_record_finds_what_it_created(one: World) -> None:
-    held = one.proxy.rule(HoldAnswer(), "POST", "/jobs")
-    run = one.trigger("brief")
+def _kill_between_create_and_record(service: World) -> tuple[str, str]:
+    """Kill the leader when a Job exists, but neither its answer nor a watch has told so. Returns the run and uid."""
+    service.until_status("Succeeded", service.trigger("quick"))  # so it watches
+    leader = service.leader()
+    service.proxy.fall_silent()
+    held = service.proxy.rule(HoldAnswer(), "POST", "/jobs")
+    run = service.trigger("brief")
     assert held.done.wait(SECONDS)
-    created = one.job(run)
-    one.kill("node-0")
+    uid = _uid(service, run)
+    assert ("RunBound", run) not in service.log()
+    service.proxy.speak()  # for new watches only
+    service.kill(leader)
+    return run, uid
+
+
+def _uid(service: World, run: str) -> str:
+    job = service.job(run)
+    assert job is not None
+    return str(job["metadata"]["uid"])
+
+
+def test_a_node_that_dies_between_create_and_record_finds_what_it_created(one: World) -> None:
+    run, uid = _kill_between_create_and_record(one)
     one.start("node-0")
     one.until_status("Succeeded", run)
-    job = one.job(run)
-    assert created is not None
-    assert job is not None
-    assert job["metadata"]["uid"] == created["metadata"]["uid"]
+    assert _uid(one, run) == uid
 
 
 @contextmanager
@@ -165,9 +188,7 @@ def test_a_time_to_live_that_is_shorter_than_the_outage_takes_no_outcome_away(on
 
 
 def test_another_leader_creates_what_the_one_that_died_had_not(three: World) -> None:
-    held = three.proxy.rule(Hold(), "POST", "/jobs")
-    run = three.trigger("brief")
-    assert held.met.wait(SECONDS)
+    run, held = _held_up(three, "brief", "POST")
     three.kill(three.leader())
     three.until_status("Succeeded", run)
     held.let_go()
@@ -176,17 +197,13 @@ def test_another_leader_creates_what_the_one_that_died_had_not(three: World) -> 
 
 
 def test_another_leader_binds_what_the_one_that_died_had_created(three: World) -> None:
-    held = three.proxy.rule(HoldAnswer(), "POST", "/jobs")
-    run = three.trigger("brief")
-    assert held.done.wait(SECONDS)
-    three.kill(three.leader())
+    run, uid = _kill_between_create_and_record(three)
     three.until_status("Succeeded", run)
+    assert _uid(three, run) == uid
 
 
 def test_a_release_of_a_leader_that_died_starts_nothing_after_a_delete(three: World) -> None:
-    held = three.proxy.rule(Hold(), "PATCH", "/jobs", RELEASE)
-    run = three.trigger("long")
-    assert held.met.wait(SECONDS)
+    run, held = _held_up(three, "long", "PATCH", RELEASE)
     # Nobody else may release it before it is deleted.
     three.proxy.rule(Refuse(500, 1 << 30), "PATCH", "/jobs", RELEASE)
     three.kill(three.leader())
@@ -200,10 +217,33 @@ def test_a_release_of_a_leader_that_died_starts_nothing_after_a_delete(three: Wo
 # Requests that arrive late --------------------------------------------------------------------------------------------
 
 
+def test_creates_and_releases_of_a_dead_leader_that_arrive_a_minute_late_change_nothing(three: World) -> None:
+    running, ended, deleted = (
+        dict([_held_up(three, job, "POST"), _held_up(three, job, "PATCH", RELEASE)])
+        for job in ("long", "quick", "brief")
+    )
+    a_minute_later = time.monotonic() + 60
+    three.proxy.rule(Refuse(500, 1 << 30), "PATCH", "/jobs/brief", RELEASE)  # they are deleted before they start
+    three.kill(three.leader())
+    three.until_status("Running", *running)
+    three.until_status("Succeeded", *ended)
+    for run in deleted:
+        three.delete(run)
+    until(lambda: all(map(three.is_swept, deleted)), "their names are free", SECONDS)
+    after(max(0, a_minute_later - time.monotonic()))
+
+    late = [*running.values(), *ended.values(), *deleted.values()]
+    for held in late:
+        held.let_go()
+        assert held.done.wait(SECONDS)
+    assert [held.status for held in late] == [409, 200, 409, 200, 201, 404]
+    until(lambda: all(map(three.is_swept, deleted)), "the late Job is swept", SECONDS)
+    found = [(three.status(run), len(three.pods(run))) for run in (*running, *ended)]
+    assert found == 2 * [("Running", 1)] + 2 * [("Succeeded", 1)]
+
+
 def test_a_create_that_arrives_after_the_delete_starts_nothing_and_is_swept(one: World) -> None:
-    held = one.proxy.rule(Hold(), "POST", "/jobs")
-    run = one.trigger("long")
-    assert held.met.wait(SECONDS)
+    run, held = _held_up(one, "long", "POST")
     one.delete(run)
     held.let_go()
     assert held.done.wait(SECONDS)
@@ -211,9 +251,7 @@ def test_a_create_that_arrives_after_the_delete_starts_nothing_and_is_swept(one:
 
 
 def test_a_create_that_arrives_after_the_end_of_its_run_starts_nothing_and_is_swept(one: World) -> None:
-    held = one.proxy.rule(Hold(), "POST", "/jobs")
-    run = one.trigger("quick")
-    assert held.met.wait(SECONDS)
+    run, held = _held_up(one, "quick", "POST")
     one.until_status("Succeeded", run)  # through another request, after this one had timed out
     assert one.admin.request("DELETE", f"{one.job_path(run)}?propagationPolicy=Background").status == 200
     until(lambda: one.is_swept(run), "its name is free", SECONDS)
@@ -225,9 +263,7 @@ def test_a_create_that_arrives_after_the_end_of_its_run_starts_nothing_and_is_sw
 
 
 def test_a_release_that_arrives_after_the_end_of_its_run_finds_nothing_to_release(one: World) -> None:
-    held = one.proxy.rule(Hold(), "PATCH", "/jobs", RELEASE)
-    run = one.trigger("quick")
-    assert held.met.wait(SECONDS)
+    run, held = _held_up(one, "quick", "PATCH", RELEASE)
     one.until_status("Succeeded", run)
     assert one.admin.request("DELETE", f"{one.job_path(run)}?propagationPolicy=Background").status == 200
     until(lambda: one.is_swept(run), "its Job is gone", SECONDS)
@@ -343,11 +379,16 @@ def test_a_pod_that_is_evicted_is_an_attempt(one: World) -> None:
 def test_a_quota_holds_a_run_up_for_as_long_as_it_is_exceeded(one: World) -> None:
     quotas = f"/api/v1/namespaces/{one.namespace}/resourcequotas"
     metadata = {"name": "none", "namespace": one.namespace}
-    quota = {"metadata": metadata, "spec": {"hard": {"count/jobs.batch": "2"}}}  # two Jobs of others exist
+    quota = {"metadata": metadata, "spec": {"hard": {"count/jobs.batch": "3"}}}  # three Jobs of others exist
     assert one.admin.post(quotas, quota).status == 201
     until(lambda: "used" in one.admin.get(f"{quotas}/none").body.get("status", {}), "it is counted")
+    creations = one.proxy.rule(Rule(times=3), "POST", "/jobs")
     run = one.trigger("quick")
     until(lambda: "exceeded quota" in one.why(run), "it says why it waits", SECONDS)
+    until(lambda: len(creations.met_at) == 3, "it is tried again", SECONDS)
+    first, second, third = creations.met_at
+    assert second - first >= 1
+    assert third - second >= 2
     assert one.admin.request("DELETE", f"{quotas}/none").status == 200
     one.until_status("Succeeded", run)
 

@@ -108,7 +108,7 @@ def test_a_queue_is_read_at_once_however_many_came_and_went_behind_its_first() -
         order.join(ordinal, run_of(ordinal))
     begun = time.process_time()
     assert list(order.after(-1)) == [0, last]
-    assert [run for runs in order.runs() for run in runs] == [run_of(0), run_of(last)]
+    assert [order.run_at(ordinal) for ordinal in order.after(-1)] == [run_of(0), run_of(last)]
     assert time.process_time() - begun < 0.01
 
 

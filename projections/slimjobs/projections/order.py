@@ -150,16 +150,6 @@ class QueueOrder:
         return RunId(bytes(self._ids[ordinal >> CHUNK_BITS][start : start + RUN_ID_BYTES]))
 
     # Chunks are created in order, so `_masks` is sorted. It has only few of them when most runs have left.
-
-    def runs(self) -> Iterator[list[RunId]]:
-        """All runs in order, one list per chunk."""
-        for chunk, mask in self._masks.items():
-            ids = bytes(self._ids[chunk])
-            runs = [RunId(ids[start : start + RUN_ID_BYTES]) for start in range(0, len(ids), RUN_ID_BYTES)]
-            if mask != (1 << len(runs)) - 1:
-                runs = [run for offset, run in enumerate(runs) if mask >> offset & 1]
-            yield runs
-
     def after(self, ordinal: int) -> Iterator[int]:
         """The higher ordinals, in order; all of them for -1."""
         start = ordinal >> CHUNK_BITS

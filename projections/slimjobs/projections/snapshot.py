@@ -146,16 +146,7 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
         (_Table.QUEUE, _queue_rows(state)),
     ):
         yield from _cut(table, rows)
-    for name in sorted(state.queues):
-        for runs in state.queues[name].order.runs():
-            for start in range(0, len(runs), _BLOCK_ROWS):
-                some = runs[start : start + _BLOCK_ROWS]
-                packed = list(map(state.queued.__getitem__, some))
-                queued = list(zip(some, packed, strict=True))
-                if sum(map(len, packed)) <= FRAME_BYTES:
-                    yield _Table.QUEUED, queued
-                else:
-                    yield from _cut(_Table.QUEUED, queued, 1)
+    yield from _queued_blocks(state)
     yield from _cut(_Table.ACTIVE, state.active.values(), 1)
     yield from _cut(_Table.FINISHED, map(encoded_finished, state.finished.values()), 1)
     yield from _cut(_Table.DELETED, state.deleted.values())
@@ -164,6 +155,16 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
     yield from _cut(_Table.REFUSED, sorted(state.refused.items()))
     yield from _cut(_Table.TROUBLE, sorted(state.troubles.items()))
     yield from _cut(_Table.SCHEDULE, state.schedules.by_id.values(), 1)
+
+
+# The table's own order is the log's, and so also that of each queue. Looking runs up queue by queue misses the cache.
+def _queued_blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
+    rows, sizes = iter(state.queued.items()), map(len, state.queued.values())
+    while some := list(islice(rows, _BLOCK_ROWS)):
+        if sum(islice(sizes, _BLOCK_ROWS)) <= FRAME_BYTES:
+            yield _Table.QUEUED, some
+        else:
+            yield from _cut(_Table.QUEUED, some, 1)
 
 
 # A block is in memory whole, and more than once. A caller may give 256 KiB to a run, so what may be long stands alone.

@@ -198,19 +198,24 @@ def _malformed_key(key: IdempotencyKey | None) -> str:
 
 # A request in which its node has found problems will be refused, so its names and texts are forwarded as they came.
 def _malformed_overrides(overrides: Overrides, refused: bool) -> str:
-    resources, names = overrides.resources or Resources(), overrides.depends_on or ()
+    resources = overrides.resources
+    if resources is not None and (wrong := _malformed_resources(resources)):
+        return wrong
+    if refused:
+        return ""
+    if overrides.depends_on and any(map(dependency_name_complaint, overrides.depends_on)):
+        return "a run that depends on what can be no service"
+    names = () if resources is None else (*resources.requests, *resources.limits)
+    texts = "".join((overrides.image or "", *(overrides.args or ()), *names))
+    return "a run with a NUL character" if "\0" in texts else ""
+
+
+def _malformed_resources(resources: Resources) -> str:
     try:
         amounts = [*map(parse_quantity, (*resources.requests.values(), *resources.limits.values()))]
     except QuantityError as error:
         return f"a run with resources that cannot be: {error}"
-    if any(amount.nanos < 0 for amount in amounts):
-        return "a run with less than nothing of a resource"
-    if refused:
-        return ""
-    if any(map(dependency_name_complaint, names)):
-        return "a run that depends on what can be no service"
-    texts = (overrides.image or "", *(overrides.args or ()), *resources.requests, *resources.limits)
-    return "a run with a NUL character" if any("\0" in text for text in texts) else ""
+    return "a run with less than nothing of a resource" if any(amount.nanos < 0 for amount in amounts) else ""
 
 
 def _too_long(text: str, what: str, most: int) -> str:

@@ -16,6 +16,8 @@
 .DELETE_ON_ERROR:
 MAKEFLAGS += --no-builtin-rules
 .DEFAULT_GOAL := help
+# Tests start hundreds of processes. Without cached bytecode each takes half a second longer, and more memory.
+unexport PYTHONDONTWRITEBYTECODE
 
 VENV ?= .venv
 BIN := $(VENV)/bin

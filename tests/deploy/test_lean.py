@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from slimjobs.deploy.cli import slimjobs
 CliRunner().invoke(slimjobs, ["serve"], env={"SlimFaas__HttpPort": "no port"})
 import slimjobs.deploy.serve
-print(*(name for name in sys.modules if name.partition(".")[0] in ("kubernetes", "rich", "pygments")))
+print(*(name for name in sys.modules if name.partition(".")[0] in ("kubernetes", "rich", "pygments", "greenlet")))
 import rich.table
 """
 

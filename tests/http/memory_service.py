@@ -89,7 +89,7 @@ class MemoryService:
     def __init__(self) -> None:
         self.index = 0
         self.not_ready = ""
-        self.knows_leader = True
+        self.leads = self.knows_leader = True
         self.measures: Measures | Refusal = Measures((), 0, 0, (0, 0), 0, 0, 0, 0, 0, 0)
         self.cluster = CLUSTER
         self.refusal: Refusal | None = None
@@ -144,7 +144,7 @@ class MemoryService:
 
     @property
     def standing(self) -> Standing:
-        return Standing(3, self.knows_leader, self.knows_leader, self.index, self.index, self.index)
+        return Standing(3, self.leads, self.knows_leader, self.index, self.index, self.index)
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
         self.queries.append(query)

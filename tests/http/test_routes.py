@@ -287,7 +287,7 @@ async def test_all_others_have_their_turn_while_a_long_batch_is_read(service: Me
 async def test_long_batches_are_taken_one_after_the_other_and_short_ones_beside_them(
     service: MemoryService, inside: Client, not_ready: str
 ) -> None:
-    service.gate, service.not_ready = trio.Event(), not_ready
+    service.gate, service.not_ready, service.leads = trio.Event(), not_ready, not not_ready
     async with trio.open_nursery() as nursery:
         for _ in range(3):
             nursery.start_soon(inside.post, "/jobs", LONG_BATCH)
@@ -300,8 +300,9 @@ async def test_long_batches_are_taken_one_after_the_other_and_short_ones_beside_
     assert len(service.commands) == 4
 
 
-async def test_long_batches_do_not_wait_for_each_other_while_nobody_leads(
-    service: MemoryService, inside: Client
+@pytest.mark.parametrize(("leads", "not_ready"), [(False, "no leader is known"), (True, "the disk accepts no writes")])
+async def test_long_batches_do_not_wait_for_each_other_while_nobody_decides(
+    service: MemoryService, inside: Client, leads: bool, not_ready: str
 ) -> None:
     service.gate, without_leader = (first := trio.Event()), trio.Event()
     async with trio.open_nursery() as nursery:
@@ -309,7 +310,8 @@ async def test_long_batches_do_not_wait_for_each_other_while_nobody_leads(
             nursery.start_soon(inside.post, "/jobs", LONG_BATCH)
         await trio.testing.wait_all_tasks_blocked(0.05)
         assert len(service.commands) == 1
-        service.gate, service.knows_leader = without_leader, False
+        service.gate, service.not_ready = without_leader, not_ready
+        service.leads = service.knows_leader = leads
         first.set()
         nursery.start_soon(inside.post, "/jobs", LONG_BATCH)
         await trio.testing.wait_all_tasks_blocked(0.05)

@@ -64,14 +64,20 @@ async def trigger(surface: Surface, asked: Asked, name: str, path: str, key: byt
 async def trigger_batch(surface: Surface, asked: Asked, key: bytes | None, body: bytes) -> Answer:
     """`POST /jobs`: accepts all triggers of a batch or none. Long batches are accepted one after the other."""
     # While nobody leads, each is refused after its own patience, so none may wait for the others.
-    if len(body) > READ_AT_ONCE and surface.service.standing.knows_leader:
+    if len(body) > READ_AT_ONCE and _is_served(surface):
         async with in_turn(surface.long_batches[asked.caller.internal], TURN_SECONDS) as has_turn:
             if not has_turn:
                 reply = Reply(Index(surface.newest_index), NoLeader("other long batches are before it"))
                 return surface.refusal(reply, asked)
-            if surface.service.standing.knows_leader:
+            if _is_served(surface):
                 return await _trigger_batch(surface, asked, key, body)
     return await _trigger_batch(surface, asked, key, body)
+
+
+def _is_served(surface: Surface) -> bool:
+    """Whether a command can expect a decision. A follower forwards it even while it catches up."""
+    standing = surface.service.standing
+    return not surface.service.not_ready if standing.leads else standing.knows_leader
 
 
 async def _trigger_batch(surface: Surface, asked: Asked, key: bytes | None, body: bytes) -> Answer:

@@ -209,8 +209,8 @@ async def _measure() -> list[Row]:
                 "",
             ),
             Row(
-                "  under lasting load, where expiries cannot wait for the end: by processor time, beside the same Jobs",
-                f"{(direct.node + direct.cluster) / (ours.node + ours.cluster):.2f} times",
+                "  beside the same Jobs by processor time, with the expiries: an estimate for lasting load",
+                f"{direct.cluster / (ours.node + ours.cluster):.2f} times",
                 "",
             ),
             *alone,

@@ -24,7 +24,7 @@ LONGEST_MS: Final = 100
 def main() -> list[Row]:
     pauses = [_longest_trigger_ms() for _ in range(ROUNDS)]
     median = statistics.median(pauses)
-    goal = judged(f"at most {LONGEST_MS} ms", median <= LONGEST_MS, "for the state is encoded in one go")
+    goal = judged(f"at most {LONGEST_MS} ms", max(pauses) <= LONGEST_MS, "for the state is encoded in one go")
     shown = f"median {median:.0f} ms, worst {max(pauses):.0f} ms"
     return [Row(f"longest trigger, a snapshot of {QUEUED:,} runs meanwhile", shown, goal)]
 

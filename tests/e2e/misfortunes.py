@@ -193,9 +193,10 @@ class World:
     def _until_logged(self, event: str, run: str) -> None:
         until(lambda: (event, run) in self.log(), f"{event} of {run} is in the log", SECONDS)
 
-    def log(self) -> set[tuple[str, str]]:
-        """Every event of a run in a node's log: its type, and the id."""
-        read = slimjobs("log", "cat", "--json", "--directory", str(self.directory(next(iter(self.nodes))))).stdout
+    def log(self, name: str = "") -> set[tuple[str, str]]:
+        """Every event of a run in the log of this node, or of any: its type, and the id."""
+        directory = self.directory(name or next(iter(self.nodes)))
+        read = slimjobs("log", "cat", "--json", "--directory", str(directory)).stdout
         return {(event["Type"], event.get("Id", "")) for event in map(json.loads, read.splitlines())}
 
 

@@ -116,7 +116,7 @@ def _kill_between_create_and_record(service: World) -> tuple[str, str]:
     run = service.trigger("brief")
     assert held.done.wait(SECONDS)
     uid = _uid(service, run)
-    assert ("RunBound", run) not in service.log()
+    assert {event for event, each in service.log(leader) if each == run} == {"RunEnqueued", "RunAdmitted"}
     service.proxy.speak()  # for new watches only
     service.kill(leader)
     return run, uid

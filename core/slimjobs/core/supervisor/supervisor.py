@@ -351,7 +351,7 @@ class Supervisor:
 
 # Effects that were refused together must not come back together. The jitter follows from the run's id, which is random.
 def _retry_seconds(run: RunId, failures: int, asked_seconds: float) -> float:
-    """The pause after this many earlier failures: it doubles, is no shorter than asked for, and up to half longer."""
+    """The pause after this many earlier failures: doubled or as asked for, up to half longer, 30 s at most."""
     least = max(FIRST_RETRY_SECONDS << min(failures, 10), asked_seconds)
     jitter = Entropy(int.from_bytes(run) + failures).below(500) / 1000
     return min(least * (1 + jitter), LAST_RETRY_SECONDS)

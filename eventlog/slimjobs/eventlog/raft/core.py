@@ -90,7 +90,8 @@ class Raft(State):
         """Whether this node follows a known leader."""
         return self.role is Role.FOLLOWER and self.leader != NOBODY
 
-    # A leader streams entries before it announces their commit, so load alone does not make a follower lack any.
+    # A leader streams entries before it announces their commit, so a follower lacks some only if it was away, or
+    # if its disk is a whole window of appends behind.
     @property
     def is_caught_up(self) -> bool:
         """Whether this node has committed an entry of this term, and has all that it knows to be committed."""

@@ -50,6 +50,7 @@ test: $(VENV)/.tools
 
 soak: export SLIMJOBS_SOAK := 1
 soak: test
+	$(BIN)/python -m pytest tests/e2e/openapi
 
 sim: $(VENV)/.tools
 	$(BIN)/python -m tests.simulation.run --seeds $(SEEDS) --first $(FIRST) $(ARGS)

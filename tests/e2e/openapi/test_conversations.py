@@ -1,6 +1,6 @@
 """schemathesis knows only the node's OpenAPI document, makes good and bad requests from it, and checks every answer.
 
-Two processors share the operations. That takes some fifty seconds, nearly all of it to generate the requests; with
+Two processors share the operations. That takes one or two minutes, nearly all of it to generate the requests; with
 `SLIMJOBS_SOAK=1` there are a hundred of each kind. HEAD and OPTIONS, which GET implies, have tests of their own.
 """
 

@@ -2,7 +2,8 @@
 
     python tests/bench/run.py [PART ...]      parts: see PARTS; the default is all of them
 
-Only compare ratios within one run. Numbers from different machines, or from different times, are not comparable.
+Only compare ratios within one run. Numbers from different machines, or from different times, are not comparable. Ratios
+to programs in Go also depend on how Python was built, so the first line names the interpreter.
 """
 
 from __future__ import annotations
@@ -56,6 +57,7 @@ def main() -> None:
     if unknown := [part for part in asked if part not in PARTS]:
         sys.exit(f"no such part: {', '.join(unknown)}; there are {', '.join(PARTS)}")
     sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
+    print(f"Python {sys.version}, {Path(sys.executable).resolve()}", flush=True)
     for number, part in enumerate(asked, 1):
         title, measure = PARTS[part]
         print(f"[{number}/{len(asked)}] {title} ...", file=sys.stderr, flush=True)

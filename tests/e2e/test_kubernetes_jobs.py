@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import socket
 from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any, Final
@@ -34,7 +33,8 @@ from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.nodes import until
-from tests.e2e.kubernetes_jobs import SECONDS, World, shell, told, world_of
+from tests.e2e.kubernetes_jobs import World, shell, told, world_of
+from tests.e2e.webhooks import silent_webhook
 
 NO_UID: Final = "00000000-0000-0000-0000-000000000000"
 BACKGROUND: Final = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}
@@ -185,9 +185,10 @@ async def test_a_release_that_comes_after_the_deletion_starts_nothing(world: Wor
     await hold(world, f"{world.path}/{job.name}")
     assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
     assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Accepted()
+    await world.phase(job, Phase.FAILED)
     await let_go(world, f"{world.path}/{job.name}")
     gone = await world.vanishes(job)
-    assert (gone.phase in (Phase.SUSPENDED, Phase.PENDING), gone.attempts) == (True, ())
+    assert (gone.reason, gone.attempts) == ("DeadlineExceeded", ())
     assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Missing()
     assert await world.pods(job) == []
 
@@ -319,14 +320,14 @@ async def test_a_pod_that_others_keep_from_starting_or_from_ending_names_them(wo
 
 
 async def test_a_deleted_job_is_gone_when_nothing_runs_of_it_any_more(world: World) -> None:
-    job = await world.start(shell("trap '' TERM; sleep 2 & wait; sleep 2"))
+    job = await world.start(shell("trap '' TERM; sleep 3600.5 & wait; wait"))
     await world.phase(job, Phase.RUNNING)
     for _ in range(2):
         assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
     await world.sees(lambda seen: any(each.ending and each.phase is Phase.RUNNING for each in told(seen)))
     gone = await world.vanishes(job)
     assert await world.pods(job) == []
-    assert gone.phase not in (Phase.SUCCEEDED, Phase.FAILED)
+    assert (gone.phase, gone.reason) in ((Phase.PENDING, "Deleted"), (Phase.FAILED, "DeadlineExceeded"))
     assert gone.attempts[0].ended_at_ms is not None
 
 
@@ -381,29 +382,8 @@ async def test_a_quota_is_told_in_the_api_servers_words(world: World) -> None:
 
 
 async def test_a_webhook_that_is_dead_and_may_be_passed_over_keeps_no_job_from_being_created(world: World) -> None:
-    path, api = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations", world.plane.api("admin")
-    rule = {"apiGroups": ["batch"], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["jobs"]}
-    here = {"matchLabels": {"kubernetes.io/metadata.name": world.namespace}}
-    with socket.create_server(("127.0.0.1", 0)) as silent:
-
-        def hook(name: str, seconds: int, policy: str, operator: str) -> Any:
-            selected = {"matchExpressions": [{"key": "probe", "operator": operator}]}
-            who = {
-                "name": f"{name}.example.com",
-                "clientConfig": {"url": f"https://127.0.0.1:{silent.getsockname()[1]}"},
-            }
-            when = {"rules": [rule], "namespaceSelector": here, "objectSelector": selected}
-            how = {"timeoutSeconds": seconds, "failurePolicy": policy, "sideEffects": "None"}
-            return {**who, **when, **how, "admissionReviewVersions": ["v1"]}
-
-        hooks = [hook("probe", 1, "Fail", "Exists"), hook("dead", 12, "Ignore", "DoesNotExist")]
-        assert (await world.admin("POST", path, {"metadata": {"name": "dead"}, "webhooks": hooks})).status == 201
-        template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "a", "image": "a"}]}}
-        probe = {"metadata": {"generateName": "probe-", "labels": {"probe": ""}}, "spec": {"template": template}}
-        jobs = f"{world.path}?dryRun=All"
-        await trio.to_thread.run_sync(until, lambda: api.post(jobs, probe).status == 500, "it is asked", SECONDS)
+    with silent_webhook(world.plane.api("admin"), world.namespace, "jobs", 12):
         await world.create(shell("true"))
-        await world.admin("DELETE", f"{path}/dead")
 
 
 async def test_nothing_is_created_in_a_namespace_that_is_about_to_go(world: World) -> None:

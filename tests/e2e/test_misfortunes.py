@@ -19,6 +19,8 @@ from tests.deploy.nodes import until
 from tests.e2e.misfortunes import SECONDS, TEMPLATE, World, after, world
 from tests.e2e.pods_of_slimfaas import await_account
 from tests.e2e.proxy import RETRY_AFTER_SECONDS, Hold, HoldAnswer, LoseAnswer, Refuse, Rule
+from tests.e2e.recorder import RUN
+from tests.e2e.webhooks import silent_webhook
 
 ALONE: Final = ["node-0"]
 THREE: Final = ["node-0", "node-1", "node-2"]
@@ -240,6 +242,42 @@ def test_creates_and_releases_of_a_dead_leader_that_arrive_a_minute_late_change_
     until(lambda: all(map(three.is_swept, deleted)), "the late Job is swept", SECONDS)
     found = [(three.status(run), len(three.pods(run))) for run in (*running, *ended)]
     assert found == 2 * [("Running", 1)] + 2 * [("Succeeded", 1)]
+
+
+def test_a_delete_waits_for_a_pod_whose_creation_is_under_way(one: World) -> None:
+    one.until_status("Running", one.trigger("long"))
+    with silent_webhook(one.admin, one.namespace, "pods", 30) as webhook:
+        run, following = one.trigger("long"), one.trigger("long")
+        with webhook.accept()[0]:
+            assert one.node.client.request("DELETE", f"/job/long/{run}").status == 202
+            assert one.status(following) == "Queued"
+    one.until_status("Running", following)
+    one.deleted[run] = one.recorder.revision()
+    until(lambda: one.is_swept(run), "nothing of it is there", SECONDS)
+
+
+def test_a_release_that_arrives_in_the_middle_of_a_delete_starts_nothing(one: World) -> None:
+    run, release = _held_up(one, "long", "PATCH", RELEASE)
+    one.proxy.rule(Refuse(500, 1 << 30), "PATCH", "/jobs", RELEASE)
+    deletion = one.proxy.rule(Hold(), "DELETE", "/jobs")
+    one.kill("node-0")
+    one.start("node-0")
+    assert one.node.client.request("DELETE", f"/job/long/{run}").status == 202
+    assert deletion.met.wait(SECONDS)
+    release.let_go()
+    until(lambda: "DeadlineExceeded" in str(one.job(run)) or bool(one.pods(run)), "it is acted upon", SECONDS)
+    deletion.let_go()
+    until(lambda: one.is_swept(run), "nothing of it is there", SECONDS)
+    assert not [each for each in one.recorder.until_even() if each.kind == "Pod" and each.label(RUN) == run]
+    one.deleted[run] = one.recorder.revision()
+
+
+def test_a_run_is_deleted_though_a_policy_dictates_its_deadline(one: World) -> None:
+    with _policy(one, "activeDeadlineSeconds", 3600):
+        run = one.trigger("long")
+        one.until_status("Running", run)
+        one.delete(run)
+        until(lambda: one.is_swept(run), "nothing of it is there", SECONDS)
 
 
 def test_a_create_that_arrives_after_the_delete_starts_nothing_and_is_swept(one: World) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import copy
 import itertools
 import re
+import signal
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from datetime import datetime
@@ -45,6 +46,11 @@ class Namespace:
 
     def jobs(self) -> dict[str, Mapping[str, Any]]:
         return {each["metadata"]["name"]: each for each in self.api.get(self.path("batch", "jobs")).body["items"]}
+
+    def running_pods(self, job: str) -> list[str]:
+        """The names of the running pods of all Jobs that had this name."""
+        query = f"labelSelector=job-name={job}&fieldSelector=status.phase=Running"
+        return [each["metadata"]["name"] for each in self.api.get(f"{self.path('', 'pods')}?{query}").body["items"]]
 
     def may_all_expire(self) -> bool:
         """Whether every Job has the time to live of its definition."""
@@ -172,21 +178,25 @@ def test_a_job_that_somebody_replaces_while_it_runs_keeps_its_slot_until_the_new
         running.until_status("slow", run, "Running")
         name = f"slow-slimfaas-job-{run}"
         path, written = namespace.path("batch", "jobs", name), namespace.jobs()[name]
+        [old_pod], other = namespace.running_pods(name), running.trigger("slow")
+        running.signal(signal.SIGSTOP)  # or it may delete the new Job before that has a pod
         assert namespace.api.request("DELETE", f"{path}?propagationPolicy=Background").status == 200
         until(lambda: name not in namespace.jobs(), "it is gone")
-        # As `kubectl replace --force` makes it anew; it is held, so that it can be looked at.
-        metadata = {"name": name, "labels": written["metadata"]["labels"], "finalizers": ["example.com/held"]}
+        # As `kubectl replace --force` makes it anew.
+        metadata = {"name": name, "labels": written["metadata"]["labels"]}
         pod = written["spec"]["template"]
         for labels in (metadata["labels"], pod["metadata"]["labels"]):
             for label in [each for each in labels if each.endswith(("controller-uid", "io/job-name"))]:
                 del labels[label]
         namespace.post("batch", "jobs", {"metadata": metadata, "spec": {"template": pod}})
-        other = running.trigger("slow")
+        until(lambda: len(namespace.running_pods(name)) == 2, "both run")
+        running.signal(signal.SIGCONT)
         until(lambda: "deletionTimestamp" in namespace.jobs()[name]["metadata"], "it is deleted", SECONDS)
-        pods = namespace.path("", "pods")
-        until(lambda: namespace.api.get(pods).body["items"] == [], "nothing runs of either", SECONDS)
-        assert running.row("slow", other)["Status"] == "Queued"
-        assert namespace.api.request("PATCH", path, {"metadata": {"finalizers": []}}).status == 200
+        namespace.api.request("DELETE", f"{namespace.path('', 'pods', old_pod)}?gracePeriodSeconds=0")
+        until(lambda: old_pod not in namespace.running_pods(name), "the old pod is gone")
+        assert (running.row("slow", other)["Status"], len(namespace.running_pods(name))) == ("Queued", 1)
+        until(lambda: running.row("slow", other)["Status"] != "Queued", "the slot is free", SECONDS)
+        assert namespace.running_pods(name) == []
         running.until_status("slow", other, "Running")
         assert "replaced from outside" in slimjobs("show", f"slow/{run}", "--url", running.url).stdout
 

@@ -61,6 +61,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
         (f"{SERVICES}::test_nothing_starts_on_what_is_being_put_to_sleep",),
     ),
     Mutant(
+        "job-is-deleted-while-its-pod-is-being-created",
+        "core/orchestrators/kubernetes/fencing.py",
+        "        return await self._await_controller(name, uid) if _is_awaited(job, uid) else None",
+        "        return None",
+        (
+            "core/orchestrators/kubernetes/test_fencing.py"
+            "::test_a_job_is_not_deleted_before_its_controller_has_confirmed",
+        ),
+    ),
+    Mutant(
         "job-is-gone-though-its-pod-was-not-heard-of",
         "core/orchestrators/kubernetes/view.py",
         "        if live.told.phase not in FINAL and not live.knows_all_pods:",

@@ -61,7 +61,10 @@ class Expire(msgspec.Struct, frozen=True, tag=True):
 
 
 class Delete(msgspec.Struct, frozen=True, tag=True):
-    """Delete the object, after everything that still runs of it has ended (Kubernetes' foreground deletion)."""
+    """Delete the object, after everything that still runs of it has ended (Kubernetes' foreground deletion).
+
+    Once this is accepted, the object starts nothing more (decision 0063). It may fail before it is gone.
+    """
 
     run: RunId
     name: str

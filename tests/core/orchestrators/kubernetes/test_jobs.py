@@ -63,12 +63,6 @@ MERGE = "application/merge-patch+json"
 ASKED = Job(NAME, CLUSTER, RUN, "fibonacci", "", Definition(image="a"))
 RELEASE, EXPIRE = Release(RUN, NAME, UID), Expire(RUN, NAME, UID, 60)
 DELETE, GIVE_UP = Delete(RUN, NAME, UID), GiveUp(RUN, NAME, UID)
-OPTIONS = {
-    "apiVersion": "v1",
-    "kind": "DeleteOptions",
-    "propagationPolicy": "Foreground",
-    "preconditions": {"uid": UID},
-}
 
 
 @pytest.fixture
@@ -88,6 +82,11 @@ def no_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("no_proxy", "127.0.0.1")
 
 
+def remove_job(api: SmallApi) -> None:
+    for method in ("GET", "PATCH", "DELETE"):
+        api.answers[method, f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
+
+
 def patch(metadata: Mapping[str, object], **spec: object) -> tuple[str, str, Any]:
     return "PATCH", MERGE, {"metadata": {"uid": UID, **metadata}, "spec": spec}
 
@@ -102,7 +101,6 @@ def patch(metadata: Mapping[str, object], **spec: object) -> tuple[str, str, Any
         (EXPIRE, patch({}, ttlSecondsAfterFinished=60)),
         (Expire(RUN, NAME, UID, 1 << 40), patch({}, ttlSecondsAfterFinished=(1 << 31) - 1)),
         (GIVE_UP, patch({}, activeDeadlineSeconds=1)),
-        (DELETE, ("DELETE", "application/json", OPTIONS)),
     ],
 )
 async def test_an_effect_is_one_request_for_the_object_of_its_uid(
@@ -142,8 +140,7 @@ async def test_a_pod_template_that_is_none_is_not_even_sent(api: SmallApi, jobs:
 async def test_an_object_is_missing_only_when_nothing_runs_of_it(
     api: SmallApi, jobs: KubernetesJobs, effect: Effect, outcome: object
 ) -> None:
-    method = "DELETE" if effect is DELETE else "PATCH"
-    api.answers[method, f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
+    remove_job(api)
     api.answers["GET", PODS] = listing(pod_json("Running", container(running())))
     assert await jobs.carry_out(effect) == outcome
     api.answers["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
@@ -153,7 +150,7 @@ async def test_an_object_is_missing_only_when_nothing_runs_of_it(
 
 
 async def test_pods_that_were_left_behind_do_not_count_as_deleted(api: SmallApi, jobs: KubernetesJobs) -> None:
-    api.answers["DELETE", f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
+    remove_job(api)
     pod: dict[str, Any] = {**pod_json("Running", container(running()))}
     pod["metadata"] = {**pod["metadata"], "ownerReferences": []}
     api.answers["GET", PODS] = listing(pod)

@@ -1,7 +1,7 @@
 """Runs jobs on Kubernetes: the port `Orchestrator`, with a Job for each run.
 
-Every request names the uid of its object, and is harmless however late it arrives. So there are no locks and no checks
-beforehand, and a request without an answer can simply be repeated.
+Every request names the uid of its object, and is harmless however late it arrives. So there are no locks, and a
+request without an answer can simply be repeated.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import trio
 
 from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Answer, Api, NoAnswer
 from slimjobs.core.orchestrators.kubernetes.attempts import OVER
+from slimjobs.core.orchestrators.kubernetes.fencing import Fences
 from slimjobs.core.orchestrators.kubernetes.manifest import TemplateUnusable, manifest
 from slimjobs.core.orchestrators.kubernetes.objects import (
     LONGEST_TTL_SECONDS,
@@ -60,6 +61,7 @@ class KubernetesJobs:
         self._api = api
         self._namespace = namespace
         self._nursery = nursery
+        self._fences = Fences(api, namespace)
         self._output_readers = trio.Semaphore(OUTPUTS_AT_ONCE)
 
     async def carry_out(self, effect: Effect) -> Outcome:
@@ -112,6 +114,8 @@ class KubernetesJobs:
         return await self._changed(effect, await self._api.call("PATCH", path, body, content_type=MERGE_PATCH))
 
     async def _delete(self, effect: Delete) -> Outcome:
+        if (not_yet := await self._fences.fence(effect.name, effect.uid)) is not None:
+            return not_yet
         options = {
             "apiVersion": "v1",
             "kind": "DeleteOptions",

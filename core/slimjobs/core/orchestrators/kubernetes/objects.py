@@ -139,6 +139,8 @@ LONGEST_TTL_SECONDS: Final = (1 << 31) - 1
 clusters give a shorter TTL to Jobs without one.
 """
 
+JOB_CONTROLLER: Final = "kubernetes.io/job-controller"
+
 
 class JobSpec(msgspec.Struct, frozen=True, rename="camel"):
     """The desired state of a Job."""
@@ -146,6 +148,8 @@ class JobSpec(msgspec.Struct, frozen=True, rename="camel"):
     suspend: bool = False
     parallelism: int = 1
     backoff_limit: int = 6
+    active_deadline_seconds: int | None = None
+    managed_by: str = JOB_CONTROLLER
     ttl_seconds_after_finished: int = LONGEST_TTL_SECONDS
     template: PodTemplate = PodTemplate()
 

@@ -1,0 +1,116 @@
+"""Stops a Job from creating pods, before it is deleted (decision 0063).
+
+Kubernetes deletes a Job without asking its controller, which may be creating a pod at that moment. That pod would start
+after the Job is gone. So the Job first gets a deadline that has already passed. Its controller works on a Job one pass
+at a time: when it reports the failure, it has deleted every pod that it created, and creates no other.
+"""
+
+from __future__ import annotations
+
+from contextlib import aclosing
+from typing import Final
+
+import msgspec
+import structlog
+import trio
+
+from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Answer, Api, refusal
+from slimjobs.core.orchestrators.kubernetes.objects import JOB_CONTROLLER, JobObject, jobs_path
+from slimjobs.core.orchestrators.kubernetes.outcomes import FOR_GOOD, of_change
+from slimjobs.core.orchestrators.kubernetes.watching import All, Beginning, Gone, Kind, Put, list_and_watch
+from slimjobs.core.orchestrators.ports import Missing, Unavailable
+
+CONFIRMATION_SECONDS: Final = 5.0
+"""How long one try waits for the controller."""
+
+WAITS_AT_ONCE: Final = 8
+"""Further deletions find the confirmation at their next try. So a slow controller leaves room for other effects."""
+
+FENCED: Final = "SlimFaas/FencedAtVersion"
+"""An annotation that differs in each try. A controller that has put off its report looks again only after a change."""
+
+_ENDS: Final = frozenset({"FailureTarget", "Failed", "SuccessCriteriaMet", "Complete"})
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
+
+
+class Fences:
+    """Fences the Jobs of a namespace."""
+
+    def __init__(self, api: Api, namespace: str) -> None:
+        self._api = api
+        self._namespace = namespace
+        self._waits = trio.Semaphore(WAITS_AT_ONCE)
+
+    async def fence(self, name: str, uid: str) -> Unavailable | None:
+        """Make sure that this Job creates no more pods. Returns why it must not be deleted yet, or None if it may be.
+
+        Also None if it does not exist, or if admission keeps the deadline from it: it must be possible to stop a run
+        even then. Raises `NoAnswer`.
+        """
+        path = jobs_path(self._namespace, name)
+        job = _job_in(await self._api.call("GET", path))
+        if job is not None and (job.metadata.uid != uid or _has_ended(job)):
+            return None
+        # A suspended Job gets the deadline too, since a release may still be on its way.
+        annotations = {FENCED: "" if job is None else job.metadata.resource_version}
+        patch = {"metadata": {"uid": uid, "annotations": annotations}, "spec": {"activeDeadlineSeconds": 0}}
+        answer = await self._api.call("PATCH", path, patch, content_type=MERGE_PATCH)
+        if (job := _job_in(answer)) is None:
+            return _after_refusal(name, answer)
+        if job.spec.active_deadline_seconds != 0:
+            _warn(name, "a policy has overridden its deadline")
+            return None
+        return await self._await_controller(name, uid) if _is_awaited(job, uid) else None
+
+    async def _await_controller(self, name: str, uid: str) -> Unavailable | None:
+        if self._waits.value > 0:
+            with trio.move_on_after(CONFIRMATION_SECONDS):
+                async with self._waits:
+                    return await self._watch(name, uid)
+        return Unavailable(f"the Job controller has not yet confirmed that {name} creates no more pods")
+
+    async def _watch(self, name: str, uid: str) -> Unavailable | None:
+        kind = Kind(jobs_path(self._namespace), JobObject, fields=f"metadata.name={name}")
+        async with aclosing(list_and_watch(self._api, kind)) as events:
+            while True:
+                match await anext(events):
+                    case Beginning(detail) if detail:
+                        return Unavailable(detail)
+                    case All(jobs) if not any(_is_awaited(job, uid) for job in jobs):
+                        return None
+                    case Put(job) if not _is_awaited(job, uid):
+                        return None
+                    case Gone():
+                        return None
+
+
+def _after_refusal(name: str, answer: Answer) -> Unavailable | None:
+    if isinstance(of_change(name, answer.status, answer.body), Missing):
+        return None
+    reason = str(refusal(answer))
+    if answer.status in FOR_GOOD | {403} or "failed calling webhook" in reason:
+        _warn(name, reason)
+        return None
+    return Unavailable(reason, answer.retry_after or 0.0)
+
+
+def _warn(name: str, reason: str) -> None:
+    _log.warning("cannot stop a Job from creating pods before it is deleted", name=name, reason=reason)
+
+
+def _is_awaited(job: JobObject, uid: str) -> bool:
+    """Whether the Job controller has yet to act on the deadline. That of a suspended Job is inert."""
+    is_worked_on = job.spec.managed_by == JOB_CONTROLLER and not job.spec.suspend
+    return job.metadata.uid == uid and is_worked_on and not _has_ended(job)
+
+
+def _has_ended(job: JobObject) -> bool:
+    return any(each.status == "True" and each.type in _ENDS for each in job.status.conditions)
+
+
+def _job_in(answer: Answer) -> JobObject | None:
+    try:
+        return msgspec.json.decode(answer.body, type=JobObject) if answer.status == 200 else None
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return None

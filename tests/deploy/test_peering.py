@@ -89,6 +89,12 @@ def test_a_guest_asks_for_runs_as_an_external_caller_and_for_nothing_else(said: 
         MessageCodec(trusted=False).decode(message, greeting(PEER, guest=True))
 
 
+def test_a_guest_has_no_session_that_a_leader_would_have_to_remember() -> None:
+    message = encode_letter(Forwarded(PEER, ME, 12, QUESTION.said, "", session=1))
+    with pytest.raises(ValueError, match="guests may not send this Forwarded"):
+        MessageCodec(trusted=False).decode(message, greeting(PEER, guest=True))
+
+
 def test_a_guest_with_a_certificate_may_say_that_it_is_from_inside() -> None:
     message = Forwarded(PEER, ME, 12, Trigger((Requested(RUN, "fib"),), internal=True), "")
     assert MessageCodec(trusted=True).decode(encode_letter(message), greeting(PEER, guest=True)) == message

@@ -75,6 +75,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("core/machine/test_peer_messages.py::test_the_same_request_is_welcome_once_as_long_as_it_waits",),
     ),
     Mutant(
+        "overtaken-request-is-taken",
+        "core/machine/callers.py",
+        "        if not self._arrivals.admit(message):",
+        "        if False:",
+        (
+            "core/machine/test_peer_messages.py"
+            "::test_a_request_that_its_repetition_has_overtaken_is_not_done_after_that_was_refused",
+        ),
+    ),
+    Mutant(
         "request-to-a-reign-that-is-over-is-taken",
         "core/machine/machine.py",
         "message.term in (self._raft.term, 0)",

@@ -54,7 +54,7 @@ class MessageCodec:
 
     def _may_come_from_a_guest(self, message: PeerMessage) -> bool:
         if type(message) is Forwarded:
-            return may_ask(message.said, self._trusted)
+            return not message.session and may_ask(message.said, self._trusted)
         return isinstance(message, Withdrawn)
 
 

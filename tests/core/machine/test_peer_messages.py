@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 
 from slimjobs.core.decide.commands import DIGEST_BYTES, IdempotencyKey, Requested, Trigger
-from slimjobs.core.decide.refusals import Problem
+from slimjobs.core.decide.refusals import NoRoom, Problem
+from slimjobs.core.machine.arrivals import Arrivals
+from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.peer_messages import Forwarded, NotLeading, PeerMessage, Report, malformed, may_ask
@@ -45,6 +47,36 @@ def test_a_request_that_was_meant_for_an_earlier_reign_is_sent_back_and_not_done
     world.run_for(5)
     assert sent_back == [NotLeading(leader.raft.id, sender.raft.id, 99)]
     assert run_of(1) not in world.chronicle.enqueued
+
+
+def test_a_request_that_its_repetition_has_overtaken_is_not_done_after_that_was_refused() -> None:
+    world = three_nodes()
+    leader, asked = the_leader(world), followers(world)[0]
+    room = leader.disk.room
+    for host in world.hosts.values():  # the others have too little room to take over
+        world.tell(host.name, host.disk.grow((0 if host is leader else HEADROOM_BYTES) - host.disk.room))
+    world.run_for(0.1)
+    delayed: list[PeerMessage] = []
+
+    def delays_the_first(message: PeerMessage) -> bool:
+        if delayed or not isinstance(message, Forwarded):
+            return False
+        delayed.append(message)
+        return True
+
+    world.network.loses = delays_the_first
+    assert world.told(asked.name, trigger(1)) == NoRoom()
+    world.tell(leader.name, leader.disk.grow(room))
+    world.tell(leader.name, delayed[0])
+    world.run_for(1)
+    assert run_of(1) not in world.chronicle.enqueued
+
+
+def test_each_process_of_a_follower_has_its_own_order() -> None:
+    arrivals = Arrivals()
+    came = [(500, 502), (100, 102), (500, 503), (100, 101), (0, 2), (0, 1)]
+    taken = [arrivals.admit(Forwarded(A, ME, token, trigger(1), "", Term(1), session)) for session, token in came]
+    assert taken == [True, True, True, False, True, True]
 
 
 DIGEST = bytes(DIGEST_BYTES)

@@ -35,6 +35,7 @@ from slimjobs.core.decide.scheduling import (
 )
 from slimjobs.core.decide.triggering import decide_trigger
 from slimjobs.core.machine.answers import Answers
+from slimjobs.core.machine.arrivals import Arrivals
 from slimjobs.core.machine.inputs import Asked, Called, Now, Token
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.known_problems import KnownProblems
@@ -107,6 +108,7 @@ class Callers:
         self._outbox = outbox
         self._settings = settings
         self._patience_ns = int(settings.patience_seconds * 1e9)
+        self._arrivals = Arrivals()
         self._status_waits: Waits[_StatusWait] = Waits()
         self._deletion_waits: Waits[_DeletionWait] = Waits()
 
@@ -118,7 +120,9 @@ class Callers:
             self.waiting.append(Request(said, now.monotonic_ns + self._patience_ns))
 
     def ask_for_guest(self, message: Forwarded, now: Now) -> None:
-        """The same for a caller of another node. A request that waits here already is ignored."""
+        """The same for a caller of another node. A request that waits here already, or was overtaken, is ignored."""
+        if not self._arrivals.admit(message):
+            return
         token = self._outbox.welcome(message.sender, message.token)
         if token is not None:
             said = message.said

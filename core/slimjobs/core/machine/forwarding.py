@@ -71,7 +71,7 @@ class Forwarding:
         self._heartbeat_ns = settings.election_milliseconds * 100_000
         # Answers may still arrive for requests that this node forwarded before a restart. So its numbers start at
         # another place each time.
-        self._last_number = Entropy(seed).draw() >> 3
+        self._session = self._last_number = Entropy(seed).draw() >> 3
         self._passed: dict[int, _Passed] = {}
         self._numbers: dict[Token, int] = {}
         self._reading: dict[int, _Reading] = {}
@@ -163,10 +163,11 @@ class Forwarding:
 
     def _send(self, number: int, request: Request, leader: NodeId) -> None:
         cause = "" if isinstance(request.said, Asked) else request.said.cause
-        self._outbox.messages.append(Forwarded(self._outbox.node, leader, number, request.wish, cause, self._raft.term))
+        message = Forwarded(self._outbox.node, leader, number, request.wish, cause, self._raft.term, self._session)
+        self._outbox.messages.append(message)
 
     # Messages may be lost. A request that is forwarded again gets another number, and only the answer to that one
-    # counts: the leader handles both copies in order, and may refuse the first and accept the second.
+    # counts: the leader may refuse the first copy and accept the second, never the reverse (see `arrivals`).
     def _repeat(self, now: Now) -> None:
         for number, passed in list(self._passed.items()):
             if passed.again_ns <= now.monotonic_ns < passed.until_ns:

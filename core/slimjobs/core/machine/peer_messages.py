@@ -39,7 +39,8 @@ from slimjobs.projections.backups import BackedSchedule
 class Forwarded(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=False):
     """A request of a caller of the sender, for the leader of this term; 0: for whoever leads.
 
-    Its sender uses a `token` only once. `cause` says who the caller is, for the log.
+    Its sender uses a `token` only once. `cause` says who the caller is, for the log. `session` names the sender's
+    process, whose tokens only grow; 0: they are in no order.
     """
 
     sender: NodeId
@@ -48,6 +49,7 @@ class Forwarded(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=False):
     said: Command | Query
     cause: str
     term: Term = Term(0)
+    session: Natural = 0
 
 
 class Answered(msgspec.Struct, frozen=True, array_like=True, tag=33, gc=False):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from itertools import pairwise
 
 import msgspec
@@ -25,7 +26,7 @@ from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import HandOver, PeersExpected
 from slimjobs.core.machine.machine import BACKLOG
 from slimjobs.core.machine.outputs import StopReason
-from slimjobs.core.machine.peer_messages import Answered, PeerMessage, Piece, PieceWanted
+from slimjobs.core.machine.peer_messages import Answered, Forwarded, PeerMessage, Piece, PieceWanted
 from slimjobs.core.machine.queries import ListRuns, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Create, Job
@@ -36,8 +37,7 @@ from slimjobs.eventlog.raft.messages import Append, TimeoutNow
 from slimjobs.eventlog.transport.greeting import PROTOCOL, Greeting, PeerConnected
 from slimjobs.projections.views import RunDetail, RunPage
 from tests.core.machine.cluster_world import ClusterWorld, Host
-from tests.core.machine.network import Weather
-from tests.core.machine.timeline import MILLISECOND, SECOND
+from tests.core.machine.timeline import SECOND
 from tests.core.machine.world import definition
 
 NAMES = ("node-0", "node-1", "node-2")
@@ -573,18 +573,48 @@ def test_a_deletion_whose_answer_is_lost_was_done_all_the_same() -> None:
     assert len(answers) == 2
 
 
+@contextmanager
+def full_disks(world: ClusterWorld) -> Iterator[None]:
+    """Let the leader refuse new work during the block, because its followers have no room for it."""
+    taken = {host.name: host.disk.room - HEADROOM_BYTES for host in followers(world)}
+    for name, room in taken.items():
+        world.tell(name, world.hosts[name].disk.grow(-room))
+    world.run_for(1.5)
+    yield
+    for name, room in taken.items():
+        world.tell(name, world.hosts[name].disk.grow(room))
+    world.run_for(1.5)
+
+
+def hold_back_the_first(world: ClusterWorld, kind: type[PeerMessage]) -> list[PeerMessage]:
+    """Keep the next message of this kind from arriving. Returns a list into which it is put."""
+    held: list[PeerMessage] = []
+
+    def holds(message: PeerMessage) -> bool:
+        if held or not isinstance(message, kind):
+            return False
+        held.append(message)
+        return True
+
+    world.network.loses = holds
+    return held
+
+
 def test_a_trigger_that_was_refused_is_not_done_later_by_the_same_request_once_more() -> None:
     world = three_nodes()
-    leader, (asked, other) = the_leader(world), followers(world)
-    room = leader.disk.room
-    for host, left in ((leader, 0), (asked, HEADROOM_BYTES), (other, HEADROOM_BYTES)):  # so no other node takes over
-        world.tell(host.name, host.disk.grow(left - host.disk.room))
-    world.run_for(0.1)
-    world.network.weather = Weather((400 * MILLISECOND, 400 * MILLISECOND))
-    world.timeline.after(1300 * MILLISECOND, lambda: world.tell(leader.name, leader.disk.grow(room)))
-    assert world.told(asked.name, trigger(1)) == NoRoom()
-    world.run_for(5)
-    assert run_of(1) not in world.chronicle.enqueued
+    leader, asked = the_leader(world), followers(world)[0]
+    with full_disks(world):
+        held = hold_back_the_first(world, Answered)
+        token = world.call(asked.name, trigger(1))
+        world.run_until(lambda: bool(held))
+    assert isinstance(held[0], Answered)
+    assert held[0].value == NoRoom()
+    repeated = hold_back_the_first(world, Forwarded)
+    world.run_until(lambda: bool(repeated))
+    world.tell(asked.name, *held)  # too late to count
+    world.tell(leader.name, *repeated)
+    world.run_until(lambda: token in world.promises.answers)
+    assert world.value_of(token) == Accepted((run_of(1),))
 
 
 def test_what_is_not_known_to_be_done_is_told_with_an_index_that_is_committed() -> None:

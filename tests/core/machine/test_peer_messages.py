@@ -4,10 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from slimjobs.core.decide.commands import DIGEST_BYTES, IdempotencyKey, Requested, Trigger
+from slimjobs.core.decide.commands import DIGEST_BYTES, Accepted, IdempotencyKey, Requested, Trigger
 from slimjobs.core.decide.refusals import NoRoom, Problem
 from slimjobs.core.machine.arrivals import Arrivals
-from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.peer_messages import Forwarded, NotLeading, PeerMessage, Report, malformed, may_ask
@@ -16,7 +15,15 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.cluster import CheckpointAgreed
 from slimjobs.eventlog.events.definitions import Overrides, Resources
 from slimjobs.eventlog.raft import Index, NodeId, Term
-from tests.core.machine.test_cluster_stories import followers, run_of, the_leader, three_nodes, trigger
+from tests.core.machine.test_cluster_stories import (
+    followers,
+    full_disks,
+    hold_back_the_first,
+    run_of,
+    the_leader,
+    three_nodes,
+    trigger,
+)
 from tests.eventlog.raft.alone import ME, A, B, lead, node_with
 
 AT = Index(7)
@@ -52,21 +59,10 @@ def test_a_request_that_was_meant_for_an_earlier_reign_is_sent_back_and_not_done
 def test_a_request_that_its_repetition_has_overtaken_is_not_done_after_that_was_refused() -> None:
     world = three_nodes()
     leader, asked = the_leader(world), followers(world)[0]
-    room = leader.disk.room
-    for host in world.hosts.values():  # the others have too little room to take over
-        world.tell(host.name, host.disk.grow((0 if host is leader else HEADROOM_BYTES) - host.disk.room))
-    world.run_for(0.1)
-    delayed: list[PeerMessage] = []
-
-    def delays_the_first(message: PeerMessage) -> bool:
-        if delayed or not isinstance(message, Forwarded):
-            return False
-        delayed.append(message)
-        return True
-
-    world.network.loses = delays_the_first
-    assert world.told(asked.name, trigger(1)) == NoRoom()
-    world.tell(leader.name, leader.disk.grow(room))
+    with full_disks(world):
+        delayed = hold_back_the_first(world, Forwarded)
+        assert world.told(asked.name, trigger(1)) == NoRoom()
+    assert isinstance(world.told(leader.name, trigger(2)), Accepted)
     world.tell(leader.name, delayed[0])
     world.run_for(1)
     assert run_of(1) not in world.chronicle.enqueued

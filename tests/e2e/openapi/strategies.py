@@ -58,6 +58,15 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], __: M
             each["Environments"] = _without_repeated_names(each["Environments"])
 
 
+# Otherwise a schedule of "Job" that was deleted at its `Location`, under "job", seems to be lost.
+@schemathesis.hook
+def after_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], response: schemathesis.Response) -> None:
+    """Remember an accepted name as the node does: in lower case."""
+    name = case.path_parameters.get("name")
+    if response.status_code < 300 and isinstance(name, str):
+        case.path_parameters["name"] = name.lower()
+
+
 def _without_repeated_names(variables: Sequence[object]) -> list[object]:
     named = {_name_of(each): each for each in variables if _name_of(each) is not None}
     return [*named.values(), *(each for each in variables if _name_of(each) is None)]

@@ -269,6 +269,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ),
     ),
     Mutant(
+        "founder-that-wrote-only-its-term-is-not-blank",
+        "eventlog/storage/store.py",
+        "state.term <= 1 and",
+        "state.term < 1 and",
+        ("core/machine/test_cluster_disk_faults.py::test_a_cluster_forms_whichever_of_its_first_writes_is_cut_short",),
+    ),
+    Mutant(
         "blank-node-founds-though-it-is-connected-to-a-cluster",
         "core/machine/members.py",
         "all(met.empty for met in self._met.values())",

@@ -24,6 +24,7 @@ from slimjobs.eventlog.raft import (
     Term,
     decode_membership,
 )
+from slimjobs.eventlog.raft.core import FOUNDING_TERM
 from slimjobs.eventlog.storage.batch import footprint
 from slimjobs.eventlog.storage.requests import (
     DiscardSnapshot,
@@ -108,8 +109,8 @@ class ClusterDisk:
 
     @property
     def is_blank(self) -> bool:
-        """Whether there is nothing on the disk."""
-        return not self.log and not self.published and self.hard_state == HardState()
+        """Whether there is nothing on the disk, or only the founder's term, as in `Storage.blank`."""
+        return not self.log and not self.published and self.hard_state in (HardState(), HardState(FOUNDING_TERM))
 
     @property
     def is_full(self) -> bool:

@@ -57,9 +57,11 @@ def published(disk: ClusterDisk, index: int) -> Snapshot:
     return written
 
 
-def test_an_empty_disk_is_blank_and_any_word_on_it_is_not() -> None:
+def test_a_disk_is_blank_until_it_has_more_than_the_term_of_a_founder() -> None:
     assert ClusterDisk(NodeId(1)).start(1).blank
-    assert not disk_with(Persist(Ticket(1), hard_state=HardState(Term(1)))).start(1).blank
+    assert disk_with(Persist(Ticket(1), hard_state=HardState(Term(1)))).start(1).blank
+    assert not disk_with(Persist(Ticket(1), hard_state=HardState(Term(1), NodeId(1)))).start(1).blank
+    assert not disk_with(Persist(Ticket(1), hard_state=HardState(Term(2)))).start(1).blank
 
 
 def test_one_answer_covers_writes_that_follow_each_other() -> None:

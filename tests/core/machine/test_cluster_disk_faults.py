@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import errno
 import gc
+import itertools
 import os
 from collections.abc import Callable, Iterator
 
@@ -22,13 +23,13 @@ from slimjobs.eventlog.raft import Index, Role
 from slimjobs.eventlog.raft.messages import Append, PreVoteRequest, VoteAnswer
 from slimjobs.eventlog.storage import snapshots
 from slimjobs.eventlog.storage.identity import IDENTITY
-from slimjobs.eventlog.storage.requests import SnapshotRefused
+from slimjobs.eventlog.storage.requests import DiskRequest, SnapshotRefused
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, SLOT_OFFSETS
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.projections.views import RunDetail
 from tests.core.machine.chaos import DEFINITIONS, NAMES
-from tests.core.machine.cluster_world import Host
+from tests.core.machine.cluster_world import ClusterWorld, Host
 from tests.core.machine.disk_chaos import DiskChaos
 from tests.core.machine.stored_world import StoredWorld
 from tests.core.machine.telling import run_or_tell, traces
@@ -96,6 +97,40 @@ def fill(world: StoredWorld, host: Host, left: int = 0) -> SimulatedFiles:
     files = world.disk_of(host.name).files
     files.capacity = files.used + left
     return files
+
+
+# Founding -----------------------------------------------------------------------------------------------------------
+
+
+def await_write(world: ClusterWorld, host: Host, number: int) -> bool:
+    """Run until this host's disk has its nth request, from 1. False if the cluster has formed with fewer."""
+    seen: list[DiskRequest] = []
+
+    def has_it() -> bool:
+        seen.extend(request for request in host.disk.pending if request not in seen)
+        return len(seen) >= number
+
+    world.run_until(lambda: has_it() or all_ready(world))
+    return has_it()
+
+
+# The disk in memory is tested too, since most seeds rely on its being like the real storage.
+@pytest.mark.parametrize("kind", [StoredWorld, ClusterWorld])
+@pytest.mark.parametrize("name", NAMES[:2], ids=["founder", "learner"])
+@pytest.mark.parametrize("parts", range(8))
+def test_a_cluster_forms_whichever_of_its_first_writes_is_cut_short(
+    kind: type[ClusterWorld], name: str, parts: int
+) -> None:
+    for number in itertools.count(1):
+        world = kind(NAMES, dict(DEFINITIONS))
+        world.boot_all()
+        if not await_write(world, world.hosts[name], number):
+            break
+        world.crash(name, parts=parts)
+        world.boot(name)
+        agree(world)
+        assert len(world.chronicle.membership.voters) == 3
+    assert number > 3
 
 
 # A disk that fails or stalls ----------------------------------------------------------------------------------------

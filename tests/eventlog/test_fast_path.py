@@ -85,7 +85,10 @@ async def test_news_is_taken_without_a_pass_of_trio(echo: Callable[[int], Echo])
     assert talk.taken > 20 * passes.count > 0
 
 
-async def test_trio_has_its_turn_however_much_there_is_to_take(echo: Callable[[int], Echo]) -> None:
+async def test_trio_has_its_turn_however_much_there_is_to_take(
+    echo: Callable[[int], Echo], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(fast_path, "STAY_SECONDS", LONG)  # or any pause of this process would give trio its turn
     talk = echo(1_000_000)  # a limit, in case the loop never returns
     near, far = socket.socketpair()
     with near, far:

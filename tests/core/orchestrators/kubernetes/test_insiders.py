@@ -81,6 +81,12 @@ async def until(insiders: KubernetesInsiders, address: str, is_inside: bool) -> 
             await trio.sleep(0.01)
 
 
+async def until_watching(insiders: KubernetesInsiders, server: ApiServer) -> None:
+    """Wait until a change has come through the watch. Before that, a jump of the clock would time its request out."""
+    await server.tell("ADDED", 2, **pod("first-change", "10.9.9.9"))
+    await until(insiders, "10.9.9.9", True)
+
+
 async def test_pods_are_known_as_they_come_and_go(tmp_path: Path) -> None:
     server = ApiServer(pod("a"))
     async with insiders_of(server, tmp_path) as insiders:
@@ -99,7 +105,7 @@ async def test_what_is_silent_for_half_a_minute_vouches_for_nobody(
 ) -> None:
     server = ApiServer(pod("a"))
     async with insiders_of(server, tmp_path) as insiders:
-        await until(insiders, ADDRESS, True)
+        await until_watching(insiders, server)
         clock.jump(SILENCE_SECONDS / 2)
         await server.tell("BOOKMARK", 5)
         await server.tell("ADDED", 6, **pod("b", "10.1.1.2"))
@@ -134,7 +140,8 @@ async def test_a_thread_that_was_lost_is_taken_up_with_a_whole_list(
 async def test_a_thread_that_was_lost_confirms_nothing(tmp_path: Path, clock: trio.testing.MockClock) -> None:
     server = ApiServer(pod("a"))
     async with insiders_of(server, tmp_path) as insiders:
-        await until(insiders, ADDRESS, True)
+        await until_watching(insiders, server)
+        assert insiders.has_address(ADDRESS)
         clock.jump(SILENCE_SECONDS - 5)
         server.may_list = False
         await server.tell("ERROR", 3, code=410, message="too old resource version")

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.deploy.nodes import Node, node, slimjobs
+from tests.deploy.nodes import Node, node, slimjobs, until
 
 DEFINITIONS: Mapping[str, Mapping[str, Any]] = {
     "long": {"Command": ["/bin/sleep", "60"], "NumberParallelJob": 1},
@@ -47,6 +47,19 @@ def test_a_survivor_goes_on_under_a_new_id_and_gives_up_what_ran(tmp_path: Path)
         row = after.row("long", started)
         assert (row["Status"], row["Reason"]) == ("Failed", "ClusterRecovered")
         after.until_status("long", queued, "Running")
+
+
+def test_a_survivor_whose_log_begins_with_a_snapshot_keeps_all_its_runs(tmp_path: Path) -> None:
+    with node(tmp_path, DEFINITIONS, SlimData__Name="a", SlimData__SnapshotIntervalEntries="20") as before:
+        started, *queued = (before.trigger("long") for _ in range(30))
+        before.until_status("long", started, "Running")
+        until(lambda: any(tmp_path.glob("snapshot-*.snap")), "there is a snapshot")
+    done = recover(tmp_path, "--name", "a")
+    assert (done["queued"], done["failed"]) == (len(queued), 1)
+    with node(tmp_path, DEFINITIONS, SlimData__Name="a") as after:
+        assert cluster_of(after)["ClusterId"] == done["cluster"]
+        after.until_status("long", queued[0], "Running")
+        assert [after.row("long", run)["PositionInQueue"] for run in queued[1:]] == list(range(1, len(queued)))
 
 
 def test_recovering_twice_is_harmless(tmp_path: Path) -> None:

@@ -17,6 +17,11 @@ from typing import Final
 
 import pytest
 
+from slimjobs.eventlog.events.cluster import LevelRaised
+from slimjobs.eventlog.events.record import EVENT_LEVEL, Record, encode_record
+from slimjobs.eventlog.raft import Entry, EntryKind, Index
+from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from slimjobs.eventlog.storage.store import Storage
 from tests.deploy.nodes import SLIMJOBS, Node, environment, node, slimjobs, until
 
 ECHO = {"echo": {"Command": ["/bin/echo"]}}
@@ -292,3 +297,17 @@ def names(started: Node) -> list[str]:
 def test_a_node_without_any_configuration_serves_the_default_one(tmp_path: Path) -> None:
     with node(tmp_path, SlimFaas__JobsConfiguration="") as started:
         assert names(started) == ["default"]
+
+
+def test_a_log_of_a_higher_event_level_ends_a_node_with_the_advice_to_upgrade(tmp_path: Path) -> None:
+    with node(tmp_path, ECHO) as running:
+        assert running.ready().stop() == 0
+    storage = Storage.open(DirectoryOnDisk(tmp_path), "0" * 32)
+    raised = encode_record(Record(0, "membership", (LevelRaised(EVENT_LEVEL + 1),)))
+    storage.append(None, [Entry(Index(storage.last_index + 1), storage.hard_state.term, EntryKind.RECORD, raised)])
+    storage.sync()
+    storage.close()
+    ended = serve(tmp_path)
+    assert ended.returncode == 2
+    assert f"the cluster uses event level {EVENT_LEVEL + 1}" in ended.stderr
+    assert "No data is lost; start a newer version" in ended.stderr

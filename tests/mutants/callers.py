@@ -216,9 +216,36 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "hash-of-a-checkpoint-is-not-compared",
         "core/machine/checkpoints.py",
-        "if own is not None and own != agreed:",
-        "if False:",
+        "if own == agreed.digest:",
+        "if True:",
         ("core/machine/test_cluster_stories.py::test_a_node_in_another_state_than_the_majority_stops",),
+    ),
+    Mutant(
+        "hash-of-a-loaded-snapshot-is-not-compared",
+        "core/machine/checkpoints.py",
+        "loaded if index == agreed.index else ",
+        "",
+        ("core/machine/test_cluster_stories.py::test_a_node_whose_snapshot_is_of_another_state_stops_at_every_start",),
+    ),
+    Mutant(
+        "deposed-leader-decides-a-guests-request-again",
+        "core/machine/callers.py",
+        "            if self._outbox.is_guest(request.token):\n                self._outbox.turn_away",
+        "            if False:\n                self._outbox.turn_away",
+        (
+            "core/machine/test_cluster_stories.py::"
+            "test_a_trigger_that_the_next_leader_refused_is_not_done_when_the_first_leads_again",
+        ),
+    ),
+    Mutant(
+        "repeated-pause-undoes-a-later-resume",
+        "core/decide/scheduling.py",
+        "if command.repeated and state.schedules.switched_at > at - REPEATED_WITHIN_MS:",
+        "if False:",
+        (
+            "core/machine/test_cluster_stories.py::"
+            "test_a_pause_or_resume_that_is_passed_on_again_does_not_undo_a_later_one",
+        ),
     ),
     Mutant(
         "minority-agrees-on-a-checkpoint",

@@ -113,7 +113,8 @@ class Schedules:
     """The tables of schedules. Only the folds below write them, and `enter` when a snapshot is restored.
 
     `expected` is the backup found at the founding and not restored yet, `restored` the last one that was. No schedule
-    was removed after `removed_at` (the log's time), which a restored snapshot sets to its own time.
+    was removed after `removed_at`, and none paused or resumed after `switched_at`. Both are the log's time, and a
+    restored snapshot sets them to its own.
     """
 
     def __init__(self) -> None:
@@ -122,7 +123,7 @@ class Schedules:
         self.expected: BackupExpected | None = None
         self.restored: BackupRestored | None = None
         self.override_bytes = 0
-        self.removed_at = NEVER
+        self.removed_at = self.switched_at = NEVER
         self._due: list[tuple[int, ScheduleId]] = []
         self._unfinished: dict[RunId, ScheduleId] = {}
 
@@ -220,11 +221,12 @@ def _removed(schedules: Schedules, event: ScheduleRemoved, at: int) -> None:
 
 
 def _paused(schedules: Schedules, event: SchedulePaused, at: int) -> None:
-    schedules.by_id[event.schedule].paused_since = at
+    schedules.by_id[event.schedule].paused_since = schedules.switched_at = at
     schedules.expect(schedules.by_id[event.schedule])
 
 
-def _resumed(schedules: Schedules, event: ScheduleResumed, _: int) -> None:
+def _resumed(schedules: Schedules, event: ScheduleResumed, at: int) -> None:
+    schedules.switched_at = at
     schedule = schedules.by_id[event.schedule]
     schedule.paused_since, schedule.next_due = NEVER, event.next_due
     schedules.expect(schedule)

@@ -129,12 +129,30 @@ def snapshot_frames(state: State) -> Iterator[bytes]:
         yield b"".join(parts)
 
 
+class HashedFrames:
+    """Passes the frames of a snapshot on, and hashes them."""
+
+    def __init__(self, frames: Iterable[bytes]) -> None:
+        self._frames = frames
+        self._hash = hashlib.blake2b(digest_size=32)
+
+    def __iter__(self) -> Iterator[bytes]:
+        for frame in self._frames:
+            self._hash.update(frame)
+            yield frame
+
+    @property
+    def digest(self) -> bytes:
+        """The hash (32 bytes) of the frames that have passed."""
+        return self._hash.digest()
+
+
 def state_hash(state: State) -> bytes:
     """The hash (32 bytes) of the snapshot's bytes, by which nodes check that their states are equal."""
-    digest = hashlib.blake2b(digest_size=32)
-    for frame in snapshot_frames(state):
-        digest.update(frame)
-    return digest.digest()
+    hashed = HashedFrames(snapshot_frames(state))
+    for _ in hashed:
+        pass
+    return hashed.digest
 
 
 def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
@@ -210,9 +228,9 @@ def _queue_rows(state: State) -> Iterator[_QueueRow]:
 
 def restore(frames: Iterable[bytes]) -> State:
     """Rebuilds the state from its frames. Raises `UnreadableSnapshot`."""
-    state = State()
+    state, hashed = State(), HashedFrames(frames)
     try:
-        for table, encoded in _split(frames):
+        for table, encoded in _split(hashed):
             restored = _RESTORES[table]
             for row in restored.decoder.decode(encoded):
                 restored.enter(state, row)
@@ -221,6 +239,7 @@ def restore(frames: Iterable[bytes]) -> State:
     # Active runs are restored before ended ones. So only here, admissions are not entered in their order.
     for job in state.jobs.values():
         job.admitted = dict(sorted(job.admitted.items()))
+    state.restored_from = state.index, hashed.digest
     return state
 
 
@@ -249,7 +268,7 @@ def _counters(state: State, counters: _Counters) -> None:
     state.level, state.members = counters.level, dict(counters.members)
     state.former_members = dict.fromkeys(counters.former_members)
     state.schedules.expected, state.schedules.restored = counters.expected, counters.restored
-    state.schedules.removed_at = counters.at
+    state.schedules.removed_at = state.schedules.switched_at = counters.at
     state.tallies.balance = counters.balance
 
 

@@ -254,6 +254,7 @@ class State:
     - `needed`: for each dependency, the number of lanes and of active runs that need it
     - `named`: for each dependency, the number of definitions in force that name it
     - `without_image`: since when runs wait for their images, except those that were given up
+    - `restored_from`: the index and the hash of the snapshot that this copy began with. No fold may depend on it
     """
 
     def __init__(self) -> None:
@@ -288,6 +289,7 @@ class State:
         self.expiries: list[tuple[int, RunId]] = []
         self.schedules = Schedules()
         self.tallies = Tallies()
+        self.restored_from = Index(0), b""
 
     def definition_for(self, job: str) -> Version | None:
         """The version that applies to triggers of this name: its own, or Default's. None before any is known."""

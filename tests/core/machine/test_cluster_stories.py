@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from itertools import pairwise
+from itertools import count, pairwise
 
 import msgspec
 import pytest
 
 from slimjobs.core.decide.commands import (
     Accepted,
+    AddSchedule,
     Command,
     Deleted,
     DeleteRun,
+    PauseSchedule,
     Removed,
     RemoveMember,
     Requested,
@@ -32,6 +34,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Create, Job
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
+from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.eventlog.raft import NodeId
 from slimjobs.eventlog.raft.messages import Append, TimeoutNow
 from slimjobs.eventlog.transport.greeting import PROTOCOL, Greeting, PeerConnected
@@ -574,16 +577,16 @@ def test_a_deletion_whose_answer_is_lost_was_done_all_the_same() -> None:
 
 
 @contextmanager
-def full_disks(world: ClusterWorld) -> Iterator[None]:
+def full_disks(world: ClusterWorld, settling_seconds: float = 1.5) -> Iterator[None]:
     """Let the leader refuse new work during the block, because its followers have no room for it."""
     taken = {host.name: host.disk.room - HEADROOM_BYTES for host in followers(world)}
     for name, room in taken.items():
         world.tell(name, world.hosts[name].disk.grow(-room))
-    world.run_for(1.5)
+    world.run_for(settling_seconds)
     yield
     for name, room in taken.items():
         world.tell(name, world.hosts[name].disk.grow(room))
-    world.run_for(1.5)
+    world.run_for(settling_seconds)
 
 
 def hold_back_the_first(world: ClusterWorld, kind: type[PeerMessage]) -> list[PeerMessage]:
@@ -615,6 +618,46 @@ def test_a_trigger_that_was_refused_is_not_done_later_by_the_same_request_once_m
     world.tell(leader.name, *repeated)
     world.run_until(lambda: token in world.promises.answers)
     assert world.value_of(token) == Accepted((run_of(1),))
+
+
+def test_a_trigger_that_the_next_leader_refused_is_not_done_when_the_first_leads_again() -> None:
+    world = three_nodes()
+    first, others = the_leader(world), followers(world)
+    for host in others:
+        world.network.sever(first.name, host.name)  # it hears the others, but is not heard
+    for number in range(10, 18):  # so that the trigger's index is still open when it leads again
+        world.call(first.name, trigger(number))
+        world.run_for(0.005)
+    token = world.call(others[0].name, trigger(1))
+    world.run_until(lambda: first.machine.state.run_state(run_of(1)) is not None)
+    doubtful = first.raft.last_index
+    with full_disks(world, settling_seconds=0):
+        world.run_until(lambda: token in world.promises.answers)
+    assert world.value_of(token) == NoRoom()
+    second = the_leader(world)
+    world.network.heal()
+    world.run_until(lambda: first.raft.log.term_at(first.raft.commit) == second.raft.term)
+    world.told(second.name, TransferLeadership(first.name))
+    world.run_until(lambda: first.machine.leads)
+    assert first.raft.commit < doubtful
+    for number in range(20, 30):
+        world.told(first.name, trigger(number))
+    assert first.raft.commit > doubtful
+    assert run_of(1) not in world.chronicle.enqueued
+
+
+@pytest.mark.parametrize("paused", [True, False])
+def test_a_pause_or_resume_that_is_passed_on_again_does_not_undo_a_later_one(paused: bool) -> None:
+    world = three_nodes()
+    leader, asked, schedule = the_leader(world), followers(world)[0], ScheduleId(bytes(10))
+    world.told(leader.name, AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True, paused=not paused))
+    lost = hold_back_the_first(world, Answered)
+    token = world.call(asked.name, PauseSchedule("fib", schedule, paused, internal=True))
+    world.run_until(lambda: bool(lost))
+    world.told(leader.name, PauseSchedule("fib", schedule, not paused, internal=True))
+    world.run_until(lambda: token in world.promises.answers)
+    assert leader.machine.state.schedules.by_id[schedule].is_paused is not paused
+    assert world.value_of(token) == OutcomeUnknown()
 
 
 def test_what_is_not_known_to_be_done_is_told_with_an_index_that_is_committed() -> None:
@@ -845,6 +888,23 @@ def test_a_node_in_another_state_than_the_majority_stops() -> None:
     assert wrong.stopped.reason is StopReason.DIFFERS
     assert wrong.process is None
     assert right.process is not None
+
+
+def test_a_node_whose_snapshot_is_of_another_state_stops_at_every_start() -> None:
+    world = three_nodes(OFTEN)
+    wrong, right = followers(world)
+    world.chronicle.corrupt.add(wrong.disk.node)
+    world.may_stop = True
+    wrong.machine.state.next_admission += 7
+    numbers = count(1)
+    while wrong.stopped is None:
+        world.told(right.name, trigger(next(numbers)))
+        world.run_for(0.3)
+    assert wrong.disk.published
+    for _ in range(2):
+        world.boot(wrong.name)
+        assert seconds_until(world, lambda: wrong.stopped is not None) < 1
+        assert wrong.stopped.reason is StopReason.DIFFERS
 
 
 # Versions -----------------------------------------------------------------------------------------------------------

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.deploy.cluster.wires import LOOPBACK, Network
-from tests.deploy.nodes import Definitions, Node, configuration, until
+from tests.deploy.nodes import SLIMJOBS, Definitions, Node, configuration, until
 
 NAMES: Final = ("node-0", "node-1", "node-2")
 SETTLE_SECONDS: Final = 30.0
@@ -71,8 +71,8 @@ class Machine:
         """The current process, or the last one."""
         return self.lives[-1]
 
-    def start(self, **settings: str) -> None:
-        self.lives.append(Node(self.settings | settings))
+    def start(self, program: Sequence[str] = SLIMJOBS, /, **settings: str) -> None:
+        self.lives.append(Node(self.settings | settings, program=program))
         self._network.switch_on(self.name)
 
     def kill(self) -> None:

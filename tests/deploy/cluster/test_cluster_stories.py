@@ -40,6 +40,14 @@ TRUE: Final[Definitions] = {
     }
 }
 HELD: Final[Definitions] = {"held": {"Command": ["/bin/sleep", "1000"]}}
+MISCOUNTING: Final = (
+    sys.executable,
+    "-c",
+    "from slimjobs.projections import snapshot; counters_of = snapshot._counters_of\n"
+    "snapshot._counters_of = lambda state: snapshot.msgspec.structs.replace(counters_of(state), next_version=1000)\n"
+    + SLIMJOBS[-1],
+)
+"""A node with a defect: one number in its snapshots is wrong."""
 
 
 @pytest.fixture(scope="module")
@@ -150,6 +158,27 @@ def test_a_node_whose_log_was_damaged_sets_it_aside_and_joins_anew(running: Clus
     assert segment.name in os.listdir(aside)
     assert read_log(follower.directory).stat().incarnation != before.incarnation
     assert_all_know(running, *runs, trigger(follower))
+
+
+def test_a_node_whose_state_differs_ends_and_comes_back_with_an_empty_directory(tmp_path: Path) -> None:
+    with cluster(tmp_path, TRUE, SlimData__SnapshotIntervalEntries="20") as running:
+        running.until_ready()
+        wrong, right = running.followers()
+        wrong.stop()
+        wrong.start(MISCOUNTING)
+        runs: list[str] = []
+
+        def has_ended() -> bool:
+            runs.append(trigger(right))
+            return wrong.node.process.poll() is not None
+
+        until(has_ended, "it notices")
+        assert wrong.node.exit_code() == 5
+        assert "rename this node's directory" in wrong.node.messages[-1]["event"]
+        wrong.directory.rename(tmp_path / "differs")
+        wrong.start()
+        running.until_ready()
+        assert_all_know(running, runs[0], runs[-1])
 
 
 def flip_a_byte_in_the_middle(file: Path) -> None:

@@ -77,9 +77,11 @@ class Link:
         self._closed.set()
 
     async def open(self, nursery: trio.Nursery) -> None:
-        self._listening, self._closed = trio.CancelScope(), trio.Event()
-        listeners = await trio.open_tcp_listeners(self.port, host=LOOPBACK)
-        nursery.start_soon(self._listen, listeners, nursery)
+        """Accept connections. It may be open already, if the other node has ended by itself."""
+        if self._closed.is_set():
+            listeners = await trio.open_tcp_listeners(self.port, host=LOOPBACK)
+            self._listening, self._closed = trio.CancelScope(), trio.Event()
+            nursery.start_soon(self._listen, listeners, nursery)
 
     async def close(self) -> None:
         """Refuse new connections. Existing ones stay."""

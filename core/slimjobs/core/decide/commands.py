@@ -105,12 +105,13 @@ class RemoveSchedule(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=
 
 
 class PauseSchedule(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):
-    """Make a schedule skip its instants, or fire again."""
+    """Make a schedule skip its instants, or fire again. `repeated`: see `DeleteRun`."""
 
     job: str
     schedule: ScheduleId
     paused: bool
     internal: bool
+    repeated: bool = False
 
 
 class RunSchedule(msgspec.Struct, frozen=True, array_like=True, tag=True, gc=False):

@@ -152,6 +152,9 @@ def decide_pause(state: State, command: PauseSchedule, calendar: Calendar, wall_
     if command.paused == found.is_paused:
         return Decision(ScheduleSet())
     at = max(state.at, wall_ms)
+    # It may have been done, and since been undone by somebody. That must stand.
+    if command.repeated and state.schedules.switched_at > at - REPEATED_WITHIN_MS:
+        return OutcomeUnknown()
     skipped = _skip_due(found, calendar, at, SkipReason.PAUSED)
     if command.paused:
         return Decision(ScheduleSet(), (*skipped, SchedulePaused(command.schedule, command.job)))

@@ -357,10 +357,14 @@ class Callers:
         for guest in guests:
             self._outbox.turn_away(guest.token)
 
+    # Only a guest's own node knows whether it still waits: another leader may have refused it meanwhile.
     def give_due(self) -> None:
-        """Give the answers that are due. Requests that certainly were not done wait again."""
-        if undone := self.answers.give_due(self._journal.committed, self._journal.term_at):
-            self.ask_again(undone)
+        """Give the answers that are due. Requests that certainly were not done wait again, each at its own node."""
+        for request in reversed(self.answers.give_due(self._journal.committed, self._journal.term_at)):
+            if self._outbox.is_guest(request.token):
+                self._outbox.turn_away(request.token)
+            else:
+                self.ask_again((request,))
 
     def refuse_impatient(self, now: Now, why: Callable[[], str]) -> None:
         """Refuse the requests whose turn did not come in time, and those that were not confirmed in time."""

@@ -5,24 +5,23 @@ written --- its record commits ---> publishing --- the disk has published or ref
 written --- its record is cut from the log ---> none
 
 So the snapshots of all nodes are of the same indices, and their hashes can be compared. A node that differs from the
-majority stops.
+majority stops, and does so again at every start from that snapshot.
 """
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Iterator
 
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Applied, Journal, Written
 from slimjobs.core.machine.outbox import Outbox
-from slimjobs.core.machine.outputs import SaveSnapshot, Stop, StopReason
+from slimjobs.core.machine.outputs import SaveSnapshot
 from slimjobs.core.machine.reports import CheckpointHash
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.cluster import Checkpoint, CheckpointAgreed
 from slimjobs.eventlog.raft import Index, Raft, Role
 from slimjobs.eventlog.storage.requests import DiscardSnapshot, PublishSnapshot, SnapshotHeader
-from slimjobs.projections.snapshot import snapshot_frames
+from slimjobs.projections.snapshot import HashedFrames, snapshot_frames
 
 REMEMBERED = 16
 
@@ -70,11 +69,20 @@ class Checkpoints:
             saves = follows and not mine and self._written is None
             if saves:
                 self._save(applied)
-        for event in applied.record.events:
-            if isinstance(event, CheckpointAgreed):
-                self._remember()
-                self._compare(event.index, event.digest)
         return saves
+
+    # The hash of a loaded snapshot is compared, but never reported: it may be a copy of another node's.
+    def difference(self, applied: Applied) -> str:
+        """How this node's state differs from what a committed record says of the majority's; empty if it does not."""
+        agreed = applied.record.events[0]
+        if type(agreed) is not CheckpointAgreed:
+            return ""
+        self._remember()
+        index, loaded = self._journal.state.restored_from
+        own = loaded if index == agreed.index else self._digests.get(agreed.index, agreed.digest)
+        if own == agreed.digest:
+            return ""
+        return f"at index {agreed.index} its hash is {own.hex()[:16]} here and {agreed.digest.hex()[:16]} there"
 
     # Whether the disk accepted the snapshot is only known in the call after the one that saved it.
     def publish(self) -> None:
@@ -101,11 +109,9 @@ class Checkpoints:
         self._outbox.outputs.append(SaveSnapshot(header, self._hashed(written)))
 
     def _hashed(self, written: Written) -> Iterator[bytes]:
-        digest = hashlib.blake2b(digest_size=32)
-        for frame in snapshot_frames(self._journal.state):
-            digest.update(frame)
-            yield frame
-        self._hashed_now = written, digest.digest()
+        frames = HashedFrames(snapshot_frames(self._journal.state))
+        yield from frames
+        self._hashed_now = written, frames.digest
 
     # Only for committed records: one that is cut from the log leaves the hash of a state that never counted.
     def _remember(self) -> None:
@@ -115,12 +121,6 @@ class Checkpoints:
         self._digests[written.index] = digest
         while len(self._digests) > REMEMBERED:
             del self._digests[next(iter(self._digests))]
-
-    def _compare(self, index: Index, agreed: bytes) -> None:
-        own = self._digests.get(index)
-        if own is not None and own != agreed:
-            said = f"at index {index} the state is {own.hex()[:16]} here and {agreed.hex()[:16]} on a majority of nodes"
-            self._outbox.outputs.append(Stop(StopReason.DIFFERS, said))
 
     def begin_anew(self) -> None:
         """The state is being rebuilt. Drop a snapshot whose record was cut from the log."""

@@ -514,7 +514,7 @@ class Machine:
         try:
             applied = self._journal.commit(entry)
         except UnreadableRecord as error:
-            self._stop(f"the record at index {entry.index} cannot be read: {error}")
+            self._stop(StopReason.TOO_OLD, f"the record at index {entry.index} cannot be read: {error}")
             return
         if applied is None:
             return
@@ -526,6 +526,8 @@ class Machine:
         if self._callers.has_status_waits:
             self._touched.update(dict.fromkeys(runs_of(applied.record)))
         self._saving = self._checkpoints.committed(applied)
+        if difference := self._checkpoints.difference(applied):
+            self._stop(StopReason.DIFFERS, difference)
 
     def _pass(self, entry: Entry) -> None:
         """Take in a committed entry of consensus itself."""
@@ -538,11 +540,11 @@ class Machine:
 
     def _check_level(self) -> None:
         if (level := self.state.level) > (known := self._settings.event_level):
-            self._stop(f"the cluster uses event level {level}, but this version supports only {known}")
+            self._stop(StopReason.TOO_OLD, f"the cluster uses event level {level}, but this one supports only {known}")
 
-    def _stop(self, detail: str) -> None:
+    def _stop(self, reason: StopReason, detail: str) -> None:
         self._stopped = True
-        self._outbox.outputs.append(Stop(StopReason.TOO_OLD, f"{detail}; no data is lost, start a newer version"))
+        self._outbox.outputs.append(Stop(reason, detail))
 
     # Time -----------------------------------------------------------------------------------------------------------
 

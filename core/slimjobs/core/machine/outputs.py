@@ -72,7 +72,7 @@ class Tell(msgspec.Struct, frozen=True):
 class StopReason(enum.Enum):
     """Why a node cannot go on."""
 
-    DIFFERS = "its state differs from the majority's"
+    DIFFERS = "this node's state differs from the majority's"
     TOO_OLD = "the log has events that this version does not support"
 
 

@@ -10,12 +10,11 @@ from __future__ import annotations
 import msgspec
 
 from slimjobs.core.decide.commands import (
-    AddSchedule,
     Command,
     DeleteRun,
-    RemoveSchedule,
     Result,
     RunSchedule,
+    ScheduleCommand,
     Trigger,
 )
 from slimjobs.core.decide.refusals import NoLeader, OutcomeUnknown, Refusal
@@ -56,9 +55,7 @@ def asked_again(request: Request) -> Request:
     a change of a run gets its present status, since it may have missed the change.
     """
     match request.said:
-        case Called(
-            token, (Trigger() | DeleteRun() | AddSchedule() | RemoveSchedule() | RunSchedule()) as command, cause
-        ):
+        case Called(token, command, cause) if isinstance(command, Trigger | DeleteRun | ScheduleCommand):
             said: Called | Asked = Called(token, msgspec.structs.replace(command, repeated=True), cause)
         case Asked(token, ShowRun() as query, stale):
             said = Asked(token, msgspec.structs.replace(query, wait_seconds=0.0), stale)

@@ -106,7 +106,10 @@ class TooOld(NodeStopped):
     """The log contains something that this version does not understand."""
 
 
-_STOPS = {StopReason.DIFFERS: StateDiffers, StopReason.TOO_OLD: TooOld}
+_STOPS = {
+    StopReason.DIFFERS: (StateDiffers, "rename this node's directory and start it again: the others send their state"),
+    StopReason.TOO_OLD: (TooOld, "start a newer version"),
+}
 
 
 def _not_yet() -> None:
@@ -346,7 +349,8 @@ class Node:
             case Tell(text, facts, warning):
                 (_log.warning if warning else _log.info)(text, **facts)
             case Stop(reason, detail):
-                self._fail(_STOPS[reason](f"{reason.value}: {detail}"))
+                error, remedy = _STOPS[reason]
+                self._fail(error(f"{reason.value}: {detail}. No data is lost; {remedy}"))
             case _:
                 disk.submit(output)
 

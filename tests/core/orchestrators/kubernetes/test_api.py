@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import json
+import ssl
 import threading
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -13,10 +16,16 @@ from slimjobs.core.orchestrators.kubernetes import api as module
 from slimjobs.core.orchestrators.kubernetes import client
 from slimjobs.core.orchestrators.kubernetes.api import CALLS_AT_ONCE, Answer, NoAnswer, Refused, TooLong, open_api
 from slimjobs.core.orchestrators.kubernetes.connection import Connection, Target, connect
-from tests.core.orchestrators.kubernetes.wire import CHUNKED, Exchange, client_of, wire
+from tests.core.orchestrators.kubernetes.wire import CHUNKED, Exchange, access_to, client_of, wire
+from tests.eventlog.transport.certificates import Authority
 
 SECONDS = 10.0
 PODS = "/api/v1/namespaces/demo/pods"
+PLUGINS = "client.authentication.k8s.io/v1"
+
+
+async def agree(exchange: Exchange) -> None:
+    await exchange.answer(200, {})
 
 
 async def trickle(exchange: Exchange) -> None:
@@ -86,6 +95,86 @@ async def test_credentials_that_are_refused_are_loaded_once_more(tmp_path: Path)
     async with client_of(script, tmp_path) as (wire, api):
         assert (await api.call("GET", PODS)).status == 200
         assert [asked.headers["authorization"] for asked in wire.asked] == ["Bearer first", "Bearer second"]
+
+
+def plugin_in(directory: Path) -> dict[str, object]:
+    """A user whose plugin prints the file `credential`, and fails without it."""
+    return {"exec": {"apiVersion": PLUGINS, "command": "cat", "args": [str(directory / "credential")]}}
+
+
+def issue(directory: Path, token: str, expiry: str = "2999-01-01T00:00:00Z") -> None:
+    status = {"token": token, "expirationTimestamp": expiry}
+    (directory / "credential").write_text(
+        json.dumps({"apiVersion": PLUGINS, "kind": "ExecCredential", "status": status})
+    )
+
+
+async def test_a_plugin_that_fails_for_a_while_is_asked_again_and_nothing_is_sent_anonymously(tmp_path: Path) -> None:
+    valid = "Bearer first"
+
+    async def script(exchange: Exchange) -> None:
+        token = exchange.headers.get("authorization")
+        await exchange.answer(200 if token == valid else 401 if token else 403, {})
+
+    issue(tmp_path, "first")
+    async with wire(script) as (_, address), open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api:
+        assert (await api.call("GET", PODS)).status == 200
+        valid = "Bearer second"
+        (tmp_path / "credential").unlink()
+        with pytest.raises(NoAnswer, match="its plugin cat gave no credentials"):
+            await api.call("GET", PODS)
+        issue(tmp_path, "second")
+        assert (await api.call("GET", PODS)).status == 200
+
+
+async def test_a_token_that_is_due_is_replaced_before_it_is_refused(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(client, "TOKEN_SECONDS", 0.0)
+    issue(tmp_path, "first", expiry="2000-01-01T00:00:00Z")
+    async with wire(agree) as (server, address), open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api:
+        await api.call("GET", PODS)
+        issue(tmp_path, "second")
+        await api.call("GET", PODS)
+    assert [each.headers["authorization"] for each in server.asked] == ["Bearer first", "Bearer second"]
+
+
+async def test_a_user_with_a_certificate_shows_it(tmp_path: Path) -> None:
+    authority = Authority(tmp_path)
+    server, user = authority.files("localhost"), authority.files(common_name="admin")
+    tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=server.authority)
+    tls.load_cert_chain(server.certificate, server.key)
+    tls.verify_mode = ssl.CERT_REQUIRED
+
+    async def name_the_caller(stream: trio.SSLStream[trio.SocketStream]) -> None:
+        await stream.receive_some()
+        await stream.send_all(b"HTTP/1.1 200 OK\r\n\r\n" + repr(stream.getpeercert()["subject"]).encode())
+
+    async with trio.open_nursery() as nursery:
+        serve = partial(trio.serve_ssl_over_tcp, name_the_caller, 0, tls, host="127.0.0.1", https_compatible=True)
+        [listener] = await nursery.start(serve)
+        address = f"https://localhost:{listener.transport_listener.socket.getsockname()[1]}"
+        shown = {"client-certificate": str(user.certificate), "client-key": str(user.key)}
+        async with open_api(access_to(address, tmp_path, shown, server.authority)) as api:
+            assert b"('commonName', 'admin')" in (await api.call("GET", PODS)).body
+        nursery.cancel_scope.cancel()
+
+
+async def test_a_user_without_any_credentials_is_anonymous(tmp_path: Path) -> None:
+    async with wire(agree) as (server, address), open_api(access_to(address, tmp_path, {})) as api:
+        assert (await api.call("GET", PODS)).status == 200
+    assert "authorization" not in server.asked[0].headers
+
+
+async def test_calls_beyond_the_burst_wait_for_their_turn(tmp_path: Path) -> None:
+    async with (
+        wire(agree) as (_, address),
+        open_api(access_to(address, tmp_path), per_second=20, after_a_pause=2) as api,
+    ):
+        begun = trio.current_time()
+        for _ in range(12):
+            await api.call("GET", PODS)
+        assert trio.current_time() - begun >= 10 / 20
 
 
 async def test_who_is_refused_with_both_is_told_so(tmp_path: Path) -> None:
@@ -346,6 +435,27 @@ async def test_a_proxy_is_asked_for_the_connection_unless_the_address_is_excepte
             asked = server if is_direct else proxy
             assert [each.method for each in proxy.asked] == ([] if is_direct else ["CONNECT", "GET"])
             assert asked.asked[-1].path == PODS
+
+
+async def test_the_password_of_a_proxy_goes_to_it_alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("no_proxy", "")
+    async with wire(agree) as (proxy, address):
+        monkeypatch.setenv("http_proxy", address.replace("//", "//user:p%40ss@"))
+        async with client_of(agree, tmp_path) as (_, api):
+            await api.call("GET", PODS)
+    assert [each.headers.get("proxy-authorization") for each in proxy.asked] == ["Basic dXNlcjpwQHNz", None]
+
+
+@pytest.mark.parametrize("url", ["https://user:secret@127.0.0.1:1", "http://user:secret", "http://user:secret@[x"])
+async def test_a_proxy_that_cannot_be_used_is_told_without_its_password(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, url: str
+) -> None:
+    monkeypatch.setenv("no_proxy", "")
+    monkeypatch.setenv("http_proxy", url)
+    async with client_of(agree, tmp_path) as (_, api):
+        with pytest.raises(NoAnswer, match="the proxy is not supported") as told:
+            await api.call("GET", PODS)
+    assert "secret" not in str(told.value)
 
 
 async def test_what_is_counted_is_what_rbac_calls_it(tmp_path: Path) -> None:

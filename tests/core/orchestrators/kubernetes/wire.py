@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
 from pathlib import Path
@@ -126,18 +126,21 @@ async def wire(script: Script) -> AsyncIterator[tuple[Wire, str]]:
         nursery.cancel_scope.cancel()
 
 
-def access_to(address: str, directory: Path) -> Access:
-    """Access by a kubeconfig whose token is in a separate file."""
+def access_to(
+    address: str, directory: Path, user: Mapping[str, object] | None = None, authority: Path | None = None
+) -> Access:
+    """Access by a kubeconfig with this user. By default, its token is in a separate file."""
     (directory / "token").write_text("first\n")
     kubeconfig = directory / "kubeconfig"
-    user = {"tokenFile": str(directory / "token")}
+    user = {"tokenFile": str(directory / "token")} if user is None else user
+    trusted = {} if authority is None else {"certificate-authority": str(authority)}
     kubeconfig.write_text(
         json.dumps(
             {
                 "apiVersion": "v1",
                 "kind": "Config",
                 "current-context": "test",
-                "clusters": [{"name": "test", "cluster": {"server": address}}],
+                "clusters": [{"name": "test", "cluster": {"server": address, **trusted}}],
                 "users": [{"name": "test", "user": user}],
                 "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
             }

@@ -7,10 +7,11 @@ else, in a pod          the files of its service account, which the kubelet rene
 from __future__ import annotations
 
 import ssl
+from base64 import b64encode
 from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol
-from urllib.parse import urlsplit
+from urllib.parse import unquote_to_bytes, urlsplit
 
 import msgspec
 
@@ -67,9 +68,23 @@ class KubeconfigAccess(msgspec.Struct, frozen=True):
         failures, load = kubeconfig_loader()
         try:
             load(self.path, client_configuration=configuration, persist_config=False)
+            # The loader only logs the failure of a plugin. Anonymous requests would be refused for ever, with 403.
+            if not (configuration.api_key or configuration.cert_file) and (plugin := _plugin_of(self.path)):
+                raise ValueError(f"its plugin {plugin} gave no credentials; the log has its error")
         except (*client.failures, *failures) as error:
             raise AccessUnusable(f"the kubeconfig {self.path} cannot be used: {in_words(error)}") from error
         return configuration
+
+
+def _plugin_of(kubeconfig: str) -> str:
+    """The command from which the user of the current context gets credentials; empty if there is none."""
+    from kubernetes.config.kube_config import KubeConfigMerger
+
+    merged = KubeConfigMerger(kubeconfig).config
+    context = merged["contexts"].get_with_name(merged["current-context"])["context"]
+    named = merged["users"].get_with_name(context.safe_get("user"), safe=True) if merged.safe_get("users") else None
+    plugin = named["user"].safe_get("exec") if named is not None else None
+    return str(plugin["command"]) if plugin else ""
 
 
 def find_access(environment: Mapping[str, str], service_account: Path) -> Access:
@@ -102,9 +117,8 @@ def target_of(configuration: Configuration) -> Target:
         port = address.port or (80 if tls is None else 443)
     except lean_client().failures as error:
         raise AccessUnusable(f"the API server cannot be connected to: {in_words(error)}") from error
-    proxy, proxy_headers = _proxy(configuration), tuple((configuration.proxy_headers or {}).items())
-    name = configuration.tls_server_name or host
-    return Target(host, port, address.path.rstrip("/"), tls, name, proxy, proxy_headers)
+    target = Target(host, port, address.path.rstrip("/"), tls, configuration.tls_server_name or host)
+    return _through_proxy(target, configuration)
 
 
 def _tls(configuration: Configuration) -> ssl.SSLContext:
@@ -116,18 +130,27 @@ def _tls(configuration: Configuration) -> ssl.SSLContext:
     return context
 
 
-def _proxy(configuration: Configuration) -> tuple[str, int] | None:
-    """Host and port of the proxy for the API server, by the official client's rules. None if there is none."""
+# The proxy's URL may contain a password, and errors end up in the log of events. So none of them quotes it.
+def _through_proxy(target: Target, configuration: Configuration) -> Target:
+    """The target with its proxy, if it has one by the official client's rules."""
     if not configuration.proxy:
-        return None
+        return target
     from kubernetes.client.rest import should_bypass_proxies
 
     if should_bypass_proxies(configuration.host, configuration.no_proxy or ""):
-        return None
-    proxy = urlsplit(configuration.proxy)
+        return target
+    unsupported = AccessUnusable("the URL of the proxy is not supported; use http://[USER:PASSWORD@]HOST:PORT")
+    try:
+        proxy = urlsplit(configuration.proxy)
+        port = proxy.port or 80
+    except ValueError:
+        raise unsupported from None
     if proxy.scheme != "http" or not proxy.hostname:
-        raise AccessUnusable(f"the proxy {configuration.proxy} is not supported; use http://HOST:PORT")
-    return proxy.hostname, proxy.port or 80
+        raise unsupported
+    if proxy.username is None:
+        return target._replace(proxy=(proxy.hostname, port))
+    basic = b64encode(unquote_to_bytes(f"{proxy.username}:{proxy.password or ''}")).decode()
+    return target._replace(proxy=(proxy.hostname, port), proxy_headers=(("Proxy-Authorization", f"Basic {basic}"),))
 
 
 def in_words(error: BaseException) -> str:

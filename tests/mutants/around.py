@@ -12,6 +12,16 @@ DISCOVERING: Final = "core/decide/test_discovering.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
+        "end-that-the-kubelet-makes-up-is-an-attempt",
+        "core/orchestrators/kubernetes/attempts.py",
+        "    if _is_not_found(state):",
+        "    if False:",
+        (
+            "core/orchestrators/kubernetes/test_phases.py::"
+            "test_an_end_that_the_kubelet_makes_up_is_no_attempt_of_its_own",
+        ),
+    ),
+    Mutant(
         "configuration-removes-what-was-found",
         "core/decide/configuring.py",
         "    return state.versions[state.current[name]].source is Source.ANNOTATION",

@@ -253,6 +253,11 @@ func (n *node) runContainer(ctx context.Context, pod *core.Pod) {
 		n.report(pod, core.PodPending, core.ContainerState{Waiting: &core.ContainerStateWaiting{
 			Reason: "ImagePullBackOff", Message: "no such image: " + container.Image}}, core.ContainerState{}, 0)
 		if !pause(ctx, wait) {
+			if n.life.Err() == nil {
+				// As a kubelet does: every container of a deleted pod gets an end, even if it never started.
+				n.report(pod, core.PodFailed, core.ContainerState{Terminated: &core.ContainerStateTerminated{
+					ExitCode: 137, Reason: "ContainerStatusUnknown"}}, core.ContainerState{}, 0)
+			}
 			return
 		}
 	}

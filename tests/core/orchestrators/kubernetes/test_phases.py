@@ -39,6 +39,9 @@ STARTS = waiting("PodInitializing")
 IN_TEN = "retrying in 10 s"
 SUSPENDED = "its Job was suspended from outside"
 UNSCHEDULED = condition("PodScheduled", "Unschedulable", "0/3 nodes are available", status="False")
+NOT_FOUND = {"terminated": {"exitCode": 137, "reason": "ContainerStatusUnknown", "startedAt": None, "finishedAt": None}}
+LOST = ObservedAttempt(1, ms(1), ms(1), None, "ContainerStatusUnknown")
+EVICTED = ObservedAttempt(1, ms(1), ms(1), None, "Evicted")
 
 
 @pytest.mark.parametrize(
@@ -411,3 +414,64 @@ def test_a_job_counts_its_pods(seen: SeenJob, counts: PodCounts) -> None:
 )
 def test_only_pods_that_are_surely_gone_are_lost(counts: PodCounts, seen: int, over: int, lost: int) -> None:
     assert counts.lost(seen, over) == lost
+
+
+@pytest.mark.parametrize(
+    ("seen", "attempts"),
+    [
+        # It never started, as when it waited for its image.
+        (pod("Failed", container(NOT_FOUND), deleted=(20, 30)), ()),
+        (pod("Failed", container(NOT_FOUND), reason="Evicted"), (EVICTED,)),
+        # It ran, and has disappeared.
+        (pod("Failed", container(NOT_FOUND, NOT_FOUND, restarts=1), reason="Evicted"), (EVICTED,)),
+        (pod("Failed", container(NOT_FOUND, NOT_FOUND), deleted=(20, 30)), (LOST,)),
+        (pod("Failed", container(NOT_FOUND, restarts=1)), (LOST,)),
+        (pod("Running", container(waiting("ContainerCreating"), NOT_FOUND, restarts=1)), (LOST,)),
+        (pod("Running", container(running(30), NOT_FOUND, restarts=1)), (LOST, ObservedAttempt(2, ms(30)))),
+        # It waited for its restart.
+        (
+            pod("Failed", container(NOT_FOUND, ended(3)), deleted=(20, 30)),
+            (ObservedAttempt(1, ms(2), ms(9), 3, "Error"),),
+        ),
+    ],
+)
+def test_an_end_that_the_kubelet_makes_up_is_no_attempt_of_its_own(
+    seen: SeenPod, attempts: tuple[ObservedAttempt, ...]
+) -> None:
+    assert observed(job(), (seen,), 0).attempts == attempts
+    assert seen.attempts.count == max(1, len(attempts))
+
+
+def not_started(why: str) -> SeenPod:
+    message = f"OCI runtime create failed: runc create failed: unable to start container process: {why}: unknown"
+    return pod("Failed", container({"terminated": {"exitCode": 128, "reason": "StartError", "message": message}}))
+
+
+@pytest.mark.parametrize(
+    ("seen", "said"),
+    [
+        (
+            not_started('exec: "/nope": stat /nope: no such file or directory'),
+            'StartError with exit code 128 (exec: "/nope": stat /nope: no such file or directory)',
+        ),
+        (not_started('invalid environment variable: "KEY=a secret\\x00"'), "StartError with exit code 128"),
+        (
+            pod("Failed", container({"terminated": {"exitCode": 1, "reason": "Error", "message": "a secret"}})),
+            "Error with exit code 1",
+        ),
+        (
+            pod("Failed", container(ended(137)), reason="Evicted", message="The node was low on memory. "),
+            "Evicted with exit code 137 (The node was low on memory.)",
+        ),
+        (
+            pod(
+                "Failed",
+                container(STARTS),
+                initContainerStatuses=[container(ended(), name="first"), container(ended(7), name="migrate")],
+            ),
+            "Init:Error with exit code 7 (its init container 'migrate' failed)",
+        ),
+    ],
+)
+def test_a_failure_that_leaves_no_output_is_told_with_its_cause(seen: SeenPod, said: str) -> None:
+    assert observed(job(FAILED), (seen,), 0).detail == f"the only attempt failed: {said}"

@@ -6,6 +6,7 @@ container. Older ones leave a gap in the numbers, as do pods that nobody saw.
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Iterable, Iterator
 from datetime import datetime
@@ -15,10 +16,12 @@ import msgspec
 
 from slimjobs.core.orchestrators.kubernetes.objects import (
     Condition,
+    ContainerState,
     ContainerStatus,
     JobObject,
     PodObject,
     Terminated,
+    Waiting,
 )
 from slimjobs.core.orchestrators.ports import ObservedAttempt
 
@@ -28,16 +31,24 @@ KEPT_ATTEMPTS: Final = 10
 OVER: Final = frozenset({"Succeeded", "Failed"})
 """The phases of a pod of which nothing runs, or ever will."""
 
+_NOT_FOUND: Final = "ContainerStatusUnknown"
+"""The kubelet's reason for a container that it does not find. Such an end has no times, and a made-up exit code."""
+
+_NOT_EXECUTED: Final = re.compile(r'(?:process|caused): (exec: "[^"]*": [^"]*?)(?:: unknown)?$')
+"""The part of runc's message that says why a container's command cannot be executed."""
+
 
 class PodAttempts(msgspec.Struct, frozen=True, gc=False):
     """A pod's share in the attempts of its run. Numbers count from 0 within the pod.
 
-    `count` is how many numbers it takes: at least one, even if its container never started.
+    `count` is how many numbers it takes: at least one, even if its container never started. `cause`: why the pod
+    failed, where reason and exit code do not say it.
     """
 
     created_at_ms: int
     count: int
     told: tuple[ObservedAttempt, ...]
+    cause: str = ""
 
 
 def ms(instant: datetime | None) -> int | None:
@@ -86,12 +97,50 @@ def is_failing(job: JobObject) -> bool:
 def attempts_of(pod: PodObject) -> PodAttempts:
     """The attempts that a pod reports."""
     created = ms(pod.metadata.creation_timestamp) or 0
-    container = own_container(pod)
-    restarts = container.restart_count if container is not None else 0
-    told = () if container is None else (*_restarted(container), *_latest(pod, container))
-    if not told and pod.status.phase == "Failed":
+    container = _as_it_ran(own_container(pod) or ContainerStatus(""))
+    told = (*_restarted(pod, container), *_latest(pod, container))
+    if pod.status.phase != "Failed":
+        return PodAttempts(created, container.restart_count + 1, told)
+    is_withdrawn = pod.metadata.deletion_timestamp is not None and not why_over(pod)
+    if not told and not is_withdrawn:
         told = (_never_begun(pod, created),)
-    return PodAttempts(created, restarts + 1, told)
+    return PodAttempts(created, container.restart_count + 1, told, _cause(pod, container))
+
+
+# The kubelet reports an end for every container of an ended pod, also for one that never started. And it counts a
+# restart when a running container has disappeared, though none may follow (kubernetes, pkg/kubelet: TerminatePod and
+# convertToAPIContainerStatuses).
+def _as_it_ran(container: ContainerStatus) -> ContainerStatus:
+    """The status without an end or a restart that did not happen. A container that is not found counts as waiting."""
+    state, last, restarts = container.state, container.last_state, container.restart_count
+    if _is_not_found(state):
+        state, last = ContainerState(waiting=Waiting()), state if restarts and last.terminated is None else last
+    if state.waiting is not None and _is_not_found(last):
+        restarts = max(0, restarts - 1)
+    return ContainerStatus(container.name, restarts, state, last)
+
+
+def _is_not_found(state: ContainerState) -> bool:
+    return state.terminated is not None and state.terminated.reason == _NOT_FOUND
+
+
+# Any other message about a container may contain secrets: it has the container's own words, or quotes a variable.
+def _cause(pod: PodObject, own: ContainerStatus) -> str:
+    ended = own.state.terminated
+    if ended is not None and ended.reason == "StartError" and (found := _NOT_EXECUTED.search(ended.message)):
+        return found[1]
+    name, failure = _failed_init_container(pod)
+    return pod.status.message.strip() or (f"its init container '{name}' failed" if failure is not None else "")
+
+
+def _failed_init_container(pod: PodObject) -> tuple[str, Terminated | None]:
+    """The name and the end of the init container that has failed the pod, if one has. Sidecars never do."""
+    sidecars = {each.name for each in pod.spec.init_containers if each.restart_policy == "Always"}
+    for status in pod.status.init_container_statuses:
+        ended = status.state.terminated
+        if ended is not None and ended.exit_code and status.name not in sidecars and not _is_not_found(status.state):
+            return status.name, ended
+    return "", None
 
 
 def cut_short(attempts: PodAttempts, at_ms: int) -> PodAttempts:
@@ -122,12 +171,13 @@ def why_over(pod: PodObject) -> str:
 
 
 # While a container waits for its restart, `restart_count` is still the number of the attempt that ended.
-def _restarted(container: ContainerStatus) -> Iterator[ObservedAttempt]:
+def _restarted(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
     ended = container.last_state.terminated
-    if ended is not None and container.state.waiting is not None:
-        yield _ended(container.restart_count, ended, ended)
-    elif ended is not None and container.restart_count > 0:
-        yield _ended(container.restart_count - 1, ended, ended)
+    number = container.restart_count - (container.state.waiting is None)
+    if _is_not_found(container.last_state) and number >= 0:
+        yield ObservedAttempt(number, _begun(pod), _over_at(pod, _begun(pod)), None, why_over(pod) or _NOT_FOUND)
+    elif ended is not None and number >= 0:
+        yield _ended(number, ended, ended)
 
 
 def _latest(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
@@ -164,9 +214,13 @@ def _ended(number: int, times: Terminated, teller: Terminated) -> ObservedAttemp
     return ObservedAttempt(number, started, max(started, ended), teller.exit_code, reason)
 
 
-# The pod was rejected by its node, or evicted before its image was there. It still counts against `backoffLimit`.
+# The pod was rejected by its node, evicted before its image was there, or failed by an init container. It still counts
+# against `backoffLimit`.
 def _never_begun(pod: PodObject, created: int) -> ObservedAttempt:
-    started = ms(pod.status.start_time) or created
+    started, (_, failure) = ms(pod.status.start_time) or created, _failed_init_container(pod)
+    if failure is not None and not why_over(pod):
+        reason = sys.intern(f"Init:{failure.reason or 'Error'}")
+        return ObservedAttempt(0, started, _over_at(pod, started), failure.exit_code, reason)
     return ObservedAttempt(0, started, _over_at(pod, started), None, why_over(pod) or "Error")
 
 

@@ -174,7 +174,7 @@ class Running(msgspec.Struct, frozen=True, rename="camel"):
     started_at: datetime | None = None
 
 
-class Terminated(msgspec.Struct, frozen=True, rename="camel"):
+class Terminated(WithMessage, frozen=True, rename="camel"):
     """How a container ended."""
 
     exit_code: int
@@ -200,7 +200,7 @@ class ContainerStatus(msgspec.Struct, frozen=True, rename="camel"):
     last_state: ContainerState = ContainerState()
 
 
-class PodStatus(msgspec.Struct, frozen=True, rename="camel"):
+class PodStatus(WithMessage, frozen=True, rename="camel"):
     """The state of a pod."""
 
     phase: str = "Pending"

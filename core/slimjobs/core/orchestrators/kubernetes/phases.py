@@ -154,8 +154,9 @@ def observed(job: SeenJob | None, pods: Sequence[SeenPod], lost: int, refusal: s
     elif verdict is PENDING and job is not None and attempts and all(pod.over for pod in pods):
         verdict = _between_attempts(attempts[-1], lost + len(pods), job.retries)
     elif verdict.reason == NO_MORE and attempts:
-        last = attempts[-1]
-        verdict = Verdict(Phase.FAILED, NO_MORE, why_no_more(last.number, last.reason, last.exit_code))
+        last, cause = attempts[-1], max(pods, key=lambda pod: pod.attempts.created_at_ms).attempts.cause
+        said = why_no_more(last.number, last.reason, last.exit_code)
+        verdict = Verdict(Phase.FAILED, NO_MORE, f"{said} ({cause})" if cause else said)
     return ObservedJob(
         name=owner.name,
         uid=owner.uid,

@@ -18,6 +18,7 @@ from slimjobs.eventlog.events.cluster import (
     DefinitionRemoved,
     DependencyChanged,
     DiscoveryRefused,
+    EffectsFailing,
     LevelRaised,
     MemberDropped,
     MemberNamed,
@@ -60,6 +61,7 @@ from slimjobs.projections.run_tables import (
 )
 from slimjobs.projections.schedules import LATE_MS, SCHEDULE_FOLDS, Schedules
 from slimjobs.projections.state import (
+    EFFECTS,
     DeletedRun,
     Dependency,
     HistoryEvent,
@@ -228,6 +230,10 @@ def _discovery_refused(state: State, event: DiscoveryRefused) -> None:
 
 def _sight_lost(state: State, event: SightLost) -> None:
     state.troubles[event.what] = Trouble(event.detail, state.at)
+
+
+def _effects_failing(state: State, event: EffectsFailing) -> None:
+    state.troubles[EFFECTS] = Trouble(event.detail, state.at)
 
 
 # Into and out of the queue ------------------------------------------------------------------------------------------
@@ -424,6 +430,7 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     DependencyChanged: _dependency,
     DiscoveryRefused: _discovery_refused,
     SightLost: _sight_lost,
+    EffectsFailing: _effects_failing,
     RunEnqueued: _enqueued,
     RunAdmitted: _admitted,
     RunBound: _bound,

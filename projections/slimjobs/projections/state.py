@@ -184,8 +184,12 @@ class Dependency(msgspec.Struct, frozen=True, array_like=True):
     since: int
 
 
+EFFECTS = "Effects"
+"""The key in `State.troubles` of requests to the orchestrator that keep failing."""
+
+
 class Trouble(msgspec.Struct, frozen=True, array_like=True):
-    """Why a part of the world cannot be observed, and since when. An empty detail means that it can be."""
+    """Why a part of the world cannot be observed or changed, and since when. An empty detail means that it can be."""
 
     detail: str
     since: int
@@ -250,7 +254,7 @@ class State:
 
     - `level`: the highest event level that may be written
     - `members`, `former_members`: the node that a name belongs to, and the nodes that lost theirs
-    - `refused`: the problems of CronJobs; `troubles`: what cannot be observed
+    - `refused`: the problems of CronJobs; `troubles`: what cannot be observed, and why `EFFECTS` fail
     - `needed`: for each dependency, the number of lanes and of active runs that need it
     - `named`: for each dependency, the number of definitions in force that name it
     - `without_image`: since when runs wait for their images, except those that were given up

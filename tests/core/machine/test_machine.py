@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import msgspec
 import pytest
 
@@ -33,6 +35,7 @@ from slimjobs.core.orchestrators.ports import (
     Release,
     Unavailable,
 )
+from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.projections.run_states import RunState
@@ -598,6 +601,37 @@ def test_what_may_pass_keeps_the_slot_and_says_why(world: World) -> None:
     assert [(why.kind, why.detail) for why in detail.why] == [(WhyKind.RETRY, "quota exceeded")]
     world.pass_time(3 * SECOND // 2)  # a second, and its jitter
     assert len(world.in_flight) == 1
+
+
+@pytest.mark.parametrize("kind", [Create, Release])
+@pytest.mark.parametrize("ending", ["allowed", "done unanswered", "deleted"])
+def test_an_effect_that_keeps_failing_is_a_problem_for_as_long_as_it_does(
+    world: World, kind: type[Create | Release], ending: str
+) -> None:
+    def problems() -> tuple[str, ...]:
+        status = world.told(ShowStatus(internal=True))
+        assert isinstance(status, Status)
+        return status.problems
+
+    world.told(trigger(1))
+    while not any(isinstance(sent.effect, kind) for sent in world.in_flight):
+        next(iter(world.possible()))()
+    tries: list[InFlight] = []
+    for _ in range(FAILURES_TO_REPORT):
+        assert problems() == ()
+        while not world.in_flight:
+            world.wake()
+        tries += world.in_flight
+        world.reply(tries[-1], Unavailable("forbidden"))
+    (problem,) = problems()
+    assert re.fullmatch(r"A write to the orchestrator has been failing since 2023-\S+: forbidden", problem)
+    if ending == "done unanswered":
+        world.arrive(tries[-1])
+    elif ending == "deleted":
+        world.call(delete(1))
+    world.settle()
+    world.pass_time(SECOND // 5)  # troubles are recorded at the next tick
+    assert problems() == ()
 
 
 def test_whoever_waits_for_the_slot_of_a_deleted_run_is_told_why_it_does_not_end(world: World) -> None:

@@ -147,6 +147,21 @@ def test_why_it_could_not_be_woken_is_told(world: World) -> None:
     assert len(world.scalings) == 2
 
 
+def test_scaling_that_keeps_failing_is_a_problem_until_it_works(world: World) -> None:
+    def problems_after(outcome: Accepted | Unavailable) -> tuple[str, ...]:
+        while not world.scalings:
+            world.wake()
+        world.turn(ScalingEnded(world.scalings.pop().number, outcome))
+        shown = world.told(ShowStatus(internal=True))
+        assert isinstance(shown, Status)
+        return tuple(problem.rpartition(": ")[2] for problem in shown.problems)
+
+    world.sees(ASLEEP)
+    world.told(trigger(1, overrides=ON_CACHE))
+    outcomes: list[Accepted | Unavailable] = [*[Unavailable("forbidden")] * 3, Accepted()]
+    assert list(map(problems_after, outcomes)) == [(), (), ("forbidden",), ()]
+
+
 def test_what_nobody_needs_any_more_is_put_to_sleep_in_its_time(world: World) -> None:
     world.sees(msgspec.structs.replace(ASLEEP, ready=True, replicas=1))
     world.told(trigger(1, overrides=ON_CACHE))

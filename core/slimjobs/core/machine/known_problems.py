@@ -9,7 +9,7 @@ from itertools import filterfalse
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.restoring import LOG_AHEAD_MS
 from slimjobs.core.machine.inputs import Now
-from slimjobs.projections.state import State
+from slimjobs.projections.state import EFFECTS, State
 
 
 class KnownProblems:
@@ -47,7 +47,8 @@ class KnownProblems:
             yield from (f"CronJob '{name}': {problem}" for problem in problems)
         for what, trouble in sorted(state.troubles.items()):
             if trouble.detail:
-                yield f"{what} cannot be read since {_instant(trouble.since)}: {trouble.detail}"
+                said = "A write to the orchestrator has been failing" if what == EFFECTS else f"{what} cannot be read"
+                yield f"{said} since {_instant(trouble.since)}: {trouble.detail}"
 
 
 def _instant(at: int) -> str:

@@ -28,11 +28,11 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.supervising import Supervising
 from slimjobs.core.machine.timetables import Timetables
 from slimjobs.core.supervisor.supervisor import Supervisor
-from slimjobs.eventlog.events.cluster import LevelRaised, SightLost
+from slimjobs.eventlog.events.cluster import EffectsFailing, LevelRaised, SightLost
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunFailed, RunId, run_id_text
 from slimjobs.eventlog.raft import NodeId, Raft, Role, Term
-from slimjobs.projections.state import Trouble
+from slimjobs.projections.state import EFFECTS, Trouble
 
 CLOCK_LOOKED_AT_NS = 1_000_000_000
 """The wall clock may jump, so it is read at least this often while something is due by it."""
@@ -174,7 +174,7 @@ class Leading:
             if self._has_enough_voters:
                 self._scheduling.fire(self.services.observed, now)
             self.services.scale(now)
-            self._say_what_is_not_seen(now)
+            self._record_troubles(now)
             self._let_another_see(now)
             self._journal.others_are_full = self._members.are_short_of_room
             self._let_another_write()
@@ -267,23 +267,24 @@ class Leading:
             self._outbox.outputs.append(Tell(why, {"to": self._members.name_of(successor)}, warning=True))
 
     # It is in the log so that every node can report it, and later readers know what could be seen at the time.
-    def _say_what_is_not_seen(self, now: Now) -> None:
+    def _record_troubles(self, now: Now) -> None:
         for event, due_ms in self._unsaid():
             if due_ms <= now.wall_ms:
                 self._journal.record((event,), "surroundings", now.wall_ms)
 
-    def _unsaid(self) -> Iterator[tuple[SightLost, int]]:
-        """What can no longer be seen, or can again, and is not in the log yet; and when to record it (Unix ms)."""
+    def _unsaid(self) -> Iterator[tuple[SightLost | EffectsFailing, int]]:
+        """The troubles that have begun, changed or ended, and are not in the log yet; and when to record them (ms)."""
         reasons = {
             "Jobs": self._supervising.trouble,
             "Services": self.services.trouble,
             "CronJobs": self.discovery.trouble,
+            EFFECTS: self.services.failing or self._supervising.failing,
         }
         for what, reason in reasons.items():
             known = self._journal.state.troubles.get(what, _WELL)
-            if reason is not None and reason[:REASON_CHARACTERS] != known.detail:
-                due_ms = known.since + REASON_STANDS_MS if reason and known.detail else 0
-                yield SightLost(what, reason[:REASON_CHARACTERS]), due_ms
+            if reason is not None and (detail := reason[:REASON_CHARACTERS]) != known.detail:
+                due_ms = known.since + REASON_STANDS_MS if detail and known.detail else 0
+                yield EffectsFailing(detail) if what == EFFECTS else SightLost(what, detail), due_ms
 
     def tell_failures(self, record: Record) -> None:
         """Log the runs that have failed. Only the leader does, so they appear in the messages of one node."""

@@ -50,6 +50,11 @@ class Services:
         return self._picture.trouble or ("" if self._picture.listed else None)
 
     @property
+    def failing(self) -> str:
+        """Why a request to scale keeps failing; empty if none does."""
+        return self._waking.failing
+
+    @property
     def has_news(self) -> bool:
         """Whether something must be recorded: an observation, or a name that was not looked up yet."""
         if not self._picture.listed:

@@ -64,6 +64,11 @@ class Supervising:
         mirror = self._supervisor.mirror
         return mirror.trouble or ("" if mirror.listed else None)
 
+    @property
+    def failing(self) -> str | None:
+        """Why effects keep failing; empty if none does, None while objects cannot be seen and nothing is tried."""
+        return self._supervisor.failing if self.sees else None
+
     def begin_to_lead(self) -> None:
         """Start to lead. Nothing has been seen yet."""
         self._supervisor.begin_to_lead()

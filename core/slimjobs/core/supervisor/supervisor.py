@@ -51,6 +51,9 @@ EXPIRY_GRACE_SECONDS = 5
 
 FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS = 1, 30
 
+FAILURES_TO_REPORT = 3
+"""An effect that has failed so often in a row, which takes three seconds, is a problem of the service."""
+
 _STEPS: Final = {
     Create: Step.CREATE,
     Release: Step.RELEASE,
@@ -102,6 +105,7 @@ class Supervisor:
         self._to_look_at: dict[RunId, None] = dict.fromkeys(desired.runs)
         self._crowded_out: dict[RunId, None] = {}
         self._retries: list[tuple[int, RunId]] = []
+        self._failing: dict[RunId, str] = {}
 
     # What happened --------------------------------------------------------------------------------------------------
 
@@ -111,6 +115,7 @@ class Supervisor:
             self._to_look_at[run] = None
             if (progress := self._progress.get(run)) is not None:
                 progress.failures, progress.retry_at_ns = 0, 0
+                self._failing.pop(run, None)
 
     def observe(self, cluster: str, observation: Observation) -> None:
         """Take in an observation."""
@@ -156,6 +161,7 @@ class Supervisor:
                 progress.accepted = _STEPS[type(effect)]
                 progress.accepted_uid = "" if isinstance(effect, Create) else effect.uid
         progress.failures, progress.trouble, progress.trouble_since_ms = 0, "", -1
+        self._failing.pop(run, None)
 
     def _failure(self, effect: Effect, outcome: Outcome) -> Unavailable | None:
         """Why an effect must be tried again; None if its outcome is final."""
@@ -181,6 +187,8 @@ class Supervisor:
         progress.failures += 1
         progress.trouble = failure.detail
         progress.trouble_since_ms = now_ms if progress.trouble_since_ms < 0 else progress.trouble_since_ms
+        if progress.failures >= FAILURES_TO_REPORT:
+            self._failing[run] = failure.detail
 
     def _pause(self, run: RunId, seconds: float, now_ns: int) -> None:
         progress = self._progress.setdefault(run, Progress())
@@ -196,6 +204,7 @@ class Supervisor:
         for progress in self._progress.values():
             progress.accepted, progress.rejected = None, ""
         self._expiring.clear()
+        self._failing.clear()
         self._to_look_at.update(dict.fromkeys(self.desired.runs))
 
     def end_leading(self) -> None:
@@ -267,6 +276,11 @@ class Supervisor:
             return progress.trouble, progress.trouble_since_ms
         return job.detail or job.reason, -1
 
+    @property
+    def failing(self) -> str:
+        """Why an effect keeps failing, of all such the one that began first. Empty if there is none."""
+        return next(iter(self._failing.values()), "")
+
     def deletion_accepted(self, run: RunId) -> bool:
         """Whether the orchestrator has accepted the deletion of the run's object, or the object is gone."""
         desired, seen = self.desired.runs.get(run), self.mirror.seen(run)
@@ -285,7 +299,10 @@ class Supervisor:
             return Step.NOTHING
         if progress.rejected and desired is not None and desired.wanted is Wanted.EXISTS:
             return Step.NOTHING
-        return plan(desired, seen, self._accepted(run, _uid_in_question(desired, seen)))
+        step = plan(desired, seen, self._accepted(run, _uid_in_question(desired, seen)))
+        if step is Step.NOTHING:
+            self._failing.pop(run, None)  # a try that seemed to fail has worked after all
+        return step
 
     def _accepted(self, run: RunId, uid: str) -> Step | None:
         """The last step that the orchestrator accepted, if it was about this object."""
@@ -300,6 +317,7 @@ class Supervisor:
             return False
         self._progress.pop(run, None)
         self._expiring.pop(run, None)
+        self._failing.pop(run, None)
         self.mirror.forget(run)
         return True
 
@@ -310,6 +328,7 @@ class Supervisor:
             return
         if job is not None and job.ttl_seconds == ttl:
             self._progress.pop(run, None)
+            self._failing.pop(run, None)
             self._expiring[run] = desired.uid
         else:
             self._expiries.add(run, ttl, now_ns)

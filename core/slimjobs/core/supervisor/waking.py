@@ -31,8 +31,8 @@ from slimjobs.core.orchestrators.ports import (
     Unavailable,
 )
 from slimjobs.core.supervisor.picture import Picture
+from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT, FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS
 
-FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS = 1, 30
 SECOND_NS: Final = 1_000_000_000
 
 
@@ -72,6 +72,11 @@ class Waking:
         """Why a service that a run needs could not be woken; empty if it could."""
         progress = self._progress.get(name)
         return "" if progress is None else progress.trouble
+
+    @property
+    def failing(self) -> str:
+        """Why a request to scale keeps failing; empty if none does."""
+        return next((each.trouble for each in self._progress.values() if each.failures >= FAILURES_TO_REPORT), "")
 
     def is_put_to_sleep(self, name: str, version: str) -> bool:
         """Whether a service that was last seen in this version has no replicas by now, or soon, at our request."""

@@ -79,3 +79,9 @@ class SightLost(msgspec.Struct, frozen=True, array_like=True, tag=14):
 
     what: str
     detail: str
+
+
+class EffectsFailing(msgspec.Struct, frozen=True, array_like=True, tag=15):
+    """Requests to the orchestrator fail again and again, and why. An empty detail means that none does any more."""
+
+    detail: str

@@ -19,6 +19,7 @@ from slimjobs.eventlog.events.cluster import (
     DefinitionRemoved,
     DependencyChanged,
     DiscoveryRefused,
+    EffectsFailing,
     LevelRaised,
     MemberDropped,
     MemberNamed,
@@ -65,6 +66,7 @@ Event = (
     | DependencyChanged
     | DiscoveryRefused
     | SightLost
+    | EffectsFailing
     | RunEnqueued
     | RunAdmitted
     | RunBound

@@ -6,6 +6,7 @@
 #   make sim              the service under every fault: SEEDS=100 runs from FIRST=0 on, and one of programs for each 50
 #   make mutants          which test finds which deliberate fault   (ARGS="NAME ...", or "--seeds 50" for the simulator)
 #   make e2e              those against a real Kubernetes control plane (compiled first, once: 6 minutes), and of the image
+#   make e2e KUBECONFIG=FILE   those that hold on any cluster, against that one, in temporary namespaces
 #   make image            the container image that the manifests ask for   (ENGINE=podman, ARGS="--platform ...")
 #   make format | lock    rewrite the code's form; resolve the locks anew
 #   make clean            everything that the above made here, but not ./data
@@ -59,9 +60,15 @@ sim: $(VENV)/.tools
 mutants: $(VENV)/.tools
 	$(BIN)/python -m tests.mutants.run $(ARGS)
 
+# Only an argument counts: the variable of a shell may name a cluster in which nobody wants tests.
+ifeq ($(origin KUBECONFIG),command line)
+e2e: $(VENV)/.tools
+	$(BIN)/python -m pytest tests/e2e/test_any_cluster.py --kubeconfig="$(KUBECONFIG)" $(ARGS)
+else
 e2e: $(VENV)/.tools $(VENV)/.go
 	$(BIN)/python -m tests.cluster.binary
 	$(BIN)/python -m pytest tests/e2e $(ARGS)
+endif
 
 image:
 	$(ENGINE) build --file deploy/Dockerfile --tag "$$(sed -n 's/^ *image: //p' deploy/kubernetes/base/nodes.yaml)" $(ARGS) .

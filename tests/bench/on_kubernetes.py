@@ -35,7 +35,8 @@ from tests.bench.table import Row, judged
 from tests.cluster.control_plane import ControlPlane, control_plane
 from tests.deploy.nodes import configuration
 from tests.e2e.manifests import DEMO, apply, built, one
-from tests.e2e.pods_of_slimfaas import ACCOUNT, await_account, only_pod
+from tests.e2e.namespaces import await_account
+from tests.e2e.pods_of_slimfaas import ACCOUNT, only_pod
 
 RUNS: Final = 1000
 AS_FAST: Final = 0.85

@@ -1,17 +1,23 @@
-"""The Kubernetes API as tests call it: plain HTTPS with a user's token."""
+"""The Kubernetes API as tests call it: the one on loopback with a user's token, or any other by its kubeconfig."""
 
 from __future__ import annotations
 
 import http.client
 import json
 import ssl
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from slimjobs.core.orchestrators.kubernetes.access import KubeconfigAccess, bearer_of
+
 SECONDS = 15.0
+JSON = "application/json"
 MERGE_PATCH = "application/merge-patch+json"
+
+Exchange = Callable[[str, str, str | None, dict[str, str]], tuple[int, str, bytes]]
+"""Sends method, path, body and headers. Returns status, content type and body."""
 
 
 class Answer(NamedTuple):
@@ -22,12 +28,10 @@ class Answer(NamedTuple):
 
 
 class Api:
-    """Calls the API server on this loopback port as this user. The file contains the server's certificate."""
+    """Calls an API server."""
 
-    def __init__(self, port: int, certificate: Path, user: str) -> None:
-        self._port = port
-        self._certificate = certificate
-        self._headers = {"Authorization": f"Bearer {user}", "Content-Type": "application/json"}
+    def __init__(self, exchange: Exchange) -> None:
+        self._exchange = exchange
 
     def get(self, path: str) -> Answer:
         return self.request("GET", path)
@@ -36,21 +40,37 @@ class Api:
         return self.request("POST", path, given)
 
     def request(self, method: str, path: str, given: Mapping[str, object] | None = None) -> Answer:
-        """The answer. Raises OSError or HTTPException if there is none. A PATCH is a merge patch (RFC 7386)."""
-        body = None if given is None else json.dumps(given)
-        headers = self._headers | ({"Content-Type": MERGE_PATCH} if method == "PATCH" else {})
-        with self._connection() as connection:
-            connection.request(method, path, body, headers)
-            response = connection.getresponse()
-            text = response.read().decode()
-        is_object = response.headers.get_content_type() == "application/json"
-        return Answer(response.status, json.loads(text) if is_object else text)
+        """The answer. A PATCH is a merge patch (RFC 7386)."""
+        headers = {"Content-Type": MERGE_PATCH if method == "PATCH" else JSON}
+        status, kind, body = self._exchange(method, path, None if given is None else json.dumps(given), headers)
+        return Answer(status, json.loads(body) if kind.startswith(JSON) else body.decode())
 
-    @contextmanager
-    def _connection(self) -> Iterator[http.client.HTTPSConnection]:
-        trust = ssl.create_default_context(cafile=self._certificate)
-        connection = http.client.HTTPSConnection("127.0.0.1", self._port, timeout=SECONDS, context=trust)
-        try:
-            yield connection
-        finally:
-            connection.close()
+
+def on_loopback(port: int, certificate: Path, user: str) -> Api:
+    """The server with this certificate, as this user. Calls raise OSError or HTTPException if there is no answer."""
+
+    def exchange(method: str, path: str, body: str | None, headers: dict[str, str]) -> tuple[int, str, bytes]:
+        trust = ssl.create_default_context(cafile=certificate)
+        with closing(http.client.HTTPSConnection("127.0.0.1", port, timeout=SECONDS, context=trust)) as connection:
+            connection.request(method, path, body, {**headers, "Authorization": f"Bearer {user}"})
+            response = connection.getresponse()
+            return response.status, response.headers.get_content_type(), response.read()
+
+    return Api(exchange)
+
+
+@contextmanager
+def by_kubeconfig(kubeconfig: Path) -> Iterator[Api]:
+    """The server and the user of its current context, through the connections of the official client."""
+    configuration = KubeconfigAccess(str(kubeconfig)).load()
+    from kubernetes.client.rest import RESTClientObject
+
+    with RESTClientObject(configuration).pool_manager as pool:
+
+        def exchange(method: str, path: str, body: str | None, headers: dict[str, str]) -> tuple[int, str, bytes]:
+            if bearer := bearer_of(configuration):
+                headers = {**headers, "Authorization": bearer}
+            response = pool.request(method, configuration.host + path, body=body, headers=headers, timeout=SECONDS)
+            return response.status, response.headers.get("Content-Type", ""), response.data
+
+        yield Api(exchange)

@@ -22,7 +22,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from tests.cluster.api import Api
+from tests.cluster.api import Api, on_loopback
 from tests.cluster.binary import built
 from tests.cluster.parts import Part, free_ports
 
@@ -76,7 +76,7 @@ class ControlPlane:
         return self.place.kubeconfig(user)
 
     def api(self, user: str) -> Api:
-        return Api(self.place.api_port, self.place.certificate, user)
+        return on_loopback(self.place.api_port, self.place.certificate, user)
 
     def audit(self) -> list[Mapping[str, Any]]:
         """The requests of service accounts with their answers, oldest first (audit.k8s.io/v1, Event)."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ssl
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -11,7 +12,18 @@ from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane, control_plane
 from tests.cluster.tls_sockets import ClosedOnReset
 from tests.e2e.manifests import DEMO, NAMESPACE, Manifest, apply, built, one
-from tests.e2e.pods_of_slimfaas import await_account, remove_namespace
+from tests.e2e.namespaces import await_account, remove_namespace
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--kubeconfig", type=Path, help="the cluster for test_any_cluster.py, instead of the tests' own")
+
+
+@pytest.fixture(scope="session")
+def kubeconfig(request: pytest.FixtureRequest) -> Path:
+    """An administrator's access to the cluster that the command line names, or else to `plane`."""
+    named: Path | None = request.config.getoption("--kubeconfig", default=None)
+    return named or Path(request.getfixturevalue("plane").kubeconfig("admin"))
 
 
 @pytest.fixture(scope="session")

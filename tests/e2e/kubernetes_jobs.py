@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import itertools
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Iterator, Mapping
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any, Final
 
@@ -30,26 +30,13 @@ from slimjobs.core.orchestrators.ports import (
 )
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId, job_object_name
-from tests.cluster.api import Answer, Api
+from tests.cluster.api import Answer
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.nodes import until
+from tests.e2e.namespaces import temporary_namespace
 
 CLUSTER: Final = "c1"
 SECONDS: Final = 60.0
 FINAL: Final = frozenset({Phase.SUCCEEDED, Phase.FAILED})
-
-_numbers = itertools.count()
-
-
-@contextmanager
-def new_namespace(admin: Api) -> Iterator[str]:
-    """A namespace in which pods can be created. It is deleted afterwards, without waiting for that."""
-    name = f"jobs-{next(_numbers)}"
-    assert admin.post("/api/v1/namespaces", {"metadata": {"name": name}}).status == 201
-    account = f"/api/v1/namespaces/{name}/serviceaccounts/default"
-    until(lambda: admin.get(account).status == 200, "pods have an account", SECONDS)
-    yield name
-    admin.request("DELETE", f"/api/v1/namespaces/{name}")
 
 
 def shell(script: str, **fields: Any) -> Definition:
@@ -173,7 +160,7 @@ def told(observation: Observation) -> tuple[ObservedJob, ...]:
 async def world_of(plane: ControlPlane, directory: Path) -> AsyncIterator[World]:
     """A new namespace, observed through the port."""
     access = find_access({"KUBECONFIG": str(plane.kubeconfig("admin"))}, Path("/none"))
-    with new_namespace(plane.api("admin")) as namespace:
+    with temporary_namespace(plane.api("admin")) as namespace:
         async with (
             kubernetes.open_api(access) as api,
             open_jobs(api, namespace) as jobs,

@@ -19,7 +19,7 @@ from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane, kubeconfig
 from tests.cluster.parts import free_ports
 from tests.deploy.nodes import Node, configuration, slimjobs, until
-from tests.e2e.pods_of_slimfaas import new_namespace
+from tests.e2e.namespaces import new_namespace
 from tests.e2e.proxy import Proxy, api_proxy
 from tests.e2e.recorder import CLUSTER, JOB, RUN, Recorder, judge, outcomes, recording
 

@@ -11,35 +11,14 @@ from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
 from tests.cluster.parts import free_ports
-from tests.deploy.nodes import Node, until
+from tests.deploy.nodes import Node
 from tests.deploy.pods import pod
 from tests.e2e.manifests import Manifest, one
 
 ACCOUNT: Final = "slimfaas"
 TOKEN_SECONDS: Final = 3600
-
-
-def new_namespace(api: Api, name: str, labels: Mapping[str, str] | None = None) -> None:
-    """Create a namespace in which pods can start."""
-    answer = api.post("/api/v1/namespaces", {"metadata": {"name": name, "labels": labels or {}}})
-    assert answer.status == 201, answer
-    await_account(api, name)
-
-
-def await_account(api: Api, namespace: str) -> None:
-    """Wait for the default service account, which the control plane creates. Pods need it."""
-    path = f"/api/v1/namespaces/{namespace}/serviceaccounts/default"
-    until(lambda: api.get(path).status == 200, "pods have an account")
-
-
-def remove_namespace(api: Api, name: str) -> None:
-    """Delete a namespace, and wait until it is gone."""
-    path = f"/api/v1/namespaces/{name}"
-    api.request("DELETE", path)
-    until(lambda: api.get(path).status == 404, f"{name} is gone", 60)
 
 
 def service_account(plane: ControlPlane, namespace: str, directory: Path, name: str = ACCOUNT) -> Path:

@@ -18,7 +18,8 @@ from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.nodes import Node, configuration, until
 from tests.e2e.manifests import KUSTOMIZATIONS, Manifest, apply, built, one, path_of
-from tests.e2e.pods_of_slimfaas import ACCOUNT, new_namespace, only_pod
+from tests.e2e.namespaces import new_namespace
+from tests.e2e.pods_of_slimfaas import ACCOUNT, only_pod
 
 NAMES: Final = (f"callers-{number}" for number in itertools.count())
 TOKENS: Final = "slimfaas-tokens"

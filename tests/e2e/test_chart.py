@@ -19,7 +19,8 @@ from tests.cluster.binary import HELM, built
 from tests.cluster.control_plane import ControlPlane
 from tests.e2e.manifests import KINDS, KUSTOMIZATIONS, Manifest, apply, identity, one, path_of, post
 from tests.e2e.manifests import built as kustomized
-from tests.e2e.pods_of_slimfaas import as_mounted, new_namespace, pod_by_name, remove_namespace, told
+from tests.e2e.namespaces import new_namespace, remove_namespace
+from tests.e2e.pods_of_slimfaas import as_mounted, pod_by_name, told
 from tests.eventlog.transport.certificates import Authority
 
 CHART: Final = Path(__file__).parents[2] / "deploy" / "chart"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import itertools
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -33,10 +32,9 @@ from slimjobs.core.orchestrators.ports import (
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
 from tests.core.orchestrators.kubernetes.test_cron_jobs import FIBONACCI
-from tests.deploy.nodes import until
+from tests.e2e.namespaces import temporary_namespace
 
 SECONDS: Final = 60.0
-NAMES: Final = (f"around-{number}" for number in itertools.count())
 
 
 class World:
@@ -87,12 +85,8 @@ class World:
 
 @pytest.fixture
 def namespace(plane: ControlPlane) -> Iterator[str]:
-    name, admin = next(NAMES), plane.api("admin")
-    assert admin.post("/api/v1/namespaces", {"metadata": {"name": name}}).status == 201
-    account = f"/api/v1/namespaces/{name}/serviceaccounts/default"
-    until(lambda: admin.get(account).status == 200, "pods have an account")
-    yield name
-    admin.request("DELETE", f"/api/v1/namespaces/{name}")
+    with temporary_namespace(plane.api("admin")) as name:
+        yield name
 
 
 @asynccontextmanager

@@ -3,29 +3,27 @@
 from __future__ import annotations
 
 import copy
-from collections.abc import Mapping
-from contextlib import AbstractContextManager
+from collections.abc import Iterator, Mapping
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
+import pytest
 import yaml
 
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.nodes import Node, slimjobs, until
+from tests.deploy.nodes import Node, configuration, slimjobs, until
 from tests.e2e.manifests import DEMO, KUSTOMIZATIONS, NAMESPACE, Manifest, apply, built, identity, one, path_of, post
-from tests.e2e.pods_of_slimfaas import (
-    ACCOUNT,
-    as_mounted,
-    new_namespace,
-    only_pod,
-    remove_namespace,
-    three_pods,
-    told,
-)
+from tests.e2e.namespaces import new_namespace, remove_namespace
+from tests.e2e.pods_of_slimfaas import ACCOUNT, as_mounted, only_pod, three_pods, told
+from tests.e2e.recorder import judge, recording
 
 Right = tuple[str, str, str]
 """API group, resource and verb."""
+
+CAP: Final = 2
+"""Of the demonstration's job."""
 
 
 def test_every_manifest_is_one_that_the_api_server_takes(admin: Api) -> None:
@@ -117,24 +115,25 @@ def test_three_nodes_run_under_it_and_answer_their_probes_and_one_of_them_may_be
     assert refused(plane, begun) == []
 
 
+@pytest.mark.parametrize("verb", ["create", "patch"])
 def test_who_loses_a_right_says_which_and_goes_on_when_it_is_back(
-    plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path
+    plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path, verb: str
 ) -> None:
     role = one(demo, "Role", ACCOUNT)
     path = f"{path_of(role)}/{ACCOUNT}"
     less = copy.deepcopy(role["rules"])
-    less[0]["verbs"].remove("create")
-    with demonstration(plane, demo, tmp_path) as node:
+    less[0]["verbs"].remove(verb)
+    with judged_demonstration(plane, demo, tmp_path) as node:
         assert admin.request("PATCH", path, {"rules": less}).status == 200
-        run = node.client.request("POST", "/job/fibonacci", {"DependsOn": []}).body["Id"]
-
-        def is_told() -> bool:
-            said = [each["Detail"] for each in node.row("fibonacci", run)["Why"]]
-            return any("cannot create resource" in each and "jobs" in each for each in said)
-
-        until(is_told, "its run says what may not be done")
+        until(lambda: not may(admin, verb), "the right is gone")
+        runs = [node.client.request("POST", "/job/fibonacci", {"DependsOn": []}).body["Id"] for _ in range(3)]
+        said = f'cannot {verb} resource "jobs"'
+        until(lambda: any(said in each for each in problems(node)), "the service says what may not be done")
+        assert any(said in each["Detail"] for each in node.row("fibonacci", runs[0])["Why"])
         assert admin.request("PATCH", path, {"rules": role["rules"]}).status == 200
-        node.until_status("fibonacci", run, "Succeeded")
+        for run in runs:
+            node.until_status("fibonacci", run, "Succeeded")
+        until(lambda: problems(node) == [], "all is well again")
 
 
 def test_who_may_not_see_jobs_any_more_says_so_and_sees_them_again(
@@ -142,19 +141,26 @@ def test_who_may_not_see_jobs_any_more_says_so_and_sees_them_again(
 ) -> None:
     role = one(demo, "Role", ACCOUNT)
     path = f"{path_of(role)}/{ACCOUNT}"
-    with demonstration(plane, demo, tmp_path, SlimFaas__TrustedNetworks="127.0.0.0/8") as node:
+    may_end = tmp_path / "may-end"
+    command = ["sh", "-c", f"until test -e {may_end}; do sleep 0.05; done"]
+    configured = {"fibonacci": {"Image": "none", "Command": command, "NumberParallelJob": CAP}}
+    one(demo, "ConfigMap", "slimfaas-config")["data"]["SlimFaas__JobsConfiguration"] = configuration(configured)
+    with judged_demonstration(plane, demo, tmp_path) as node:
+        runs = [node.trigger("fibonacci") for _ in range(CAP + 1)]
+        for run in runs[:CAP]:
+            node.until_status("fibonacci", run, "Running")
         assert admin.request("PATCH", path, {"rules": []}).status == 200
         plane.parts["kube-apiserver"].kill()  # watches that were allowed would continue otherwise
         plane.start("kube-apiserver")
-
-        def is_blind() -> bool:
-            return "cannot list resource" in str(node.client.request("GET", "/jobs/status").body["Problems"])
-
-        until(is_blind, "it is told why")
+        until(lambda: "cannot list resource" in str(problems(node)), "it is told why")
+        may_end.touch()
+        jobs = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs"
+        until(lambda: all(job["status"].get("succeeded") for job in admin.get(jobs).body["items"]), "they end unseen")
+        assert [node.row("fibonacci", run)["Status"] for run in runs] == ["Running"] * CAP + ["Queued"]
         assert admin.request("PATCH", path, {"rules": role["rules"]}).status == 200
-        until(lambda: not is_blind(), "it sees again")
-        run = node.client.request("POST", "/job/fibonacci", {"DependsOn": []}).body["Id"]
-        node.until_status("fibonacci", run, "Succeeded")
+        until(lambda: "cannot list resource" not in str(problems(node)), "it sees again")
+        for run in runs:
+            node.until_status("fibonacci", run, "Succeeded")
 
 
 # ----------------------------------------------------------------------------------------------------------------------
@@ -166,6 +172,30 @@ def demonstration(
     """The only pod of the demonstration."""
     given = {**as_mounted(objects, directory), **settings}
     return only_pod(plane, NAMESPACE, told(objects), directory / "pod", **given)
+
+
+@contextmanager
+def judged_demonstration(plane: ControlPlane, objects: list[Manifest], directory: Path) -> Iterator[Node]:
+    """The same for an internal caller. At the end, all that happened to Jobs and pods is checked."""
+    with (
+        recording(plane, NAMESPACE) as recorder,
+        demonstration(plane, objects, directory, SlimFaas__TrustedNetworks="127.0.0.0/8") as node,
+    ):
+        yield node
+        judge(recorder.until_even(), node.client.request("GET", "/cluster").body["ClusterId"], {"fibonacci": CAP}, {})
+
+
+def problems(node: Node) -> list[str]:
+    return list(node.client.request("GET", "/jobs/status").body["Problems"])
+
+
+def may(admin: Api, verb: str) -> bool:
+    """Whether the API server lets the nodes do this to Jobs."""
+    about = {"namespace": NAMESPACE, "verb": verb, "group": "batch", "resource": "jobs"}
+    spec = {"user": f"system:serviceaccount:{NAMESPACE}:{ACCOUNT}", "resourceAttributes": about}
+    return bool(
+        admin.post("/apis/authorization.k8s.io/v1/subjectaccessreviews", {"spec": spec}).body["status"]["allowed"]
+    )
 
 
 def leader_of(nodes: list[Node]) -> Node:

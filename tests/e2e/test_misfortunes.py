@@ -17,7 +17,7 @@ import pytest
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.nodes import until
 from tests.e2e.misfortunes import SECONDS, TEMPLATE, World, after, world
-from tests.e2e.pods_of_slimfaas import await_account
+from tests.e2e.namespaces import await_account
 from tests.e2e.proxy import RETRY_AFTER_SECONDS, Hold, HoldAnswer, LoseAnswer, Refuse, Rule
 from tests.e2e.recorder import RUN
 from tests.e2e.webhooks import silent_webhook

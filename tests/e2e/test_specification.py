@@ -14,7 +14,8 @@ from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.nodes import Node, until
 from tests.e2e.manifests import DEMO, NAMESPACE, Manifest, apply, built, one, read
-from tests.e2e.pods_of_slimfaas import await_account, only_pod, remove_namespace, told
+from tests.e2e.namespaces import await_account, remove_namespace
+from tests.e2e.pods_of_slimfaas import only_pod, told
 
 PRINTED: Final = Path(__file__).parent / "specification.yaml"
 OVERRIDES: Final = {

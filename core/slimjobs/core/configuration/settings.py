@@ -174,7 +174,7 @@ class Settings:
         "SlimFaas__MaxFinishedJobs",
         kinds.whole(unit="jobs"),
         "1000",
-        "ended runs listed per definition; at most 4 MiB in total",
+        "ended runs kept per definition, with their Jobs and output; at most 4 MiB in total",
     )
     max_schedules: int = setting(
         "SlimFaas__MaxSchedules",

@@ -1,9 +1,12 @@
-"""A node whose jobs are Jobs of a real cluster: everything in SlimFaas' documentation, from the first `curl` on."""
+"""A node whose jobs are Jobs of a real cluster, from the first `curl` on.
+
+These tests also hold on any other cluster: `make e2e KUBECONFIG=FILE`. They need nothing of it but the image busybox
+and a namespace each, and touch nothing outside of that.
+"""
 
 from __future__ import annotations
 
 import copy
-import itertools
 import re
 import signal
 from collections.abc import Iterator, Mapping
@@ -15,26 +18,32 @@ from typing import Any, Final
 import pytest
 
 from slimjobs.projections.run_tables import SHOWN_SECONDS
-from tests.cluster.api import Api
-from tests.cluster.control_plane import ControlPlane
+from tests.cluster.api import Api, by_kubeconfig
 from tests.core.orchestrators.kubernetes.test_cron_jobs import FIBONACCI
 from tests.deploy.nodes import Node, node, slimjobs, until
+from tests.e2e.namespaces import temporary_namespace
 
 SECONDS: Final = 60.0
-NAMES: Final = (f"slimjobs-{number}" for number in itertools.count())
+IMAGE: Final = "busybox:1"
+FIBONACCI_OF: Final = ["sh", "-c", "a=0 b=1; for _ in $(seq $0); do b=$((a + b)); a=$((b - a)); done; echo $a"]
+# The first process of a container ignores SIGTERM unless it handles it.
+UNTIL_TOLD: Final = ["sh", "-c", "trap 'exit 1' TERM; sleep 3600.375 & wait"]
+ROOM: Final = {"cpu": "100m", "memory": "32Mi"}
 BATCH: Final = {
-    "Image": "axaguildev/fibonacci-batch:1.0.1",
-    "ImagesWhitelist": ["axaguildev/fibonacci-batch:*"],
-    "Resources": {"Requests": {"cpu": "1m", "memory": "1Mi"}, "Limits": {"cpu": "1m", "memory": "1Mi"}},
+    "Image": IMAGE,
+    "Command": FIBONACCI_OF,
+    "Resources": {"Requests": ROOM, "Limits": ROOM},
     "NumberParallelJob": 2,
     "TtlSecondsAfterFinished": 36000,
 }
+ABSENT: Final = {**BATCH, "Image": "localhost:1/nobody/has:this", "Command": []}
 
 
 class Namespace:
     """A namespace, as an administrator sees it."""
 
-    def __init__(self, api: Api, name: str) -> None:
+    def __init__(self, kubeconfig: Path, api: Api, name: str) -> None:
+        self.kubeconfig = kubeconfig
         self.api = api
         self.name = name
 
@@ -62,19 +71,13 @@ class Namespace:
 
 
 @pytest.fixture
-def namespace(plane: ControlPlane) -> Iterator[Namespace]:
-    name, admin = next(NAMES), plane.api("admin")
-    assert admin.post("/api/v1/namespaces", {"metadata": {"name": name}}).status == 201
-    account = f"/api/v1/namespaces/{name}/serviceaccounts/default"
-    until(lambda: admin.get(account).status == 200, "pods have an account")
-    yield Namespace(admin, name)
-    admin.request("DELETE", f"/api/v1/namespaces/{name}")
+def namespace(kubeconfig: Path) -> Iterator[Namespace]:
+    with by_kubeconfig(kubeconfig) as admin, temporary_namespace(admin) as name:
+        yield Namespace(kubeconfig, admin, name)
 
 
 @contextmanager
-def serving(
-    plane: ControlPlane, namespace: Namespace, directory: Path, definitions: Mapping[str, Any], **settings: str
-) -> Iterator[Node]:
+def serving(namespace: Namespace, directory: Path, definitions: Mapping[str, Any], **settings: str) -> Iterator[Node]:
     """A node that runs its jobs in this namespace, with the rights of an administrator."""
     with node(
         directory,
@@ -83,7 +86,7 @@ def serving(
         SlimFaas__Namespace=namespace.name,
         SlimFaas__HttpHost="127.0.0.1",
         SlimFaas__TrustedNetworks="127.0.0.0/8",
-        KUBECONFIG=str(plane.kubeconfig("admin")),
+        KUBECONFIG=str(namespace.kubeconfig),
         **settings,
     ) as running:
         yield running.ready()
@@ -104,10 +107,8 @@ def output(running: Node, job: str, run: str) -> str:
     return slimjobs("logs", f"{job}/{run}", "--url", running.url).stdout
 
 
-def test_a_triggered_job_runs_as_a_job_and_its_output_can_be_read(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
-) -> None:
-    with serving(plane, namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
+def test_a_triggered_job_runs_as_a_job_and_its_output_can_be_read(namespace: Namespace, tmp_path: Path) -> None:
+    with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
         run = running.trigger("fibonacci", "30")
         running.until_status("fibonacci", run, "Succeeded")
         [job] = namespace.jobs().values()
@@ -118,21 +119,17 @@ def test_a_triggered_job_runs_as_a_job_and_its_output_can_be_read(
         until(namespace.may_all_expire, "it may expire")
 
 
-def test_what_the_api_server_answered_is_in_the_metrics(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
-) -> None:
-    with serving(plane, namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
+def test_what_the_api_server_answered_is_in_the_metrics(namespace: Namespace, tmp_path: Path) -> None:
+    with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
         running.until_status("fibonacci", running.trigger("fibonacci", "3"), "Succeeded")
         counted = calls(running)
     assert counted["create", "2xx"] == 1
     assert {("list", "2xx"), ("watch", "2xx"), ("patch", "2xx")} <= counted.keys()
 
 
-def test_a_run_takes_three_writes_until_nothing_is_left_of_it(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
-) -> None:
+def test_a_run_takes_three_writes_until_nothing_is_left_of_it(namespace: Namespace, tmp_path: Path) -> None:
     brief = {**BATCH, "TtlSecondsAfterFinished": SHOWN_SECONDS}  # the run and its Job are due together, as by default
-    with serving(plane, namespace, tmp_path / "data", {"fibonacci": brief}) as running:
+    with serving(namespace, tmp_path / "data", {"fibonacci": brief}) as running:
         runs = [running.trigger("fibonacci", "3") for _ in range(10)]
         running.until_status("fibonacci", runs[-1], "Succeeded")
         until(lambda: not namespace.jobs(), "all Jobs are gone", SECONDS)
@@ -140,11 +137,9 @@ def test_a_run_takes_three_writes_until_nothing_is_left_of_it(
     assert writes == {("create", "2xx"): len(runs), ("patch", "2xx"): 2 * len(runs)}
 
 
-def test_a_node_that_starts_again_writes_nothing_about_earlier_runs(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
-) -> None:
+def test_a_node_that_starts_again_writes_nothing_about_earlier_runs(namespace: Namespace, tmp_path: Path) -> None:
     for _ in range(2):
-        with serving(plane, namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
+        with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
             running.until_status("fibonacci", running.trigger("fibonacci", "3"), "Succeeded")
             until(lambda: calls(running).get(("patch", "2xx"), 0) >= 2, "it is released, and may expire")
             assert namespace.may_all_expire()
@@ -153,11 +148,9 @@ def test_a_node_that_starts_again_writes_nothing_about_earlier_runs(
     assert len(namespace.jobs()) == 2
 
 
-def test_never_more_run_than_the_cap_and_a_deleted_one_is_gone(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
-) -> None:
-    slow = {**BATCH, "Command": ["sleep", "3600.375"], "NumberParallelJob": 2}
-    with serving(plane, namespace, tmp_path / "data", {"slow": slow}) as running:
+def test_never_more_run_than_the_cap_and_a_deleted_one_is_gone(namespace: Namespace, tmp_path: Path) -> None:
+    slow = {**BATCH, "Command": UNTIL_TOLD, "NumberParallelJob": 2}
+    with serving(namespace, tmp_path / "data", {"slow": slow}) as running:
         first, second, third = (running.trigger("slow") for _ in range(3))
         for run in (first, second):
             running.until_status("slow", run, "Running")
@@ -169,11 +162,12 @@ def test_never_more_run_than_the_cap_and_a_deleted_one_is_gone(
 
 
 def test_a_job_that_somebody_replaces_while_it_runs_keeps_its_slot_until_the_new_one_is_gone(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
+    namespace: Namespace, tmp_path: Path
 ) -> None:
     stubborn = ["sh", "-c", "trap '' TERM; sleep 3600.375 & wait; wait"]
-    slow = {**BATCH, "Command": stubborn, "NumberParallelJob": 1}
-    with serving(plane, namespace, tmp_path / "data", {"slow": slow}) as running:
+    template = {"spec": {"terminationGracePeriodSeconds": 5}}
+    slow = {**BATCH, "Command": stubborn, "NumberParallelJob": 1, "PodTemplate": template}
+    with serving(namespace, tmp_path / "data", {"slow": slow}) as running:
         run = running.trigger("slow")
         running.until_status("slow", run, "Running")
         name = f"slow-slimfaas-job-{run}"
@@ -201,14 +195,13 @@ def test_a_job_that_somebody_replaces_while_it_runs_keeps_its_slot_until_the_new
         assert "replaced from outside" in slimjobs("show", f"slow/{run}", "--url", running.url).stdout
 
 
-def test_the_cron_job_that_slimfaas_documents_is_a_job_to_be_triggered(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
-) -> None:
+def test_the_cron_job_that_slimfaas_documents_is_a_job_to_be_triggered(namespace: Namespace, tmp_path: Path) -> None:
     written = copy.deepcopy(dict(FIBONACCI))
     written["metadata"]["namespace"] = namespace.name
     del written["metadata"]["annotations"]["SlimFaas/DependsOn"]
-    written["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]["args"] = ["10"]
-    with serving(plane, namespace, tmp_path / "data", {}) as running:
+    [container] = written["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"]
+    container.update(image=IMAGE, command=FIBONACCI_OF, args=["10"])
+    with serving(namespace, tmp_path / "data", {}) as running:
         namespace.post("batch", "cronjobs", written)
 
         def is_known() -> bool:
@@ -221,15 +214,13 @@ def test_the_cron_job_that_slimfaas_documents_is_a_job_to_be_triggered(
         assert output(running, "fibonacci5", run) == "55\n"
 
 
-def test_a_run_waits_for_its_dependency_wakes_it_and_starts(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
-) -> None:
-    container = {"name": "main", "image": "none", "command": ["sleep", "3600.625"]}
+def test_a_run_waits_for_its_dependency_wakes_it_and_starts(namespace: Namespace, tmp_path: Path) -> None:
+    container = {"name": "main", "image": IMAGE, "command": UNTIL_TOLD}
     notes = {"SlimFaas/Function": "true", "SlimFaas/TimeoutSecondBeforeSetReplicasMin": "2"}
     template = {"metadata": {"labels": {"app": "db"}, "annotations": notes}, "spec": {"containers": [container]}}
     selector = {"matchLabels": {"app": "db"}}
     deployment = {"metadata": {"name": "db"}, "spec": {"replicas": 0, "selector": selector, "template": template}}
-    with serving(plane, namespace, tmp_path / "data", {"fibonacci": {**BATCH, "DependsOn": ["db"]}}) as running:
+    with serving(namespace, tmp_path / "data", {"fibonacci": {**BATCH, "DependsOn": ["db"]}}) as running:
         run = running.trigger("fibonacci", "10")
         until(lambda: why(running, "fibonacci", run) == ["'db' is not ready: it does not exist"], "it is told why")
         namespace.post("apps", "deployments", deployment)
@@ -238,20 +229,19 @@ def test_a_run_waits_for_its_dependency_wakes_it_and_starts(
         until(lambda: namespace.api.get(path).body["spec"]["replicas"] == 0, "it is put to sleep again")
 
 
-def test_an_image_that_is_not_to_be_had_is_told(plane: ControlPlane, namespace: Namespace, tmp_path: Path) -> None:
-    absent = {**BATCH, "Image": "nobody/has:this", "ImagesWhitelist": []}
-    with serving(plane, namespace, tmp_path / "data", {"absent": absent}) as running:
+def test_an_image_that_is_not_to_be_had_is_told(namespace: Namespace, tmp_path: Path) -> None:
+    with serving(namespace, tmp_path / "data", {"absent": ABSENT}) as running:
         run = running.trigger("absent")
         running.until_status("absent", run, "ImagePullBackOff")
-        assert [each["Detail"] for each in running.row("absent", run)["Why"]] == ["no such image: nobody/has:this"]
+        [said] = why(running, "absent", run)
+        assert str(ABSENT["Image"]) in said
 
 
 def test_after_its_deadline_it_fails_with_that_reason_and_gives_its_slot_back(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
+    namespace: Namespace, tmp_path: Path
 ) -> None:
-    absent = {**BATCH, "Image": "nobody/has:this", "ImagesWhitelist": [], "ImagePullDeadlineSeconds": 2}
-    definitions = {"absent": {**absent, "NumberParallelJob": 1}}
-    with serving(plane, namespace, tmp_path / "data", definitions) as running:
+    definitions = {"absent": {**ABSENT, "ImagePullDeadlineSeconds": 2, "NumberParallelJob": 1}}
+    with serving(namespace, tmp_path / "data", definitions) as running:
         runs = [running.trigger("absent") for _ in range(2)]
         for run in runs:
             running.until_status("absent", run, "Failed")
@@ -262,10 +252,10 @@ def test_after_its_deadline_it_fails_with_that_reason_and_gives_its_slot_back(
 
 
 def test_between_two_attempts_it_is_told_how_the_last_one_ended_and_when_another_follows(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
+    namespace: Namespace, tmp_path: Path
 ) -> None:
     broken = {**BATCH, "Command": ["sh", "-c", "exit 3"], "BackoffLimit": 1}
-    with serving(plane, namespace, tmp_path / "data", {"broken": broken}) as running:
+    with serving(namespace, tmp_path / "data", {"broken": broken}) as running:
         run = running.trigger("broken")
         said = "attempt 1: Error with exit code 3; retrying in 10 s"
         until(lambda: why(running, "broken", run) == [said], "it is told", SECONDS)

@@ -240,7 +240,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "repeated-pause-undoes-a-later-resume",
         "core/decide/scheduling.py",
-        "if command.repeated and state.schedules.switched_at > at - REPEATED_WITHIN_MS:",
+        "if command.repeated and switched_at > at - REPEATED_WITHIN_MS:",
         "if False:",
         (
             "core/machine/test_cluster_stories.py::"

@@ -113,8 +113,8 @@ class Schedules:
     """The tables of schedules. Only the folds below write them, and `enter` when a snapshot is restored.
 
     `expected` is the backup found at the founding and not restored yet, `restored` the last one that was. No schedule
-    was removed after `removed_at`, and none paused or resumed after `switched_at`. Both are the log's time, and a
-    restored snapshot sets them to its own.
+    was removed after `removed_at` (the log's time), which a restored snapshot sets to its own time. `switched_at`: when
+    a schedule was last paused or resumed, if that was after the snapshot of the time `restored_at`.
     """
 
     def __init__(self) -> None:
@@ -123,7 +123,8 @@ class Schedules:
         self.expected: BackupExpected | None = None
         self.restored: BackupRestored | None = None
         self.override_bytes = 0
-        self.removed_at = self.switched_at = NEVER
+        self.removed_at = self.restored_at = NEVER
+        self.switched_at: dict[ScheduleId, int] = {}
         self._due: list[tuple[int, ScheduleId]] = []
         self._unfinished: dict[RunId, ScheduleId] = {}
 
@@ -159,6 +160,7 @@ class Schedules:
     def leave(self, schedule: ScheduleId) -> None:
         """Removes a schedule from all tables. Raises KeyError if it is unknown."""
         left = self.by_id.pop(schedule)
+        self.switched_at.pop(schedule, None)
         self.override_bytes -= override_bytes(left.plan)
         of_job = self.by_job[left.job]
         del of_job[schedule]
@@ -221,12 +223,12 @@ def _removed(schedules: Schedules, event: ScheduleRemoved, at: int) -> None:
 
 
 def _paused(schedules: Schedules, event: SchedulePaused, at: int) -> None:
-    schedules.by_id[event.schedule].paused_since = schedules.switched_at = at
+    schedules.by_id[event.schedule].paused_since = schedules.switched_at[event.schedule] = at
     schedules.expect(schedules.by_id[event.schedule])
 
 
 def _resumed(schedules: Schedules, event: ScheduleResumed, at: int) -> None:
-    schedules.switched_at = at
+    schedules.switched_at[event.schedule] = at
     schedule = schedules.by_id[event.schedule]
     schedule.paused_since, schedule.next_due = NEVER, event.next_due
     schedules.expect(schedule)

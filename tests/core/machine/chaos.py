@@ -26,6 +26,7 @@ from slimjobs.core.machine.queries import ListRuns, ShowCluster, ShowRun, ShowSt
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Membership, NodeId
+from slimjobs.projections.state import EFFECTS
 from slimjobs.projections.views import RunDetail, RunStatus
 from tests.core.machine.cluster_world import ClusterWorld, Host
 from tests.core.machine.invariants import Invariant
@@ -242,6 +243,8 @@ class Chaos:
             if job.ttl_seconds is None and job.uid not in world.orchestrator.strangers
         ]
         troubles += [f"{caller} waits" for caller in world.promises.waiting.values()]
+        if EFFECTS in state.troubles and state.troubles[EFFECTS].detail:
+            troubles.append(f"effects are said to fail: {state.troubles[EFFECTS].detail}")
         if world.under_way:
             troubles.append(f"{world.under_way} requests are under way")
         if set(membership.voters) != nodes or membership.learners:

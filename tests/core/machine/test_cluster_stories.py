@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from itertools import count, pairwise
+from itertools import pairwise
 
 import msgspec
 import pytest
@@ -660,6 +660,19 @@ def test_a_pause_or_resume_that_is_passed_on_again_does_not_undo_a_later_one(pau
     assert world.value_of(token) == OutcomeUnknown()
 
 
+def test_a_pause_that_is_passed_on_again_is_done_whatever_happened_to_other_schedules() -> None:
+    world = three_nodes()
+    leader, asked = the_leader(world), followers(world)[0]
+    one, other = ScheduleId(b"1" * 10), ScheduleId(b"2" * 10)
+    for schedule in (one, other):
+        world.told(leader.name, AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True))
+    world.told(leader.name, PauseSchedule("fib", other, paused=True, internal=True))
+    lost = hold_back_the_first(world, Forwarded)
+    world.told(asked.name, PauseSchedule("fib", one, paused=True, internal=True))
+    assert lost
+    assert leader.machine.state.schedules.by_id[one].is_paused
+
+
 def test_what_is_not_known_to_be_done_is_told_with_an_index_that_is_committed() -> None:
     world = three_nodes()
     leader, others = the_leader(world), followers(world)
@@ -896,14 +909,17 @@ def test_a_node_whose_snapshot_is_of_another_state_stops_at_every_start() -> Non
     world.chronicle.corrupt.add(wrong.disk.node)
     world.may_stop = True
     wrong.machine.state.next_admission += 7
-    numbers = count(1)
-    while wrong.stopped is None:
-        world.told(right.name, trigger(next(numbers)))
+    for number in range(1, 20):
+        world.told(right.name, trigger(number))
         world.run_for(0.3)
+        if wrong.process is None:
+            break  # if it fell further behind, the leader's snapshot would replace its own
+    assert wrong.process is None
     assert wrong.disk.published
     for _ in range(2):
         world.boot(wrong.name)
         assert seconds_until(world, lambda: wrong.stopped is not None) < 1
+        assert wrong.stopped is not None
         assert wrong.stopped.reason is StopReason.DIFFERS
 
 

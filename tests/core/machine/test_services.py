@@ -26,6 +26,7 @@ from slimjobs.core.orchestrators.ports import (
     Unavailable,
     Unobserved,
 )
+from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.runs import job_object_name
 from slimjobs.projections.views import RunDetail, RunStatus, Status, Why, WhyKind
@@ -147,19 +148,31 @@ def test_why_it_could_not_be_woken_is_told(world: World) -> None:
     assert len(world.scalings) == 2
 
 
-def test_scaling_that_keeps_failing_is_a_problem_until_it_works(world: World) -> None:
-    def problems_after(outcome: Accepted | Unavailable) -> tuple[str, ...]:
+@pytest.mark.parametrize("is_scaled_by_hand", [False, True])
+def test_scaling_that_keeps_failing_is_a_problem_until_it_works_or_is_not_ours(
+    world: World, is_scaled_by_hand: bool
+) -> None:
+    def answer(outcome: Accepted | Unavailable) -> None:
         while not world.scalings:
             world.wake()
         world.turn(ScalingEnded(world.scalings.pop().number, outcome))
+
+    def problems() -> tuple[str, ...]:
         shown = world.told(ShowStatus(internal=True))
         assert isinstance(shown, Status)
         return tuple(problem.rpartition(": ")[2] for problem in shown.problems)
 
     world.sees(ASLEEP)
     world.told(trigger(1, overrides=ON_CACHE))
-    outcomes: list[Accepted | Unavailable] = [*[Unavailable("forbidden")] * 3, Accepted()]
-    assert list(map(problems_after, outcomes)) == [(), (), ("forbidden",), ()]
+    for _ in range(FAILURES_TO_REPORT):
+        assert problems() == ()
+        answer(Unavailable("forbidden"))
+    assert problems() == ("forbidden",)
+    if is_scaled_by_hand:
+        world.sees(ObservedService("cache", ready=True, replicas=1, version="v2"))
+    else:
+        answer(Accepted())
+    assert problems() == ()
 
 
 def test_what_nobody_needs_any_more_is_put_to_sleep_in_its_time(world: World) -> None:

@@ -153,7 +153,8 @@ def decide_pause(state: State, command: PauseSchedule, calendar: Calendar, wall_
         return Decision(ScheduleSet())
     at = max(state.at, wall_ms)
     # It may have been done, and since been undone by somebody. That must stand.
-    if command.repeated and state.schedules.switched_at > at - REPEATED_WITHIN_MS:
+    switched_at = state.schedules.switched_at.get(command.schedule, state.schedules.restored_at)
+    if command.repeated and switched_at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown()
     skipped = _skip_due(found, calendar, at, SkipReason.PAUSED)
     if command.paused:

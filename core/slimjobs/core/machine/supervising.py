@@ -66,7 +66,7 @@ class Supervising:
 
     @property
     def failing(self) -> str | None:
-        """Why effects keep failing; empty if none does, None while objects cannot be seen and nothing is tried."""
+        """Why effects keep failing; empty if none does, None while objects cannot be seen, which is told instead."""
         return self._supervisor.failing if self.sees else None
 
     def begin_to_lead(self) -> None:

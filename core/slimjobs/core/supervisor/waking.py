@@ -87,7 +87,7 @@ class Waking:
         self, picture: Picture, needed: Collection[str], named: Collection[str], now_ns: int
     ) -> Iterator[tuple[int, Scale]]:
         """The requests to make now, each with its number. `needed` by a run; `named` by a definition."""
-        for name in [name for name in self._progress if name not in picture.services]:
+        for name in [name for name in self._progress if not _may_be_scaled(picture.services.get(name))]:
             del self._progress[name]
         for name, service in picture.services.items():
             if service.scaling is None or not (name in self._progress or name in needed or name in named):
@@ -147,6 +147,10 @@ class Waking:
                 yield progress.retry_ns
             elif name not in needed and service.replicas > service.scaling.replicas_min:
                 yield max(progress.retry_ns, progress.needed_ns + service.scaling.sleep_after_seconds * SECOND_NS)
+
+
+def _may_be_scaled(service: ObservedService | None) -> bool:
+    return service is not None and service.scaling is not None
 
 
 def _pause_ns(times: int) -> int:

@@ -451,8 +451,8 @@ def not_started(why: str) -> SeenPod:
     ("seen", "said"),
     [
         (
-            not_started('exec: "/nope": stat /nope: no such file or directory'),
-            'StartError with exit code 128 (exec: "/nope": stat /nope: no such file or directory)',
+            not_started('exec: "psql u:secret@db/x": stat psql u:secret@db/x: no such file or directory'),
+            "StartError with exit code 128 (no such file or directory)",
         ),
         (not_started('invalid environment variable: "KEY=a secret\\x00"'), "StartError with exit code 128"),
         (
@@ -475,3 +475,8 @@ def not_started(why: str) -> SeenPod:
 )
 def test_a_failure_that_leaves_no_output_is_told_with_its_cause(seen: SeenPod, said: str) -> None:
     assert observed(job(FAILED), (seen,), 0).detail == f"the only attempt failed: {said}"
+
+
+def test_a_restarted_container_that_disappears_with_its_pod_does_not_get_the_end_of_the_attempt_before() -> None:
+    evicted = pod("Failed", container(NOT_FOUND, ended(3), restarts=1), restart_policy="OnFailure", reason="Evicted")
+    assert observed(job(), (evicted,), 0).attempts == (msgspec.structs.replace(EVICTED, number=2),)

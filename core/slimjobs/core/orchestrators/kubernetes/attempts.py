@@ -6,7 +6,6 @@ container. Older ones leave a gap in the numbers, as do pods that nobody saw.
 
 from __future__ import annotations
 
-import re
 import sys
 from collections.abc import Iterable, Iterator
 from datetime import datetime
@@ -34,8 +33,8 @@ OVER: Final = frozenset({"Succeeded", "Failed"})
 _NOT_FOUND: Final = "ContainerStatusUnknown"
 """The kubelet's reason for a container that it does not find. Such an end has no times, and a made-up exit code."""
 
-_NOT_EXECUTED: Final = re.compile(r'(?:process|caused): (exec: "[^"]*": [^"]*?)(?:: unknown)?$')
-"""The part of runc's message that says why a container's command cannot be executed."""
+_NOT_EXECUTED: Final = ("no such file or directory", "executable file not found in $PATH", "permission denied")
+"""The usual reasons in the message of a container that could not be started."""
 
 
 class PodAttempts(msgspec.Struct, frozen=True, gc=False):
@@ -124,11 +123,11 @@ def _is_not_found(state: ContainerState) -> bool:
     return state.terminated is not None and state.terminated.reason == _NOT_FOUND
 
 
-# Any other message about a container may contain secrets: it has the container's own words, or quotes a variable.
+# A message about a container is never quoted: it may have a variable, or a command in which a secret was expanded.
 def _cause(pod: PodObject, own: ContainerStatus) -> str:
     ended = own.state.terminated
-    if ended is not None and ended.reason == "StartError" and (found := _NOT_EXECUTED.search(ended.message)):
-        return found[1]
+    if ended is not None and ended.reason == "StartError":
+        return next((reason for reason in _NOT_EXECUTED if reason in ended.message), "")
     name, failure = _failed_init_container(pod)
     return pod.status.message.strip() or (f"its init container '{name}' failed" if failure is not None else "")
 
@@ -174,7 +173,8 @@ def why_over(pod: PodObject) -> str:
 def _restarted(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
     ended = container.last_state.terminated
     number = container.restart_count - (container.state.waiting is None)
-    if _is_not_found(container.last_state) and number >= 0:
+    is_cut_short = container.state.waiting is not None and ended is not None and bool(why_over(pod))
+    if (is_cut_short or _is_not_found(container.last_state)) and number >= 0:
         yield ObservedAttempt(number, _begun(pod), _over_at(pod, _begun(pod)), None, why_over(pod) or _NOT_FOUND)
     elif ended is not None and number >= 0:
         yield _ended(number, ended, ended)

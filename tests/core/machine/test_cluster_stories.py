@@ -888,12 +888,17 @@ def test_a_snapshot_that_is_tried_again_is_of_its_moment_although_the_leader_goe
     agree(world)
 
 
+def corrupt(world: ClusterWorld, host: Host) -> None:
+    """Change the state of a node behind the log's back."""
+    world.chronicle.corrupt.add(host.disk.node)
+    world.may_stop = True
+    host.machine.state.next_admission += 7
+
+
 def test_a_node_in_another_state_than_the_majority_stops() -> None:
     world = three_nodes(OFTEN)
     wrong, right = followers(world)
-    world.chronicle.corrupt.add(wrong.disk.node)
-    world.may_stop = True
-    wrong.machine.state.next_admission += 7
+    corrupt(world, wrong)
     for number in range(1, 20):
         world.told(right.name, trigger(number))
     world.run_until(lambda: wrong.stopped is not None)
@@ -906,9 +911,7 @@ def test_a_node_in_another_state_than_the_majority_stops() -> None:
 def test_a_node_whose_snapshot_is_of_another_state_stops_at_every_start() -> None:
     world = three_nodes(OFTEN)
     wrong, right = followers(world)
-    world.chronicle.corrupt.add(wrong.disk.node)
-    world.may_stop = True
-    wrong.machine.state.next_admission += 7
+    corrupt(world, wrong)
     for number in range(1, 20):
         world.told(right.name, trigger(number))
         world.run_for(0.3)

@@ -114,7 +114,7 @@ class Schedules:
 
     `expected` is the backup found at the founding and not restored yet, `restored` the last one that was. No schedule
     was removed after `removed_at` (the log's time), which a restored snapshot sets to its own time. `switched_at`: when
-    a schedule was last paused or resumed, if that was after the snapshot of the time `restored_at`.
+    a schedule was last paused or resumed, if that was after the snapshot of the time `snapshot_at`.
     """
 
     def __init__(self) -> None:
@@ -123,7 +123,7 @@ class Schedules:
         self.expected: BackupExpected | None = None
         self.restored: BackupRestored | None = None
         self.override_bytes = 0
-        self.removed_at = self.restored_at = NEVER
+        self.removed_at = self.snapshot_at = NEVER
         self.switched_at: dict[ScheduleId, int] = {}
         self._due: list[tuple[int, ScheduleId]] = []
         self._unfinished: dict[RunId, ScheduleId] = {}

@@ -268,7 +268,7 @@ def _counters(state: State, counters: _Counters) -> None:
     state.level, state.members = counters.level, dict(counters.members)
     state.former_members = dict.fromkeys(counters.former_members)
     state.schedules.expected, state.schedules.restored = counters.expected, counters.restored
-    state.schedules.removed_at = state.schedules.restored_at = counters.at
+    state.schedules.removed_at = state.schedules.snapshot_at = counters.at
     state.tallies.balance = counters.balance
 
 

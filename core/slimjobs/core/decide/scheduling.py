@@ -153,7 +153,7 @@ def decide_pause(state: State, command: PauseSchedule, calendar: Calendar, wall_
         return Decision(ScheduleSet())
     at = max(state.at, wall_ms)
     # It may have been done, and since been undone by somebody. That must stand.
-    switched_at = state.schedules.switched_at.get(command.schedule, state.schedules.restored_at)
+    switched_at = state.schedules.switched_at.get(command.schedule, state.schedules.snapshot_at)
     if command.repeated and switched_at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown()
     skipped = _skip_due(found, calendar, at, SkipReason.PAUSED)

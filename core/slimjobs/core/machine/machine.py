@@ -540,7 +540,7 @@ class Machine:
 
     def _check_level(self) -> None:
         if (level := self.state.level) > (known := self._settings.event_level):
-            self._stop(StopReason.TOO_OLD, f"the cluster uses event level {level}, but this one supports only {known}")
+            self._stop(StopReason.TOO_OLD, f"the cluster uses event level {level}, but this node supports only {known}")
 
     def _stop(self, reason: StopReason, detail: str) -> None:
         self._stopped = True

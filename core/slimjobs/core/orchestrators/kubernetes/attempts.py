@@ -134,7 +134,7 @@ def _cause(pod: PodObject, own: ContainerStatus) -> str:
 
 def _failed_init_container(pod: PodObject) -> tuple[str, Terminated | None]:
     """The name and the end of the init container that has failed the pod, if one has. Sidecars never do."""
-    sidecars = {each.name for each in pod.spec.init_containers if each.restart_policy == "Always"}
+    sidecars = pod.spec.sidecars
     for status in pod.status.init_container_statuses:
         ended = status.state.terminated
         if ended is not None and ended.exit_code and status.name not in sidecars and not _is_not_found(status.state):

@@ -225,6 +225,11 @@ class PodSpec(msgspec.Struct, frozen=True, rename="camel"):
     init_containers: tuple[Container, ...] = ()
     restart_policy: str = "Never"
 
+    @property
+    def sidecars(self) -> set[str]:
+        """The names of the init containers that go on running beside the others."""
+        return {each.name for each in self.init_containers if each.restart_policy == "Always"}
+
 
 class PodObject(msgspec.Struct, frozen=True):
     """A pod."""

@@ -273,9 +273,8 @@ def _waiting(pod: PodObject) -> Iterator[tuple[str, str]]:
                 waits.reason,
                 said if container.name == own else f"container '{container.name}': {said or waits.reason}",
             )
-    staying = {container.name for container in pod.spec.init_containers if container.restart_policy == "Always"}
     for container in status.init_container_statuses:
-        if container.state.running is not None and container.name not in staying:
+        if container.state.running is not None and container.name not in pod.spec.sidecars:
             yield "PodInitializing", f"its init container '{container.name}' has not ended yet"
     for condition in status.conditions:
         if condition.type == "PodScheduled" and condition.status == "False":

@@ -49,7 +49,7 @@ from slimjobs.core.machine.outputs import (
 from slimjobs.core.machine.peer_messages import PeerMessage
 from slimjobs.core.machine.queries import Query, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import Effect, Outcome, Rejected, Scale, Unavailable
+from slimjobs.core.orchestrators.ports import Changed, Effect, Outcome, Rejected, Scale, Unavailable
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
@@ -521,8 +521,12 @@ class ClusterWorld:
 
     def _observe(self, host: Host, life: int) -> None:
         if host.life == life and (told := self.orchestrator.next_for(host.name)) is not None:
-            self._hear(host, life, Observed(*told))
-            self._observe_soon(host, life)
+            observed = Observed(*told)
+            self._hear(host, life, observed)
+            if isinstance(observed.observation, Changed) and self.random.random() < 0.5:
+                self._observe(host, life)  # it came with the next one, and they share a turn
+            else:
+                self._observe_soon(host, life)
 
     # Surroundings ---------------------------------------------------------------------------------------------------
 

@@ -324,13 +324,13 @@ def runs_that_ended(books: Books, count: int) -> list[RunId]:
     return runs
 
 
-def test_expiries_wait_until_no_run_was_started_for_a_second() -> None:
+def test_expiries_wait_until_no_run_was_started_for_a_while() -> None:
     books = Books()
     runs_that_ended(books, 1)
     for number in range(5):
         books.commit(RunAdmitted(RunId(b"another%3d" % number)))
         assert isinstance(books.only()[1], Create)
-        books.now += SECOND - 1
+        books.now += QUIET_SECONDS * SECOND - 1
     assert books.look() == []
     assert books.supervisor.next_due_ns() == books.now + 1
     assert isinstance(books.later()[1], Expire)

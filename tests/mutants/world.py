@@ -250,4 +250,27 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "",
         ("projections/test_needs.py::test_a_run_needs_what_it_depends_on_from_its_trigger_to_its_end",),
     ),
+    Mutant(
+        "end-of-an-object-shares-a-turn-with-its-successor",
+        "core/node/world_tasks.py",
+        "if not isinstance(observation, Changed):",
+        'if type(observation).__name__ not in ("Changed", "Vanished"):',
+        ("core/node/test_world_tasks.py::test_changes_share_a_turn_and_anything_else_ends_it",),
+    ),
+    Mutant(
+        "change-is-handed-to-a-closed-pump",
+        "core/orchestrators/kubernetes/pumping.py",
+        "await trio.lowlevel.checkpoint_if_cancelled()",
+        "pass",
+        (
+            "core/orchestrators/kubernetes/test_pumping.py::test_an_item_that_comes_just_after_the_close_ends_the_source_quietly",
+        ),
+    ),
+    Mutant(
+        "watch-that-is-behind-lets-changes-gather",
+        "core/orchestrators/kubernetes/watching.py",
+        "len(piece) < GATHERED_BYTES and ",
+        "",
+        ("core/orchestrators/kubernetes/test_watching.py::test_changes_gather_only_after_the_watch_has_caught_up",),
+    ),
 )

@@ -11,7 +11,7 @@ import trio
 
 from slimjobs.core.machine.inputs import EffectEnded, Input, Observed, ScalingEnded, SurroundingsObserved
 from slimjobs.core.machine.outputs import StartEffect, StartScaling
-from slimjobs.core.orchestrators.ports import Orchestrator, ServicesListed, Surroundings
+from slimjobs.core.orchestrators.ports import Changed, Orchestrator, ServicesListed, Surroundings
 
 
 class WorldTasks:
@@ -52,12 +52,14 @@ class WorldTasks:
                 nursery.start_soon(self._observe, watch)
                 nursery.start_soon(self._look_around, watch)
 
-    # Take the next observation only after the machine has had the previous one. So nothing piles up here, and a list
-    # begins only after the machine was told that it will.
+    # Changes that are there already share a turn, which comes as soon as the orchestrator has to wait for more.
+    # Anything else ends the turn: a list begins only after the machine was told that it will, and the end of an object
+    # is recorded before another one takes its place.
     async def _observe(self, watch: int) -> None:
         async for observation in self._orchestrator.observe():
             self._tell(Observed(watch, observation))
-            await self._turned.park()
+            if not isinstance(observation, Changed):
+                await self._turned.park()
 
     async def _look_around(self, watch: int) -> None:
         if self._surroundings is None:

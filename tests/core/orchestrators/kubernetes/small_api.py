@@ -65,10 +65,10 @@ class SmallApi:
         """How often this path was listed."""
         return sum(asked.path == path and "watch" not in asked.query for asked in self.asked)
 
-    async def tell(self, path: str, kind: str, item: Mapping[str, object]) -> None:
-        """Send a change in the watch on this path, as soon as there is one."""
-        line = json.dumps({"type": kind, "object": item}).encode() + b"\n"
-        (await trio.to_thread.run_sync(self._watch, path)).put(line)
+    async def tell(self, path: str, kind: str, *items: Mapping[str, object]) -> None:
+        """Send changes in one piece in the watch on this path, as soon as there is one."""
+        lines = b"".join(json.dumps({"type": kind, "object": item}).encode() + b"\n" for item in items)
+        (await trio.to_thread.run_sync(self._watch, path)).put(lines)
 
     async def forget(self, path: str, why: str) -> None:
         """Let the watch on this path fail because its resource version is too old."""

@@ -9,8 +9,11 @@ from typing import Any
 import msgspec
 import pytest
 import trio
+from trio.testing import assert_no_checkpoints
 
+from slimjobs.core.orchestrators.kubernetes import observing
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
+from slimjobs.core.orchestrators.kubernetes.observing import MANY, gather_seconds
 from slimjobs.core.orchestrators.kubernetes.outputs import OUTPUTS_AT_ONCE
 from slimjobs.core.orchestrators.ports import (
     Accepted,
@@ -202,6 +205,40 @@ async def test_changes_of_both_are_told_as_changes_of_the_object(api: SmallApi, 
     assert phases(await anext(seen)) == [(UID, Phase.SUCCEEDED)]
     await api.tell(JOBS, "DELETED", job_json())
     assert isinstance(await anext(seen), Vanished)
+
+
+async def test_changes_that_arrive_together_are_told_together(api: SmallApi, jobs: KubernetesJobs) -> None:
+    seen = jobs.observe()
+    assert await anext(seen) == Unobserved("")
+    assert await anext(seen) == Listed(())
+    await api.tell(JOBS, "ADDED", *(job_json(uid=uid) for uid in "abc"))
+    assert phases(await anext(seen)) == [("a", Phase.PENDING)]
+    with assert_no_checkpoints():
+        assert [phases(await anext(seen)) for _ in "bc"] == [[("b", Phase.PENDING)], [("c", Phase.PENDING)]]
+
+
+async def test_how_long_changes_gather_depends_on_the_runs_under_way(
+    api: SmallApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    asked: list[int] = []
+
+    def never(live: int) -> float:
+        asked.append(live)
+        return 0.0
+
+    monkeypatch.setattr(observing, "gather_seconds", never)
+    api.answers["GET", JOBS] = listing(*(job_json(uid=f"uid-{number}") for number in range(50)))
+    seen = jobs.observe()
+    assert await anext(seen) == Unobserved("")
+    assert len(phases(await anext(seen))) == 50
+    await api.tell(JOBS, "ADDED", job_json(uid="a"))
+    assert phases(await anext(seen)) == [("a", Phase.PENDING)]
+    assert asked == [51]
+
+
+@pytest.mark.parametrize(("live", "seconds"), [(0, 0), (MANY - 1, 0), (MANY, 0.02), (50, 0.1), (10_000, 0.1)])
+def test_changes_of_few_runs_never_wait_and_those_of_many_briefly(live: int, seconds: float) -> None:
+    assert gather_seconds(live) == seconds
 
 
 @pytest.mark.parametrize("lost", [JOBS, PODS])

@@ -50,6 +50,17 @@ async def test_items_come_in_order_and_none_before_it_is_wanted(owner: trio.Nurs
         await pump.next()
 
 
+async def test_a_source_gets_only_so_far_ahead_and_those_items_stay_together(owner: trio.Nursery) -> None:
+    source = Source()
+    pump = Pump(owner, source.give, ahead=3)
+    await trio.testing.wait_all_tasks_blocked()
+    assert source.given == 3
+    with trio.testing.assert_no_checkpoints():
+        assert [await pump.next() for _ in range(3)] == [0, 1, 2]
+    assert [await pump.next() for _ in range(7)] == [*range(3, 10)]
+    pump.close()
+
+
 async def test_whoever_is_cancelled_while_waiting_has_missed_nothing(owner: trio.Nursery) -> None:
     gate = trio.Event()
 
@@ -86,6 +97,29 @@ async def test_a_source_ends_when_it_is_closed(owner: trio.Nursery) -> None:
     pump.close()
     pump.close()
     await source.ended.wait()
+
+
+async def test_an_item_that_comes_just_after_the_close_ends_the_source_quietly(owner: trio.Nursery) -> None:
+    has_arrived, ended = trio.Event(), trio.Event()
+
+    async def watch(send: Send[str]) -> None:
+        with trio.CancelScope(shield=True):  # like a read that has succeeded already
+            await has_arrived.wait()
+        try:
+            await send("late")
+        except trio.Cancelled:
+            ended.set()
+            raise
+
+    async def give(send: Send[str]) -> None:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(watch, send)
+
+    Pump(owner, give, ahead=1).close()
+    await trio.testing.wait_all_tasks_blocked()
+    has_arrived.set()
+    await trio.testing.wait_all_tasks_blocked()
+    assert ended.is_set()
 
 
 async def test_a_source_ends_with_the_last_reference_to_its_pump(owner: trio.Nursery) -> None:

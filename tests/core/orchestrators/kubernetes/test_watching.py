@@ -11,10 +11,21 @@ from typing import Final
 from urllib.parse import parse_qs
 
 import msgspec
+import pytest
 import trio
+from trio.testing import MockClock
 
 from slimjobs.core.orchestrators.kubernetes.api import Api
-from slimjobs.core.orchestrators.kubernetes.watching import All, Beginning, Gone, Kind, Put, list_and_watch
+from slimjobs.core.orchestrators.kubernetes.watching import (
+    GATHERED_BYTES,
+    All,
+    Beginning,
+    Gone,
+    Kind,
+    Put,
+    lines_of,
+    list_and_watch,
+)
 from tests.core.orchestrators.kubernetes.wire import CHUNKED, Exchange, client_of
 
 PODS: Final = "/api/v1/namespaces/demo/pods"
@@ -85,6 +96,25 @@ async def test_a_list_in_pages_and_then_every_change(tmp_path: Path) -> None:
         async with watching(api) as changes:
             assert await told(changes, 5) == ["begins", "all: a b", "put c", "put a", "gone b"]
         await wire.until(lambda: wire.open == 0)  # the watch used the connection of the list
+
+
+@pytest.mark.parametrize(
+    ("pieces", "seconds"),
+    [
+        ([b"a\n", b"b\nc\n", b"d\n"], [0, 1, 1, 2]),
+        ([b"a\nb", b"b\n", b"c\n"], [0, 0, 1]),
+        ([b"a" * GATHERED_BYTES + b"\n", b"b\n", b"c\n"], [0, 0, 1]),
+    ],
+    ids=["caught up", "in the middle of a change", "behind"],
+)
+async def test_changes_gather_only_after_the_watch_has_caught_up(
+    pieces: list[bytes], seconds: list[int], autojump_clock: MockClock
+) -> None:
+    send, arrived = trio.open_memory_channel[bytes](len(pieces))
+    with send:
+        for piece in pieces:
+            send.send_nowait(piece)
+    assert [autojump_clock.current_time() async for _ in lines_of(arrived, lambda: 1)] == seconds
 
 
 async def test_where_objects_are_long_fewer_are_listed_at_once(tmp_path: Path) -> None:

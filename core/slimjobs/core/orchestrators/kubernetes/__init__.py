@@ -4,8 +4,8 @@ No other package imports the official client, of which this uses only the settin
 supervisor, the log or a client of ours. Its modules are imported only where there is a cluster, since they cost memory.
 
 In reading order: `lean.py` (the official client without its models), `access.py` (address and credentials),
-`connection.py`, `client.py` and `api.py` (calls and streams), `server_messages.py` (its messages for people),
-`watching.py` (lists and watches one kind of object).
+`tls.py`, `connection.py`, `client.py` and `api.py` (calls and streams), `server_messages.py` (its messages for
+people), `watching.py` (lists and watches one kind of object).
 
 Jobs, without I/O: `objects.py` (what is read of Jobs and pods), `manifest.py` (the Job of a run), `attempts.py` and
 `phases.py` (how Jobs and pods appear through the port), `view.py` (all current objects), `outcomes.py` (what an answer

@@ -1,7 +1,6 @@
-"""One connection to the API server: HTTP by h11 and TLS by trio, in the node's only thread. `client.py` keeps them.
+"""One connection to the API server: HTTP by h11, in the node's only thread. `client.py` keeps them.
 
-A request takes 0.6 ms of processor time. With the official client, which uses urllib3 in threads, it took 1.2
-(docs/decisions/0046).
+The official client, which uses urllib3 in threads, took twice the processor time for a request (docs/decisions/0046).
 """
 
 from __future__ import annotations
@@ -12,7 +11,12 @@ from typing import Final, NamedTuple
 import h11
 import trio
 
+from slimjobs.core.orchestrators.kubernetes.tls import TlsStream
+
 Headers = list[tuple[str, str]]
+
+PIECE_BYTES: Final = 96 << 10
+"""The most that is read from the socket at once."""
 
 FAILURES: Final = (OSError, trio.BrokenResourceError, trio.ClosedResourceError, h11.ProtocolError)
 """The errors that mean that a connection cannot be made, or cannot be used any more."""
@@ -41,9 +45,7 @@ class Target(NamedTuple):
 class Connection:
     """Takes one request after another. Every method may raise `FAILURES`. After that, or a cancellation, close it."""
 
-    def __init__(
-        self, stream: trio.SocketStream | trio.SSLStream[trio.SocketStream], socket: trio.SocketStream
-    ) -> None:
+    def __init__(self, stream: trio.SocketStream | TlsStream, socket: trio.SocketStream) -> None:
         self._stream = stream
         self._socket = socket.socket
         self._http = h11.Connection(h11.CLIENT)
@@ -87,7 +89,7 @@ class Connection:
         self._socket.close()
 
     async def _receive(self) -> None:
-        self._http.receive_data(bytes(await self._stream.receive_some()))
+        self._http.receive_data(bytes(await self._stream.receive_some(PIECE_BYTES)))
 
 
 async def connect(target: Target) -> Connection:
@@ -99,7 +101,7 @@ async def connect(target: Target) -> Connection:
             await _pass_through(socket, target)
         if target.tls is None:
             return Connection(socket, socket)
-        stream = trio.SSLStream(socket, target.tls, server_hostname=target.tls_name, https_compatible=True)
+        stream = TlsStream(socket, target.tls, target.tls_name)
         await stream.do_handshake()
         return Connection(stream, socket)
     except BaseException:

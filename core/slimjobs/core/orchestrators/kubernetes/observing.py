@@ -4,6 +4,9 @@
 
 When either watch is lost, both begin again: only two lists that began after `Unobserved` was taken show together what
 does not exist. Two optional watches of events report why pods are not created, and why they do not start.
+
+While many runs are under way, their changes are taken together: they share one turn of the node and one fsync. A change
+that follows a silence is still taken at once (docs/decisions/0046).
 """
 
 from __future__ import annotations
@@ -47,9 +50,16 @@ from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, Unob
 FIRST_PAUSE_SECONDS: Final = 0.1
 LONGEST_PAUSE_SECONDS: Final = 10.0
 
+MANY: Final = 10
+GATHER_SECONDS_EACH, LONGEST_GATHER_SECONDS = 0.002, 0.1
+
+CHANGES_AT_ONCE: Final = 64
+"""How many changes may wait to be taken."""
+
 UNTOLD_SECONDS: Final = 60.0
 """The pause after the events of refused pods could not be read: an older Role does not allow that."""
 
+T = TypeVar("T")
 S = TypeVar("S")
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
@@ -82,7 +92,8 @@ class Observations(AsyncIterator[Observation]):
             if self._trouble is not None:
                 return await self._tell_trouble(self._trouble)
             if self._watches is None:
-                self._watches = Pump(self._nursery, _Watches(self._api, self._namespace, self._view).run)
+                source = _Watches(self._api, self._namespace, self._view).run
+                self._watches = Pump(self._nursery, source, ahead=CHANGES_AT_ONCE)
             heard = await self._watches.next()
             if not isinstance(heard, _Lost):
                 self._pause_seconds = 0.0
@@ -121,10 +132,15 @@ class _Watches:
         jobs = Kind(jobs_path(self._namespace), JobObject)  # without a selector, since labels may have been removed
         pods = Kind(pods_path(self._namespace), PodObject, CLUSTER)
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._watch, list_and_watch_reduced(self._api, jobs, seen_job), self._take_jobs, send)
-            nursery.start_soon(self._watch, list_and_watch_reduced(self._api, pods, seen_pod), self._take_pods, send)
+            nursery.start_soon(self._watch, self._changes(jobs, seen_job), self._take_jobs, send)
+            nursery.start_soon(self._watch, self._changes(pods, seen_pod), self._take_pods, send)
             nursery.start_soon(self._heed, PODS_REFUSED, self._view.pod_is_refused, send)
             nursery.start_soon(self._heed, VOLUMES_MISSING, self._view.pod_does_not_start, send)
+
+    def _changes(
+        self, kind: Kind[T], reduce: Callable[[T], S | None]
+    ) -> AsyncGenerator[Beginning | All[S] | Put[S] | Gone[S], None]:
+        return list_and_watch_reduced(self._api, kind, reduce, gather_seconds=lambda: gather_seconds(self._view.live))
 
     async def _watch(
         self,
@@ -200,6 +216,12 @@ class _Watches:
         if len(self._listed) < 2:
             return None
         return _Lost(told.detail) if isinstance(told, Unobserved) else told
+
+
+# Every object lets them gather equally long, so no number of them is limited to fewer than 500 runs a second.
+def gather_seconds(live: int) -> float:
+    """How long changes gather after a read of a watch, while this many objects may still change."""
+    return 0.0 if live < MANY else min(live * GATHER_SECONDS_EACH, LONGEST_GATHER_SECONDS)
 
 
 def _now_ms() -> int:

@@ -16,14 +16,18 @@ import trio
 T = TypeVar("T")
 
 Send = Callable[[T], Awaitable[None]]
-"""Hands one item over. Returns when it was taken."""
+"""Hands one item over. Returns when it was taken, or at once while the source may get ahead."""
 
 
 class Pump(Generic[T]):
-    """Runs a source and returns its items one by one. The source must not refer to the pump, or it would never end."""
+    """Runs a source and returns its items one by one. The source must not refer to the pump, or it would never end.
 
-    def __init__(self, nursery: trio.Nursery, source: Callable[[Send[T]], Awaitable[None]]) -> None:
-        send, self._receive = trio.open_memory_channel[T](0)
+    The source may get `ahead` by so many items. It does not give way to other tasks while there is room, and neither
+    does the consumer while items wait. So what came together stays together.
+    """
+
+    def __init__(self, nursery: trio.Nursery, source: Callable[[Send[T]], Awaitable[None]], ahead: int = 0) -> None:
+        send, self._receive = trio.open_memory_channel[T](ahead)
         scope = trio.CancelScope()
         token = trio.lowlevel.current_trio_token()
         self._finalizer = weakref.finalize(self, _end, token, scope, self._receive)
@@ -32,6 +36,8 @@ class Pump(Generic[T]):
 
     async def next(self) -> T:
         """The next item. Raises `trio.EndOfChannel` when the source has ended."""
+        if self._receive.statistics().current_buffer_used:
+            return self._receive.receive_nowait()
         return await self._receive.receive()
 
     def close(self) -> None:
@@ -42,9 +48,17 @@ class Pump(Generic[T]):
 async def _run(
     source: Callable[[Send[T]], Awaitable[None]], send: trio.MemorySendChannel[T], scope: trio.CancelScope
 ) -> None:
+    async def hand_over(item: T) -> None:
+        await trio.lowlevel.checkpoint_if_cancelled()  # the pump may be closed
+        room = send.statistics()
+        if room.current_buffer_used < room.max_buffer_size:
+            send.send_nowait(item)
+        else:
+            await send.send(item)
+
     # BrokenResourceError: nobody takes the items any more, and the scope is about to be cancelled.
     with scope, suppress(trio.BrokenResourceError), send:
-        await source(send.send)
+        await source(hand_over)
 
 
 # The last reference may be dropped in any thread, even after the trio loop has ended.

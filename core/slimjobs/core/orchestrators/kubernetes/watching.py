@@ -26,6 +26,7 @@ from slimjobs.core.orchestrators.kubernetes.api import (
     TooLong,
     refusal,
 )
+from slimjobs.core.orchestrators.kubernetes.connection import PIECE_BYTES
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 
 PAGE: Final = 500
@@ -42,6 +43,9 @@ MAX_PAGE_BYTES: Final = MAX_LINE_BYTES
 """The limit of a page of several objects, which is in memory as a whole. 500 usual pods take half of it. Runs may have
 arguments of 256 KiB, which are in their Jobs and pods too; pages then become smaller.
 """
+
+GATHERED_BYTES: Final = PIECE_BYTES // 2
+"""After a piece of this size the next is read at once: more may have arrived, and a watch must not fall behind."""
 
 SILENCE_SECONDS: Final = 30.0
 RESUMED_FOR_SECONDS: Final = 5.0
@@ -133,14 +137,22 @@ def _nobody_listens() -> None:
     """For those who only need the changes."""
 
 
+def _at_once() -> float:
+    return 0.0
+
+
 async def list_and_watch_reduced(
-    api: Api, kind: Kind[T], reduce: Callable[[T], S | None], heard: Callable[[], None] = _nobody_listens
+    api: Api,
+    kind: Kind[T],
+    reduce: Callable[[T], S | None],
+    heard: Callable[[], None] = _nobody_listens,
+    gather_seconds: Callable[[], float] = _at_once,
 ) -> AsyncGenerator[Beginning | All[S] | Put[S] | Gone[S], None]:
     """Like `list_and_watch`, with each object replaced by the result of `reduce`; None leaves it out.
 
     `heard` is called whenever the API server has sent anything, even if nothing has changed: at least every
     `WATCH_SECONDS` while all is well. Lists are reduced page by page: ten thousand whole pods take 26 MB, what matters
-    of them 5.
+    of them 5. After each read of the watch, further changes may gather for `gather_seconds`, and then come together.
     """
     watch, detail, pauses = _Watch(api, kind, reduce, heard), "", _Pauses()
     while True:
@@ -148,7 +160,7 @@ async def list_and_watch_reduced(
         begun, at_least = trio.current_time(), 0.0
         try:
             yield All(await watch.list())
-            async with aclosing(watch.changes()) as changes:
+            async with aclosing(watch.changes(gather_seconds)) as changes:
                 async for change in changes:
                     pauses.reset()
                     yield change
@@ -214,7 +226,7 @@ class _Watch(Generic[T, S]):
             if not more:
                 return tuple(items)
 
-    async def changes(self) -> AsyncGenerator[Put[S] | Gone[S], None]:
+    async def changes(self, gather_seconds: Callable[[], float]) -> AsyncGenerator[Put[S] | Gone[S], None]:
         """Changes since that version. Raises `_Lost` when they are no longer available."""
         pauses, heard_at, was_lost = _Pauses(), trio.current_time(), False
         while True:
@@ -224,7 +236,7 @@ class _Watch(Generic[T, S]):
                     await self._check_version()
                     was_lost = False
                 async with self._api.stream(self._path(), idle_seconds=SILENCE_SECONDS) as pieces:
-                    async with aclosing(_lines(pieces)) as lines:
+                    async with aclosing(lines_of(pieces, gather_seconds)) as lines:
                         async for line in lines:
                             heard_at = trio.current_time()
                             change = self._change(line)
@@ -276,7 +288,8 @@ class _Watch(Generic[T, S]):
         return Gone(kept) if event.type == "DELETED" else Put(kept)
 
 
-async def _lines(pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
+async def lines_of(pieces: AsyncIterator[bytes], gather_seconds: Callable[[], float]) -> AsyncGenerator[bytes, None]:
+    """The lines in the pieces of a watch. Whenever it has caught up, it lets more gather for so many seconds."""
     held: list[bytes] = []
     size = 0
     async for piece in pieces:
@@ -289,6 +302,9 @@ async def _lines(pieces: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
             held, size = [other], len(other)
         if size > MAX_LINE_BYTES:
             raise _Lost(f"a change has more than {MAX_LINE_BYTES} bytes")
+        has_caught_up = len(piece) < GATHERED_BYTES and piece.endswith(b"\n")
+        if has_caught_up and (seconds := gather_seconds()):
+            await trio.sleep(seconds)
 
 
 def _decoded(decoder: msgspec.json.Decoder[T], content: bytes | msgspec.Raw) -> T:

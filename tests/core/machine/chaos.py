@@ -252,6 +252,8 @@ class Chaos:
         for host in world.hosts.values():
             if host.process is None or host.machine.standing.applied_index != world.chronicle.last_index:
                 troubles.append(f"{host.name} is behind")
+            elif host.machine.state.index > world.chronicle.last_index:
+                troubles.append(f"{host.name} waits for a commit")
             elif not host.process.ready:
                 troubles.append(f"{host.name} is not ready")
         return troubles

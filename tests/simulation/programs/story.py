@@ -150,6 +150,8 @@ def _troubles(cluster: Cluster, people: People, followers: Sequence[Follower]) -
     for life in cluster.serving:
         if life.judged.standing.applied_index != chronicle.last_index:
             yield f"{life.name} is behind"
+        elif life.judged.state.index > chronicle.last_index:
+            yield f"{life.name} waits for a commit"
         elif reason := life.judged.not_ready:
             yield f"{life.name} is not ready: {reason}"
 

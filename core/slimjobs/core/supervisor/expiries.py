@@ -13,7 +13,7 @@ from typing import Final
 from slimjobs.eventlog.events.runs import RunId
 
 QUIET_SECONDS: Final = 3
-"""An expiry waits until no other effect was started for this long. By then, the last runs' pods have started too."""
+"""An expiry waits until no other effect was started for this long. The last runs of a burst need time to start."""
 
 LONGEST_WAIT_SECONDS: Final = 60
 """The longest wait, so that not too many pile up. Half of the time to live ends it too, if that is earlier."""

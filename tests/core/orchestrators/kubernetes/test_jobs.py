@@ -13,7 +13,7 @@ from trio.testing import assert_no_checkpoints
 
 from slimjobs.core.orchestrators.kubernetes import observing
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
-from slimjobs.core.orchestrators.kubernetes.observing import MANY, gather_seconds
+from slimjobs.core.orchestrators.kubernetes.observing import GATHER_FROM_RUNS, gather_seconds
 from slimjobs.core.orchestrators.kubernetes.outputs import OUTPUTS_AT_ONCE
 from slimjobs.core.orchestrators.ports import (
     Accepted,
@@ -236,7 +236,9 @@ async def test_how_long_changes_gather_depends_on_the_runs_under_way(
     assert asked == [51]
 
 
-@pytest.mark.parametrize(("live", "seconds"), [(0, 0), (MANY - 1, 0), (MANY, 0.02), (50, 0.1), (10_000, 0.1)])
+@pytest.mark.parametrize(
+    ("live", "seconds"), [(0, 0), (GATHER_FROM_RUNS - 1, 0), (GATHER_FROM_RUNS, 0.02), (50, 0.1), (10_000, 0.1)]
+)
 def test_changes_of_few_runs_never_wait_and_those_of_many_briefly(live: int, seconds: float) -> None:
     assert gather_seconds(live) == seconds
 

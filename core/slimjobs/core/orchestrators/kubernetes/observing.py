@@ -50,10 +50,10 @@ from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, Unob
 FIRST_PAUSE_SECONDS: Final = 0.1
 LONGEST_PAUSE_SECONDS: Final = 10.0
 
-MANY: Final = 10
+GATHER_FROM_RUNS: Final = 10
 GATHER_SECONDS_EACH, LONGEST_GATHER_SECONDS = 0.002, 0.1
 
-CHANGES_AT_ONCE: Final = 64
+CHANGES_AHEAD: Final = 64
 """How many changes may wait to be taken."""
 
 UNTOLD_SECONDS: Final = 60.0
@@ -93,7 +93,7 @@ class Observations(AsyncIterator[Observation]):
                 return await self._tell_trouble(self._trouble)
             if self._watches is None:
                 source = _Watches(self._api, self._namespace, self._view).run
-                self._watches = Pump(self._nursery, source, ahead=CHANGES_AT_ONCE)
+                self._watches = Pump(self._nursery, source, ahead=CHANGES_AHEAD)
             heard = await self._watches.next()
             if not isinstance(heard, _Lost):
                 self._pause_seconds = 0.0
@@ -218,10 +218,10 @@ class _Watches:
         return _Lost(told.detail) if isinstance(told, Unobserved) else told
 
 
-# Every object lets them gather equally long, so no number of them is limited to fewer than 500 runs a second.
+# The pause grows with the number of runs that share it, so that few runs do not wait long for a small saving.
 def gather_seconds(live: int) -> float:
     """How long changes gather after a read of a watch, while this many objects may still change."""
-    return 0.0 if live < MANY else min(live * GATHER_SECONDS_EACH, LONGEST_GATHER_SECONDS)
+    return 0.0 if live < GATHER_FROM_RUNS else min(live * GATHER_SECONDS_EACH, LONGEST_GATHER_SECONDS)
 
 
 def _now_ms() -> int:

@@ -24,7 +24,8 @@ class Authority:
     def __init__(self, directory: Path, name: str = "authority") -> None:
         self._directory = directory
         self._certificate, self._key = directory / f"{name}.pem", directory / f"{name}.key"
-        openssl("req", "-x509", *KEY, "-keyout", self._key, "-out", self._certificate, "-subj", f"/CN={name}")
+        use = ("-addext", "keyUsage=critical,keyCertSign")  # Python 3.13 requires it of an authority
+        openssl("req", "-x509", *KEY, "-keyout", self._key, "-out", self._certificate, "-subj", f"/CN={name}", *use)
 
     @classmethod
     @contextmanager

@@ -241,20 +241,6 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ),
     ),
     Mutant(
-        "what-a-deposed-leader-wrote-is-taken-up-late",
-        "core/machine/machine.py",
-        "self._is_full_turn or self._journal.has_uncommitted or",
-        "self._is_full_turn or",
-        ("core/machine/test_routine_calls.py::test_a_deposed_leader_takes_up_at_once_what_it_wrote_itself",),
-    ),
-    Mutant(
-        "what-consensus-heard-waits-for-a-request",
-        "core/machine/machine.py",
-        "if self._raft.has_news or self._backlog:",
-        "if self._backlog:",
-        ("core/machine/test_cluster_stories.py::test_a_lone_node_becomes_three",),
-    ),
-    Mutant(
         "voter-that-lacks-committed-entries-is-ready",
         "eventlog/raft/core.py",
         " and self.last_index >= self.leader_commit",

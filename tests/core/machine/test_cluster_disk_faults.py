@@ -478,7 +478,7 @@ def test_who_leaves_it_to_others_to_lead_helps_the_next_when_a_leader_falls_sile
     world, old = with_an_old_copy_of_when_it_was_alone()
     world.network.loses = lambda message: isinstance(message, Append) and message.to == old.disk.node
     world.boot(old.name)
-    world.run_until(lambda: old.raft.is_following)
+    world.run_until(lambda: old.raft.leader not in (0, old.raft.id))
     world.put_to_sleep("node-1")
     world.network.loses = lambda _: False
     world.run_until(another_leads(world, "node-1"))

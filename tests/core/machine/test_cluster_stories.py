@@ -314,7 +314,10 @@ def test_who_has_just_lost_its_disk_when_all_others_are_to_go_has_what_they_had(
     world.crash("node-0")
     world.wipe("node-0")
     world.boot("node-0")
-    world.run_for(0.1)
+    wiped = world.hosts["node-0"]
+    world.run_until(lambda: all(world.hosts[name].machine._members.reaches(wiped.raft.id) for name in NAMES[1:]))
+    world.run_until(lambda: wiped.machine._members.has_met_all)
+    assert not wiped.raft.last_index
     scale(world, 1)
     world.run_for(5)
     end_all_but_the_first(world)

@@ -147,19 +147,14 @@ def knows_committed(host: Host, index: Index) -> bool:
     return host.raft.commit >= index
 
 
-def test_a_follower_takes_up_what_is_committed_with_the_next_tick_at_the_latest() -> None:
+def test_follower_applies_commits_at_once() -> None:
     world = three_nodes()
     leader, follower = leader_and_follower(world)
-    was_later = False
     for run in range(1, 20):
         world.told(leader.name, trigger(run))
         index = leader.raft.commit
         world.run_until(partial(knows_committed, follower, index))
-        since_ns, applied = world.timeline.now_ns, follower.machine.standing.applied_index
-        was_later |= applied < index
-        world.run_until(partial(has_applied, follower, index))
-        assert world.timeline.now_ns - since_ns <= 13 * MILLISECOND
-    assert was_later
+        assert has_applied(follower, index)
 
 
 def test_a_follower_takes_up_at_once_what_a_read_waits_for() -> None:
@@ -227,7 +222,7 @@ def test_a_deposed_leader_takes_up_at_once_what_it_wrote_itself() -> None:
     world.call(deposed.name, trigger(1))
     world.run_until(lambda: other.raft.last_index > written)  # because of the next leader's first entry
     world.network.loses = lambda message: isinstance(message, AppendAnswer)
-    world.run_until(lambda: deposed.raft.is_following and deposed.raft.last_index > written)
+    world.run_until(lambda: deposed.raft.leader not in (0, deposed.raft.id) and deposed.raft.last_index > written)
     assert deposed.raft.commit < written
     machine = deposed.machine
     machine.handle([CommitNotice(deposed.raft.leader, deposed.raft.id, deposed.raft.term, written)], machine._now)

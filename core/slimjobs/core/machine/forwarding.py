@@ -84,11 +84,6 @@ class Forwarding:
 
     # In each call ---------------------------------------------------------------------------------------------------
 
-    @property
-    def is_idle(self) -> bool:
-        """Whether no caller here waits for another node."""
-        return not self._passed and not self._reading
-
     def look(self, now: Now) -> None:
         """Forward the requests that wait. Those that were forwarded to a former leader wait again."""
         leader = self._leader_reached(now)

@@ -162,7 +162,6 @@ class Machine:
         self._leader_told: tuple[NodeId, Term] = NodeId(0), Term(0)
         self._now = Now(0, 0)
         self._is_full_turn = True
-        self._has_consequences = False
         self._wake_ns: int | None = None
 
     # What may be read between calls ---------------------------------------------------------------------------------
@@ -246,27 +245,15 @@ class Machine:
         self._now, self._saving, self._applied_bytes = now, False, 0
         self._callers.problems.wall_ms = now.wall_ms
         self._is_full_turn = self._reports.read_clock(now) or not ROUTINE.issuperset(map(type, inputs))
-        self._has_consequences = False
         for each in inputs:
             _TAKES[type(each)](self, each)
         if self._ticking.tick(now):
             self._is_full_turn = True
-        if self._raft.has_news or self._backlog:  # if only requests came in, they are decided first
-            self._turn_consensus()
-        if self._is_full_turn or self._has_work:
-            self._work(now)
+        self._turn_consensus()
+        self._work(now)
         outputs = self._outbox.take(self._journal.committed_level)
         outputs.append(WakeAt(self._next_look_ns))
         return outputs
-
-    # Three of the four calls per commit have nothing left to do here. Two bring only an acknowledgement that comes
-    # late. The third brings the one that commits, and the callers that waited for it have been answered by now.
-    @property
-    def _has_work(self) -> bool:
-        """Whether anything is left to do after consensus has processed the inputs."""
-        if self._has_consequences or self._callers.waiting:
-            return True
-        return not self.leads and not (self._raft.is_following and self._forwarding.is_idle)
 
     def _work(self, now: Now) -> None:
         if self.leads:
@@ -521,8 +508,6 @@ class Machine:
     # A snapshot shows the state at its checkpoint, so entries committed after that wait for the next call. So does work
     # that would take long: a busy node neither hears the others nor is heard.
     def _apply_committed(self) -> None:
-        if self._backlog_can_wait:
-            return
         while self._backlog and not self._saving and not self._stopped and self._applied_bytes < APPLIED_AT_ONCE_BYTES:
             entry = self._backlog.popleft()
             self._applied_bytes += len(entry.payload)
@@ -533,16 +518,6 @@ class Machine:
         if self._to_load is not None and not self._backlog:
             self._outbox.outputs.append(Load(*self._to_load, LOAD_BYTES))
             self._to_load = None
-
-    # The leader waits for the acknowledgement that leaves with this call, and nobody waits for the state of an idle
-    # follower. But a node that led has its own records in its state already, and perhaps in a snapshot that waits for
-    # their commit.
-    @property
-    def _backlog_can_wait(self) -> bool:
-        """Whether committed entries may wait for the next tick."""
-        if self._is_full_turn or self._journal.has_uncommitted or len(self._backlog) >= BACKLOG:
-            return False
-        return self._raft.is_following and self._forwarding.is_idle
 
     def _commit(self, entry: Entry) -> None:
         if entry.kind is not EntryKind.RECORD:
@@ -555,7 +530,6 @@ class Machine:
             return
         if applied is None:
             return
-        self._has_consequences = True
         self._check_level()
         self._supervisor.commit(applied.record)
         if self.leads:
@@ -600,8 +574,7 @@ class Machine:
     @property
     def _is_not_done(self) -> bool:
         """Whether there is something to do that no input will announce."""
-        is_behind = bool(self._backlog) and not self._backlog_can_wait
-        return is_behind or self._checkpoints.can_be_published or (self.leads and self._callers.has_more)
+        return bool(self._backlog) or self._checkpoints.can_be_published or (self.leads and self._callers.has_more)
 
     def _next_wake_ns(self) -> int | None:
         wakes = [self._callers.next_deadline_ns(), *self._forwarding.deadlines(), self._ticking.next_due_ns()]

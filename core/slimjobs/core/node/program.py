@@ -2,16 +2,15 @@
 
     callers, peers' messages, observations, effects' outcomes, disk answers, time -> inbox -> machine.handle -> outputs
 
-It decides nothing. A *turn* is one call of `machine.handle` with the whole inbox. One task makes the turns for callers.
-What arrives during a turn waits for the next, so many callers share one batch of records and one fsync. Input from
-peers and disk comes in batches already. It triggers a turn where it arrives, without a pass of trio's loop, as long as
-batch follows batch (`fast_path`).
+It decides nothing. A *turn* is one call of `machine.handle` with the whole inbox, and one task makes all turns. What
+arrives during a turn waits for the next, so many callers share one batch of records and one fsync.
 """
 
 from __future__ import annotations
 
 import math
 from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import suppress
 from typing import Protocol
 
 import msgspec
@@ -57,7 +56,6 @@ from slimjobs.core.node.clock import Clock
 from slimjobs.core.node.service import Reply
 from slimjobs.core.node.world_tasks import WorldTasks
 from slimjobs.core.orchestrators.ports import Orchestrator, Surroundings
-from slimjobs.eventlog.fast_path import Bell, FastPath
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.requests import DiskAnswer, DiskRequest, Persist, SnapshotHeader, SnapshotRefused
@@ -112,10 +110,6 @@ _STOPS = {
 }
 
 
-def _not_yet() -> None:
-    """The turn of a node that does not run yet."""
-
-
 def _no_peers(_: Sequence[PeerMessage]) -> None:
     """Drops the messages of a node without peers: at most they are for a former member, who has no use for them."""
 
@@ -147,7 +141,6 @@ class Node:
         self._last_token = 0
         self._callers: dict[Token, trio.lowlevel.Task] = {}
         self._failure: BaseException | None = None
-        self._turn: Callable[[], None] = _not_yet
         self._feed: EventFeed | None = None
         self.post: Callable[[Sequence[PeerMessage]], None] = _no_peers
 
@@ -235,9 +228,9 @@ class Node:
         self._post(PeersExpected(peers))
 
     def deliver(self, heard: Sequence[PeerMessage | PeerConnected | PeerDisconnected]) -> None:
-        """Take input from peers. The machine handles it now, or in the turn that is already due."""
+        """Take input from peers. The machine handles it in its next turn."""
         self._inbox += heard
-        self._turn_now()
+        self._ring()
 
     async def hand_over(self, seconds: float) -> None:
         """If this node leads and has a peer that can, let that one lead. Gives up after `seconds`."""
@@ -253,28 +246,26 @@ class Node:
 
         Raises `StorageError` when the disk fails, and `NodeStopped` when the node must not go on.
         """
-        fast_path, said = FastPath.of_this_run(), Bell(self._disk_said)
-        disk = self._start_disk(said.ring, said.ring)
+        token = trio.lowlevel.current_trio_token()
+
+        def from_disk_thread(result: Sequence[DiskAnswer] | StorageError) -> None:
+            with suppress(trio.RunFinishedError):
+                token.run_sync_soon(self._disk_said, result)
+
+        disk = self._start_disk(from_disk_thread, from_disk_thread)
         self._feed = EventFeed(self._machine, disk.read_page, self._next_turn_made)
         async with trio.open_nursery() as nursery:
-
-            def turn() -> None:
-                fast_path.stay()
-                inputs, self._inbox = self._inbox, []
-                for each in self._machine.handle(inputs, self._clock.now()):
-                    self._carry_out(each, disk, nursery)
-                if self._turned:
-                    self._turned.unpark_all()
-
-            self._turn = turn
-            nursery.start_soon(said.listen)
             nursery.start_soon(self._wake_in_time)
             task_status.started()
             while True:
                 await self._next_turn()
                 if self._failure is not None:
                     raise self._failure
-                turn()
+                inputs, self._inbox = self._inbox, []
+                for each in self._machine.handle(inputs, self._clock.now()):
+                    self._carry_out(each, disk, nursery)
+                if self._turned:
+                    self._turned.unpark_all()
 
     async def until_ready(self) -> None:
         """Wait until this node can serve."""
@@ -296,16 +287,6 @@ class Node:
     def _unpark(self, _: Callable[[], None]) -> trio.lowlevel.Abort:
         self._parked = None
         return trio.lowlevel.Abort.SUCCEEDED
-
-    # A failure in a turn must end `run`, not the task that delivered the input.
-    def _turn_now(self) -> None:
-        """Turn the machine, unless a turn is already due."""
-        if self._parked is None or self._failure is not None:
-            return
-        try:
-            self._turn()
-        except BaseException as failure:  # noqa: BLE001 - it comes out of `run`
-            self._fail(failure)
 
     def _fail(self, failure: BaseException) -> None:
         self._failure = failure
@@ -370,7 +351,7 @@ class Node:
             self._fail(said)
         else:
             self._inbox += said
-            self._turn_now()
+            self._ring()
 
     def _save_snapshot(self, saved: SaveSnapshot, disk: NodeDisk) -> None:
         file = disk.snapshot_writer(saved.header)

@@ -80,16 +80,6 @@ class Raft(State):
         """The last entry of the log, durable or not."""
         return self.log.last_index
 
-    @property
-    def has_news(self) -> bool:
-        """Whether `ready` may return something."""
-        return self._has_news
-
-    @property
-    def is_following(self) -> bool:
-        """Whether this node follows a known leader."""
-        return self.role is Role.FOLLOWER and self.leader != NOBODY
-
     # A leader streams entries before it announces their commit, so a follower lacks some only if it was away, or
     # if its disk is a whole window of appends behind.
     @property

@@ -7,17 +7,14 @@ data goes through its stream, and so through that task. The order is kept.
 from __future__ import annotations
 
 import os
-import socket
 import ssl
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
-from functools import partial
 from typing import Final
 
 import trio
 
-from slimjobs.eventlog.fast_path import FastPath
 from slimjobs.eventlog.transport.frames import Frames, Unreadable
 from slimjobs.eventlog.transport.limits import GREETING_BYTES, READ_BYTES
 
@@ -48,8 +45,6 @@ class Link:
         self._size = 0
         self._wake = trio.Event()
         self._closed = False
-        self._end: Lost | Unreadable | None = None
-        self._forget: Callable[[], None] = _nothing
         self.frames = Frames(GREETING_BYTES)
         """The bytes that were read and not taken yet."""
 
@@ -124,38 +119,9 @@ class Link:
             chunk = await self._receive()
         except (OSError, trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise loss_of(error) from error
-        if self._end is not None:
-            raise self._end
         if not chunk:
             raise Lost("closed by the other side")
         self.frames.feed(chunk)
-
-    # TLS must read through its stream too, so it has no fast path.
-    def read_fast(self, deliver: Callable[[], None]) -> None:
-        """Reads in the fast path too from now on. After each such read, `deliver` handles the contents of `frames`."""
-        if self._direct and not self._closed:
-            self._forget = FastPath.of_this_run().watch(self._socket.fileno(), partial(self._read_now, deliver))
-
-    # The kernel reports an error only once, so it is stored for `read`. That wakes up by itself if the connection is
-    # lost; an `Unreadable` wakes it by the shutdown.
-    def _read_now(self, deliver: Callable[[], None]) -> bool:
-        if self._end is not None:
-            return False
-        try:
-            chunk = self._read()
-            if chunk:
-                self.frames.feed(chunk)
-                deliver()
-            return bool(chunk)
-        except BlockingIOError:
-            return False
-        except OSError as error:
-            self._end = loss_of(error)
-        except Unreadable as error:
-            self._end = error
-            with suppress(OSError):
-                self._socket.shutdown(socket.SHUT_RD)
-        return False
 
     async def _receive(self) -> bytes:
         if not self._direct:
@@ -164,22 +130,14 @@ class Link:
         while True:
             await trio.lowlevel.wait_readable(self._socket)
             with suppress(BlockingIOError):
-                return self._read()
-
-    def _read(self) -> bytes:
-        return bytes(_READ[: os.readv(self._socket.fileno(), [_READ])])
+                return bytes(_READ[: os.readv(self._socket.fileno(), [_READ])])
 
     def close(self) -> None:
         """Ends the connection now, and wakes the tasks that use it. This may be repeated."""
         self._closed = True
-        self._forget()
         self._socket.close()
         self._waiting.clear()
         self._wake.set()
-
-
-def _nothing() -> None:
-    """The initial `_forget`: there is nothing to end."""
 
 
 def loss_of(error: BaseException) -> Lost | Unreadable:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import logging
 from collections import defaultdict
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import Final, Generic, Protocol, TypeVar
 
 import msgspec
@@ -85,16 +84,10 @@ class MessageRouter(Generic[L]):
 
     async def receive(self, link: Link, sender: Greeting) -> None:
         """Delivers received messages, all of one read together. Raises `Lost` or `Unreadable`."""
-        deliver = partial(self._deliver_read, link, sender)
-        deliver()
-        link.read_fast(deliver)
         while True:
+            if messages := [self._decoded(body, sender) for body in link.frames.take_all()]:
+                self.deliver(messages)
             await link.read()
-            deliver()
-
-    def _deliver_read(self, link: Link, sender: Greeting) -> None:
-        if messages := [self._decoded(body, sender) for body in link.frames.take_all()]:
-            self.deliver(messages)
 
     def _decoded(self, body: bytes, sender: Greeting) -> L:
         try:

@@ -20,6 +20,7 @@ from slimjobs.eventlog.events.cluster import (
     DependencyChanged,
     DiscoveryRefused,
     EffectsFailing,
+    LeaderTransferRequested,
     LevelRaised,
     MemberDropped,
     MemberNamed,
@@ -35,6 +36,7 @@ from slimjobs.eventlog.events.runs import (
     ImageNotPulled,
     ImageWaitEnded,
     KeyUsed,
+    OutputKept,
     RunAdmitted,
     RunBound,
     RunDeleted,
@@ -141,6 +143,10 @@ def _founded(state: State, event: ClusterFounded) -> None:
 
 def _checkpoint(state: State, event: Checkpoint) -> None:
     """Changes nothing. A checkpoint only says where snapshots are taken."""
+
+
+def _history_only(state: State, event: Event) -> None:
+    """Changes nothing. The event is for readers of the log and the history."""
 
 
 # A node that takes a new name gives up its old one.
@@ -424,6 +430,7 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     Checkpoint: _checkpoint,
     MemberNamed: _named,
     MemberDropped: _dropped,
+    LeaderTransferRequested: _history_only,
     CheckpointAgreed: _agreed,
     LevelRaised: _level_raised,
     ClockReset: apply_clock_reset,
@@ -439,6 +446,7 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     RunBound: _bound,
     AttemptStarted: _attempt_started,
     AttemptEnded: _attempt_ended,
+    OutputKept: _history_only,
     ImageNotPulled: _image_not_pulled,
     ImageWaitEnded: _image_wait_ended,
     ImageGivenUp: _image_given_up,

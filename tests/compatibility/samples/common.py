@@ -1,5 +1,6 @@
 """Values that the samples of several formats share. Golden lines depend on them: add new ones, and change none."""
 
+from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.definitions import (
     Definition,
     EnvironmentVariable,
@@ -49,6 +50,11 @@ DEFINITION = Definition(
     allow_reference_overrides=True,
 )
 RESTRICTED = Definition(allowed_overrides=("Args", "Environments/A_*"))
+WITHOUT_KEPT_OUTPUT = Definition(keep_failed_output_bytes=0)
+ACTORS = (
+    Actor(ActorKind.INTERNAL, "10.0.0.7", "r-1", "web-0", "jobs/web", "ada", "token", "node-1", SCHEDULE, AT),
+    *(Actor(kind) for kind in ActorKind if kind is not ActorKind.INTERNAL),
+)
 PLAN = Plan(
     expression="0 0 * * 1",
     time_zone="Europe/Paris",

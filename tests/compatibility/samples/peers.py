@@ -97,6 +97,7 @@ from slimjobs.projections.views import (
     WhyKind,
 )
 from tests.compatibility.samples.common import (
+    ACTORS,
     AT,
     DAILY,
     DEFINITION,
@@ -107,6 +108,7 @@ from tests.compatibility.samples.common import (
     RESTRICTED,
     RUN,
     SCHEDULE,
+    WITHOUT_KEPT_OUTPUT,
 )
 
 SENDER, RECEIVER = 1 << 59, 2
@@ -210,6 +212,7 @@ REQUESTS = {
         Backup("c1", 50, AT, tuple(BackedSchedule(SCHEDULE, "fib", DAILY, AT, author=author) for author in Author))
     ),
     "Configure/allowed-overrides": Configure({"fib": Declared(RESTRICTED, Source.CONFIGURATION)}),
+    "Configure/kept-output": Configure({"fib": Declared(WITHOUT_KEPT_OUTPUT, Source.CONFIGURATION)}),
     "TransferLeadership": TransferLeadership("node-2"),
     "RemoveMember": RemoveMember("node-2"),
     "ResetClock": ResetClock(),
@@ -413,6 +416,10 @@ MESSAGES = {
     **{
         f"32/{label}": Forwarded(**ROUTE, token=7, said=request, cause="internal", term=3, session=8)
         for label, request in REQUESTS.items()
+    },
+    **{
+        f"32/actor/{actor.kind}": Forwarded(**ROUTE, token=7, said=ResetClock(), cause="internal", actor=actor)
+        for actor in ACTORS
     },
     "32/defaults": Forwarded(**ROUTE, token=7, said=ShowCluster(), cause="external"),
     **{

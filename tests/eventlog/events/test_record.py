@@ -9,6 +9,7 @@ from typing import get_args
 import msgspec
 import pytest
 
+from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     CheckpointAgreed,
@@ -19,6 +20,7 @@ from slimjobs.eventlog.events.cluster import (
     DependencyChanged,
     DiscoveryRefused,
     EffectsFailing,
+    LeaderTransferRequested,
     LevelRaised,
     MemberDropped,
     MemberNamed,
@@ -42,6 +44,7 @@ from slimjobs.eventlog.events.record import (
     decode_record,
     encode_record,
     extend_chain,
+    founded_by,
     runs_of,
 )
 from slimjobs.eventlog.events.runs import (
@@ -51,6 +54,7 @@ from slimjobs.eventlog.events.runs import (
     ImageNotPulled,
     ImageWaitEnded,
     KeyUsed,
+    OutputKept,
     RunAdmitted,
     RunBound,
     RunDeleted,
@@ -174,6 +178,10 @@ EVENTS: tuple[Event, ...] = (
     DefinitionDeclared(11, "fib", Source.CONFIGURATION, Definition(allowed_overrides=())),
     ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC"), AT, author=Author.INTERNAL),
     ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC"), AT, author=Author.EXTERNAL),
+    LeaderTransferRequested("a", "b"),
+    OutputKept(RUN, "fib", 1, b"no database\n\xff", truncated=True),
+    OutputKept(RUN, "fib", 2, b"", error="the pod is gone"),
+    DefinitionDeclared(12, "fib", Source.CONFIGURATION, Definition(keep_failed_output_bytes=0)),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""
 
@@ -284,6 +292,33 @@ def test_the_chain_depends_on_every_payload_and_its_place() -> None:
     one, other = (extend_chain(CHAIN_START, payload) for payload in (b"one", b"other"))
     assert len({CHAIN_START, one, other, extend_chain(one, b"other"), extend_chain(other, b"one")}) == 5
     assert all(len(chain) == 32 for chain in (CHAIN_START, one))
+
+
+# Actors -------------------------------------------------------------------------------------------------------------
+
+
+def test_record_with_actors_matches_golden_bytes() -> None:
+    first, second = Actor(ActorKind.INTERNAL, "::1", "r"), Actor(ActorKind.EXTERNAL)
+    record = Record(1, "c", (Checkpoint(),) * 3, ((0, first), (2, second)))
+    payload = bytes.fromhex(
+        "9401a1639391029102910292"
+        "92009aa8496e7465726e616ca33a3a31a172a0a0a0a0a0c0c0"
+        "92029aa845787465726e616ca0a0a0a0a0a0a0c0c0"
+    )
+    assert encode_record(record) == payload
+    assert [decode_record(payload).actor_at(position) for position in range(3)] == [first, first, second]
+    assert Record(1, "c", (Checkpoint(),)).actor_at(0) is None
+
+
+def test_founding_is_recognised_in_records_with_actors() -> None:
+    actors = ((0, Actor(ActorKind.OFFLINE, user="root")),)
+    assert founded_by(encode_record(Record(AT, "recover", (ClusterFounded("c2"),), actors))) == "c2"
+    assert founded_by(encode_record(Record(AT, "internal", (RunDeleted(RUN),), actors))) is None
+
+
+def test_actor_text_is_bounded_and_printable() -> None:
+    assert actor_text("Zoë\n\x1b[2J\udc80") == "Zoë\ufffd\ufffd[2J\ufffd"
+    assert len(actor_text("x" * 10_000)) == 256
 
 
 # Ids ----------------------------------------------------------------------------------------------------------------

@@ -44,7 +44,10 @@ KEYS: Final = known_keys(
     "ImagePullDeadlineSeconds",
     "AllowReferenceOverrides",
     "AllowedOverrides",
+    "KeepFailedOutputBytes",
 )
+
+MAX_KEPT_OUTPUT_BYTES: Final = 64 << 10
 
 _Arguments = tuple[Annotated[str, msgspec.Meta(pattern=r"^[^\0]*$")], ...]  # no argument can contain a NUL character
 
@@ -89,6 +92,9 @@ def read_definition(spot: Spot) -> Definition:
         ),
         allow_reference_overrides=fields.take_or("AllowReferenceOverrides", truth, base.allow_reference_overrides),
         allowed_overrides=fields.take("AllowedOverrides", read_allowed_overrides),
+        keep_failed_output_bytes=fields.take_or(
+            "KeepFailedOutputBytes", whole(0, MAX_KEPT_OUTPUT_BYTES), base.keep_failed_output_bytes
+        ),
     )
 
 

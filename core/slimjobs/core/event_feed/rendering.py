@@ -17,6 +17,7 @@ import msgspec
 
 from slimjobs.core.event_feed.places import Place
 from slimjobs.core.event_feed.redaction import redacted
+from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.record import Event, Record
@@ -37,7 +38,8 @@ _Show = Callable[[Any, bool], Any]
 def in_words(place: Place, record: Record, event: Event, job: str | None, *, internal: bool = True) -> Words:
     """An event of a record, and of this job if it has one.
 
-    External callers see only the names of variables, no pod templates, no names of Secrets, and no cause but their own.
+    External callers see only the names of variables, no pod templates, no names of Secrets, no actors, and no cause
+    but their own.
     """
     words: Words = {"Index": str(place), "At": record.at}
     if internal or record.cause == OUTSIDE:
@@ -46,6 +48,15 @@ def in_words(place: Place, record: Record, event: Event, job: str | None, *, int
     if job is not None:
         words["Job"] = job
     _add_fields(words, event, internal)
+    if internal and (actor := record.actor_at(place.position)) is not None:
+        words["Actor"] = actor_fields(actor)
+    return words
+
+
+def actor_fields(actor: Actor) -> Words:
+    """An actor as a JSON object, without its empty fields. For internal callers only."""
+    words: Words = {}
+    _add_fields(words, actor, internal=True)
     return words
 
 
@@ -108,8 +119,12 @@ def _show(value: Any, internal: bool) -> Any:
             return value
 
 
-def _id(value: bytes, _: bool) -> str:
-    return run_id_text(RunId(value))
+def _id(value: bytes | None, _: bool) -> str | None:
+    return None if value is None else run_id_text(RunId(value))
+
+
+def _output(value: bytes, _: bool) -> str:
+    return value.decode(errors="replace")
 
 
 def _ids(value: tuple[RunId, ...] | bytes, _: bool) -> list[str]:
@@ -137,4 +152,6 @@ _SHOWN: Final[Mapping[str, _Show]] = {
     "schedule": _id,
     "pod_template": _document,
     "detail": redacted,
+    "error": redacted,
+    "output": _output,
 }

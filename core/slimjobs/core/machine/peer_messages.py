@@ -27,8 +27,9 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.refusals import Refusal
 from slimjobs.core.machine.queries import ListFires, Query, ShowRun, View
+from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.definitions import Overrides, Resources
-from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.names import is_job_name
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import Plan
@@ -37,11 +38,12 @@ from slimjobs.eventlog.raft.types import Index, Natural, NodeId, Term
 from slimjobs.projections.backups import BackedSchedule
 
 
+@added(2, "actor", optional=True)
 class Forwarded(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=False):
     """A request of a caller of the sender, for the leader of this term; 0: for whoever leads.
 
-    Its sender uses a `token` only once. `cause` says who the caller is, for the log. `session` names the sender's
-    process, whose tokens only grow; 0: they are in no order.
+    Its sender uses a `token` only once. `cause` and `actor` say who the caller is, for the log. `session` names the
+    sender's process, whose tokens only grow; 0: they are in no order.
     """
 
     sender: NodeId
@@ -51,6 +53,7 @@ class Forwarded(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=False):
     cause: str
     term: Term = Term(0)
     session: Natural = 0
+    actor: Actor | None = None
 
 
 class Answered(msgspec.Struct, frozen=True, array_like=True, tag=33, gc=False):

@@ -37,6 +37,14 @@ class MemberDropped(msgspec.Struct, frozen=True, array_like=True, tag=4):
     name: str
 
 
+@added(2)
+class LeaderTransferRequested(msgspec.Struct, frozen=True, array_like=True, tag=80):
+    """A caller asked the node `leader` to transfer leadership, and it chose `to`. Changes nothing in the state."""
+
+    leader: str
+    to: str
+
+
 class CheckpointAgreed(msgspec.Struct, frozen=True, array_like=True, tag=5):
     """A majority computed this hash (32 bytes) of the state at the checkpoint with that index."""
 

@@ -57,7 +57,7 @@ class Resources(msgspec.Struct, frozen=True, array_like=True):
     limits: Mapping[str, str] = {}
 
 
-@added(2, "allowed_overrides")
+@added(2, "allowed_overrides", "keep_failed_output_bytes")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -82,6 +82,7 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     image_pull_deadline_seconds: int = 300
     allow_reference_overrides: bool = False
     allowed_overrides: tuple[str, ...] | None = None
+    keep_failed_output_bytes: int = 4096
 
 
 class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):

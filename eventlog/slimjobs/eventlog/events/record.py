@@ -7,10 +7,13 @@ record is applied whole or not at all. Decisions that only queue runs may share 
 from __future__ import annotations
 
 import hashlib
+from bisect import bisect_right
 from collections.abc import Iterator
+from operator import itemgetter
 
 import msgspec
 
+from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     CheckpointAgreed,
@@ -21,13 +24,14 @@ from slimjobs.eventlog.events.cluster import (
     DependencyChanged,
     DiscoveryRefused,
     EffectsFailing,
+    LeaderTransferRequested,
     LevelRaised,
     MemberDropped,
     MemberNamed,
     SightLost,
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
-from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
@@ -35,6 +39,7 @@ from slimjobs.eventlog.events.runs import (
     ImageNotPulled,
     ImageWaitEnded,
     KeyUsed,
+    OutputKept,
     RunAdmitted,
     RunBound,
     RunDeleted,
@@ -62,6 +67,7 @@ Event = (
     | Checkpoint
     | MemberNamed
     | MemberDropped
+    | LeaderTransferRequested
     | CheckpointAgreed
     | LevelRaised
     | ClockReset
@@ -77,6 +83,7 @@ Event = (
     | RunBound
     | AttemptStarted
     | AttemptEnded
+    | OutputKept
     | ImageNotPulled
     | ImageWaitEnded
     | ImageGivenUp
@@ -103,12 +110,23 @@ CHAIN_START = bytes(32)
 _NOTHING_HASHED = hashlib.blake2b(digest_size=len(CHAIN_START))
 
 
+@added(2, "actors", optional=True)
 class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """`at` is Unix ms, stamped by the leader, and decreases only with `ClockReset`. `cause` is who or what asked."""
+    """`at` is Unix ms, stamped by the leader, and decreases only with `ClockReset`. `cause` is who or what asked.
+
+    `actors` has a pair for each decision in the record: the position of its first event, and its actor. It is empty at
+    event level 1, and for what the leader records unasked.
+    """
 
     at: int
     cause: str
     events: tuple[Event, ...]
+    actors: tuple[tuple[int, Actor], ...] = ()
+
+    def actor_at(self, position: int) -> Actor | None:
+        """The actor of the event at this position, if the record names one."""
+        following = bisect_right(self.actors, position, key=itemgetter(0))
+        return self.actors[following - 1][1] if following else None
 
 
 def runs_of(record: Record) -> Iterator[RunId]:
@@ -137,7 +155,13 @@ def decode_record(payload: bytes) -> Record:
         raise UnreadableRecord(str(error)) from error
 
 
-_cause_decoder = msgspec.msgpack.Decoder(tuple[int, str, msgspec.Raw])
+class _RecordHead(msgspec.Struct, array_like=True, gc=False):
+    at: int
+    cause: str
+    events: msgspec.Raw
+
+
+_head_decoder = msgspec.msgpack.Decoder(_RecordHead)
 
 FOUNDING_CAUSES = frozenset({"founding", "recover"})
 """The causes of the records that found a cluster; no other record has them."""
@@ -146,7 +170,7 @@ FOUNDING_CAUSES = frozenset({"founding", "recover"})
 def founded_by(payload: bytes) -> str | None:
     """Returns the id of the cluster that this record founds, or None. Raises `UnreadableRecord`."""
     try:
-        _, cause, _ = _cause_decoder.decode(payload)
+        cause = _head_decoder.decode(payload).cause
     except msgspec.MsgspecError as error:
         raise UnreadableRecord(str(error)) from error
     if cause not in FOUNDING_CAUSES:

@@ -110,6 +110,22 @@ class AttemptEnded(msgspec.Struct, frozen=True, array_like=True, tag=24, gc=Fals
     reason: str
 
 
+@added(2)
+class OutputKept(msgspec.Struct, frozen=True, array_like=True, tag=81, gc=False):
+    """The last bytes that a failed attempt wrote. `truncated`: it wrote more. `error`: why they could not be read.
+
+    It changes nothing in the state. It follows the attempt's `AttemptEnded`, possibly after the run has ended or
+    expired, and after a failover it may come twice.
+    """
+
+    run: RunId
+    job: str
+    attempt: int
+    output: bytes
+    truncated: bool = False
+    error: str = ""
+
+
 class ImageNotPulled(msgspec.Struct, frozen=True, array_like=True, tag=25, gc=False):
     """The run's pod waits for its image (Kubernetes' ImagePullBackOff and its relatives)."""
 

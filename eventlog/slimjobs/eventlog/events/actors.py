@@ -1,0 +1,56 @@
+"""The actor of a change: the caller, configuration or schedule that requested it.
+
+Actors are stored in the record, beside the events (`Record.actors`), so every command has one without a field of its
+own. They are information for audits. No fold depends on them, and they are never part of the state.
+"""
+
+from __future__ import annotations
+
+import enum
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.schedules import ScheduleId
+
+MAX_ACTOR_TEXT: Final = 256
+"""The greatest length of each text of an actor, in characters."""
+
+
+class ActorKind(enum.StrEnum):
+    """The kind of actor, which determines the fields that it can have."""
+
+    INTERNAL = "Internal"  # an HTTP caller: `address`, `request_id`, and where known the pod, account and user
+    EXTERNAL = "External"
+    SCHEDULE = "Schedule"  # a schedule that was due: `schedule` and `instant`
+    CONFIGURATION = "Configuration"  # `name` is the file or setting, `node` the node that read it
+    CRON_JOB = "CronJob"  # `name` is the annotated CronJob
+    NODE = "Node"  # `node` acted by itself, and `name` says why
+    OFFLINE = "Offline"  # a command that `user` ran on the directory of the stopped `node`
+
+
+@added(2)
+class Actor(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Who requested a change. Unknown fields are empty.
+
+    `user` is the name that a trusted proxy sent. `schedule` is also set when a caller runs a schedule by hand, and
+    `instant` (Unix ms) only when the schedule was due.
+    """
+
+    kind: ActorKind
+    address: str = ""
+    request_id: str = ""
+    pod: str = ""
+    service_account: str = ""
+    user: str = ""
+    name: str = ""
+    node: str = ""
+    schedule: ScheduleId | None = None
+    instant: int | None = None
+
+
+def actor_text(text: str) -> str:
+    """Make outside text fit for an actor: cut it to `MAX_ACTOR_TEXT` and replace unprintable characters by U+FFFD."""
+    text = text[:MAX_ACTOR_TEXT]
+    return text if text.isprintable() else "".join(each if each.isprintable() else "\ufffd" for each in text)

@@ -22,6 +22,7 @@ from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.refusals import EventsGone
 from slimjobs.core.event_feed.feed import EventFeed, ReadPage
 from slimjobs.core.event_feed.places import EventPage, Place, Wanted
+from slimjobs.core.history.api import HistoryService, NoHistory
 from slimjobs.core.machine.inputs import (
     Abandoned,
     Asked,
@@ -143,6 +144,7 @@ class Node:
         self._failure: BaseException | None = None
         self._feed: EventFeed | None = None
         self.post: Callable[[Sequence[PeerMessage]], None] = _no_peers
+        self.history: HistoryService = NoHistory()
 
     # Service --------------------------------------------------------------------------------------------------------
 

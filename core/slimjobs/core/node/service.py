@@ -10,6 +10,7 @@ import msgspec
 from slimjobs.core.decide.commands import Command, Result
 from slimjobs.core.decide.refusals import EventsGone, Refusal
 from slimjobs.core.event_feed.places import EventPage, Place, Wanted
+from slimjobs.core.history.api import HistoryService
 from slimjobs.core.machine.queries import Query, View
 from slimjobs.core.machine.standing import Standing
 from slimjobs.eventlog.raft.types import Index
@@ -42,6 +43,10 @@ class Service(Protocol):
         """The next events from a place on, all committed and in the order of the log. Waits for them without a limit. A
         page is empty if none of the new events are wanted.
         """
+
+    @property
+    def history(self) -> HistoryService:
+        """Queries about runs and changes, for as long as they are retained."""
 
     @property
     def settled(self) -> Index:

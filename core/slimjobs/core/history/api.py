@@ -1,0 +1,95 @@
+"""The queries of the history store and their errors. Importing this loads neither SQLite nor trio."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol, TypeVar
+
+from slimjobs.core.decide.refusals import Refusal
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.history.views import (
+    ChangeFilter,
+    HistoryChange,
+    HistoryOutput,
+    HistoryResult,
+    HistoryRun,
+    HistoryRunDetail,
+    RunFilter,
+    StatsFilter,
+    StepStats,
+)
+
+_T = TypeVar("_T")
+
+
+class HistoryError(Exception):
+    """A query has no result. The message says why, in a sentence for users."""
+
+
+class HistoryUnavailable(HistoryError):
+    """The store is being rebuilt, is behind the log, or has failed. The query may succeed later."""
+
+
+class HistoryTimeout(HistoryError):
+    """The query took too long and was cancelled."""
+
+
+class HistoryTooLarge(HistoryError):
+    """The result would have too many rows."""
+
+
+class HistoryRefused(HistoryError):
+    """The cluster could not confirm what is committed, as `refusal` says."""
+
+    def __init__(self, refusal: Refusal) -> None:
+        super().__init__(refusal.detail)
+        self.refusal = refusal
+
+
+class HistoryQueries(Protocol):
+    """Blocking queries, for one caller. What the caller may not see does not exist.
+
+    Lists are in reverse order of the log. `before` is the `next` of the previous page. A page of large rows may have
+    fewer than `limit`, so only `next` says whether more follow.
+    """
+
+    def runs(self, where: RunFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryRun]]:
+        """A page of runs."""
+
+    def run(self, run: RunId) -> HistoryResult[HistoryRunDetail | None]:
+        """One run."""
+
+    def output(self, run: RunId, attempt: int | None = None) -> HistoryResult[HistoryOutput | None]:
+        """The kept output of a failed attempt, by default of the last one that has any."""
+
+    def last_ended(self) -> HistoryResult[dict[str, HistoryRun]]:
+        """For each definition in force, its run that succeeded or failed last."""
+
+    def stats(self, where: StatsFilter) -> HistoryResult[list[StepStats]]:
+        """The steps in which runs ended, by time and job. Raises `HistoryTooLarge`."""
+
+    def changes(self, where: ChangeFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryChange]]:
+        """A page of changes."""
+
+
+class HistoryService(Protocol):
+    """The history of a running node."""
+
+    async def read(
+        self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
+    ) -> _T:
+        """Run `query` in a thread, in one read transaction, for a limited time. Raises `HistoryError`.
+
+        It sees all that was acknowledged before; with `stale`, all that this node has. Without `wait`, a store that
+        is being rebuilt raises `HistoryUnavailable` at once. Cancellation interrupts the query.
+        """
+
+
+class NoHistory:
+    """The history of a node that was assembled without a store."""
+
+    async def read(
+        self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
+    ) -> _T:
+        """See `HistoryService`."""
+        raise HistoryUnavailable("This node keeps no history.")

@@ -1,0 +1,239 @@
+"""Filters and results of history queries, as plain structs. Times are Unix ms, -1 for none."""
+
+from __future__ import annotations
+
+import enum
+from typing import Generic, NamedTuple, TypeVar
+
+import msgspec
+
+from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.definitions import Definition, Overrides
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.views import WhyKind
+
+_T = TypeVar("_T")
+
+
+class HistoryStatus(enum.StrEnum):
+    """The values of `RunStatus`, and `Deleted` for a run that was deleted before it ended."""
+
+    QUEUED = "Queued"
+    PENDING = "Pending"
+    RUNNING = "Running"
+    SUCCEEDED = "Succeeded"
+    FAILED = "Failed"
+    IMAGE_PULL_BACK_OFF = "ImagePullBackOff"
+    DELETED = "Deleted"
+
+
+class HistoryStart(msgspec.Struct, frozen=True):
+    """Where the history begins: it has every run that ended, and every change made, from this index and time on.
+
+    `at` is 0 if nothing is missing. `partial`: its oldest runs lack details, or are incomplete around the start,
+    because they come from a snapshot or from records before the oldest snapshot.
+    """
+
+    index: int = 1
+    at: int = 0
+    partial: bool = False
+
+
+class HistoryResult(NamedTuple, Generic[_T]):
+    """The result of a query. It reflects the log up to `index`. `next` is the cursor of the next page, if any."""
+
+    value: _T
+    start: HistoryStart
+    index: int
+    next: int | None = None
+
+
+class RunFilter(msgspec.Struct, frozen=True):
+    """Selects runs. All conditions must hold.
+
+    - `from_ms` (inclusive), `to_ms` (exclusive): the time from the run's trigger to its end overlaps this range
+    - `active_at`: the run held a slot at this time
+    - `caller`: equals the kind, address, pod, service account, user or name of its actor
+    - `text`: occurs in its arguments, literally and ignoring case
+    """
+
+    job: str | None = None
+    statuses: tuple[HistoryStatus, ...] = ()
+    reason: str | None = None
+    from_ms: int | None = None
+    to_ms: int | None = None
+    active_at: int | None = None
+    schedule: ScheduleId | None = None
+    caller: str | None = None
+    text: str | None = None
+
+
+class HistoryRun(msgspec.Struct, frozen=True):
+    """A run, live or expired. `args` and `image` are the effective ones; `exit_code` is that of the last attempt.
+
+    `index` is that of the record that enqueued it. `listed`: the routes under /job still have it. `partial`: it was
+    enqueued before the history begins, or its definition is unknown, so its actor, schedule or arguments may be missing.
+    `cause` is that of the record. For external callers, `actor` is None and `cause` is empty, and `args` is empty if
+    the arguments may come from a pod template.
+    """
+
+    id: RunId
+    job: str
+    status: HistoryStatus
+    index: int
+    enqueued_at: int
+    admitted_at: int
+    ended_at: int
+    reason: str
+    attempts: int
+    exit_code: int | None
+    args: tuple[str, ...]
+    image: str
+    path: str
+    overrides: Overrides
+    cause: str
+    actor: Actor | None
+    schedule: ScheduleId | None
+    instant: int
+    listed: bool
+    partial: bool
+
+
+class HistoryRunEvent(msgspec.Struct, frozen=True):
+    """An event of a run, with its place in the log and the time, cause and actor of its record."""
+
+    index: int
+    position: int
+    at: int
+    cause: str
+    event: Event
+    actor: Actor | None = None
+
+
+class HistoryAttempt(msgspec.Struct, frozen=True):
+    """One pod or process of a run. `has_output`: the end of its output is kept."""
+
+    number: int
+    started_at: int = -1
+    ended_at: int = -1
+    exit_code: int | None = None
+    reason: str = ""
+    has_output: bool = False
+
+
+class HistoryWait(msgspec.Struct, frozen=True, rename="pascal"):
+    """What held a queued run back from `since` to `until` (-1: it still does), from the record at `index` on."""
+
+    kind: WhyKind
+    detail: str
+    ids: tuple[str, ...]
+    since: int
+    until: int = -1
+    index: int = 0
+
+
+class HistoryRunDetail(msgspec.Struct, frozen=True):
+    """Everything about one run. `definition` is the effective one, None if unknown. `uid` is that of its object.
+
+    Texts from the orchestrator and the definition are not redacted for external callers; rendering does that.
+    """
+
+    run: HistoryRun
+    uid: str
+    definition: Definition | None
+    events: tuple[HistoryRunEvent, ...]
+    attempts: tuple[HistoryAttempt, ...]
+    waits: tuple[HistoryWait, ...]
+
+
+class HistoryOutput(msgspec.Struct, frozen=True):
+    """The end of the output of a failed attempt. `truncated`: there was more. `error`: why it could not be read."""
+
+    attempt: int
+    output: bytes
+    truncated: bool = False
+    error: str = ""
+
+
+class StatsFilter(msgspec.Struct, frozen=True):
+    """Runs count in the step in which they ended. Steps are multiples of `step_ms` since 1970 (UTC).
+
+    The range is widened to whole steps. Steps of whole hours or days are read from sums, and are fast for any range.
+    """
+
+    from_ms: int
+    to_ms: int
+    step_ms: int
+    job: str | None = None
+
+
+class Percentiles(msgspec.Struct, frozen=True, gc=False):
+    """Durations in ms, rounded to two significant digits."""
+
+    p50: int
+    p90: int
+    p99: int
+    max: int
+
+
+class StepStats(msgspec.Struct, frozen=True, gc=False):
+    """The runs of a job that ended in one step. Durations are of runs that succeeded or failed; None without any."""
+
+    job: str
+    from_ms: int
+    to_ms: int
+    succeeded: int
+    failed: int
+    deleted: int
+    waited: Percentiles | None
+    ran: Percentiles | None
+
+
+class ChangeKind(enum.StrEnum):
+    """What was changed. `Cluster` stands for operations on the service as a whole."""
+
+    DEFINITION = "Definition"
+    SCHEDULE = "Schedule"
+    MEMBER = "Member"
+    CLUSTER = "Cluster"
+
+
+class ChangeFilter(msgspec.Struct, frozen=True):
+    """Selects changes. `from_ms` is inclusive, `to_ms` exclusive; `caller` is as in `RunFilter`."""
+
+    job: str | None = None
+    kind: ChangeKind | None = None
+    from_ms: int | None = None
+    to_ms: int | None = None
+    caller: str | None = None
+
+
+class FieldChange(msgspec.Struct, frozen=True):
+    """A field such as `Image` or `Resources.Limits.cpu`, and its JSON values. None: the field was absent."""
+
+    field: str
+    before: object
+    after: object
+
+
+class HistoryChange(msgspec.Struct, frozen=True):
+    """A change. `name` is that of the definition or member, or the id of the schedule or cluster.
+
+    `action` is Added, Changed, Removed, Paused or Resumed; for the cluster Founded, Restored, LevelRaised,
+    ClockReset or LeaderTransferred. `partial`: the previous value is unknown. External callers get no `actor` and no
+    `cause`, and fields as they see them in events.
+    """
+
+    index: int
+    position: int
+    at: int
+    kind: ChangeKind
+    name: str
+    job: str
+    action: str
+    cause: str
+    actor: Actor | None
+    fields: tuple[FieldChange, ...]
+    partial: bool = False

@@ -23,6 +23,7 @@ from slimjobs.core.orchestrators.process.states import STAGES
 from slimjobs.deploy.cli import slimjobs
 from slimjobs.deploy.exits import Exit
 from slimjobs.http.metrics.table import LIMITS, METRICS, PREFIX, Origin
+from slimjobs.http.routes.table import ROUTES
 from slimjobs.projections.desired import Wanted
 from slimjobs.projections.run_states import RUN_STATES
 
@@ -36,7 +37,7 @@ BLOCK: Final = re.compile(r"^```(?P<language>\w*)\n(?P<text>.*?)^```$", re.M | r
 LINK: Final = re.compile(r"\[(?P<text>[^\]]+)\]\((?P<target>[^)#\s]+)(?:#[^)]*)?\)")
 SECTION: Final = re.compile(r"\]\((?P<page>[^)#\s]*)#(?P<heading>[^)]+)\)")
 NAME: Final = re.compile(r"`(\w+)`")
-ROUTE: Final = re.compile(r'@app\.(get|post|delete)\("([^"]+)"\)')
+
 SHELL_OPERATORS: Final = frozenset({"&&", "||", "&", "|", ";"})
 RESULT: Final = re.compile(r"^[\[{].*[\]}]$", re.M)
 
@@ -281,14 +282,8 @@ def test_the_page_on_kubernetes_lists_every_manifest() -> None:
 
 def test_the_page_of_rest_lists_every_route() -> None:
     listed = {cell for cell, *_ in table("docs/rest.md", "route", "answer")}
-    source = read("http/slimjobs/http/routes.py")
-    routes = {f"{method.upper()} {_as_written(rule)}" for method, rule in ROUTE.findall(source)}
-    assert listed == routes
-
-
-def _as_written(rule: str) -> str:
-    """A rule of the framework as a route in the documents. The run of a job is called its id."""
-    return re.sub(r"<(?:path:)?(\w+)>", r"{\1}", rule).replace("{run}", "{id}").rstrip("/") or "/"
+    routes = {f"{route.method} {route.path}" for route in ROUTES} - {"POST /job/{name}/{id}/logs"}
+    assert {re.sub("{(path|schedule)}", "{id}", cell) for cell in listed} == routes
 
 
 def test_the_page_of_the_command_line_lists_every_command_and_exit_code() -> None:

@@ -18,7 +18,7 @@ from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
-from slimjobs.http import events
+from slimjobs.http.routes import events
 from slimjobs.http.surface import SurfaceSettings
 from slimjobs.projections import run_tables
 from tests.deploy.nodes import slimjobs

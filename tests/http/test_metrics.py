@@ -16,7 +16,7 @@ from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.histogram import histogram
 from slimjobs.http.meters import Meters
 from slimjobs.http.metrics.table import LIMITS, METRICS, PREFIX
-from slimjobs.http.openapi.rules import NOWHERE, route_of
+from slimjobs.http.routes.table import NOWHERE, route_of
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.http.surface import SurfaceSettings
 from slimjobs.projections.tallies import HIDDEN

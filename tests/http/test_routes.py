@@ -35,15 +35,15 @@ from slimjobs.core.orchestrators.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.bodies import MAX_BATCH
-from slimjobs.http.parameters import MAX_UNKNOWN
+from slimjobs.http.framework import BODY_SECONDS
 from slimjobs.http.problems import KINDS
 from slimjobs.http.room import ROOM_BYTES
-from slimjobs.http.routes import BODY_SECONDS
-from slimjobs.http.runs import SILENT_SECONDS
+from slimjobs.http.routes.parameters import MAX_UNKNOWN
+from slimjobs.http.routes.runs import SILENT_SECONDS
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.http.surface import VIEWS_AT_ONCE, SurfaceSettings, surface_settings
 from slimjobs.projections.views import RunStatus
-from tests.http.client import Client, Response, running, until_closed
+from tests.http.client import Client, Response, exchange, running, until_closed
 from tests.http.conftest import LOOPBACK
 from tests.http.memory_service import MemoryService
 
@@ -131,6 +131,16 @@ async def test_a_path_may_hold_line_breaks(service: MemoryService, inside: Clien
     assert (await inside.post("/job/fibonacci/a%0Ab/logs", chunked=chunked)).status == 202
     assert last_trigger(service).runs[0].path == "a\nb/logs"
     assert "POST" in (await inside.request("OPTIONS", "/job/fibonacci/a%0Ab/logs")).headers["allow"]
+
+
+@pytest.mark.parametrize("chunked", [False, True], ids=["short", "chunked"])
+async def test_trigger_path_with_double_slashes(service: MemoryService, inside: Client, chunked: bool) -> None:
+    for target, path in (("/job/fibonacci/a//b/", "a//b/"), ("//job/fibonacci", "")):
+        async with await inside.connect() as stream:  # not through `inside`: the document cannot list such paths
+            assert (await exchange(stream, "POST", target, chunked=chunked)).status == 202
+        assert last_trigger(service).runs[0].path == path
+    for target in ("/job/fibonacci//a", "/job//fibonacci"):
+        assert (await inside.post(target, chunked=chunked)).status == 404
 
 
 async def test_a_path_that_a_variable_cannot_hold_is_refused(inside: Client) -> None:

@@ -10,7 +10,7 @@ import trio.testing
 
 from slimjobs.core.decide.commands import Requested, Trigger
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides
-from slimjobs.http.openapi.rules import NOWHERE
+from slimjobs.http.routes.table import NOWHERE
 from slimjobs.http.tracing import Trace, trace_of
 from tests.http.client import Client
 from tests.http.memory_service import MemoryService

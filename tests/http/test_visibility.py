@@ -13,7 +13,7 @@ import pytest
 import trio
 
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
-from slimjobs.http.openapi.table import ROUTES
+from slimjobs.http.routes.table import ROUTES
 from slimjobs.http.surface import SurfaceSettings
 from tests.http.client import Client, Response, running
 from tests.http.live_node import live_node
@@ -58,10 +58,7 @@ CALLERS: Final[Mapping[str, Caller]] = {
 
 
 class Asked(NamedTuple):
-    """A request, and the status for a caller that may make it. Names in braces are of the job, a run and a schedule.
-
-    `chunked` requests are answered by the web framework, as are all but short POSTs.
-    """
+    """A request, and the status for a caller that may make it. Names in braces are of the job, a run and a schedule."""
 
     route: str
     target: str

@@ -105,7 +105,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "bad-parameter-tells-that-a-job-is-there",
-        "http/routes.py",
+        "http/routes/declaration.py",
         "hidden or refused(error.refusal, asked.path)",
         "refused(error.refusal, asked.path)",
         ("http/test_visibility.py::test_who_may_do_what",),

@@ -7,7 +7,7 @@ Reading order, along the path of a request:
 
 - bytes: `server`, `connection`, `http1`, `exchange`;
 - the caller, its limits and what it can read: `application`, `callers`, `tracing`, `room`, `accepting`;
-- the route: `routes`, `triggers`, `runs`, `schedules`, `events`, `cluster`, `parameters`, `keys`;
+- the route: `framework`, `routes/`, `keys`;
 - the body: `bodies`, `overrides`, `fields`, `strict_json`;
 - the answer: `answers`, `problems`, `rendering`.
 

@@ -1,7 +1,8 @@
-"""What every route returns: a complete answer, independent of how it is sent."""
+"""What every route returns: a complete or a streamed answer, independent of how it is sent."""
 
 from __future__ import annotations
 
+from collections.abc import AsyncGenerator
 from typing import Final
 
 import msgspec
@@ -33,6 +34,19 @@ class Answer(msgspec.Struct, frozen=True):
             return given
         length = str(len(self.body)).encode()
         return [(b"content-type", self.content_type), (b"content-length", length), *given]
+
+
+class StreamedAnswer(msgspec.Struct, frozen=True):
+    """A 200 whose body is produced while it is sent. If `pieces` raises, the response breaks off without its end."""
+
+    pieces: AsyncGenerator[bytes, None]
+    content_type: bytes
+    headers: tuple[Header, ...]
+    index: int
+
+    def header_list(self, newest: int) -> list[Header]:
+        """All headers."""
+        return [(b"content-type", self.content_type), (b"x-slimfaas-index", b"%d" % self.index), *self.headers]
 
 
 def json_answer(status: int, value: object, index: int, headers: tuple[Header, ...] = ()) -> Answer:

@@ -1,7 +1,7 @@
-"""The ASGI application: judges callers, limits their rate, and answers short triggers itself.
+"""The ASGI application: judges callers, limits their rate, and answers triggers itself.
 
-Triggers are what this service is for. So a POST whose Content-Length is within its limit is answered here, without the
-web framework, which costs more than everything else on the way. The framework (`routes`) gets all other requests.
+Triggers are what this service is for, and the web framework costs more than everything else on their way. So they are
+dispatched here, and `framework` gets all other requests.
 """
 
 from __future__ import annotations
@@ -16,23 +16,22 @@ from slimjobs.core.node.service import Service
 from slimjobs.core.orchestrators.addresses import host_of
 from slimjobs.core.orchestrators.ports import Insiders, NoInsiders
 from slimjobs.core.orchestrators.rates import RateOfEach
-from slimjobs.http import triggers
-from slimjobs.http.accepting import coded, not_acceptable
+from slimjobs.http.accepting import coded
 from slimjobs.http.answers import Answer
 from slimjobs.http.callers import Judge
+from slimjobs.http.framework import ASKED, BODY_SECONDS, DETAILS, Framework
 from slimjobs.http.meters import EXTERNAL_REQUESTS, LONG_BODIES, Meters
-from slimjobs.http.openapi.rules import MEDIA, route_of
-from slimjobs.http.problems import plain_problem, refused
+from slimjobs.http.problems import plain_problem, too_large
 from slimjobs.http.room import ROOM_BYTES, Body, BodyRoom
-from slimjobs.http.routes import ASKED, BODY_SECONDS, DETAILS, Framework
-from slimjobs.http.surface import Asked, BadRequest, Surface, SurfaceSettings
+from slimjobs.http.routes import triggers
+from slimjobs.http.routes.declaration import Route
+from slimjobs.http.routes.parameters import RawRequest
+from slimjobs.http.routes.table import route_of
+from slimjobs.http.surface import Asked, Surface, SurfaceSettings
 from slimjobs.http.tracing import REQUEST_ID, trace_of
 
 # Health checks come from any address, and must never be answered with 429.
 PROBES: Final = frozenset({"/health", "/ready"})
-
-TRIGGER_MEDIA: Final = MEDIA["POST", "/job/{name}"]
-BATCH_MEDIA: Final = MEDIA["POST", "/jobs"]
 
 NO_ROOM: Final = "Too many large request bodies are being read; nothing was done. Try again."
 
@@ -98,10 +97,11 @@ class Application:
         room = self._inside if asked.caller.internal else self._outside
         body = Body(receive, room if scope["method"] == "POST" else None)
         try:
-            if self._is_short_post(scope, headers):
-                await self._answer_post(headers, asked, body.receive, reply)
+            if scope["method"] == "POST" and (trigger := triggers.match(asked.path)) is not None:
+                if (answer := await self._trigger(*trigger, headers, asked, body.receive)) is not None:
+                    await reply.give(answer)
             else:
-                ASKED.set(asked)
+                ASKED.set((asked, headers))
                 await self._framework(scope, body.receive, reply.pass_on)
             if body.has_no_room and not reply.status:
                 self._surface.meters.refusals[LONG_BODIES] += 1
@@ -119,39 +119,24 @@ class Application:
         detail = "This address sends too many requests (SlimFaas__ExternalRequestsPerSecond)."
         return plain_problem(429, detail, asked.path, ((b"retry-after", b"1"),))
 
-    def _is_short_post(self, scope: HTTPScope, headers: Headers) -> bool:
-        """Whether this is a trigger whose headers show that its body is within the limit."""
-        if scope["method"] != "POST" or b"transfer-encoding" in headers or "//" in scope["path"]:
-            return False
-        if scope["path"] == "/jobs":
-            limit = self._surface.settings.max_batch_bytes
-        elif scope["path"].startswith("/job/"):
-            limit = self._surface.settings.max_body_bytes
-        else:
-            return False
-        return int(headers.get(b"content-length", b"0")) <= limit
-
-    async def _answer_post(self, headers: Headers, asked: Asked, receive: ASGIReceiveCallable, reply: _Reply) -> None:
+    async def _trigger(
+        self, route: Route, path_values: dict[str, str], headers: Headers, asked: Asked, receive: ASGIReceiveCallable
+    ) -> Answer | None:
+        """Read the body of a trigger and call its route. None if the client left before the body was complete."""
+        limit, announced = route.body_limit(self._surface.settings), headers.get(b"content-length", b"")
+        if announced.isdigit() and int(announced) > limit:
+            return too_large(limit, asked.path)
         body = None
-        with trio.move_on_after(BODY_SECONDS) as patience:
-            body = await _whole_body(receive)
-        if patience.cancelled_caught:
-            await reply.give(plain_problem(408, DETAILS[408], asked.path))
-        elif body is not None:
-            await reply.give(await self._trigger(headers, asked, body))
-
-    async def _trigger(self, headers: Headers, asked: Asked, body: bytes) -> Answer:
-        key = headers.get(b"idempotency-key")
-        media = BATCH_MEDIA if asked.path == "/jobs" else TRIGGER_MEDIA
-        if (unwanted := not_acceptable(headers.get(b"accept"), media, asked.path)) is not None:
-            return unwanted
+        with trio.move_on_after(BODY_SECONDS) as timeout:
+            body = await _read_body(receive, limit)
+        if body is None:
+            return plain_problem(408, DETAILS[408], asked.path) if timeout.cancelled_caught else None
+        if len(body) > limit:
+            return too_large(limit, asked.path)
         try:
-            if asked.path == "/jobs":
-                return await triggers.trigger_batch(self._surface, asked, key, body)
-            name, _, path = asked.path.removeprefix("/job/").partition("/")
-            return await triggers.trigger(self._surface, asked, name, path, key, body)
-        except BadRequest as error:
-            return refused(error.refusal, asked.path)
+            answer = await route.respond(self._surface, asked, RawRequest("POST", path_values, {}, headers, body))
+            assert isinstance(answer, Answer)
+            return answer
         except Exception:  # the client must get an answer whatever went wrong
             log.exception("a trigger failed", path=asked.path)
             return plain_problem(500, DETAILS[500], asked.path)
@@ -183,16 +168,14 @@ class _Reply:
         await self._send(event)
 
 
-async def _whole_body(receive: ASGIReceiveCallable) -> bytes | None:
-    """The body of a request; None if the client left before it was complete."""
-    pieces: list[bytes] = []
-    while True:
-        event = await receive()
-        if event["type"] != "http.request":
-            return None
-        pieces.append(event["body"])
-        if not event["more_body"]:
-            return b"".join(pieces)
+async def _read_body(receive: ASGIReceiveCallable, limit: int) -> bytes | None:
+    """The body of a request, or its start once that exceeds the limit; None if the client left before."""
+    body = bytearray()
+    while (event := await receive())["type"] == "http.request":
+        body += event["body"]
+        if not event["more_body"] or len(body) > limit:
+            return bytes(body)
+    return None
 
 
 def _joined(scope: HTTPScope) -> Headers:

@@ -4,8 +4,6 @@ They are stored in the log and computed again later, perhaps by another version.
 would be refused or run twice, and a declared schedule would be replaced or fire twice.
 """
 
-from functools import partial
-
 import trio
 
 from slimjobs.core.decide.refusals import NoLeader
@@ -14,9 +12,10 @@ from slimjobs.core.machine.timetables import Timetables
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import ids_of_batch, packed_ids
-from slimjobs.http import schedules, triggers
 from slimjobs.http.callers import Caller
 from slimjobs.http.meters import Meters
+from slimjobs.http.routes.parameters import RawRequest
+from slimjobs.http.routes.table import ROUTES
 from slimjobs.http.surface import Asked, Surface, SurfaceSettings
 from slimjobs.http.tracing import trace_of
 from slimjobs.projections.state import State
@@ -43,12 +42,18 @@ class RecordingService:
         return Reply(0, NoLeader())
 
 
-def key_digests(route, *, internal=False, **arguments):
+def key_digests(name, body=b"", *, internal=False, id=""):
     """The digests of the key and of the body, as this route puts them into its command."""
     service = RecordingService()
     surface = Surface(service, SurfaceSettings(), trio.Event(), Meters())
     request = Asked(Caller("127.0.0.1", internal), "/", trace_of({}))
-    trio.run(partial(route, surface, request, key=KEY, **arguments))
+    [route] = [each for each in ROUTES if each.name == name]
+    trio.run(
+        route.respond,
+        surface,
+        request,
+        RawRequest("POST", {"name": "fib", "id": id}, {}, {b"idempotency-key": KEY}, body),
+    )
     return service.last.key.key + service.last.key.body
 
 
@@ -58,19 +63,13 @@ def declared_ids(source, *plans):
 
 
 DERIVED = {
-    "key/trigger": lambda: key_digests(triggers.trigger, name="fib", path="", body=b""),
-    "key/trigger/internal": lambda: key_digests(triggers.trigger, internal=True, name="fib", path="", body=b""),
-    "key/trigger/overrides": lambda: key_digests(
-        triggers.trigger, name="fib", path="a/path", body=b"{%b}" % OVERRIDES_JSON
-    ),
-    "key/batch": lambda: key_digests(
-        triggers.trigger_batch, body=b'[{"Name": "fib"}, {"Name": "other", %b}]' % OVERRIDES_JSON
-    ),
-    "key/schedule": lambda: key_digests(schedules.add, name="fib", body=b'{"Schedule": "@daily"}'),
-    "key/schedule/overrides": lambda: key_digests(
-        schedules.add, name="fib", body=b"{%b, %b}" % (PLAN_JSON, OVERRIDES_JSON)
-    ),
-    "key/run-schedule": lambda: key_digests(schedules.run_now, name="fib", text="mfrggzdfmztwq2lk", given={}, body=b""),
+    "key/trigger": lambda: key_digests("triggerRunWithPath"),
+    "key/trigger/internal": lambda: key_digests("triggerRunWithPath", internal=True),
+    "key/trigger/overrides": lambda: key_digests("triggerRunWithPath", id="a/path", body=b"{%b}" % OVERRIDES_JSON),
+    "key/batch": lambda: key_digests("triggerRuns", body=b'[{"Name": "fib"}, {"Name": "other", %b}]' % OVERRIDES_JSON),
+    "key/schedule": lambda: key_digests("addSchedule", body=b'{"Schedule": "@daily"}'),
+    "key/schedule/overrides": lambda: key_digests("addSchedule", body=b"{%b, %b}" % (PLAN_JSON, OVERRIDES_JSON)),
+    "key/run-schedule": lambda: key_digests("runSchedule", id="mfrggzdfmztwq2lk"),
     "schedule-id/configuration": lambda: declared_ids(Source.CONFIGURATION, DAILY, EXCLUSIVE, PLAN),
     "schedule-id/annotation": lambda: declared_ids(Source.ANNOTATION, DAILY),
     "schedule-id/identical-entries": lambda: declared_ids(Source.CONFIGURATION, DAILY, DAILY),

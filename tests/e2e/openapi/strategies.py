@@ -13,7 +13,7 @@ from typing import Any, Final
 import schemathesis
 from hypothesis import strategies as st
 
-from slimjobs.http.parameters import MAX_WAIT_SECONDS
+from slimjobs.http.routes.runs import MAX_WAIT_SECONDS
 
 ENTRY: Final = st.sampled_from(["*", "*/7", "1-5", "2,3"])
 SHORTLY: Final = 0.01

@@ -17,11 +17,10 @@ from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
 from slimjobs.core.decide.refusals import Refusal
 from slimjobs.http import bodies, overrides
 from slimjobs.http.application import PROBES
+from slimjobs.http.framework import Framework
 from slimjobs.http.meters import Meters
 from slimjobs.http.openapi.refusals import DETAILS, EXAMPLES
-from slimjobs.http.openapi.rules import as_documented
-from slimjobs.http.openapi.table import ROUTES, SUBJECTS
-from slimjobs.http.routes import Framework
+from slimjobs.http.routes.table import ROUTES, SUBJECTS
 from slimjobs.http.surface import Surface, SurfaceSettings
 from tests.http.client import Client
 from tests.http.memory_service import MemoryService
@@ -32,6 +31,11 @@ from tests.http.openapi.conformance import DOCUMENT, check, resolved
 HIDDEN_BY_TRIGGERS = {("POST", "/job/{name}/{id}/logs")}
 
 Operation = Mapping[str, Any]
+
+
+def as_documented(rule: str) -> str:
+    """The document's path for a routing rule. The rest of a trigger's path is called `{id}` there."""
+    return rule.replace("<path:path>", "<id>").replace("<", "{").replace(">", "}").rstrip("/") or "/"
 
 
 def operations() -> Iterator[tuple[str, str, Operation]]:

@@ -1,4 +1,4 @@
-"""The OpenAPI document, built from the table of routes."""
+"""The OpenAPI document, built from the declared routes."""
 
 from __future__ import annotations
 
@@ -12,10 +12,11 @@ from typing import Any, Final
 import msgspec
 
 from slimjobs.core.decide.refusals import OutcomeUnknown
-from slimjobs.http.openapi.parts import Media, Parameter, RefusalKind, Route, Schema, Shown
 from slimjobs.http.openapi.refusals import SCHEMAS, name_of, response_of, status_of
 from slimjobs.http.openapi.schemas import schemas_of
-from slimjobs.http.openapi.table import ROUTES, SUBJECTS
+from slimjobs.http.routes.declaration import Media, RefusalKind, Route, Shown
+from slimjobs.http.routes.parameters import Parameter, Schema
+from slimjobs.http.routes.table import ROUTES, SUBJECTS
 
 VERSION: Final = "3.1.1"
 DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
@@ -136,7 +137,7 @@ def _operation(route: Route, schemas: Iterator[Schema], responses: dict[str, Sch
     return operation
 
 
-def _parameter(parameter: Parameter) -> Schema:
+def _parameter(parameter: Parameter[object]) -> Schema:
     return {
         "name": parameter.name,
         "in": parameter.place,

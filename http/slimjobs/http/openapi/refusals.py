@@ -27,8 +27,9 @@ from slimjobs.core.decide.refusals import (
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.http.openapi.parts import RefusalKind, Schema
 from slimjobs.http.problems import KINDS, PROBLEM_JSON, plain_problem, refused, unknown_outcome, unknown_outcomes
+from slimjobs.http.routes.declaration import RefusalKind
+from slimjobs.http.routes.parameters import Schema
 
 RUN: Final = RunId(bytes(10))
 

@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
-from slimjobs.http.openapi.parts import Schema
 from slimjobs.http.openapi.schema_names import SCHEMA_NAMES
+from slimjobs.http.routes.parameters import Schema
 
 PLACE: Final = "#/components/schemas/"
 

@@ -1,13 +1,13 @@
 """The routes that trigger jobs: read the body, mint run ids, send the command, and answer with its result.
 
-Both callers (`application` and `routes`) use these functions, so their answers cannot differ.
+`application` finds them with `match` and calls them itself: the web framework would cost more than all the rest.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 import trio
@@ -19,11 +19,29 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.answers import JSON, NDJSON, Answer, json_answer
-from slimjobs.http.bodies import BadBody, Batch, Line, Read, read_batch, read_trigger
+from slimjobs.http.bodies import MAX_BATCH, BadBody, Batch, Line, Read, read_batch, read_trigger
 from slimjobs.http.keys import idempotency_key, key_problems, replayed
+from slimjobs.http.openapi import examples
+from slimjobs.http.openapi.wire import LineAsked, Made, MadeOfBatch, TriggerAsked
 from slimjobs.http.problems import refused, run_location, unknown_outcome, unknown_outcomes
 from slimjobs.http.room import READ_AT_ONCE
-from slimjobs.http.surface import Asked, Surface, checked_name, in_turn, mint
+from slimjobs.http.routes.declaration import (
+    ENQUEUE,
+    JSON_TYPE,
+    NDJSON_TYPE,
+    Body,
+    Route,
+    RouteGroup,
+    Shown,
+)
+from slimjobs.http.routes.parameters import (
+    JOB,
+    KEY,
+    Parameter,
+    RouteArguments,
+    in_path,
+)
+from slimjobs.http.surface import Asked, Surface, in_turn, mint
 from slimjobs.http.tracing import affordable, traced
 
 TURN_SECONDS: Final = 30.0
@@ -31,10 +49,75 @@ TURN_SECONDS: Final = 30.0
 
 _UNSAFE_IN_PATH: Final = re.compile("[\0\ufffd]")  # invalid UTF-8 was decoded as U+FFFD
 
+# The path behind the name belongs to the caller. Like the web framework, ignore extra slashes at the start.
+_TRIGGER_PATH: Final = re.compile(r"/+job/(?P<name>[^/]+|\Z)(?:/(?P<id>[^/].*)?)?", re.S)
+URL_RULES: Final = ("/job/<name>", "/job/<name>/", "/job/<name>/<path:path>", "/jobs")
+"""The paths that `match` accepts, in the web framework's notation."""
 
-async def trigger(surface: Surface, asked: Asked, name: str, path: str, key: bytes | None, body: bytes) -> Answer:
-    """`POST /job/{name}[/{path}]`. Raises BadRequest."""
-    job = checked_name(name)
+group: Final = RouteGroup("runs", ignores_query=True)
+
+REPLAYABLE: Final = ("Location", "Idempotent-Replayed")
+ENQUEUED: Final = Shown(
+    202,
+    "The run was enqueued.",
+    {JSON_TYPE: (Made, Made(examples.ID))},
+    REPLAYABLE,
+    ("showRun", "showOutput", "deleteRun"),
+)
+OVERRIDES: Final = Body(
+    {JSON_TYPE: (TriggerAsked, {"Args": ["42"], "Environments": [{"name": "LEVEL", "value": "info"}]})}
+)
+
+
+def _rest_of_path(most: int) -> Parameter[str]:
+    description = "Passed to the run as `SLIMFAAS_JOB_PATH`. May have further segments, which OpenAPI cannot express."
+    return in_path("id", "^[^\\u0000/]+$", "reports", description, maxLength=most)
+
+
+REST_OF_PATH: Final = _rest_of_path(MAX_PATH_CHARACTERS)
+
+
+def match(path: str) -> tuple[Route, dict[str, str]] | None:
+    """The route of a POST to this path, and the values in the path; None if it is not a trigger."""
+    if (found := _TRIGGER_PATH.fullmatch(path)) is not None:
+        return _ROUTE_OF["/job/{name}/{id}"], found.groupdict("")
+    return (_ROUTE_OF["/jobs"], {}) if path.lstrip("/") == "jobs" else None
+
+
+# One handler, but three operations: OpenAPI needs one for each path template that a trigger's path can match.
+@group.add(
+    "POST /job/{name}/{id}/logs",
+    "triggerRunWithPathOfTwo",
+    "Trigger a run of a job with a path that ends in logs",
+    ENQUEUED,
+    refusals=ENQUEUE,
+    parameters=(JOB, _rest_of_path(MAX_PATH_CHARACTERS - len("/logs")), KEY),
+    body=OVERRIDES,
+    description="A path may have any number of segments, and may equal the path of another route.",
+)
+@group.add(
+    "POST /job/{name}/{id}",
+    "triggerRunWithPath",
+    "Trigger a run of a job with a path",
+    ENQUEUED,
+    refusals=ENQUEUE,
+    parameters=(JOB, REST_OF_PATH, KEY),
+    body=OVERRIDES,
+    description="The same, with the path after the job's name passed to the run as `SLIMFAAS_JOB_PATH`.",
+)
+@group.add(
+    "POST /job/{name}",
+    "triggerRun",
+    "Trigger a run of a job",
+    ENQUEUED,
+    refusals=ENQUEUE,
+    parameters=(JOB, KEY),
+    body=OVERRIDES,
+    description="Names without a definition use the definition `Default`. The answer is sent once a majority of the "
+    "nodes has the run on disk.",
+)
+async def trigger(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+    job, path, key, body = arguments[JOB], arguments[REST_OF_PATH], arguments[KEY], arguments.request.body
     problems = [*_path_problems(path), *key_problems(key)]
     overrides: Read | None
     try:
@@ -61,8 +144,36 @@ async def trigger(surface: Surface, asked: Asked, name: str, path: str, key: byt
 
 # A batch of ten thousand runs costs each node some 100 ms, and the one that reads it twice that. A dozen of them at
 # once would take 80 MiB, and so long that their callers get 504.
-async def trigger_batch(surface: Surface, asked: Asked, key: bytes | None, body: bytes) -> Answer:
-    """`POST /jobs`: accepts all triggers of a batch or none. Long batches are accepted one after the other."""
+@group.add(
+    "POST /jobs",
+    "triggerRuns",
+    "Trigger many runs, all or none",
+    Shown(
+        202,
+        "All runs were enqueued. One result per run, in order, in the format of the request.",
+        {
+            JSON_TYPE: (list[MadeOfBatch], [MadeOfBatch(examples.ID, "fibonacci")]),
+            NDJSON_TYPE: ({"type": "string"}, f'{{"Id":"{examples.ID}","Name":"fibonacci"}}\n'),
+        },
+        ("Idempotent-Replayed",),
+    ),
+    refusals=ENQUEUE,
+    parameters=(KEY,),
+    body=Body(
+        {
+            JSON_TYPE: (
+                Annotated[Sequence[LineAsked], msgspec.Meta(min_length=1, max_length=MAX_BATCH)],
+                [{"Name": "fibonacci", "Args": ["42"]}],
+            ),
+            NDJSON_TYPE: ({"type": "string", "format": "ndjson"}, '{"Name":"fibonacci"}\n{"Name":"fibonacci"}\n'),
+        },
+        required=True,
+        is_batch=True,
+    ),
+)
+async def trigger_batch(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+    """Long batches are accepted one after the other."""
+    key, body = arguments[KEY], arguments.request.body
     # While nobody leads, each is refused after its own patience, so none may wait for the others.
     if len(body) > READ_AT_ONCE and _is_served(surface):
         async with in_turn(surface.long_batches[asked.caller.internal], TURN_SECONDS) as has_turn:
@@ -72,6 +183,9 @@ async def trigger_batch(surface: Surface, asked: Asked, key: bytes | None, body:
             if _is_served(surface):
                 return await _trigger_batch(surface, asked, key, body)
     return await _trigger_batch(surface, asked, key, body)
+
+
+_ROUTE_OF: Final = {route.path: route for route in group.routes}
 
 
 def _is_served(surface: Surface) -> bool:

@@ -7,22 +7,48 @@ no longer has the events that a client needs next, it gets that as the last mess
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Mapping
+from collections.abc import AsyncGenerator
 from typing import Final
 
 import msgspec
 import trio
 
-from slimjobs.core.decide.refusals import EventsGone, Invalid, Problem
-from slimjobs.core.event_feed.places import OLDEST, EventPage, Place, ShownEvent, Wanted, id_before, place_after
+from slimjobs.core.decide.refusals import EventsGone
+from slimjobs.core.event_feed.places import (
+    COMPLETE_FROM,
+    OLDEST,
+    EventPage,
+    Place,
+    ShownEvent,
+    Wanted,
+    id_before,
+    parse_place,
+    place_after,
+)
 from slimjobs.core.machine.queries import ListRuns
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.http.answers import EVENT_STREAM, NDJSON, Answer
-from slimjobs.http.parameters import MAX_EVENTS, Parameters
+from slimjobs.http.accepting import asks_for
+from slimjobs.http.answers import EVENT_STREAM, NDJSON, Answer, Header, StreamedAnswer
+from slimjobs.http.openapi import examples
+from slimjobs.http.openapi.wire import PLACE
 from slimjobs.http.problems import plain_problem, refused
+from slimjobs.http.routes.declaration import (
+    NDJSON_TYPE,
+    READ,
+    RouteGroup,
+    Shown,
+)
+from slimjobs.http.routes.parameters import (
+    STALE,
+    Parameter,
+    RouteArguments,
+    bad_request,
+    job_filter,
+    whole,
+)
 from slimjobs.http.strict_json import shown
-from slimjobs.http.surface import Asked, BadRequest, Surface
+from slimjobs.http.surface import Asked, Surface
 from slimjobs.projections.state import DEFAULT_DEFINITION
 from slimjobs.projections.views import RunPage
 
@@ -33,12 +59,38 @@ HEARTBEAT_SECONDS: Final = 15.0
 """The longest silence in a stream. Heartbeats keep it open at proxies and reveal clients that have gone."""
 
 RETRY_MILLISECONDS: Final = 1000
+MAX_EVENTS: Final = 1_000_000_000
+
+FROM: Final[Parameter[Place | None]] = Parameter(
+    "from",
+    "query",
+    {"type": "string", "pattern": PLACE},
+    "7",
+    "`Index` of the first event, or only its part before the dot. By default the oldest event; for a live stream the "
+    "next new one.",
+    parse_place,
+    None,
+    "an index such as 7, or that of an event such as 7.0",
+)
+JOB_FILTER: Final = job_filter("Only events of this job.")
+LIMIT: Final = whole("limit", 1, MAX_EVENTS, None, 100, "Maximum number of events.")
+LAST_EVENT: Final[Parameter[str | None]] = Parameter(
+    "Last-Event-ID",
+    "header",
+    {"type": "string", "pattern": PLACE},
+    "7.0",
+    "Continue after the event with this `Index`, on any node. Overrides `from`.",
+    str,
+    None,
+)
+
+group: Final = RouteGroup("events")
 
 
 class EventStream:
     """A streamed answer: events from `place` on, up to the `index` that the log had then, or `live` without end.
 
-    `first` is the page at `place`, if it was read already. `complete_from`: events before this index are missing.
+    `first` is the page at `place`, if it was read already.
     """
 
     def __init__(
@@ -54,11 +106,9 @@ class EventStream:
         live: bool,
     ) -> None:
         self._first = first
-        self.complete_from = None if first is None else first.complete_from
         self._surface, self._asked, self._wanted = surface, asked, wanted
         self._place, self._left, self._live = place, limit, live
         self.index = index
-        self.media = EVENT_STREAM if live else NDJSON
 
     async def pieces(self) -> AsyncGenerator[bytes, None]:
         """All events, in pieces. If too many streams began at the same moment, only a refusal."""
@@ -122,20 +172,29 @@ class EventStream:
         return refused(gone, self._asked.path).body
 
 
-async def read_events(
-    surface: Surface, asked: Asked, given: Mapping[str, str], last_id: str | None, *, live: bool, head: bool
-) -> Answer | EventStream:
-    """`GET /events`: a stream, or a refusal. Raises BadRequest.
-
-    `last_id` is the `Last-Event-ID`. With `head`, no events follow the headers.
-    """
-    parameters = Parameters(given)
-    begin = parameters.place("from")
-    job = parameters.job("job")
-    limit = parameters.whole("limit", MAX_EVENTS, 1, MAX_EVENTS) or MAX_EVENTS
-    stale = parameters.stale()
-    parameters.raise_if_wrong()
-    if last_id is not None:
+@group.add(
+    "GET /events",
+    "readEvents",
+    "Read or follow the events",
+    Shown(
+        200,
+        "Each event once, in log order: the events so far as NDJSON, or with `Accept: text/event-stream` a live "
+        "stream of server-sent events.",
+        {
+            NDJSON_TYPE: ({"type": "string"}, f"{examples.EVENT}\n"),
+            EVENT_STREAM.decode(): ({"type": "string"}, f"id: 7.0\ndata: {examples.EVENT}\n\n"),
+        },
+        (COMPLETE_FROM,),
+    ),
+    refusals=(*READ, EventsGone, 503),
+    parameters=(FROM, JOB_FILTER, LIMIT, LAST_EVENT, STALE),
+    description="External callers see only events of public jobs, without values of variables.",
+)
+async def read_events(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+    begin, job, stale = arguments[FROM], arguments[JOB_FILTER], arguments[STALE]
+    limit = 0 if arguments.request.method == "HEAD" else arguments[LIMIT] or MAX_EVENTS
+    live = asks_for(arguments.request.headers.get(b"accept"), EVENT_STREAM)
+    if (last_id := arguments[LAST_EVENT]) is not None:
         begin = _after(last_id)
     wanted = Wanted(job, asked.caller.internal)
     reply = await _look(surface, wanted, stale or live)
@@ -156,7 +215,12 @@ async def read_events(
         first = page
     elif live and begin.index > reply.index + 1:
         await _refuse_if_never(surface, begin, wanted)
-    return EventStream(surface, asked, wanted, begin, end, 0 if head else limit, first, live=live)
+    # X-Accel-Buffering is for proxies, some of which would buffer the stream.
+    headers: tuple[Header, ...] = ((b"cache-control", b"no-store"), (b"x-accel-buffering", b"no"))
+    if first is not None and first.complete_from is not None:
+        headers += ((COMPLETE_FROM.encode(), b"%d" % first.complete_from),)
+    stream = EventStream(surface, asked, wanted, begin, end, limit, first, live=live)
+    return StreamedAnswer(stream.pieces(), EVENT_STREAM if live else NDJSON, headers, end)
 
 
 def _too_many(asked: Asked) -> Answer:
@@ -178,15 +242,11 @@ async def _refuse_if_never(surface: Surface, begin: Place, wanted: Wanted) -> No
     """
     reply = await _look(surface, wanted, stale=False)
     if isinstance(reply.value, RunPage) and begin.index > reply.index + 1:
-        raise _wrong(f"The log ends at index {reply.index}, before {begin}.")
+        raise bad_request(f"The log ends at index {reply.index}, before {begin}.")
 
 
 def _after(last_id: str) -> Place:
     """The place behind the event with this id. Raises BadRequest."""
     if (place := place_after(last_id)) is None:
-        raise _wrong(f"'{shown(last_id)}' is not an event id: expected INDEX.POSITION.")
+        raise bad_request(f"'{shown(last_id)}' is not an event id: expected INDEX.POSITION.")
     return place
-
-
-def _wrong(detail: str) -> BadRequest:
-    return BadRequest(Invalid((Problem("", detail),)))

@@ -1,0 +1,114 @@
+"""Quart, with a URL map that is derived from the declared routes. It serves every route except the triggers."""
+
+from __future__ import annotations
+
+from contextvars import ContextVar
+from functools import partial
+from types import TracebackType
+from typing import Final
+
+import structlog
+from quart import Response, request
+from quart.globals import request_ctx
+from quart_trio import QuartTrio
+from quart_trio.wrappers import TrioResponse
+from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
+from werkzeug.routing import PathConverter
+
+from slimjobs.http.answers import NO_CONTENT, Answer, Header, StreamedAnswer
+from slimjobs.http.problems import plain_problem, too_large
+from slimjobs.http.routes import triggers
+from slimjobs.http.routes.declaration import Route
+from slimjobs.http.routes.parameters import RawRequest
+from slimjobs.http.routes.table import ROUTES
+from slimjobs.http.surface import Asked, Surface
+
+BODY_SECONDS: Final = 30
+
+ASKED: Final[ContextVar[tuple[Asked, dict[bytes, bytes]]]] = ContextVar("asked")
+"""The caller and the headers of the request, in the task that answers it. `application` sets it."""
+
+DETAILS: Final = {
+    404: "This path does not exist.",
+    405: "This path does not support this method; the Allow header lists the supported ones.",
+    408: "The body did not arrive in time.",
+    500: "Internal error; the log of this node has the cause.",
+}
+
+log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
+
+ExceptionInfo = tuple[type, BaseException, TracebackType] | tuple[None, None, None]
+
+
+class AnyPath(PathConverter):
+    """The path behind a job's name. It may have line breaks, unlike with the usual converter."""
+
+    regex = "(?s:[^/].*?)"
+    part_isolating = False
+
+
+class Framework(QuartTrio):
+    """The web framework, without static files, sessions and timeouts of answers."""
+
+    def __init__(self, surface: Surface) -> None:
+        super().__init__("slimjobs.http", static_folder=None)
+        self._surface = surface
+        self.url_map.merge_slashes = False  # the path behind a job's name belongs to the caller
+        self.url_map.converters = {**self.url_map.converters, "path": AnyPath}
+        self.longest_body = max(surface.settings.max_body_bytes, surface.settings.max_batch_bytes)
+        self.config["MAX_CONTENT_LENGTH"] = self.longest_body
+        self.config["BODY_TIMEOUT"] = BODY_SECONDS
+        # The server limits how long an answer takes: as long as its client keeps reading.
+        self.config["RESPONSE_TIMEOUT"] = None
+        self.register_error_handler(HTTPException, self._http_problem)
+        for route in ROUTES:
+            if route not in triggers.group.routes:
+                rule = route.path.replace("{", "<").replace("}", ">")
+                self.add_url_rule(rule, route.name, partial(self._dispatch, route), methods=[route.method])
+        # `application` answers triggers. Their rules are here only so that OPTIONS and 405 list POST in `Allow`.
+        for rule in triggers.URL_RULES:
+            self.add_url_rule(rule, "trigger", _not_found, methods=["POST"])
+
+    async def make_default_options_response(self) -> Response:
+        """Answer OPTIONS with the methods that the path supports."""
+        adapter = request_ctx.url_adapter
+        methods = adapter.allowed_methods() if adapter is not None else ()
+        return self._response(Answer(NO_CONTENT, b"", headers=((b"allow", ", ".join(sorted(methods)).encode()),)))
+
+    def log_exception(self, exception_info: ExceptionInfo) -> None:
+        """Log an unexpected exception of a route, with its cause."""
+        log.error("a route failed", method=request.method, path=request.path, exc_info=exception_info)
+
+    async def _dispatch(self, route: Route, **path_values: str) -> Response:
+        asked, headers = ASKED.get()
+        body = b""
+        if route.method == "POST":
+            limit = route.body_limit(self._surface.settings)
+            if (request.content_length or 0) <= limit:
+                body = await request.get_data(cache=False, as_text=False, parse_form_data=False)
+            if max(request.content_length or 0, len(body)) > limit:
+                return self._response(too_large(limit, asked.path))
+        raw = RawRequest(request.method, path_values, dict(request.args.lists()), headers, body)
+        return self._response(await route.respond(self._surface, asked, raw))
+
+    async def _http_problem(self, error: HTTPException) -> Response:
+        status, path = error.code or 500, ASKED.get()[0].path
+        if status == 413:
+            return self._response(too_large(self.longest_body, path))
+        allow: tuple[Header, ...] = ()
+        if isinstance(error, MethodNotAllowed) and error.valid_methods:
+            allow = ((b"allow", ", ".join(sorted(error.valid_methods)).encode()),)
+        return self._response(plain_problem(status, DETAILS.get(status) or error.description or "", path, allow))
+
+    def _response(self, answer: Answer | StreamedAnswer) -> Response:
+        headers = {name.decode(): value.decode() for name, value in answer.header_list(self._surface.newest_index)}
+        if isinstance(answer, StreamedAnswer):
+            return TrioResponse(answer.pieces, 200, headers)
+        response = TrioResponse(answer.body, answer.status, headers)
+        if answer.status == NO_CONTENT:
+            del response.headers["Content-Type"], response.headers["Content-Length"]  # the framework adds them
+        return response
+
+
+async def _not_found(**_: str) -> Response:
+    raise NotFound

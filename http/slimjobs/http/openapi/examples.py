@@ -1,0 +1,104 @@
+"""The longer examples of the document."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.core.backups.document import Head, checksum
+from slimjobs.core.machine.queries import MemberRole, MemberRow
+from slimjobs.eventlog.events.definitions import RestartPolicy, Source, Visibility
+from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.eventlog.events.type_names import TYPE_NAMES
+from slimjobs.http.rendering import (
+    ClusterJson,
+    DefinitionJson,
+    DefinitionStatusJson,
+    ResourcesJson,
+    RunJson,
+    ScheduleJson,
+    StatusJson,
+    VariableJson,
+)
+from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
+
+ID: Final = "aaaaaaaaaaaaaaaa"
+AT: Final = 1_760_000_000_000
+
+DEFINITION: Final = DefinitionJson(
+    image="fibonacci:1",
+    images_whitelist=["fibonacci:*"],
+    command=[],
+    args=["42"],
+    resources=ResourcesJson({"cpu": "400m"}, {"cpu": "400m"}),
+    depends_on=[],
+    environments=[VariableJson("LEVEL", "debug")],
+    backoff_limit=1,
+    visibility=Visibility.PUBLIC,
+    number_parallel_job=2,
+    ttl_seconds_after_finished=60,
+    restart_policy=RestartPolicy.NEVER,
+    max_queued_jobs=None,
+    active_deadline_seconds=None,
+    image_pull_deadline_seconds=300,
+    allow_reference_overrides=False,
+    pod_template=None,
+)
+OBJECT: Final = f"fibonacci-slimfaas-job-{ID}"
+ROW: Final = RunRow(ID, OBJECT, RunStatus.QUEUED, 1, AT)
+DETAIL: Final = RunJson(
+    id=ID,
+    name=OBJECT,
+    status=RunStatus.QUEUED,
+    position_in_queue=1,
+    in_queue_timestamp=AT,
+    start_timestamp=-1,
+    finish_timestamp=-1,
+    reason="",
+    attempts=0,
+    job="fibonacci",
+    path="",
+    definition=DEFINITION,
+    events=[RunEvent(7, AT, TYPE_NAMES[RunEnqueued])],
+    why=[Why(WhyKind.CAP, "2 of 2 runs hold a slot", AT, (ID,))],
+)
+STATUS_NOW: Final = StatusJson(
+    [
+        DefinitionStatusJson(
+            name="fibonacci",
+            source=Source.CONFIGURATION,
+            visibility=Visibility.PUBLIC,
+            number_parallel_job=2,
+            queued=1,
+            occupied=0,
+            queue=[ROW],
+            active=[],
+            schedules=[],
+            definition=DEFINITION,
+            removed=False,
+            last_ended=None,
+        )
+    ],
+    [],
+)
+SCHEDULE: Final = ScheduleJson(
+    id=ID,
+    name="fibonacci",
+    schedule="0 0 * * *",
+    next_execution_timestamp=AT,
+    last_execution_timestamp=-1,
+    source=Source.API,
+    time_zone="UTC",
+    paused=False,
+    concurrency_policy=ConcurrencyPolicy.ALLOW,
+    starting_deadline_seconds=200,
+    args=["42"],
+)
+FIRE: Final = Fire(AT, AT, 1, FireOutcome.FIRED, 3, "", ID)
+EVENT: Final = (
+    f'{{"Index":"7.0","At":{AT},"Cause":"external","Type":"RunEnqueued","Job":"fibonacci","Id":"{ID}","Definition":2}}'
+)
+CLUSTER: Final = ClusterJson(
+    "c1", "a", 3, [MemberRow("a", "a.jobs:3262", MemberRole.LEADER, True, 7, 7, 0, 0, "0.1.0", 5, "c0ffee")], "a", 2
+)
+BACKUP: Final = Head(1, "c1", 7, AT, checksum([]), [])

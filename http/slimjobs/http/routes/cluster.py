@@ -1,0 +1,161 @@
+"""The routes of the cluster: show and remove members, transfer leadership, restore a backup, reset the clock.
+
+Names and addresses of nodes concern only operators, so external callers get 403 on all of these.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+import msgspec
+import trio
+
+from slimjobs.core.backups.document import Head, UnusableBackup, read, read_head
+from slimjobs.core.configuration.setting_kinds import NODE_NAME
+from slimjobs.core.decide.commands import (
+    ClockResetResult,
+    Removed,
+    RemoveMember,
+    ResetClock,
+    RestoreBackup,
+    Restored,
+    TransferLeadership,
+    Transferred,
+)
+from slimjobs.core.decide.refusals import Invalid, NotPossible, OutcomeUnknown
+from slimjobs.core.machine.queries import ClusterView, ShowCluster
+from slimjobs.core.node.service import Reply
+from slimjobs.http.answers import Answer, json_answer
+from slimjobs.http.bodies import BadBody, not_a_node, read_transfer
+from slimjobs.http.openapi import examples
+from slimjobs.http.openapi.wire import ClockResetJson, MemberRemoved, SchedulesRestored, TransferAsked, TransferTold
+from slimjobs.http.problems import KINDS, problem
+from slimjobs.http.rendering import cluster_json
+from slimjobs.http.routes.declaration import (
+    JSON_TYPE,
+    READ,
+    WRITE,
+    Body,
+    RouteGroup,
+    json_response,
+)
+from slimjobs.http.routes.parameters import (
+    STALE,
+    RouteArguments,
+    bad_request,
+    in_path,
+)
+from slimjobs.http.surface import Asked, BadRequest, Surface
+from slimjobs.projections.backups import Backup
+
+NODE: Final = in_path("name", f"^{NODE_NAME}$", "c", "The name of a node.")
+
+group: Final = RouteGroup("cluster", external_error="Only internal callers may see or change the cluster.")
+
+
+@group.add(
+    "GET /cluster",
+    "showCluster",
+    "Show the members of the cluster and its leader",
+    json_response(200, "The cluster, as the leader sees it.", examples.CLUSTER),
+    refusals=READ,
+    parameters=(STALE,),
+)
+async def show_cluster(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+    reply = surface.seen(await surface.service.query(ShowCluster(), arguments[STALE]))
+    if not isinstance(reply.value, ClusterView):
+        return surface.refusal(reply, asked)
+    return json_answer(200, cluster_json(reply.value), reply.index)
+
+
+@group.add(
+    "POST /cluster/transfer",
+    "transferLeadership",
+    "Transfer leadership to another node",
+    json_response(202, "The node was asked to take over.", TransferTold("b")),
+    refusals=(*WRITE, NotPossible),
+    body=Body({JSON_TYPE: (TransferAsked, {"To": "b"})}),
+)
+async def transfer(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+    try:
+        to = read_transfer(arguments.request.body)
+    except BadBody as error:
+        raise BadRequest(Invalid(error.problems)) from None
+    reply = surface.seen(await surface.service.command(TransferLeadership(to)))
+    if isinstance(reply.value, Transferred):
+        return json_answer(202, TransferTold(reply.value.to), reply.index)
+    return _not_done(surface, reply, asked)
+
+
+@group.add(
+    "DELETE /cluster/members/{name}",
+    "removeMember",
+    "Remove a node from the cluster",
+    json_response(200, "The node was removed.", MemberRemoved("c")),
+    refusals=(*WRITE, NotPossible),
+    parameters=(NODE,),
+)
+async def remove(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+    name = arguments[NODE]
+    if not re.fullmatch(NODE_NAME, name):
+        raise bad_request(not_a_node(name))
+    reply = surface.seen(await surface.service.command(RemoveMember(name)))
+    if isinstance(reply.value, Removed):
+        return json_answer(200, MemberRemoved(reply.value.name), reply.index)
+    return _not_done(surface, reply, asked)
+
+
+@group.add(
+    "POST /cluster/restore",
+    "restoreSchedules",
+    "Restore missing schedules from a backup",
+    json_response(200, "The schedules are restored.", SchedulesRestored(3, 1)),
+    refusals=WRITE,
+    body=Body({JSON_TYPE: (Head, examples.BACKUP)}, required=True, is_batch=True),
+    description="The body is a backup as written by `slimjobs backup`.",
+)
+async def restore(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+    """Adds the missing schedules in one record. Repeating the request adds nothing more."""
+    try:
+        backup = await trio.to_thread.run_sync(_read_backup, arguments.request.body)
+    except UnusableBackup as error:
+        raise bad_request(f"the body is not a valid backup: {error}") from None
+    reply = surface.seen(await surface.service.command(RestoreBackup(backup)))
+    if isinstance(reply.value, Restored):
+        return json_answer(200, SchedulesRestored(reply.value.schedules, reply.value.known), reply.index)
+    return _not_done(surface, reply, asked)
+
+
+@group.add(
+    "POST /cluster/reset-clock",
+    "resetClock",
+    "Set the log's time back to the leader's clock",
+    json_response(200, "The log is not ahead now.", ClockResetJson(True, examples.AT + 86_400_000, examples.AT)),
+    refusals=(*WRITE, NotPossible),
+    description="For a log that a wrong clock has put more than a minute ahead. Otherwise nothing changes.",
+)
+async def reset_clock(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+    if b"".join(arguments.request.body.split()) not in (b"", b"{}"):
+        raise bad_request("the body must be empty or {}: the log's time is always set to the leader's clock")
+    reply = surface.seen(await surface.service.command(ResetClock()))
+    if isinstance(result := reply.value, ClockResetResult):
+        return json_answer(200, ClockResetJson(result.changed, result.from_ms, result.to_ms), reply.index)
+    return _not_done(surface, reply, asked, "It is safe to repeat it.")
+
+
+def _read_backup(body: bytes) -> Backup:
+    return read(read_head(body))
+
+
+def _not_done(
+    surface: Surface,
+    reply: Reply,
+    asked: Asked,
+    advice: str = "GET /cluster shows the result once there is a leader again.",
+) -> Answer:
+    """The answer to a command that was refused, or whose outcome is unknown."""
+    if not isinstance(reply.value, OutcomeUnknown):
+        return surface.refusal(reply, asked)
+    detail = f"The request may or may not have been carried out. {advice}"
+    return msgspec.structs.replace(problem(KINDS[OutcomeUnknown], detail, asked.path, {}), index=reply.index)

@@ -1,0 +1,144 @@
+"""How a route is declared, and how its declaration is applied to a request."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any, Final
+
+import msgspec
+
+from slimjobs.core.decide.refusals import (
+    Forbidden,
+    Invalid,
+    KeyReused,
+    NoLeader,
+    NoRoom,
+    OutcomeUnknown,
+    QueueFull,
+    Refusal,
+    TooManyKeys,
+)
+from slimjobs.eventlog.events.names import job_name
+from slimjobs.http.accepting import not_acceptable
+from slimjobs.http.answers import JSON, NDJSON, Answer, StreamedAnswer
+from slimjobs.http.problems import refused
+from slimjobs.http.routes.parameters import JOB, Parameter, RawRequest, RouteArguments
+from slimjobs.http.surface import Asked, BadRequest, Surface, SurfaceSettings
+
+JSON_TYPE: Final = JSON.decode()
+NDJSON_TYPE: Final = NDJSON.decode()
+TEXT: Final = "text/plain"
+
+Media = Mapping[str, tuple[Any, object]]
+"""Content by media type: its type, or a schema if Python's types cannot express it; and an example."""
+
+RefusalKind = type[Refusal] | int
+"""A refusal by the service as its type, or one of plain HTTP as its status."""
+
+READ: Final[tuple[RefusalKind, ...]] = (Invalid, Forbidden, 429, NoLeader)
+WRITE: Final[tuple[RefusalKind, ...]] = (*READ, OutcomeUnknown, NoRoom)
+ENQUEUE: Final[tuple[RefusalKind, ...]] = (*WRITE, KeyReused, QueueFull, TooManyKeys)
+
+Handler = Callable[[Surface, Asked, RouteArguments], Awaitable[Answer | StreamedAnswer]]
+"""May raise BadRequest."""
+
+
+class Body(msgspec.Struct, frozen=True):
+    """A request body. If it is not `required`, an absent one counts as an empty object."""
+
+    media: Media
+    required: bool = False
+    is_batch: bool = False
+
+
+class Shown(msgspec.Struct, frozen=True):
+    """A successful answer: its status, content, and headers besides those that all answers have.
+
+    `leads_to` names the routes that take the id in this answer.
+    """
+
+    status: int
+    description: str
+    media: Media = {}
+    headers: tuple[str, ...] = ()
+    leads_to: tuple[str, ...] = ()
+
+
+class Route(msgspec.Struct, frozen=True):
+    """One method of one path. `name` is the operation's name in generated clients.
+
+    Undeclared query parameters are refused, so that a misspelt one is noticed, unless the route `ignores_query`.
+    `external_error` is the text of the 403 that external callers get; empty if they may use the route.
+    """
+
+    handler: Handler
+    method: str
+    path: str
+    name: str
+    summary: str
+    subject: str
+    answers: tuple[Shown, ...]
+    media: tuple[str, ...]
+    refusals: tuple[RefusalKind, ...]
+    parameters: tuple[Parameter[object], ...]
+    body: Body | None
+    description: str
+    ignores_query: bool
+    external_error: str
+
+    def body_limit(self, settings: SurfaceSettings) -> int:
+        """The largest request body that the route takes, in bytes."""
+        return settings.max_batch_bytes if self.body is not None and self.body.is_batch else settings.max_body_bytes
+
+    async def respond(self, surface: Surface, asked: Asked, request: RawRequest) -> Answer | StreamedAnswer:
+        """Check a request against this declaration, and call the handler."""
+        if (unwanted := not_acceptable(request.headers.get(b"accept"), self.media, asked.path)) is not None:
+            return unwanted
+        if self.external_error and not asked.caller.internal:
+            return refused(Forbidden(self.external_error), asked.path)
+        try:
+            return await self.handler(surface, asked, RouteArguments(self.parameters, request, self.ignores_query))
+        except BadRequest as error:
+            # An external caller gets the same 403 for every request about a private job, valid or not.
+            job = job_name(request.path_values["name"]) if JOB in self.parameters else None
+            hidden = await surface.forbidden(job, asked) if job and isinstance(error.refusal, Invalid) else None
+            return hidden or refused(error.refusal, asked.path)
+
+
+class RouteGroup:
+    """The routes of one module. `subject` is their tag in the OpenAPI document; for the other options see `Route`."""
+
+    def __init__(self, subject: str, *, ignores_query: bool = False, external_error: str = "") -> None:
+        self.routes: list[Route] = []
+        self._subject, self._ignores_query, self._external_error = subject, ignores_query, external_error
+
+    def add(
+        self,
+        operation: str,
+        name: str,
+        summary: str,
+        *answers: Shown,
+        refusals: tuple[RefusalKind, ...] = (),
+        parameters: tuple[Parameter[object], ...] = (),
+        body: Body | None = None,
+        description: str = "",
+        ignores_query: bool = False,
+    ) -> Callable[[Handler], Handler]:
+        """Declare the decorated function as the handler of an operation such as `GET /job/{name}`."""
+        method, path = operation.split()
+        media = tuple(dict.fromkeys(media for answer in answers for media in answer.media))
+
+        def declare(handler: Handler) -> Handler:
+            route = Route(
+                handler, method, path, name, summary, self._subject, answers, media, refusals, parameters, body,
+                description, ignores_query or self._ignores_query, self._external_error,
+            )  # fmt: skip
+            self.routes.append(route)
+            return handler
+
+        return declare
+
+
+def json_response(status: int, description: str, example: msgspec.Struct) -> Shown:
+    """Declare a response whose body is a struct of the example's type."""
+    return Shown(status, description, {JSON_TYPE: (type(example), example)})

@@ -1,0 +1,178 @@
+"""Parameters of routes. One declaration gives a parameter its parser, its error message and its OpenAPI schema."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final, Generic, Literal, TypeVar, cast
+
+import msgspec
+
+from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.decide.refusals import Invalid, Problem
+from slimjobs.eventlog.events.names import job_name
+from slimjobs.http.openapi.examples import ID as EXAMPLE_ID
+from slimjobs.http.openapi.wire import ID, JOB_NAME
+from slimjobs.http.strict_json import shown
+from slimjobs.http.surface import BadRequest, checked_name
+
+MAX_UNKNOWN: Final = 10  # each one reported is compared with every known one
+MAX_CURSOR_CHARACTERS: Final = 1000
+
+Schema = dict[str, Any]  # a JSON Schema 2020-12, which Python's types cannot describe
+
+_SWITCH: Final = {"true": True, "1": True, "": True, "false": False, "0": False}
+_WHOLE: Final = re.compile(r"[0-9]{1,15}")
+
+_T = TypeVar("_T")
+_T_co = TypeVar("_T_co", covariant=True)
+_Default = TypeVar("_Default", bound=int | None)
+
+
+class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
+    """A parameter in the path, the query or the headers.
+
+    `parse` returns None for a text that is not what is `expected`. An absent parameter has the value `default`.
+    """
+
+    name: str
+    place: Literal["path", "query", "header"]
+    schema: Schema
+    example: object
+    description: str
+    parse: Callable[[str], _T_co | None]
+    default: _T_co
+    expected: str = ""
+
+
+class RawRequest(msgspec.Struct, frozen=True):
+    """A request that matched a route, not parsed yet. Header names are lower case; repeated headers are joined."""
+
+    method: str
+    path_values: Mapping[str, str]
+    query: Mapping[str, Sequence[str]]
+    headers: Mapping[bytes, bytes]
+    body: bytes
+
+
+class RouteArguments:
+    """The values of a route's parameters in one request, as in `arguments[LIMIT]`."""
+
+    def __init__(self, parameters: Sequence[Parameter[object]], request: RawRequest, ignores_query: bool) -> None:
+        """Parse the parameters. Raises BadRequest with all invalid, unknown and repeated ones."""
+        self.request = request
+        self._values: dict[Parameter[object], object] = {}
+        problems = []
+        for parameter in parameters:
+            text = _text_of(parameter, request)
+            value = self._values[parameter] = parameter.default if text is None else parameter.parse(text)
+            if text is not None and value is None:
+                problems.append(f"the parameter '{parameter.name}' must be {parameter.expected}, not '{shown(text)}'")
+        if request.query and not ignores_query:
+            known = [each.name for each in parameters if each.place == "query"]
+            unknown = [name for name in request.query if name not in known][:MAX_UNKNOWN]
+            problems += [f"unknown parameter '{shown(name)}'{did_you_mean(name, known)}" for name in unknown]
+            problems += [f"the parameter '{name}' is given twice" for name in known if request.query.get(name, ())[1:]]
+        if problems:
+            raise bad_request(*problems)
+
+    def __getitem__(self, parameter: Parameter[_T]) -> _T:
+        return cast(_T, self._values[parameter])
+
+
+def _text_of(parameter: Parameter[object], request: RawRequest) -> str | None:
+    if parameter.place == "path":
+        return request.path_values.get(parameter.name)
+    if parameter.place == "query":
+        return next(iter(request.query.get(parameter.name, ())), None)
+    value = request.headers.get(parameter.name.lower().encode())
+    return None if value is None else value.decode("latin-1")
+
+
+def bad_request(*details: str) -> BadRequest:
+    """The exception for a 400 with these errors."""
+    return BadRequest(Invalid(tuple(Problem("", detail) for detail in details)))
+
+
+def in_path(name: str, pattern: str, example: str, description: str, **schema: object) -> Parameter[str]:
+    """A segment of the path. The handler checks it, since the error depends on what the caller may see."""
+    return Parameter(name, "path", {"type": "string", "pattern": pattern, **schema}, example, description, str, "")
+
+
+def whole(
+    name: str, least: int, most: int, default: _Default, example: int, description: str
+) -> Parameter[int | _Default]:
+    """A whole number within bounds."""
+
+    def parse(text: str) -> int | None:
+        return int(text) if _WHOLE.fullmatch(text) and least <= int(text) <= most else None
+
+    schema = {"type": "integer", "minimum": least, "maximum": most} | ({} if default is None else {"default": default})
+    return Parameter(
+        name, "query", schema, example, description, parse, default, f"a whole number from {least} to {most}"
+    )
+
+
+def one_of(name: str, values: Sequence[_T], example: str, description: str) -> Parameter[_T | None]:
+    """One of some values, in upper or lower case."""
+    texts = [str(value) for value in values]
+    by_text = {text.lower(): value for text, value in zip(texts, values, strict=True)}
+    schema, expected = {"type": "string", "enum": texts}, f"one of {', '.join(texts)}"
+    return Parameter(
+        name, "query", schema, example, description, lambda text: by_text.get(text.lower()), None, expected
+    )
+
+
+def switch(name: str, description: str) -> Parameter[bool]:
+    """On or off; the bare name means on."""
+    schema = {"type": "boolean", "default": False}
+    return Parameter(
+        name, "query", schema, False, description, lambda text: _SWITCH.get(text.lower()), False, "true or false"
+    )
+
+
+def job_filter(description: str) -> Parameter[str | None]:
+    """The query parameter `job`."""
+    schema = {"type": "string", "pattern": JOB_NAME}
+    return Parameter("job", "query", schema, "fibonacci", description, job_name, None, "the name of a job")
+
+
+JOB: Final = msgspec.structs.replace(
+    in_path(
+        "name",
+        JOB_NAME,
+        "fibonacci",
+        "A job's name: 3 to 30 letters, digits and '-'; upper case is converted to lower case.",
+    ),
+    parse=checked_name,
+)
+RUN: Final = in_path("id", ID, EXAMPLE_ID, "The id of a run.")
+KEY: Final[Parameter[bytes | None]] = Parameter(
+    "Idempotency-Key",
+    "header",
+    {"type": "string", "pattern": "^[\\x21-\\x7e]{1,255}$"},
+    "order-7",
+    "If a request is repeated with the same key and body within 24 hours, it has no further effect and gets the first "
+    "answer again.",
+    lambda text: text.encode("latin-1"),  # checked with the body, so that all errors are reported together
+    None,
+)
+STALE: Final[Parameter[bool]] = Parameter(
+    "consistency",
+    "query",
+    {"type": "string", "enum": ["linearizable", "stale"], "default": "linearizable"},
+    "stale",
+    "`stale` answers from this node's own state, without asking the leader.",
+    lambda text: {"linearizable": False, "stale": True}.get(text.lower()),
+    False,
+    "linearizable or stale",
+)
+CONTINUE: Final[Parameter[str]] = Parameter(
+    "continue",
+    "query",
+    {"type": "string", "format": "cursor", "maxLength": MAX_CURSOR_CHARACTERS},
+    "",
+    "An opaque cursor from the `Link` of the previous page.",
+    lambda text: text[:MAX_CURSOR_CHARACTERS],
+    "",
+)

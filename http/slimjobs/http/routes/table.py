@@ -1,0 +1,36 @@
+"""All routes, and which of them a request's path belongs to."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from slimjobs.http.routes import cluster, events, node, runs, schedules, triggers
+
+ROUTES: Final = tuple(
+    route for module in (triggers, runs, schedules, events, cluster, node) for route in module.group.routes
+)
+
+SUBJECTS: Final[Mapping[str, str]] = {
+    "runs": "Each trigger of a job creates a run.",
+    "schedules": "Schedules trigger jobs automatically.",
+    "events": "Everything that happened, in log order.",
+    "cluster": "The nodes of the cluster; for internal callers only.",
+    "node": "The node that answers the request.",
+    "methods": "The methods of each path.",
+}
+
+NOWHERE: Final = "(none)"
+"""Stands for all paths that match no route."""
+
+_PATHS: Final = sorted({route.path for route in ROUTES}, key=lambda path: path.count("{"))
+_PATH: Final = re.compile("|".join(f"({re.sub(r'{.*?}', '[^/]+', path)})/?" for path in _PATHS))
+
+
+def route_of(method: str, path: str) -> str:
+    """The document's path for a request. The number of results is bounded, whatever clients ask for."""
+    if method == "POST" and path.startswith("/job/"):  # the path behind the name belongs to the caller
+        return "/job/{name}/{id}" if 0 < path.find("/", len("/job/")) < len(path) - 1 else "/job/{name}"
+    found = _PATH.fullmatch(path)
+    return NOWHERE if found is None or found.lastindex is None else _PATHS[found.lastindex - 1]

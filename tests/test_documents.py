@@ -20,7 +20,7 @@ from slimjobs.core.configuration import definitions, schedules, services
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.core.orchestrators.process.states import STAGES
-from slimjobs.deploy.cli import slimjobs
+from slimjobs.deploy.cli.main import LazyCommand, slimjobs
 from slimjobs.deploy.exits import Exit
 from slimjobs.http.metrics.table import LIMITS, METRICS, PREFIX, Origin
 from slimjobs.http.routes.table import ROUTES
@@ -223,6 +223,8 @@ def _parse(group: click.Group, arguments: list[str]) -> None:
         name, command, rest = group.resolve_command(context, arguments)
     assert name is not None
     assert command is not None
+    if isinstance(command, LazyCommand):
+        command = command.load()
     if isinstance(command, click.Group):
         _parse(command, rest)
     else:

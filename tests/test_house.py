@@ -81,16 +81,20 @@ def test_the_wheel_holds_all_five_packages_and_works_unpacked(tmp_path: Path) ->
     (wheel,) = tmp_path.glob("slimjobs-*.whl")
     unpacked = tmp_path / "unpacked"
     zipfile.ZipFile(wheel).extractall(unpacked)
-    assert sorted(path.name for path in (unpacked / "slimjobs").iterdir()) == sorted(ROOTS)
+    assert sorted(path.name for path in (unpacked / "slimjobs").iterdir()) == ["__main__.py", *sorted(ROOTS)]
     # Libraries on a path that is set by hand do not load their .pth files, so no editable install is found either.
     program = f"""
-import importlib, sys
+import importlib, runpy, sys
 sys.path[:0] = {[str(unpacked), sysconfig.get_path("purelib"), sysconfig.get_path("platlib")]}
 for root in {ROOTS}:
     print(importlib.import_module("slimjobs." + root).__file__)
+sys.argv = ["slimjobs", "--help"]
+runpy.run_module("slimjobs", run_name="__main__")
 """
     run = subprocess.run([sys.executable, "-I", "-S", "-c", program], check=True, capture_output=True, text=True)
-    assert run.stdout.split() == [str(unpacked / "slimjobs" / root / "__init__.py") for root in ROOTS]
+    modules, usage, _ = run.stdout.partition("Usage: slimjobs ")
+    assert usage
+    assert modules.split() == [str(unpacked / "slimjobs" / root / "__init__.py") for root in ROOTS]
 
 
 def test_no_file_names_a_package_registry_or_a_path_of_some_machine() -> None:

@@ -27,8 +27,8 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 import msgspec
 
-from slimjobs.deploy.descriptors import allow_descriptors
-from slimjobs.deploy.measuring import is_complete, measured, post_request
+from slimjobs.deploy.demo.measurements import is_complete, measured, post_request
+from slimjobs.deploy.server.process import allow_descriptors
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId

@@ -5,7 +5,7 @@ from __future__ import annotations
 import tempfile
 from pathlib import Path
 
-from slimjobs.deploy.client import Client
+from slimjobs.deploy.cli.client import Client
 from tests.bench.served import peak_mib, served_node
 from tests.bench.table import Row
 from tests.bench.three_nodes import HOST, JOB, three_nodes

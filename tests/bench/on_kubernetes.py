@@ -26,7 +26,7 @@ from slimjobs.core.orchestrators.kubernetes.manifest import JsonObject, manifest
 from slimjobs.core.orchestrators.kubernetes.watching import All, Kind, Put, list_and_watch
 from slimjobs.core.orchestrators.ports import Job
 from slimjobs.core.supervisor.expiries import QUIET_SECONDS
-from slimjobs.deploy.client import Client
+from slimjobs.deploy.cli.client import Client
 from slimjobs.eventlog.events.definitions import Definition, Resources
 from slimjobs.eventlog.events.runs import RunId
 from tests.bench.processors import processor_seconds

@@ -21,7 +21,7 @@ from quart_trio import QuartTrio
 
 from slimjobs.core.decide.commands import Accepted, Command, Trigger
 from slimjobs.core.node.service import Reply
-from slimjobs.deploy.measuring import load
+from slimjobs.deploy.demo.measurements import load
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.application import create_app
 from slimjobs.http.server import listen, port_of, serve

@@ -15,7 +15,7 @@ from typing import Final
 
 sys.path.insert(0, str(Path(__file__).parents[2]))
 
-from slimjobs.deploy.assembly import SWITCH_INTERVAL_SECONDS
+from slimjobs.deploy.server.assembly import SWITCH_INTERVAL_SECONDS
 from tests.bench import (
     against_etcd,
     callers,

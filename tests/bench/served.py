@@ -16,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from slimjobs.deploy.client import Client
+from slimjobs.deploy.cli.client import Client
 
 STOP_SECONDS = 15
 
@@ -83,7 +83,7 @@ def served_node(directory: Path | None = None, **settings: str) -> Iterator[Serv
             "SlimData__Directory": str(directory or place),
         }
         process = subprocess.Popen(
-            [sys.executable, "-c", "from slimjobs.deploy.cli import main; main()", "serve"],
+            [sys.executable, "-c", "from slimjobs.deploy.entry import main; main()", "serve"],
             env={**os.environ, **given, **settings},
             stderr=subprocess.PIPE,
         )

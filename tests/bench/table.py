@@ -7,7 +7,7 @@ from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
-from slimjobs.deploy.measuring import fdatasyncs
+from slimjobs.deploy.demo.measurements import fdatasyncs
 
 
 class Row(NamedTuple):

@@ -23,7 +23,7 @@ JOB: Final = "bench"
 ELECTION_MS: Final = 1000
 START_SECONDS: Final = 120.0
 HOST: Final = "127.0.0.1"
-SLIMJOBS: Final = (sys.executable, "-c", "from slimjobs.deploy.cli import main; main()")
+SLIMJOBS: Final = (sys.executable, "-c", "from slimjobs.deploy.entry import main; main()")
 
 _DEFINITIONS: Final = {JOB: {"Command": ["/bin/sleep", "3600"], "Visibility": "Public", "NumberParallelJob": 1}}
 

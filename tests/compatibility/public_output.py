@@ -5,7 +5,7 @@ import io
 
 from slimjobs.core.machine.peer_messages import encode_letter
 from slimjobs.core.orchestrators.shared.protocol import framed
-from slimjobs.deploy import log
+from slimjobs.deploy.cli import log
 from slimjobs.eventlog.events.record import encode_record
 from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
@@ -44,6 +44,6 @@ def _write_log(directory, records):
 
 def _printed(command, *arguments):
     with contextlib.redirect_stdout(io.StringIO()) as output:
-        command(*arguments)
+        command.callback(*arguments)
     assert "RunEnqueued" in output.getvalue()
     return output.getvalue()

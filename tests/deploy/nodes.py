@@ -14,7 +14,7 @@ from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import IO, Any, Final
 
-from slimjobs.deploy.client import Client
+from slimjobs.deploy.cli.client import Client
 
 SLIMJOBS: Final = (sys.executable, "-c", "from slimjobs.deploy.entry import main; main()")
 HEEDS_CTRL_C: Final = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)"

@@ -9,9 +9,9 @@ from typing import Final
 SERVED: Final = """
 import sys
 from click.testing import CliRunner
-from slimjobs.deploy.cli import slimjobs
+from slimjobs.deploy.cli.main import slimjobs
 CliRunner().invoke(slimjobs, ["serve"], env={"SlimFaas__HttpPort": "no port"})
-import slimjobs.deploy.serve
+import slimjobs.deploy.server.serve
 unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "wsproto")
 print(*(name for name in sys.modules if name.partition(".")[0] in unused))
 import rich.table
@@ -24,7 +24,12 @@ def test_a_node_loads_nothing_that_draws_tables_and_who_draws_them_still_can() -
 
 
 def test_listing_commands_load_nothing_of_the_node() -> None:
-    code = "import sys, slimjobs.deploy.cli, slimjobs.deploy.jobs, slimjobs.deploy.schedules; print(*sys.modules)"
+    code = """
+import sys
+from slimjobs.deploy.cli import main, runs, schedules
+main.slimjobs(["--help"], standalone_mode=False)
+print(*sys.modules)
+"""
     loaded = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True).stdout.split()
     assert not {"importlib.metadata", "msgspec", "rich", "trio", "slimjobs.core.configuration.settings"} & {*loaded}
 

@@ -3,7 +3,7 @@
 import time
 from contextlib import ExitStack, suppress
 
-from slimjobs.deploy.client import INDEX, Refused
+from slimjobs.deploy.cli.client import INDEX, Refused
 from tests.cluster.parts import free_ports
 from tests.deploy.nodes import until
 from tests.e2e.cgroups import memory_group

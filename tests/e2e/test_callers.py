@@ -13,7 +13,7 @@ import msgspec
 import pytest
 
 from slimjobs.core.orchestrators.kubernetes.tokens import AUDIENCE, REVIEWS_PATH, TokenReview, is_accepted
-from slimjobs.deploy.client import Refused
+from slimjobs.deploy.cli.client import Refused
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.nodes import Node, configuration, until

@@ -85,7 +85,7 @@ def test_it_can_write_to_its_volumes_alone(image: Image, tmp_path: Path) -> None
 
 def test_nothing_is_compiled_when_it_starts(image: Image) -> None:
     loading = image.run("-v", "-c", IMPORT_ALL, program="python").stderr
-    assert "/slimjobs/deploy/__pycache__/cli." in loading
+    assert "/slimjobs/deploy/__pycache__/entry." in loading
     assert re.findall(r"^# code object from (\S+\.py)$", loading, re.M) == []
 
 

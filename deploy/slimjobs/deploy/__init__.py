@@ -1,1 +1,4 @@
-"""The command line, and the assembly of a node from its parts. The last of the five packages: it may import all."""
+"""The program `slimjobs`. The last of the five packages: it may import all others.
+
+`entry` starts `cli`, which starts `server` or `demo`. `exits`, `streams` and `local_token` are shared by all three.
+"""

@@ -11,7 +11,7 @@ from slimjobs.deploy.exits import Exit
 def main() -> None:
     """Run the command line. An interrupted command ends without a message."""
     try:
-        from slimjobs.deploy.cli import main as run
+        from slimjobs.deploy.cli.main import main as run
 
         run()
     except KeyboardInterrupt:

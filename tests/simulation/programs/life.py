@@ -17,8 +17,8 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.node.configuring import propose_forever
 from slimjobs.core.node.opening import open_machine
 from slimjobs.core.node.program import Node
-from slimjobs.deploy.assembly import machine_settings
-from slimjobs.deploy.peering import transport
+from slimjobs.deploy.server.assembly import machine_settings
+from slimjobs.deploy.server.peering import transport
 from tests.core.machine.stored_disk import OPTIONS
 from tests.eventlog.storage.simulated_files import SimulatedFiles
 

@@ -1,7 +1,5 @@
-"""`slimjobs demo`: runs three nodes and a runner as separate processes, and kills the leader. Takes a minute.
+"""`slimjobs demo` and `bench`, which start three nodes on this machine. The service imports nothing of this.
 
-It also checks what it shows: that no run is lost, fails or runs twice. It is no part of the service.
-
-Read `three_nodes` first, then `program` (the whole), `stage` (the jobs), `children` (the processes, which are killed
-and restarted), `show` (the acts), `runs` (the runs as clients see them), `verdict` (the checks).
+Both use `local_cluster`, `parent_watchdog` and `node_client`. The demo kills the leader and checks that no run is lost,
+fails or runs twice: read `main`, `configuration`, `processes`, `scenario`, `runs`, `checks`.
 """

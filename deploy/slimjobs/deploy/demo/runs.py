@@ -8,9 +8,9 @@ from operator import itemgetter
 import click
 import trio
 
-from slimjobs.deploy.demo.stage import JOB
-from slimjobs.deploy.demo.verdict import FINAL, Row, Rows
-from slimjobs.deploy.three_nodes.asking import LOOKED_AT_SECONDS, ask, output
+from slimjobs.deploy.demo.checks import FINAL, Row, Rows
+from slimjobs.deploy.demo.configuration import JOB
+from slimjobs.deploy.demo.node_client import LOOKED_AT_SECONDS, ask, output
 
 
 async def list_runs(url: str) -> Rows:

@@ -34,6 +34,6 @@ def test_no_model_is_loaded_and_little_memory_is_used() -> None:
     assert grown < MOST_KIB
 
 
-@pytest.mark.parametrize("module", ["slimjobs.core.orchestrators.kubernetes", "slimjobs.deploy.serve"])
+@pytest.mark.parametrize("module", ["slimjobs.core.orchestrators.kubernetes", "slimjobs.deploy.server.serve"])
 def test_nothing_of_it_is_loaded_before_it_is_needed(module: str) -> None:
     assert loaded(f"import {module}")[1] == set()

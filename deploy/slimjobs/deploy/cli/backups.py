@@ -1,0 +1,187 @@
+"""`slimjobs backup` and `restore`: write the schedules of a log to a file, and restore them to a running service."""
+
+from __future__ import annotations
+
+import json
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Final
+
+import click
+import msgspec
+
+from slimjobs.core.backups.document import (
+    Head,
+    UnusableBackup,
+    checksum,
+    document,
+    document_parts,
+    head_of,
+    read,
+    read_head,
+)
+from slimjobs.core.backups.keeping import Step, next_step
+from slimjobs.core.backups.summary import read_summary
+from slimjobs.deploy.cli.client import Client
+from slimjobs.deploy.cli.log import UNUSABLE, folding, starting_over
+from slimjobs.deploy.cli.options import FileName, takes_directory, takes_url
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.streams import tell
+from slimjobs.eventlog.events.schedules import BackupRestored, schedule_id_text
+from slimjobs.eventlog.storage.files import write_whole
+from slimjobs.projections.backups import BackedSchedule, Backup, backup_of
+from slimjobs.projections.state import State
+
+PART_BYTES: Final = 64 * 1024
+"""How much one request restores: some 400 schedules. The leader needs 0.4 ms to compute the next instant of each, and
+must not be busy for long."""
+
+
+@click.command("backup")
+@click.argument("file", required=False, type=FileName(path_type=Path, dir_okay=False))
+@click.option("--dry-run", is_flag=True, help="Write nothing; only report what would be backed up.")
+@takes_directory
+def back_up(directory: Path, file: Path | None, *, dry_run: bool, as_json: bool) -> None:
+    """Back up schedules to FILE or stdout.
+
+    Covers the schedules that were added at runtime, not those in the configuration. Reads the event log of a data
+    directory; its node may be running. Nodes back up by themselves if SlimData__BackupDirectory is set.
+    """
+    state = _state_in(directory)
+    head = head_of(backup_of(state))
+    if file is not None:
+        _refuse_to_replace(file, head, state.schedules.restored)
+    if not dry_run and file is None:
+        sys.stdout.buffer.writelines(document_parts(head))
+        sys.stdout.buffer.flush()
+    elif not dry_run and file is not None:
+        try:
+            _write(file, document_parts(head))
+        except OSError as error:
+            raise Ended(Exit.NO, f"{file} cannot be written: {error.strerror}; its old content is unchanged") from None
+    said = f"{len(head.schedules)} schedules of the cluster {head.cluster}, at index {head.index}"
+    if as_json and (dry_run or file is not None):
+        click.echo(json.dumps({"Cluster": head.cluster, "Index": head.index, "Schedules": len(head.schedules)}))
+    else:
+        tell(f"slimjobs: {said}{'; nothing was written' if dry_run else ''}")
+
+
+# A device or a pipe is written to, and a link followed: `write_whole` would put a file in their place.
+def _write(file: Path, content: Iterable[bytes]) -> None:
+    if file.exists() and not file.is_file():
+        with file.open("wb") as opened:
+            opened.writelines(content)
+    else:
+        write_whole(file.resolve(), content)
+
+
+def _state_in(directory: Path) -> State:
+    def read() -> State:
+        log = folding(directory, with_runs=False)
+        for _ in log:
+            pass
+        return log.state
+
+    try:
+        return starting_over(read)
+    except UNUSABLE as error:
+        raise Ended(Exit.DAMAGE, str(error)) from None
+
+
+# A nightly backup also runs after the log was lost. Then the existing file may be all that is left.
+def _refuse_to_replace(file: Path, own: Head, restored: BackupRestored | None) -> None:
+    if not file.is_file():
+        return
+    try:
+        with file.open("rb") as opened:
+            found = read_summary(opened) if opened.peek(1) else None
+    except UnusableBackup as error:
+        raise Ended(Exit.NO, f"{file} is not a readable backup ({error}); it was not changed") from None
+    except OSError as error:
+        raise Ended(Exit.NO, f"{file} cannot be read: {error.strerror}; it was not changed") from None
+    if found is not None and found.cluster == own.cluster and found.index > own.index:
+        said = f"{file} was made at index {found.index}, but this log ends at {own.index}: another node has more"
+        raise Ended(Exit.NO, f"{said}; it was not changed: back up that node's log, or write to another file")
+    if found is not None and next_step(own, restored, found, is_there=True) in (Step.REFUSE, Step.SET_ASIDE):
+        said = f"{file} belongs to the cluster {found.cluster}, but this log to {own.cluster}"
+        raise Ended(Exit.NO, f"{said}; it was not changed: restore it, or write to another file")
+
+
+@click.command("restore")
+@click.argument("file", type=FileName(path_type=Path, allow_dash=True))
+@click.option("--dry-run", is_flag=True, help="Change nothing; only list the schedules that would be added.")
+@click.option("--edited", is_flag=True, help="Accept a backup whose checksum does not match, because it was edited.")
+@takes_url
+def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json: bool) -> None:
+    """Restore schedules from a backup.
+
+    Adds the schedules in FILE ('-' is stdin) that the running service does not have. Missed runs are not made up for.
+    Existing schedules are not changed, so it is safe to repeat.
+    """
+    try:
+        head = read_head(_content(file), edited=edited)
+        backup = read(head)
+    except UnusableBackup as error:
+        hint = " (--edited accepts it)" if "edited" in str(error) else ""
+        raise Ended(Exit.USAGE, f"this backup cannot be used: {error}{hint}") from None
+    client = Client(url)
+    if dry_run:
+        _tell_what_would_come(client, backup, as_json)
+        return
+    restored = known = 0
+    for part in _parts(head):
+        answer = client.request("POST", "/cluster/restore", document(part)).body
+        restored, known = restored + answer["Restored"], known + answer["Known"]
+        if len(part.schedules) < len(head.schedules):
+            tell(f"slimjobs: {restored + known} of {len(head.schedules)} schedules")
+    if as_json:
+        click.echo(json.dumps({"Restored": restored, "Known": known}))
+    else:
+        click.echo(f"{restored} schedules restored; {known} already existed and were not changed")
+
+
+def _content(file: Path) -> bytes:
+    try:
+        return sys.stdin.buffer.read() if str(file) == "-" else file.read_bytes()
+    except OSError as error:
+        raise Ended(Exit.USAGE, f"{file} cannot be read: {error.strerror}") from None
+
+
+def _parts(head: Head) -> Iterator[Head]:
+    part: list[msgspec.Raw] = []
+    size = 0
+    for schedule in head.schedules:
+        if part and size + len(bytes(schedule)) > PART_BYTES:
+            yield _part(head, part)
+            part, size = [], 0
+        part.append(schedule)
+        size += len(bytes(schedule))
+    yield _part(head, part)
+
+
+def _part(head: Head, schedules: Sequence[msgspec.Raw]) -> Head:
+    return msgspec.structs.replace(head, schedules=list(schedules), sha256=checksum(schedules))
+
+
+def _tell_what_would_come(client: Client, backup: Backup, as_json: bool) -> None:
+    in_force = {job: _ids(client, job) for job in dict.fromkeys(each.job for each in backup.schedules)}
+    new = [each for each in backup.schedules if _id(each) not in in_force[each.job]]
+    known = len(backup.schedules) - len(new)
+    if as_json:
+        click.echo(
+            json.dumps({"Restored": len(new), "Known": known, "Ids": [f"{each.job}/{_id(each)}" for each in new]})
+        )
+        return
+    for each in new:
+        click.echo(f"{each.job}/{_id(each)} {each.plan.expression} {each.plan.time_zone}")
+    tell(f"slimjobs: {len(new)} schedules would be restored; {known} already exist; nothing was changed")
+
+
+def _ids(client: Client, job: str) -> set[str]:
+    with client.read_json(f"/job-schedules/{job}") as reader:
+        return {row["Id"] for row in reader.values()}
+
+
+def _id(backed: BackedSchedule) -> str:
+    return schedule_id_text(backed.schedule)

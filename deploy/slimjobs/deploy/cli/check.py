@@ -1,0 +1,123 @@
+"""`slimjobs check`: whether a node would start with this jobs configuration. Lists all problems, with their places."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+import click
+
+from slimjobs.core.configuration.jobs import Configuration, read_configuration
+from slimjobs.core.configuration.names import DEFAULT
+from slimjobs.core.configuration.place import find_place
+from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.configuration.source import ConfigurationSource
+from slimjobs.core.decide.commands import Requested
+from slimjobs.core.decide.references import defined_variables, first_container, is_confidential
+from slimjobs.core.decide.triggering import why_not_allowed
+from slimjobs.deploy.cli.options import FileName
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.streams import tell
+from slimjobs.eventlog.events.definitions import Definition, Visibility
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.state import Version
+
+_TEMPLATE_REFERENCE: Final = re.compile(rb'"(secret|configMap)(Ref|KeyRef)?":{')
+"""The keys under which a pod template, as canonical JSON, refers to a Secret or ConfigMap."""
+
+
+@click.command("check")
+@click.argument("file", required=False, type=FileName(path_type=Path, dir_okay=False))
+@click.option("--json", "as_json", is_flag=True, help="One JSON object on stdout.")
+def check_configuration(file: Path | None, as_json: bool) -> None:
+    """Check a jobs configuration and list its problems.
+
+    Reads FILE ('-' is stdin), or without one the configuration that the environment variables name.
+    """
+    configuration, problems = _read(file)
+    checks = (_refused_schedules, _awaited_jobs, _unrestricted_jobs)
+    warnings = [] if configuration is None else [warning for check in checks for warning in check(configuration)]
+    if as_json:
+        click.echo(json.dumps({"Valid": configuration is not None, "Problems": problems, "Warnings": warnings}))
+    if configuration is None:
+        raise Ended(Exit.USAGE, *(() if as_json else problems))
+    if not as_json:
+        names = sorted(configuration.definitions)
+        schedules = _counted(sum(map(len, configuration.schedules.values())), "schedule")
+        click.echo(f"valid: {_counted(len(names), 'definition')} ({', '.join(names)}), {schedules}")
+        for warning in warnings:
+            click.echo(f"warning: {warning}")
+
+
+def _counted(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"
+
+
+# Only a warning, since a CronJob may declare the job.
+def _refused_schedules(configuration: Configuration) -> Iterator[str]:
+    """Schedules whose runs a node would refuse, according to the configuration alone."""
+    definitions = configuration.definitions
+    for job, schedules in configuration.schedules.items():
+        name = job if job in definitions else DEFAULT
+        version = Version(0, name, configuration.source_of(name), definitions[name])
+        for schedule in schedules:
+            asked = Requested(RunId(b""), job, schedule.overrides)
+            refused = why_not_allowed([(asked, version)], (), image_required=False, names=definitions, internal=True)
+            if refused is not None:
+                yield f"the schedule {schedule.expression.text!r} of {job} would never start a run: {refused.detail}"
+
+
+# Only a warning, since Kubernetes may have a Deployment of that name.
+def _awaited_jobs(configuration: Configuration) -> Iterator[str]:
+    """Jobs that depend on other jobs, although only services can be depended on."""
+    jobs = configuration.definitions.keys() - configuration.services.keys()
+    for name, definition in configuration.definitions.items():
+        for awaited in definition.depends_on:
+            if awaited in jobs:
+                waits = f"{name} would wait for a service named {awaited!r}, not for the job"
+                yield f"{waits}; to chain jobs, let the first one trigger the next"
+
+
+def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:
+    """Public jobs in which an external caller's overrides can do the most harm."""
+    for name, definition in configuration.definitions.items():
+        if definition.visibility is not Visibility.PUBLIC:
+            continue
+        has_command = bool(definition.command or first_container(definition.pod_template).command)
+        if definition.allowed_overrides is not None:
+            if "Args" in definition.allowed_overrides and not has_command:
+                yield f"{name} allows Args and has no Command, so a caller's Args can be the command; add a Command"
+            continue
+        start, advice = f"{name} is Public without AllowedOverrides", "list what external callers may override"
+        if _holds_references(definition):
+            yield f"{start} and refers to a Secret or ConfigMap, which a caller's overrides may expose; {advice}"
+        if not has_command:
+            yield f"{start} and has no Command, so a caller's Args can be the command; add a Command"
+
+
+def _holds_references(definition: Definition) -> bool:
+    """Whether the job's pod gets a Secret or ConfigMap, through a variable or a volume."""
+    references = defined_variables(definition).references.values()
+    return any(map(is_confidential, references)) or bool(_TEMPLATE_REFERENCE.search(definition.pod_template or b""))
+
+
+def _read(file: Path | None) -> tuple[Configuration | None, list[str]]:
+    if file == Path("-"):
+        reading = read_configuration(sys.stdin.buffer.read())
+        return reading.configuration, [str(problem) for problem in reading.problems]
+    if file is not None:
+        source = ConfigurationSource("", file)
+    else:
+        settings = read_settings(os.environ, {}, find_place(os.environ))
+        if settings.settings is None:
+            return None, list(settings.problems)
+        source = ConfigurationSource.of(settings.settings)
+        if source.is_absent:
+            tell("slimjobs: no FILE given and none set in the environment: checking the empty configuration")
+    source.look()
+    return source.configuration, [str(problem) for problem in source.problems]

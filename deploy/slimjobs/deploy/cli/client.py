@@ -1,0 +1,295 @@
+"""A client of a running service, for the command line. Uses plain HTTP from the standard library."""
+
+from __future__ import annotations
+
+import http
+import http.client
+import json
+import os
+import time
+import urllib.parse
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from typing import Any, Final, NamedTuple
+
+from slimjobs.deploy.cli.json_stream import JsonReader, MalformedJson
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.local_token import local_token_headers
+from slimjobs.deploy.streams import tell
+
+DEFAULT_URL: Final = "http://127.0.0.1:5000"
+TIMEOUT_SECONDS: Final = 30.0
+PAUSE_SECONDS: Final = 1.0
+INDEX: Final = "X-SlimFaas-Index"
+
+TOKEN: Final = "SLIMJOBS_TOKEN"
+"""The environment variable with a token to send. As an option, other users of the machine could read it."""
+
+_BLOCK_BYTES: Final = 64 * 1024
+
+
+class Response(NamedTuple):
+    """A successful answer. `body` is parsed JSON, whose shape only the caller knows."""
+
+    status: int
+    headers: Mapping[str, str]
+    body: Any
+
+
+class Unreachable(Ended):
+    """No node answers at any of the addresses."""
+
+    def __init__(self, silences: Sequence[_Silence]) -> None:
+        where = ", nor at ".join(f"{each.url} ({each.reason})" for each in silences)
+        super().__init__(Exit.NO, f"no service answers at {where}; start one with 'slimjobs serve', or give --url")
+
+
+class Lost(Ended):
+    """A node took the request, and went away before it answered. `perhaps_done`: the request changes something."""
+
+    def __init__(self, url: str, cause: Exception, perhaps_done: bool) -> None:
+        known = "; the request may or may not have been carried out" if perhaps_done else ""
+        super().__init__(Exit.NO, f"no complete answer from {url} ({cause}){known}")
+
+
+class Refused(Ended):
+    """The service refused the request. Its problem document says why (RFC 9457)."""
+
+    def __init__(self, status: int, problem: Mapping[str, Any]) -> None:
+        lines = [f"{status} {problem.get('title', '')}: {problem.get('detail', '')}".strip()]
+        lines += (f"  {each.get('pointer') or '/'}: {each.get('detail')}" for each in _further_errors(problem))
+        if (place := str(problem.get("Location", ""))).startswith("/job/"):
+            lines.append(f"  slimjobs show {place.removeprefix('/job/')}")
+        super().__init__(Exit.USAGE if status == 400 else Exit.NO, *lines)
+        self.status = status
+
+
+def _further_errors(problem: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
+    """The errors that add something to the problem's text. A single one about a top-level value only repeats it."""
+    errors: Sequence[Mapping[str, Any]] = problem.get("errors", ())
+    is_told = len(errors) == 1 and errors[0].get("detail") == problem.get("detail")
+    return () if is_told and str(errors[0].get("pointer")).count("/") <= 1 else errors
+
+
+class Foreign(Ended):
+    """Something else than slimjobs answers at the address."""
+
+    def __init__(self, url: str, status: int) -> None:
+        super().__init__(Exit.NO, f"the server at {url} is not slimjobs (it answered {status}); check --url")
+        self.status = status
+
+
+AWAY: Final = frozenset({502, 503, 504})
+"""Statuses that mean that nobody can answer now, from the service or a proxy in front of it."""
+
+
+class _Silence(Exception):
+    """An address gave no answer. `arrived`: the request may have got there."""
+
+    def __init__(self, url: str, cause: Exception, arrived: bool) -> None:
+        super().__init__(url, cause)
+        self.url = url
+        self.cause = cause
+        self.reason = (isinstance(cause, OSError) and cause.strerror) or str(cause)
+        self.arrived = arrived
+
+
+class _Node(NamedTuple):
+    """The address of a node."""
+
+    url: str
+    secure: bool
+    host: str
+    port: int | None
+    path: str
+
+
+class _Request(NamedTuple):
+    """A request. `timeout` is the longest silence in seconds."""
+
+    method: str
+    path: str
+    content: bytes | None
+    headers: Mapping[str, str]
+    timeout: float | None
+
+    @property
+    def changes(self) -> bool:
+        return self.method != "GET"
+
+    @property
+    def repeatable(self) -> bool:
+        """Whether repeating the request has no further effect and gives the same answer."""
+        return not self.changes or "Idempotency-Key" in self.headers
+
+
+class _Answer(NamedTuple):
+    """The head of an answer; its body is still to be read from the connection."""
+
+    node: _Node
+    connection: http.client.HTTPConnection
+    response: http.client.HTTPResponse
+
+
+class Client:
+    """A client for one URL, or for those of several nodes, separated by commas.
+
+    The next node is tried if one cannot be reached, if it answers that nothing was done (503), or if it went away
+    during a request that may be repeated. The node that answered last is tried first.
+    """
+
+    def __init__(self, url: str = DEFAULT_URL) -> None:
+        self._nodes = [_node(each.strip()) for each in url.split(",")]
+        self.url = url.rstrip("/")
+        token = os.environ.get(TOKEN, "").strip()
+        if not (token.isascii() and (token.isprintable() or not token)):
+            raise Ended(Exit.USAGE, f"{TOKEN} is not a valid token: it must be one line of ASCII")
+        self._credentials = {"Authorization": f"Bearer {token}"} if token else {}
+
+    def request(
+        self, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None
+    ) -> Response:
+        """Send a request; a body of bytes is sent unchanged. Raises `Refused`, `Unreachable`, `Lost`, `Foreign`."""
+        content = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
+        with self._sent(_Request(method, path, content, self._with(headers), TIMEOUT_SECONDS)) as answer:
+            if INDEX not in answer.response.headers:
+                raise Foreign(answer.node.url, answer.response.status)
+            read = answer.response.read()
+            if answer.response.status == http.HTTPStatus.NO_CONTENT:
+                return Response(answer.response.status, dict(answer.response.getheaders()), None)
+            if answer.response.headers.get_content_type() != "application/json":
+                raise Foreign(answer.node.url, answer.response.status)
+            return Response(answer.response.status, dict(answer.response.getheaders()), json.loads(read))
+
+    def stream(
+        self,
+        path: str,
+        headers: Mapping[str, str] | None = None,
+        timeout: float | None = None,
+        on_headers: Callable[[http.client.HTTPMessage], None] | None = None,
+    ) -> Generator[bytes, None, None]:
+        """The output behind a path, as it arrives. `timeout` is the longest silence in seconds; None for no limit.
+
+        Raises `Refused`, `Unreachable`, `Lost`, `Foreign`.
+        """
+        with self._sent(_Request("GET", path, None, self._with(headers), timeout)) as answer:
+            if INDEX not in answer.response.headers:
+                raise Foreign(answer.node.url, answer.response.status)
+            if on_headers is not None:
+                on_headers(answer.response.headers)
+            while block := answer.response.read1(_BLOCK_BYTES):
+                yield block
+
+    @contextmanager
+    def read_json(self, path: str) -> Iterator[JsonReader]:
+        """A reader of the JSON behind a path, as it arrives. Raises `Refused`, `Unreachable`, `Lost`, `Foreign`."""
+        answer = self._first_answer(_Request("GET", path, None, self._with(None), TIMEOUT_SECONDS))
+        with closing(answer.connection):
+            headers = answer.response.headers
+            if INDEX not in headers or headers.get_content_type() != "application/json":
+                raise Foreign(answer.node.url, answer.response.status)
+            try:
+                yield JsonReader(_blocks(answer))
+            except MalformedJson as error:
+                raise Lost(answer.node.url, error, perhaps_done=False) from error
+
+    def _with(self, headers: Mapping[str, str] | None) -> Mapping[str, str]:
+        for name, value in (headers or {}).items():
+            if not (value.isascii() and (value.isprintable() or not value)):
+                raise Ended(Exit.USAGE, f"an {name} is one line of ASCII, not '{value}'")
+        return {**self._credentials, **(headers or {})}
+
+    @contextmanager
+    def _sent(self, request: _Request) -> Iterator[_Answer]:
+        answer = self._first_answer(request)
+        with closing(answer.connection):
+            try:
+                yield answer
+            except (OSError, http.client.HTTPException) as error:
+                raise Lost(answer.node.url, error, request.changes) from error
+
+    def _first_answer(self, request: _Request) -> _Answer:
+        """The answer of the first node that gives one."""
+        nothing_done: Refused | None = None
+        silences: list[_Silence] = []
+        for node in tuple(self._nodes):
+            try:
+                answer = _ask(node, request)
+            except Refused as refused:
+                if refused.status != http.HTTPStatus.SERVICE_UNAVAILABLE:
+                    raise
+                nothing_done = refused
+            except _Silence as silence:
+                if silence.arrived and not request.repeatable:
+                    raise Lost(node.url, silence.cause, request.changes) from silence
+                silences.append(silence)
+            else:
+                self._nodes.sort(key=lambda each: each is not node)
+                return answer
+        raise nothing_done or Unreachable(silences)
+
+
+# Only errors of reading mean that the node is lost. Those of the caller, such as a closed stdout, pass unchanged.
+def _blocks(answer: _Answer) -> Iterator[bytes]:
+    try:
+        while block := answer.response.read1(_BLOCK_BYTES):
+            yield block
+    except (OSError, http.client.HTTPException) as error:
+        raise Lost(answer.node.url, error, perhaps_done=False) from error
+
+
+def _ask(node: _Node, request: _Request) -> _Answer:
+    """Ask one node. Raises `Refused`, `Foreign`, `_Silence`."""
+    kind = http.client.HTTPSConnection if node.secure else http.client.HTTPConnection
+    arrived = False
+    with ExitStack() as stack:
+        connection = stack.enter_context(closing(kind(node.host, node.port, timeout=request.timeout)))
+        try:
+            connection.connect()
+            arrived = True
+            headers = {**request.headers, **local_token_headers(connection.sock)}
+            connection.request(request.method, node.path + request.path, request.content, headers)
+            response = connection.getresponse()
+            if response.status >= 400:
+                raise _refusal(node, response)
+        except (OSError, http.client.HTTPException) as error:
+            raise _Silence(node.url, error, arrived) from error
+        stack.pop_all()
+        return _Answer(node, connection, response)
+
+
+def _refusal(node: _Node, response: http.client.HTTPResponse) -> Refused | Foreign:
+    if response.headers.get_content_type() != "application/problem+json":
+        return Foreign(node.url, response.status)
+    return Refused(response.status, json.loads(response.read()))
+
+
+def _node(url: str) -> _Node:
+    """Parse the URL of a node. Raises `Ended`."""
+    try:
+        split = urllib.parse.urlsplit(url)
+        if split.scheme in ("http", "https") and split.hostname and split.hostname.encode("idna"):
+            path = split.path.rstrip("/")
+            return _Node(url.rstrip("/"), split.scheme == "https", split.hostname, split.port, path)
+    except ValueError:
+        pass
+    raise Ended(Exit.USAGE, f"--url must be http://HOST:PORT, not '{url}'")
+
+
+def pause_while_away(gone: Lost | Unreachable | Refused | Foreign) -> None:
+    """Report that the service is away and will be asked again, and wait a moment.
+
+    Raises `gone` itself if it is an answer that does not mean "away".
+    """
+    if isinstance(gone, Refused | Foreign) and gone.status not in AWAY:
+        raise gone
+    tell(f"slimjobs: {gone}; retrying")
+    time.sleep(PAUSE_SECONDS)
+
+
+# Escaping would not help: the service unescapes the path, and 'greet/ID' would be another route.
+def quoted(part: str) -> str:
+    """A name or an id as one part of a path, with all special characters escaped. Raises `Ended` if it has a slash."""
+    if not part or "/" in part:
+        raise Ended(Exit.USAGE, f"expected a name alone, not '{part}'")
+    return urllib.parse.quote(part, safe="", errors="surrogateescape")

@@ -1,0 +1,198 @@
+"""`slimjobs cluster`: shows whether a cluster is healthy, transfers leadership, removes members, resets the clock."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import click
+
+from slimjobs.core.machine.queries import MemberRole
+from slimjobs.deploy.cli.client import Client, quoted
+from slimjobs.deploy.cli.options import settings_of, takes_url
+from slimjobs.deploy.cli.tables import print_table
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.streams import tell
+from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL
+
+CONTACT_MS: Final = 5000
+"""A member that was silent for longer is out of contact. Callers are kept waiting for as long at most."""
+
+COLUMNS: Final = (
+    "NAME",
+    "ROLE",
+    "VOTER",
+    "INDEX",
+    "LAG",
+    "LAST CONTACT",
+    "VERSION",
+    "CHECKPOINT",
+    "ADDRESS",
+)
+
+Row = Mapping[str, Any]
+
+
+@click.group()
+def cluster() -> None:
+    """Inspect and change a running cluster."""
+
+
+@cluster.command("status")
+@takes_url
+def cluster_status(url: str, as_json: bool) -> None:
+    """Show the members of the cluster and its leader.
+
+    The leader is marked with '*'. Exits with 0 if there is a leader in contact with every member, else with 1 and the
+    problem on stderr. Nodes that were removed or have not joined yet are not members, even if SlimData__Peers names
+    them.
+    """
+    show_cluster(url, as_json)
+
+
+def show_cluster(url: str, as_json: bool) -> None:
+    """Show the cluster. Raises `Ended` with 1 if it has no leader, or a member that is out of contact."""
+    view = Client(url).request("GET", "/cluster").body
+    if as_json:
+        click.echo(json.dumps(view))
+    else:
+        click.echo(_heading(view))
+        rows = [_columns(row, leads=row["Name"] == view["Leader"]) for row in view["Members"]]
+        print_table(COLUMNS, rows, nothing="no members")
+    for row in view["Members"]:
+        if _is_none(row, view):
+            tell(f"slimjobs: {row['Name']} is not a member: it was removed, or has not joined yet")
+    if view["Leader"] and (level := view.get("EventLevel", FIRST_LEVEL)) < EVENT_LEVEL:
+        tell(f"slimjobs: the cluster is at event level {level} of {EVENT_LEVEL}; nodes can still be rolled back")
+    wrong = list(_wrong(view))
+    if wrong:
+        raise Ended(Exit.NO, *wrong)
+
+
+def _heading(view: Row) -> str:
+    if not view["ClusterId"]:
+        return f"no cluster yet according to {view['ToldBy']}: it forms once all its nodes are connected"
+    led = f"led by {view['Leader']}" if view["Leader"] else f"no leader according to {view['ToldBy']}"
+    return f"cluster {view['ClusterId']}, term {view['Term']}, {led}"
+
+
+def _columns(row: Row, *, leads: bool) -> tuple[str, ...]:
+    checkpoint = f"{row['CheckpointIndex']} {row['CheckpointHash'][:12]}" if row["CheckpointIndex"] >= 0 else ""
+    return (
+        f"{row['Name']} *" if leads else row["Name"],
+        row["Role"],
+        "yes" if row["Voter"] else "no",
+        _known(row["Index"]),
+        _known(row["LagEntries"]),
+        "" if leads else _ago(row),
+        row["Version"],
+        checkpoint.strip(),
+        row["Address"],
+    )
+
+
+def _known(number: int) -> str:
+    return str(number) if number >= 0 else ""
+
+
+def _ago(row: Row) -> str:
+    silent_ms = row["LastContactMs"]
+    if silent_ms < 0:
+        return "" if row["Role"] == MemberRole.ABSENT else "never"
+    return f"{silent_ms} ms ago" if silent_ms < 1000 else f"{silent_ms / 1000:.1f} s ago"
+
+
+# Without a leader, a restarted node does not know the members.
+def _is_none(row: Row, view: Row) -> bool:
+    """Whether this node is a peer in the settings, but no member."""
+    return bool(view["Leader"]) and row["Role"] == MemberRole.ABSENT
+
+
+def _wrong(view: Row) -> Iterator[str]:
+    """Everything that is wrong with the cluster, a line each."""
+    if not view["Leader"]:
+        yield "there is no leader: requests cannot be accepted"
+    for row in view["Members"]:
+        if row["Name"] in (view["Leader"], view["ToldBy"]) or _is_none(row, view):
+            continue
+        if not 0 <= row["LastContactMs"] <= CONTACT_MS:
+            yield f"{row['Name']} is out of contact; last heard: {_ago(row) or 'never'}"
+
+
+@cluster.command("transfer")
+@click.argument("name", required=False)
+@takes_url
+def transfer_leadership(url: str, name: str | None, as_json: bool) -> None:
+    """Transfer leadership to another node.
+
+    Without NAME, the node with the most up-to-date log is chosen.
+    """
+    told = Client(url).request("POST", "/cluster/transfer", {} if name is None else {"To": name}).body["To"]
+    if as_json:
+        click.echo(json.dumps({"To": told}))
+    else:
+        click.echo(f"{told} was asked to take over; 'slimjobs cluster status' shows when it leads")
+
+
+@cluster.command("reset-clock")
+@takes_url
+def reset_clock(url: str, as_json: bool) -> None:
+    """Set the log's time back after a clock was wrongly ahead.
+
+    Correct the clocks of all nodes first. Schedules are then due by the present clock. If the log is not ahead, nothing
+    changes.
+    """
+    result = Client(url).request("POST", "/cluster/reset-clock").body
+    if as_json:
+        click.echo(json.dumps(result))
+    elif result["Reset"]:
+        click.echo(f"the log's time was reset from {_time(result['From'])} to {_time(result['To'])}")
+    else:
+        click.echo(f"the log's time, {_time(result['To'])}, is not ahead of the leader's clock; nothing was changed")
+
+
+def _time(milliseconds: int) -> str:
+    return datetime.fromtimestamp(milliseconds / 1000, UTC).isoformat(timespec="seconds")
+
+
+@cluster.command("remove")
+@click.argument("name")
+@takes_url
+def remove_member(url: str, name: str, as_json: bool) -> None:
+    """Remove the node NAME from the cluster immediately.
+
+    It can rejoin only with an empty data directory.
+    """
+    removed = Client(url).request("DELETE", f"/cluster/members/{quoted(name)}").body["Name"]
+    if as_json:
+        click.echo(json.dumps({"Name": removed}))
+    else:
+        click.echo(
+            f"{removed} was removed from the cluster and has no vote any more. It can rejoin only with an empty data "
+            "directory"
+        )
+
+
+@cluster.command("recover")
+@click.option("--yes", is_flag=True, help="Confirm that the other nodes are lost for good.")
+@click.option("--json", "as_json", is_flag=True, help="One JSON object on stdout.")
+@click.option("--directory", metavar="SlimData__Directory", help="The data directory [./data].")
+@click.option(
+    "--name",
+    "--node-name",
+    "node_name",
+    metavar="SlimData__Name",
+    help="This node's name among the peers [the host name].",
+)
+def cluster_recover(yes: bool, as_json: bool, directory: str | None, node_name: str | None) -> None:
+    """Continue with one node after the majority is lost for good.
+
+    Stop the node first: its directory becomes a new cluster of one node. Acknowledged runs that only the other nodes
+    had are lost. Queued runs stay queued; runs that had started fail with the reason ClusterRecovered. The other nodes
+    can rejoin only with empty data directories.
+    """
+    from slimjobs.deploy.cli.recover import recover_cluster
+
+    recover_cluster(settings_of({"directory": directory, "node_name": node_name}), yes=yes, as_json=as_json)

@@ -1,0 +1,83 @@
+"""`slimjobs events`: prints the events of a running service. With `--follow`, new ones as they happen."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from http.client import HTTPMessage
+from typing import Any, Final
+from urllib.parse import urlencode
+
+import click
+
+from slimjobs.core.event_feed.places import COMPLETE_FROM
+from slimjobs.core.event_feed.rendering import text_of
+from slimjobs.deploy.cli.client import PAUSE_SECONDS, Client, Lost, Refused, Unreachable, pause_while_away
+from slimjobs.deploy.cli.options import takes_url
+from slimjobs.deploy.cli.tables import print_line
+from slimjobs.deploy.streams import tell
+
+SILENCE_SECONDS: Final = 40.0
+"""The longest silence of a stream. The service sends a heartbeat every 15 s."""
+
+
+@click.command("events")
+@click.option("--follow", "-f", is_flag=True, help="Follow new events until interrupted.")
+@click.option("--job", help="Only events of this job.")
+@click.option(
+    "--from", "first", metavar="INDEX", help="First event to show [the oldest kept; with --follow the next new one]."
+)
+@takes_url
+def print_events(url: str, *, first: str | None, job: str | None, follow: bool, as_json: bool) -> None:
+    """Print the events of the service, one per line.
+
+    `slimjobs log cat` does the same for a data directory.
+    """
+    given = {name: value for name, value in (("from", first), ("job", job)) if value is not None}
+    path = f"/events?{urlencode(given)}"
+    client = Client(url)
+    events = _follow(client, path) if follow else map(json.loads, _lines(client.stream(path, on_headers=_warn_of_gap)))
+    for event in events:
+        if "Index" not in event:  # the log no longer has the next events, and this is the problem document
+            raise Refused(event["status"], event)
+        print_line(text_of(event, as_json=as_json))
+
+
+def _warn_of_gap(headers: HTTPMessage) -> None:
+    if (index := headers.get(COMPLETE_FROM)) is not None:
+        tell(f"slimjobs: incomplete: events before index {index} are missing; 'slimjobs log cat' may have older ones")
+
+
+def _follow(client: Client, path: str) -> Iterator[Any]:
+    """Every event once and in order, even if nodes come and go."""
+    headers = {"Accept": "text/event-stream"}
+    while True:
+        try:
+            with closing(client.stream(path, headers, SILENCE_SECONDS, _warn_of_gap)) as blocks:
+                for name, value in _fields(blocks):
+                    if name == "data":
+                        yield json.loads(value)
+                    elif name == "id":
+                        headers["Last-Event-ID"] = value
+        except (Lost, Unreachable, Refused) as gone:
+            if "Last-Event-ID" not in headers:
+                raise
+            pause_while_away(gone)
+        else:
+            time.sleep(PAUSE_SECONDS)
+
+
+def _fields(blocks: Iterable[bytes]) -> Iterator[tuple[str, str]]:
+    """The fields of server-sent events. This service writes an event's id before its data."""
+    for line in _lines(blocks):
+        name, _, value = line.partition(": ")
+        yield name, value
+
+
+def _lines(blocks: Iterable[bytes]) -> Iterator[str]:
+    rest = b""
+    for block in blocks:
+        *lines, rest = (rest + block).split(b"\n")
+        yield from (line.decode() for line in lines if line)

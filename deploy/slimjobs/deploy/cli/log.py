@@ -1,0 +1,281 @@
+"""`slimjobs log cat|verify|stat`: reads the event log of a directory without its lock, so a node may be running."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, TypeVar
+
+import click
+
+from slimjobs.core.event_feed.filtering import ByReading, EventFilter
+from slimjobs.core.event_feed.places import OLDEST, Place, Wanted, parse_place
+from slimjobs.core.event_feed.rendering import in_words, text_of
+from slimjobs.deploy.cli.options import takes_directory
+from slimjobs.deploy.cli.tables import print_line
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.eventlog.events.record import Record, UnreadableRecord, decode_record
+from slimjobs.eventlog.events.type_names import type_name
+from slimjobs.eventlog.raft import Entry, EntryKind, Index
+from slimjobs.eventlog.storage.errors import Damage, StorageError
+from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from slimjobs.eventlog.storage.log_reader import LOOKS, LogReader, LogStat, read_log
+from slimjobs.eventlog.storage.snapshots import SnapshotReader
+from slimjobs.projections.fold import BrokenLog, apply
+from slimjobs.projections.snapshot import UnreadableSnapshot, restore, state_hash
+from slimjobs.projections.state import State
+from slimjobs.projections.without_runs import apply_without_runs
+
+FIRST_TIME: Final = 100_000_000_000
+"""Smaller numbers are log indices. As Unix ms, this is a moment in 1973."""
+
+UNUSABLE: Final = (StorageError, UnreadableRecord, UnreadableSnapshot, BrokenLog)
+
+_T = TypeVar("_T")
+
+
+class Overtaken(Ended):
+    """The running node has removed a part of the log that was still to be read."""
+
+    def __init__(self) -> None:
+        super().__init__(Exit.NO, "the running node has removed a part of the log while it was read; try again")
+
+
+def starting_over(read: Callable[[], _T]) -> _T:
+    """Read a log, and start over if the running node has removed a part of it meanwhile.
+
+    Raises `Overtaken` if that happens repeatedly.
+    """
+    for _ in range(LOOKS - 1):
+        with suppress(Overtaken):
+            return read()
+    return read()
+
+
+@click.group("log")
+def log_group() -> None:
+    """Read the event log of a data directory.
+
+    Its node may be running.
+    """
+
+
+@log_group.command("cat")
+@click.option("--from", "first", metavar="INDEX", help="First event to show [the oldest kept].")
+@click.option("--job", help="Only events of this job's runs.")
+@takes_directory
+def cat(directory: Path, first: str | None, job: str | None, as_json: bool) -> None:
+    """Print every event of the log, one per line."""
+    begin = OLDEST if first is None else parse_place(first)
+    if begin is None:
+        raise Ended(Exit.USAGE, f"--from must be an index such as 17 or 17.2, not '{first}'")
+    heard = ByReading()
+    whose = EventFilter(heard, Wanted(job, internal=True))
+    try:
+        for entry, record in _records(_reader(directory)):
+            for position, event in enumerate(record.events):
+                heard.hear(event)
+                place = Place(entry.index, position)
+                if place.of_event >= begin.of_event and (told := whose.told(event)) is not None:
+                    words = in_words(place, record, told.event, told.job)
+                    print_line(text_of(words, as_json=as_json))
+    except (StorageError, UnreadableRecord) as error:
+        raise Ended(Exit.DAMAGE, str(error)) from None
+
+
+@log_group.command("verify")
+@takes_directory
+def verify(directory: Path, as_json: bool) -> None:
+    """Check every byte and record of the log for damage.
+
+    Exits with 0 only if the log can be used.
+    """
+    reader = _reader(directory)
+    verdict = reader.verify()
+    problems = [str(damage) for damage in verdict.damage]
+    records = 0
+    if not problems:
+        try:
+            records = starting_over(lambda: sum(1 for _ in Folding(DirectoryOnDisk(directory), reader)))
+        except UNUSABLE as error:
+            problems.append(str(error))
+    torn = verdict.torn
+    if as_json:
+        said = {"Usable": not problems, "LastIndex": verdict.last_index, "Records": records, "Problems": problems}
+        click.echo(json.dumps(said | {"TornBytes": torn.dropped_bytes if torn is not None else 0}))
+    elif not problems:
+        click.echo(f"usable: {records} records up to index {verdict.last_index}, all checked")
+        if torn is not None:
+            click.echo(
+                f"{torn.file} ends in an incomplete write of {torn.dropped_bytes} bytes, which the next start removes"
+            )
+    else:
+        click.echo(f"not usable; the log can be read up to index {verdict.last_index}")
+    if problems:
+        raise Ended(Exit.DAMAGE, *(() if as_json else problems))
+
+
+@log_group.command("stat")
+@takes_directory
+def stat(directory: Path, as_json: bool) -> None:
+    """Show statistics of the log.
+
+    Prints its indices, size and snapshots, its events by type, and the hash of the state.
+    """
+    try:
+        found, state, events = starting_over(lambda: _counted(directory))
+    except UNUSABLE as error:
+        raise Ended(Exit.DAMAGE, str(error)) from None
+    said = {
+        "Cluster": state.cluster,
+        "FirstIndex": found.first_index,
+        "LastIndex": found.last_index,
+        "Term": found.hard_state.term,
+        "LogBytes": found.log_bytes,
+        "Segments": found.segments,
+        "Snapshots": list(found.snapshots),
+        "Queued": len(state.queued),
+        "Active": len(state.active),
+        "Finished": len(state.finished),
+        "Chain": state.chain.hex(),
+        "StateHash": state_hash(state).hex(),
+        "Events": dict(sorted(events.items())),
+    }
+    if as_json:
+        click.echo(json.dumps(said))
+        return
+    for name, value in said.items():
+        click.echo(f"{name:<12}{' '.join(f'{k}={v}' for k, v in value.items()) if isinstance(value, dict) else value}")
+
+
+def _counted(directory: Path) -> tuple[LogStat, State, Counter[str]]:
+    """The extent of the log, the state that it leads to, and its events by type."""
+    reader = _reader(directory)
+    found, log = reader.stat(), Folding(DirectoryOnDisk(directory), reader)
+    events = Counter(type_name(event) for record in log for event in record.events)
+    return found, log.state, events
+
+
+def folding(directory: Path, *, with_runs: bool = True) -> Folding:
+    """The fold of the log of a directory, from as far back as it reaches. Raises `Ended` if there is no log."""
+    return Folding(DirectoryOnDisk(directory), _reader(directory), with_runs=with_runs)
+
+
+def state_at(directory: Path, wanted: int) -> State:
+    """The state after a log index, or after the last record up to a time (Unix ms; see `FIRST_TIME`).
+
+    Raises `Ended`: 1 if the log does not reach that far, 4 if it cannot be read.
+    """
+    try:
+        return starting_over(lambda: _state_at(directory, wanted))
+    except UNUSABLE as error:
+        raise Ended(Exit.DAMAGE, str(error)) from None
+
+
+def _state_at(directory: Path, wanted: int) -> State:
+    reader = _reader(directory)
+    found = reader.stat()
+    if wanted < FIRST_TIME and wanted > found.last_index:
+        raise Ended(Exit.NO, f"the log in {directory} ends at index {found.last_index}")
+    state = _begin(DirectoryOnDisk(directory), found, wanted)
+    if state is None and reader.stat().snapshots != found.snapshots:
+        raise Overtaken
+    if state is None:
+        oldest = min(_usable_snapshots(found), default=found.first_index)
+        raise Ended(Exit.NO, f"the log in {directory} begins later, at index {oldest}")
+    last = wanted
+    if wanted >= FIRST_TIME:  # a clock reset may follow a record that is later than this, so all of them count
+        earlier = (entry.index for entry, record in _records(reader, state.index + 1) if record.at <= wanted)
+        last = max(earlier, default=state.index)
+    for entry, record in _records(reader, state.index + 1):
+        if entry.index > last:
+            break
+        apply(state, entry.index, entry.payload, record)
+    return state
+
+
+def _begin(files: DirectoryOnDisk, found: LogStat, wanted: int) -> State | None:
+    """The state to fold from: the latest snapshot before `wanted`, else the empty one; None if the log begins later."""
+    for index in reversed(_usable_snapshots(found)):
+        if wanted >= FIRST_TIME or index <= wanted:
+            state = _restored(files, index)
+            if state is not None and (wanted < FIRST_TIME or state.at <= wanted):
+                return state
+    return State() if found.first_index <= 1 else None
+
+
+def _usable_snapshots(found: LogStat) -> list[Index]:
+    """The snapshots that the log continues, oldest first. A node that was sent a snapshot may have an older one too."""
+    return sorted(index for index in found.snapshots if index + 1 >= found.first_index)
+
+
+def _restored(files: DirectoryOnDisk, index: Index, *, with_runs: bool = True) -> State | None:
+    """The state of a snapshot; None if a running node has removed it meanwhile."""
+    with suppress(FileNotFoundError):
+        return restore(SnapshotReader(files, index).frames(), with_runs=with_runs)
+    return None
+
+
+def _reader(directory: Path) -> LogReader:
+    try:
+        return read_log(directory)
+    except Damage as damage:
+        raise Ended(Exit.DAMAGE, str(damage)) from None
+    except (StorageError, OSError) as error:
+        raise Ended(Exit.USAGE, str(error)) from None
+
+
+def _records(reader: LogReader, first: int | None = None) -> Iterator[tuple[Entry, Record]]:
+    """The records from this index on, or all that there are. Raises `Overtaken` where one of them is gone."""
+    following = first
+    try:
+        for entry in reader.entries():
+            if following is not None and entry.index > following:
+                raise Overtaken
+            following = max(following or 0, entry.index + 1)
+            if entry.kind is EntryKind.RECORD and entry.index >= (first or 0):
+                yield entry, decode_record(entry.payload)
+    except FileNotFoundError:
+        raise Overtaken from None
+
+
+class Folding:
+    """Applies the records of a log one by one. `state` is the result so far.
+
+    Starts from the empty state, or from the oldest snapshot if retention has removed the beginning of the log. At every
+    further snapshot, compares its state with the fold: they must be the same. Without runs, the state is much smaller,
+    and cannot be compared.
+    """
+
+    def __init__(self, files: DirectoryOnDisk, reader: LogReader, *, with_runs: bool = True) -> None:
+        self._files, self._reader, self._with_runs = files, reader, with_runs
+        found = reader.stat()
+        self._snapshots = _usable_snapshots(found)
+        self.records = 0
+        self.state = State() if found.first_index <= 1 else self._oldest(found)
+
+    def __iter__(self) -> Iterator[Record]:
+        for entry, record in _records(self._reader, self.state.index + 1):
+            if self._with_runs:
+                apply(self.state, entry.index, entry.payload, record)
+                self._compare_with_snapshot(entry.index)
+            else:
+                apply_without_runs(self.state, entry.index, record)
+            self.records += 1
+            yield record
+
+    def _compare_with_snapshot(self, index: Index) -> None:
+        snapshot = _restored(self._files, index) if index in self._snapshots else None
+        if snapshot is not None and state_hash(snapshot) != state_hash(self.state):
+            raise BrokenLog(f"the snapshot at index {index} differs from the state that the log gives")
+
+    def _oldest(self, found: LogStat) -> State:
+        while self._snapshots:
+            if (state := _restored(self._files, self._snapshots.pop(0), with_runs=self._with_runs)) is not None:
+                return state
+        if _usable_snapshots(found):
+            raise Overtaken
+        raise BrokenLog("the beginning of the log is missing, and there is no snapshot to start from")

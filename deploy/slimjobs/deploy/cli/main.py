@@ -1,0 +1,142 @@
+"""The command `slimjobs`: the table of its commands, and the conversion of errors into exit codes."""
+
+from __future__ import annotations
+
+import io
+import os
+import pkgutil
+import sys
+from contextlib import suppress
+from typing import Any, Final
+
+import click
+
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.streams import complete_streams, discard_output, printable, tell
+
+EPILOG: Final = (
+    "Exit codes: 0 success; 1 the run failed, or the request was rejected; 2 bad usage or configuration; 3 the "
+    "directory or port is in use; 4 damaged data; 5 this node's state differs from the others'."
+)
+
+
+class LazyCommand(click.Command):
+    """Stands for a command until it runs, so that only its own module is imported. It may run in a node's pod."""
+
+    def __init__(self, name: str, location: str, summary: str) -> None:
+        super().__init__(name, short_help=summary)
+        self._location = location
+
+    def load(self) -> click.Command:
+        command: click.Command = pkgutil.resolve_name(f"slimjobs.deploy.{self._location}")
+        return command
+
+    def make_context(self, *arguments: Any, **options: Any) -> click.Context:
+        return self.load().make_context(*arguments, **options)
+
+
+SECTIONS: Final = {
+    "Jobs": [
+        LazyCommand("run", "cli.runs:run_job", "Trigger a job."),
+        LazyCommand("list", "cli.runs:list_command", "List the current runs of a job, or all definitions."),
+        LazyCommand("show", "cli.runs:show_run", "Show the status and events of a run."),
+        LazyCommand("logs", "cli.runs:show_output", "Print the output of a run."),
+        LazyCommand("delete", "cli.runs:delete_run", "Delete a run, and stop it if it is running."),
+        LazyCommand("schedule", "cli.schedules:schedules", "List, add, change and audit schedules."),
+    ],
+    "History": [
+        LazyCommand("explain", "cli.replay:explain", "Show what happened to a run, and what it waited for."),
+        LazyCommand("events", "cli.events:print_events", "Print or follow the events of the service."),
+        LazyCommand("replay", "cli.replay:replay", "Show runs and definitions as they were at an earlier time."),
+        LazyCommand("log", "cli.log:log_group", "Print or verify the event log of a data directory."),
+    ],
+    "Operations": [
+        LazyCommand("serve", "cli.nodes:serve", "Run a node."),
+        LazyCommand("runner", "cli.nodes:runner", "Run the job processes for several nodes."),
+        LazyCommand("cluster", "cli.cluster:cluster", "Inspect and change a cluster."),
+        LazyCommand("check", "cli.check:check_configuration", "Check a jobs configuration."),
+        LazyCommand("backup", "cli.backups:back_up", "Back up schedules."),
+        LazyCommand("restore", "cli.backups:restore_backup", "Restore schedules from a backup."),
+    ],
+    "Other commands": [
+        LazyCommand("demo", "demo.main:demonstrate", "Run three nodes and kill the leader: no run is lost."),
+        LazyCommand("bench", "demo.bench:measure", "Measure how fast this machine accepts triggers."),
+        LazyCommand("completion", "cli.main:completion", "Print the completion script for a shell."),
+    ],
+}
+
+
+class _SectionedGroup(click.Group):
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        width = max(map(len, self.commands))
+        for title, commands in SECTIONS.items():
+            with formatter.section(title):
+                formatter.write_dl([(f"{each.name:{width}}", each.get_short_help_str()) for each in commands])
+
+
+@click.group(
+    cls=_SectionedGroup,
+    commands=[command for commands in SECTIONS.values() for command in commands],
+    epilog=EPILOG,
+    context_settings={"help_option_names": ["-h", "--help"], "max_content_width": 120},
+)
+@click.version_option(package_name="slimjobs", prog_name="slimjobs")
+def slimjobs() -> None:
+    """Jobs on Kubernetes or as plain processes: triggered by HTTP, queued, capped, and never lost."""
+
+
+@click.command()
+@click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
+def completion(shell: str) -> None:
+    """Print the completion script for a shell.
+
+    Use it as: eval "$(slimjobs completion bash)"
+    """
+    from click.shell_completion import get_completion_class
+
+    kind = get_completion_class(shell)
+    assert kind is not None, shell
+    click.echo(kind(slimjobs, {}, "slimjobs", "_SLIMJOBS_COMPLETE").source())
+
+
+def main() -> None:
+    """Run a command, report errors on stderr, and exit with the matching code."""
+    complete_streams()
+    sys.exit(_run())
+
+
+def _run() -> int:
+    if sys.platform != "linux":
+        tell(f"slimjobs: runs only on Linux, not on {sys.platform}")
+        return Exit.USAGE
+    try:
+        _invoke()
+    except Ended as ended:
+        if str(ended):
+            tell("\n".join(map(printable, f"slimjobs: {ended}".split("\n"))))
+        return ended.code
+    except click.ClickException as error:
+        said = io.StringIO()
+        error.show(said)
+        tell(said.getvalue().rstrip())
+        return Exit.USAGE
+    except (click.Abort, KeyboardInterrupt):
+        if sys.stderr.isatty():
+            tell("")  # ends the line on which the terminal has echoed ^C
+        return Exit.INTERRUPTED
+    except BrokenPipeError:  # the reader of stdout has closed it, as `head` does
+        discard_output()
+    except OSError as error:  # for example, stdout is a file on a full disk
+        discard_output()
+        tell(f"slimjobs: {error}")
+        return Exit.NO
+    return Exit.DONE
+
+
+# click's own `main` is used only for shell completion. At ctrl-C it writes an empty line to stderr, which may be a
+# stream of JSON messages, and it exits with 1 when the reader of stdout leaves.
+def _invoke() -> None:
+    if os.environ.get("_SLIMJOBS_COMPLETE"):
+        slimjobs.main(prog_name="slimjobs")
+    with suppress(click.exceptions.Exit), slimjobs.make_context("slimjobs", sys.argv[1:]) as context:
+        slimjobs.invoke(context)

@@ -1,0 +1,73 @@
+"""`slimjobs serve` and `runner`. They import the server late, without the optional parts of its libraries."""
+
+from __future__ import annotations
+
+import sys
+from typing import Final
+
+import click
+
+from slimjobs.core.configuration.settings import SETTINGS
+from slimjobs.deploy.cli.options import FileName, settings_of
+from slimjobs.http.lean_imports import import_web_framework
+
+_UNUSED: Final = frozenset({"rich", "greenlet"})
+"""What structlog imports if it is installed, for coloured tracebacks (3 MiB) and thread-local contexts (1 MiB)."""
+
+
+# An entry of None in `sys.modules` makes Python report a module as missing (language reference, "The module cache").
+def import_structlog() -> None:
+    """Import structlog without what is not used here. Commands that print tables can still import rich later."""
+    hidden = _UNUSED - sys.modules.keys()
+    for name in hidden:
+        sys.modules[name] = None  # type: ignore[assignment]  # typeshed knows of modules only
+    try:
+        import structlog  # noqa: F401
+    finally:
+        for name in hidden:
+            del sys.modules[name]
+
+
+def _flags(*fields: str) -> list[click.Parameter]:
+    """A flag for each of these settings, or for all. The command gets their values as arguments, by field."""
+    return [
+        click.Option([each.flag, each.field], metavar=each.key, help=f"{each.meaning} [{each.default_text}]")
+        for each in SETTINGS
+        if not fields or each.field in fields
+    ]
+
+
+@click.command(params=_flags())
+@click.argument("file", required=False, type=FileName())
+def serve(file: str | None, **flags: str | None) -> None:
+    """Run one node until SIGTERM or ctrl-C.
+
+    FILE is the jobs configuration, as with --jobs-configuration-file. Every flag can also be set by the environment
+    variable shown beside it.
+    """
+    if file is not None:
+        if flags["jobs_configuration_file"] is not None:
+            raise click.UsageError("FILE and --jobs-configuration-file are the same setting: give only one.")
+        flags["jobs_configuration_file"] = file
+    import_structlog()
+    import_web_framework()
+    from slimjobs.deploy.server.serve import serve_until_stopped
+
+    serve_until_stopped(settings_of(flags))
+
+
+@click.command(
+    params=_flags(
+        "runner", "directory", "max_output_bytes", "backoff_seconds", "grace_seconds", "log_level", "log_format"
+    ),
+)
+def runner(**flags: str | None) -> None:
+    """Run the job processes for several nodes.
+
+    Runs until SIGTERM or ctrl-C. The nodes connect to it at SlimFaas__Runner. Anyone who can connect can execute
+    programs as the runner's user: prefer unix:PATH, which only that user can open.
+    """
+    import_structlog()
+    from slimjobs.deploy.server.runner import run_until_stopped
+
+    run_until_stopped(settings_of(flags, is_node=False))

@@ -1,0 +1,363 @@
+"""The client commands for runs: trigger, list, show, follow and delete."""
+
+from __future__ import annotations
+
+import json
+import shlex
+import sys
+import textwrap
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import UTC, datetime
+from typing import Any, Final
+
+import click
+
+from slimjobs.core.configuration.nearest import nearest
+from slimjobs.deploy.cli.client import AWAY, Client, Foreign, Lost, Refused, Unreachable, pause_while_away, quoted
+from slimjobs.deploy.cli.json_stream import JsonReader, print_array, print_pieces
+from slimjobs.deploy.cli.options import takes_url, takes_url_alone
+from slimjobs.deploy.cli.tables import print_line, print_table
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.streams import discard_output, printable, tell
+
+FINAL: Final = frozenset({"Succeeded", "Failed"})
+WAIT_SECONDS: Final = 20
+WHAT_CHARACTERS: Final = 500
+"""How much is shown of a run's image and command. `--json` shows all of it."""
+
+RUN_COLUMNS: Final = {
+    "ID": 16,
+    "STATUS": len("ImagePullBackOff"),
+    "POSITION": 0,
+    "QUEUED": 19,
+    "STARTED": 19,
+    "FINISHED": 19,
+    "ATTEMPTS": 0,
+    "REASON": 0,
+}
+"""Each with the width that it gets in a long list, whose first rows are queued runs with mostly empty cells."""
+
+STATUS_DEPTH: Final = 4
+"""How deep runs and schedules are nested in the status: its definitions, one of them, its list, an element."""
+
+Row = Mapping[str, Any]
+
+
+@click.command("run", context_settings={"ignore_unknown_options": True})
+@click.argument("name")
+@click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
+@click.option(
+    "--wait", is_flag=True, help="Wait for the run to end, even if the service restarts; exit 1 if it failed."
+)
+@click.option("--logs", is_flag=True, help="Follow the run's output until it ends.")
+@click.option("--key", help="An Idempotency-Key: repeating the command with the same key starts no second run.")
+@takes_url
+def run_job(
+    url: str, name: str, arguments: Sequence[str], *, wait: bool, logs: bool, key: str | None, as_json: bool
+) -> None:
+    """Trigger the job NAME. ARGS, if given, replace its default arguments.
+
+    Unknown options are passed on as ARGS, and so is everything after `--`.
+    """
+    if logs and as_json:
+        raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
+    client = Client(url)
+    body = {"Args": list(arguments)} if arguments else {}
+    headers = {"Idempotency-Key": key} if key is not None else {}
+    run_id = client.request("POST", f"/job/{quoted(name)}", body, headers).body["Id"]
+    if not wait and not logs:
+        click.echo(json.dumps({"Id": run_id}) if as_json else f"{name}/{run_id}")
+        return
+    tell(f"{name}/{run_id} was accepted")
+    try:
+        detail = _until_ended(client, name, run_id, logs=logs)
+    except KeyboardInterrupt:
+        told = f"{name}/{run_id} continues; `slimjobs delete {name}/{run_id}` stops it"
+        raise Ended(Exit.INTERRUPTED, told) from None
+    if as_json:
+        click.echo(json.dumps(detail))
+    elif not logs:
+        click.echo(f"{name}/{run_id} {_outcome(detail)}")
+    if detail["Status"] != "Succeeded":
+        if logs or as_json:
+            raise Ended(Exit.NO, f"{name}/{run_id} {_outcome(detail)}")
+        raise Ended(Exit.NO, *([f"see `slimjobs logs {name}/{run_id}`"] if detail["Attempts"] else []))
+    if logs:
+        tell(f"{name}/{run_id} {_outcome(detail)}")
+
+
+def _outcome(detail: Row) -> str:
+    """The status, and for a failed run the reason."""
+    failures = [event["Detail"] for event in detail["Events"] if event["Type"] == "RunFailed"]
+    reason = failures[-1] if failures else detail["Reason"]
+    return printable(f"{detail['Status'].lower()}{f': {reason}' if reason else ''}")
+
+
+def _until_ended(client: Client, name: str, run_id: str, *, logs: bool) -> Row:
+    """Wait for an accepted run to end, and return its last state. With `logs`, show its output meanwhile."""
+    if logs:
+        try:
+            _follow_output(client, name, run_id)
+        except BrokenPipeError:  # nobody reads the output any more, but the exit code still depends on the run
+            discard_output()
+    return _wait_for_end(client, name, run_id)
+
+
+def _wait_for_end(client: Client, name: str, run_id: str) -> Row:
+    path = f"/job/{quoted(name)}/{run_id}"
+    detail = _detail(client, path)
+    while detail["Status"] not in FINAL:
+        tell(f"{name}/{run_id} is {_where(detail)}")
+        detail = _detail(client, f"{path}?wait={WAIT_SECONDS}")
+    return detail
+
+
+def _detail(client: Client, path: str) -> Row:
+    """The state of an accepted run, as soon as a node answers."""
+    while True:
+        try:
+            detail: Row = client.request("GET", path).body
+            return detail
+        except (Lost, Unreachable, Refused, Foreign) as gone:
+            pause_while_away(gone)
+
+
+def _where(detail: Row) -> str:
+    """The status of a run; while it waits, with the reason."""
+    position = detail["PositionInQueue"]
+    where = f"queued, number {position}" if position > 0 else detail["Status"].lower()
+    return printable(f"{where}: {detail['Why'][0]['Detail']}") if detail["Why"] else where
+
+
+# Every attempt has its own output, so there is none before the first attempt.
+def _follow_output(client: Client, name: str, run_id: str) -> None:
+    path, attempt = f"/job/{quoted(name)}/{run_id}", 1
+    detail = _detail(client, path)
+    while True:
+        if detail["Attempts"] >= attempt:
+            _write_out(_whole_output(client, path, attempt))
+            attempt += 1
+            detail = _detail(client, path)
+        elif detail["Status"] in FINAL:
+            return
+        else:
+            tell(f"{name}/{run_id} is {_where(detail)}")
+            detail = _detail(client, f"{path}?wait={WAIT_SECONDS}")
+
+
+def _whole_output(client: Client, path: str, attempt: int) -> Iterator[bytes]:
+    """The output of an attempt, each byte once, even if it has to be requested again from the beginning.
+
+    Says so on stderr if the output is incomplete or unavailable.
+    """
+    given, is_over = 0, False
+    while True:
+        position = 0
+        try:
+            for block in client.stream(f"{path}/logs?follow=true&attempt={attempt}"):
+                yield block[max(0, given - position) :]
+                position += len(block)
+                given = max(given, position)
+            if position < given:
+                rest = f"slimjobs logs {path.removeprefix('/job/')}"
+                tell(f"slimjobs: part of this output was skipped here; `{rest}` shows what was kept")
+            return
+        except (Lost, Unreachable, Foreign) as gone:
+            pause_while_away(gone)
+        except Refused as refused:
+            if refused.status not in AWAY or is_over:
+                tell(f"slimjobs: the output of attempt {attempt} is not available: {refused}")
+                return
+            pause_while_away(refused)
+            detail = _detail(client, path)
+            is_over = detail["Status"] in FINAL or detail["Attempts"] > attempt
+
+
+def _write_out(blocks: Iterable[bytes]) -> None:
+    for block in blocks:
+        sys.stdout.buffer.write(block)
+        sys.stdout.buffer.flush()
+
+
+@click.command("list")
+@click.argument("name", required=False)
+@click.option("--status", help="Only runs with this status.")
+@takes_url
+def list_command(name: str | None, status: str | None, url: str, as_json: bool) -> None:
+    """List the runs of the job NAME, or all definitions."""
+    if name is None and status is not None:
+        raise click.UsageError(f"--status needs a job name: slimjobs list NAME --status {status}")
+    if name is None:
+        list_definitions(url, as_json)
+    else:
+        list_runs(url, name, status, as_json)
+
+
+def list_runs(url: str, name: str, status: str | None, as_json: bool) -> None:
+    """List all runs of a job, page by page."""
+    client = Client(url)
+    rows = _pages(client, f"/job/{quoted(name)}" + (f"?status={quoted(status)}" if status else ""))
+    if as_json:
+        print_array(rows)
+    elif not print_runs(name, rows, "" if status is None else f" with the status {status}"):
+        with client.read_json("/jobs/status") as reader:
+            defined = {each["Name"] for each in _definitions(reader, [])}
+        if name.lower() in defined:
+            tell(f"slimjobs: ended runs leave the list after a while; `slimjobs events --job {name}` still shows them")
+        elif (meant := nearest(name, defined)) is not None:
+            tell(f"slimjobs: '{name}' is not defined; did you mean '{meant}'?")
+
+
+# A page is read whole before it is printed, so that a slow reader of stdout keeps no connection open.
+def _pages(client: Client, path: str | None) -> Iterator[Row]:
+    while path is not None:
+        page = client.request("GET", path)
+        path = _next_page(page.headers)
+        yield from page.body
+        del page
+
+
+def print_runs(name: str, rows: Iterable[Row], which: str = "") -> bool:
+    """Print these runs of a job as a table; False if there are none. `which` describes the selection."""
+    return print_table([*RUN_COLUMNS], map(_columns, rows), f"no runs of '{name}'{which}", [*RUN_COLUMNS.values()])
+
+
+def _next_page(headers: Mapping[str, str]) -> str | None:
+    link = next((value for key, value in headers.items() if key.lower() == "link"), "")
+    return link[link.index("<") + 1 : link.index(">")] if 'rel="next"' in link else None
+
+
+def _columns(row: Row) -> tuple[str, ...]:
+    position = str(row["PositionInQueue"]) if row["PositionInQueue"] > 0 else ""
+    times = (row["InQueueTimestamp"], row["StartTimestamp"], row["FinishTimestamp"])
+    attempts = str(row["Attempts"] or "")
+    return (row["Id"], row["Status"], position, *map(local_time, times), attempts, row["Reason"])
+
+
+def local_time(at_ms: int) -> str:
+    """The local time, with the date unless it is today."""
+    if at_ms < 0:
+        return ""
+    at = datetime.fromtimestamp(at_ms / 1000, UTC).astimezone()
+    is_today = at.date() == datetime.now(UTC).astimezone().date()
+    return at.strftime("%H:%M:%S" if is_today else "%Y-%m-%d %H:%M:%S")
+
+
+def list_definitions(url: str, as_json: bool) -> None:
+    """List all definitions, with how many runs wait and are active."""
+    with Client(url).read_json("/jobs/status") as reader:
+        print_status(reader, as_json)
+
+
+def print_status(reader: JsonReader, as_json: bool) -> None:
+    """Print every definition of the status that the reader has, a line each."""
+    if as_json:
+        print_pieces(reader.pieces(STATUS_DEPTH))
+        return
+    problems: list[str] = []
+    rows = (
+        (
+            each["Name"],
+            str(each["Queued"]),
+            f"{each['Occupied']} of {each['NumberParallelJob']}",
+            each["Visibility"],
+            f"{ended['Status']} {local_time(ended['FinishTimestamp'])}" if (ended := each.get("LastEnded")) else "",
+        )
+        for each in _definitions(reader, problems)
+    )
+    print_table(("NAME", "QUEUED", "SLOTS HELD", "VISIBILITY", "LAST ENDED"), rows, nothing="no definitions")
+    for problem in problems:
+        tell(printable(problem))
+
+
+def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
+    """The definitions of a status, without their schedules. Its problems are added to `problems`."""
+    for key in reader.members():
+        if key == "Definitions":
+            for _ in reader.elements():
+                definition = {}
+                for field in reader.members():
+                    if field == "Schedules":
+                        reader.skip()
+                    else:
+                        definition[field] = reader.value()
+                yield definition
+        elif key == "Problems":
+            problems += reader.value()
+        else:
+            reader.skip()
+
+
+@click.command("show")
+@click.argument("run", metavar="NAME/ID")
+@takes_url
+def show_run(url: str, run: str, as_json: bool) -> None:
+    """Show one run: status, events, and why it is waiting."""
+    name, run_id = _name_and_id(run)
+    print_run(Client(url).request("GET", f"/job/{name}/{run_id}").body, as_json)
+
+
+def print_run(detail: Row, as_json: bool) -> None:
+    """Print everything about a run."""
+    if as_json:
+        click.echo(json.dumps(detail))
+        return
+    print_line(f"{detail['Name']}  {_outcome(detail)}")
+    definition = detail["Definition"]
+    what = " ".join(filter(None, (definition["Image"], shlex.join((*definition["Command"], *definition["Args"])))))
+    print_line(f"  {textwrap.shorten(what, WHAT_CHARACTERS, placeholder=' ...')}")
+    for why in detail["Why"]:
+        print_line(f"  waiting ({why['Kind']}): {why['Detail']} {' '.join(why['Ids'])}".rstrip())
+    for event in detail["Events"]:
+        print_line(f"  {local_time(event['At'])}  {event['Type']}  {event['Detail']}".rstrip())
+
+
+@click.command("logs")
+@click.argument("run", metavar="NAME/ID")
+@click.option("--follow", "-f", is_flag=True, help="Follow the output until the attempt ends.")
+@click.option("--tail", type=click.IntRange(min=0), help="Only the last lines.")
+@click.option("--attempt", type=click.IntRange(min=1), help="Number of the attempt [the latest].")
+@takes_url_alone
+def show_output(url: str, run: str, *, follow: bool, tail: int | None, attempt: int | None) -> None:
+    """Write the output of a run to stdout, byte for byte."""
+    name, run_id = _name_and_id(run)
+    client, path = Client(url), f"/job/{name}/{run_id}"
+    asked = {"follow": "true" if follow else None, "tail": tail, "attempt": attempt}
+    query = "&".join(f"{key}={value}" for key, value in asked.items() if value is not None)
+    if follow:
+        detail = client.request("GET", path).body
+        while detail["Attempts"] < (attempt or 1) and detail["Status"] not in FINAL:
+            tell(f"{run} is {_where(detail)}")
+            detail = client.request("GET", f"{path}?wait={WAIT_SECONDS}").body
+    _write_out(client.stream(f"{path}/logs?{query}"))
+
+
+@click.command("delete")
+@click.argument("run", metavar="NAME/ID")
+@takes_url
+def delete_run(url: str, run: str, as_json: bool) -> None:
+    """Delete a run, whatever its state.
+
+    A queued run never starts; a running one is stopped.
+    """
+    name, run_id = _name_and_id(run)
+    answer = Client(url).request("DELETE", f"/job/{name}/{run_id}")
+    if as_json:
+        click.echo(json.dumps({"Id": run_id, "Certain": answer.status == 200}))
+    elif answer.status == 200:
+        click.echo(f"{run} is deleted")
+    else:
+        tell(f"{run} will be deleted; the orchestrator has not confirmed it yet")
+
+
+def _name_and_id(run: str) -> tuple[str, str]:
+    name, run_id = name_and_id(run)
+    return quoted(name), quoted(run_id)
+
+
+def name_and_id(text: str, what: str = "run", listed: str = "list") -> tuple[str, str]:
+    """Split NAME/ID. `what` is the kind of thing it names, and `listed` the command that lists them. Raises `Ended`."""
+    name, slash, its_id = text.strip("/").partition("/")
+    if not slash or not name or not its_id or "/" in its_id:
+        raise Ended(Exit.USAGE, f"'{text}' is not NAME/ID; 'slimjobs {listed} NAME' shows the ids")
+    return name, its_id

@@ -1,0 +1,159 @@
+"""`slimjobs schedule`: lists, changes and audits schedules."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final
+
+import click
+
+from slimjobs.deploy.cli.client import Client, quoted
+from slimjobs.deploy.cli.json_stream import JsonReader, print_array
+from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, takes_directory, takes_url
+from slimjobs.deploy.cli.runs import Row, name_and_id
+from slimjobs.deploy.cli.tables import print_table
+
+COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS")
+ACTIONS: Final = {
+    "pause": ("POST", "/pause", "is paused"),
+    "resume": ("POST", "/resume", "is resumed"),
+    "remove": ("DELETE", "", "is removed"),
+}
+
+
+@click.group("schedule")
+def schedules() -> None:
+    """List, add, change and audit schedules."""
+
+
+@schedules.command("list")
+@click.argument("name", required=False)
+@takes_url
+def list_schedules(url: str, name: str | None, as_json: bool) -> None:
+    """List the schedules of the job NAME, or of all jobs.
+
+    Without NAME, shows at most 100 schedules of each definition.
+    """
+    with Client(url).read_json("/jobs/status" if name is None else f"/job-schedules/{quoted(name)}") as reader:
+        rows = _schedules_in_status(reader) if name is None else reader.values()
+        if as_json:
+            print_array(rows)
+        else:
+            print_table(COLUMNS, map(_columns, rows), "no schedules" if name is None else f"no schedules of '{name}'")
+
+
+def _schedules_in_status(reader: JsonReader) -> Iterator[Row]:
+    for _ in reader.member("Definitions"):
+        for _ in reader.elements():
+            for _ in reader.member("Schedules"):
+                yield from reader.values()
+
+
+def _columns(row: Row) -> tuple[str, ...]:
+    when = row["Schedule"] if row["TimeZone"] == "UTC" else f"{row['Schedule']} {row['TimeZone']}"
+    following = "paused" if row["Paused"] else _moment(row["NextExecutionTimestamp"])
+    last = _moment(row["LastExecutionTimestamp"])
+    return f"{row['Name']}/{row['Id']}", when, following, last, row["Source"], " ".join(row["Args"] or ())
+
+
+def _moment(at_ms: int) -> str:
+    return "" if at_ms < 0 else datetime.fromtimestamp(at_ms / 1000, UTC).astimezone().strftime("%Y-%m-%d %H:%M:%S")
+
+
+# Unlike with `run`, unknown options are errors, not arguments of the job: nobody would be watching when it fires.
+@schedules.command("add")
+@click.argument("name")
+@click.argument("expression")
+@click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
+@click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC].")
+@click.option("--key", help="An Idempotency-Key: repeating the command with the same key adds no second schedule.")
+@takes_url
+def add_schedule(
+    url: str,
+    name: str,
+    expression: str,
+    arguments: Sequence[str],
+    *,
+    time_zone: str | None,
+    key: str | None,
+    as_json: bool,
+) -> None:
+    """Trigger the job NAME on a schedule.
+
+    EXPRESSION is a cron expression, such as '30 6 * * MON-FRI'. ARGS replace the job's default arguments; put `--`
+    before any that begin with '-'.
+    """
+    body: dict[str, object] = {"Schedule": expression}
+    if arguments:
+        body["Args"] = list(arguments)
+    if time_zone is not None:
+        body["TimeZone"] = time_zone
+    headers = {"Idempotency-Key": key} if key is not None else {}
+    made = Client(url).request("POST", f"/job-schedules/{quoted(name)}", body, headers).body
+    click.echo(json.dumps(made) if as_json else f"{name}/{made['Id']}")
+
+
+def _name_and_id(schedule: str) -> tuple[str, str]:
+    return name_and_id(schedule, "schedule", "schedule list")
+
+
+def change_schedule(url: str, schedule: str, deed: str, as_json: bool) -> None:
+    """Pause, resume or remove a schedule (see `ACTIONS`)."""
+    name, schedule_id = _name_and_id(schedule)
+    method, what, said = ACTIONS[deed]
+    Client(url).request(method, f"/job-schedules/{quoted(name)}/{quoted(schedule_id)}{what}")
+    click.echo(json.dumps({"Id": schedule_id}) if as_json else f"{schedule} {said}")
+
+
+@schedules.command("run")
+@click.argument("schedule", metavar="NAME/ID")
+@takes_url
+def run_schedule(url: str, schedule: str, as_json: bool) -> None:
+    """Trigger a schedule's run now, in addition to its regular times."""
+    name, schedule_id = _name_and_id(schedule)
+    made = Client(url).request("POST", f"/job-schedules/{quoted(name)}/{quoted(schedule_id)}/run").body
+    click.echo(json.dumps(made) if as_json else f"{name}/{made['Id']}")
+
+
+@schedules.command("pause")
+@click.argument("schedule", metavar="NAME/ID")
+@takes_url
+def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
+    """Pause a schedule: it skips its runs until resumed."""
+    change_schedule(url, schedule, "pause", as_json)
+
+
+@schedules.command("resume")
+@click.argument("schedule", metavar="NAME/ID")
+@takes_url
+def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
+    """Resume a paused schedule from now on."""
+    change_schedule(url, schedule, "resume", as_json)
+
+
+@schedules.command("remove")
+@click.argument("schedule", metavar="NAME/ID")
+@takes_url
+def schedule_remove(schedule: str, url: str, as_json: bool) -> None:
+    """Remove a schedule that was added with `add` or over HTTP."""
+    change_schedule(url, schedule, "remove", as_json)
+
+
+@schedules.command("audit")
+@click.option(
+    "--from", "first", type=TimeParameter(), default=0, help="Start of the period [the beginning of the log]."
+)
+@click.option("--to", "last", type=TimeParameter(), default=MAX_MS, help="End of the period [the end of the log].")
+@click.option("--job", help="Only the schedules of this job.")
+@takes_directory
+def schedule_audit(first: int, last: int, job: str | None, directory: Path, as_json: bool) -> None:
+    """List every time at which a schedule was due, and the outcome.
+
+    Exits with 1 if one is unaccounted for. Reads only the event log of a data directory; its node may be running.
+    """
+    from slimjobs.deploy.cli.audit import audit
+
+    audit(directory, first, last, job, as_json)

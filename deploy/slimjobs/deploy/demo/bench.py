@@ -1,0 +1,194 @@
+"""`slimjobs bench`: measures the speed on this machine and disk, with three temporary nodes."""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import random
+import shutil
+import signal
+import tempfile
+import time
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
+from pathlib import Path
+from typing import Final
+
+import click
+import msgspec
+import trio
+
+from slimjobs.deploy.cli.tables import print_table
+from slimjobs.deploy.demo.local_cluster import NODES, Place, failure, ports_of_nodes, running
+from slimjobs.deploy.demo.measurements import Measured, fdatasyncs, load, measured
+from slimjobs.deploy.demo.node_client import ask, in_thread, leader_of
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.server.process import failures_as_exit_codes
+from slimjobs.deploy.streams import tell
+
+PREFIX: Final = "slimjobs-bench-"
+CALLERS: Final = (1, 64)
+DISK_SECONDS: Final = 2.0
+SLOW_DISK_MS: Final = 10.0
+NO_DISK_MS: Final = 0.01
+COLUMNS: Final = ("", "A SECOND", "P50", "P99", "P50 IN FDATASYNCS")
+
+END_SECONDS: Final = 10.0
+"""How long to wait for the exit of a node that closed a connection, since that says why. The node may also live on."""
+
+PORTS: Final = range(20_000, 32_000)
+"""Far from the default ports, so that no client of a real service finds these nodes, and below the ephemeral ones."""
+
+# These nodes have no runner, so nothing that they accept can ever start.
+JOB: Final = "bench"
+JOBS: Final = {"Configurations": {JOB: {"Command": ["/bin/true"]}}}
+SETTINGS: Final = {"SlimFaas__MaxQueuedJobs": "100000000", "SlimFaas__MaxQueuedBytes": "64Gi"}
+
+
+@click.command("bench")
+@click.option(
+    "--directory",
+    type=click.Path(exists=True, file_okay=False, writable=True, path_type=Path),
+    default=".",
+    show_default=True,
+    help="A directory on the disk to measure.",
+)
+@click.option(
+    "--seconds",
+    type=click.IntRange(1, 60),
+    default=5,
+    show_default=True,
+    help="Duration of each measurement: with 1 caller, then with 64.",
+)
+@click.option("--json", "as_json", is_flag=True, help="One JSON object on stdout.")
+def measure(directory: Path, seconds: int, as_json: bool) -> None:
+    """Measure how fast this machine accepts triggers.
+
+    Starts three temporary nodes, which accept runs but start none, and removes them afterwards.
+    """
+    with failures_as_exit_codes({OSError: Exit.NO}):
+        disk, triggers = trio.run(_measure, directory, seconds)
+    show(disk, triggers, as_json)
+
+
+def show(disk: Measured, triggers: Mapping[int, Measured], as_json: bool) -> None:
+    """Show the results; `triggers` by the number of callers."""
+    if as_json:
+        rows = [{"Callers": callers, **msgspec.to_builtins(each)} for callers, each in triggers.items()]
+        click.echo(json.dumps({"Fdatasync": msgspec.to_builtins(disk), "Triggers": rows}))
+        return
+    shown = {f"accepted triggers, {_callers(callers)}": each for callers, each in triggers.items()}
+    print_table(COLUMNS, [_row(what, each, disk) for what, each in {"fdatasync": disk, **shown}.items()], nothing="")
+    click.echo(_meaning(disk))
+
+
+def _callers(count: int) -> str:
+    return "1 caller" if count == 1 else f"{count} callers"
+
+
+def _row(what: str, each: Measured, disk: Measured) -> tuple[str, ...]:
+    times = f"{each.p50_ms / disk.p50_ms:.1f}"
+    return what, f"{each.per_second:,.0f}", f"{each.p50_ms:.2f} ms", f"{each.p99_ms:.2f} ms", times
+
+
+def _meaning(disk: Measured) -> str:
+    if disk.p50_ms < NO_DISK_MS:
+        return "This directory is not on a disk, since fdatasync takes no time: choose another with --directory."
+    if disk.p50_ms > SLOW_DISK_MS:
+        return "The disk is the bottleneck: every answer waits for an fdatasync, which should take a few ms at most."
+    count = len(os.sched_getaffinity(0))
+    return f"Every answer waits for an fdatasync; the rest is CPU time: the three nodes share {count} CPUs."
+
+
+async def _measure(directory: Path, seconds: int) -> tuple[Measured, Mapping[int, Measured]]:
+    async with _ending_on_signal():
+        with _folder_in(directory) as folder:
+            tell("measuring fdatasync ...")
+            disk = await in_thread(_measure_disk, folder)
+            http_ports = await ports_of_nodes(random.choice(PORTS))
+            place = Place(folder, http_ports, await ports_of_nodes(max(http_ports.values()) + 1), JOBS, SETTINGS)
+            async with _nodes(place):
+                return disk, await _measure_triggers(place, seconds)
+
+
+@contextmanager
+def _folder_in(directory: Path) -> Iterator[Path]:
+    """A folder of this directory, while the block runs. Those that killed benches have left there are removed first."""
+    with ExitStack() as stack:
+        with _locked(directory):  # nobody finds a folder that is not locked yet
+            for left in directory.glob(f"{PREFIX}*"):
+                with suppress(OSError), _locked(left, fcntl.LOCK_NB):
+                    shutil.rmtree(left)
+            folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=PREFIX, dir=directory)))
+            stack.enter_context(_locked(folder))
+        yield folder
+
+
+@contextmanager
+def _locked(directory: Path, flags: int = 0) -> Iterator[None]:
+    """Hold the lock of a directory, which ends with this process at the latest."""
+    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | flags)
+        yield
+    finally:
+        os.close(descriptor)
+
+
+@asynccontextmanager
+async def _ending_on_signal() -> AsyncIterator[None]:
+    """End the block at ctrl-C or SIGTERM, wherever it is."""
+    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(_end_at_first, signals)
+            yield
+            nursery.cancel_scope.cancel()
+
+
+async def _end_at_first(signals: AsyncIterator[int]) -> None:
+    async for _ in signals:
+        raise Ended(Exit.INTERRUPTED)
+
+
+def _measure_disk(directory: Path) -> Measured:
+    taken = list[float]()
+    until = time.monotonic() + DISK_SECONDS
+    for each in fdatasyncs(directory):
+        taken.append(each)
+        if time.monotonic() > until:
+            break
+    return measured(taken, sum(taken))
+
+
+@asynccontextmanager
+async def _nodes(place: Place) -> AsyncIterator[None]:
+    """Run three nodes during the block. If one of them ends, so does the block."""
+    async with trio.open_nursery() as nursery:
+        for name in NODES:
+            nursery.start_soon(_live, place, name)
+        yield
+        nursery.cancel_scope.cancel()
+
+
+async def _live(place: Place, name: str) -> None:
+    async with running(place, name) as process:
+        code = await process.wait()
+    raise failure(place, name, code) if code > 0 else Ended(Exit.NO, f"{name} was killed from outside")
+
+
+async def _measure_triggers(place: Place, seconds: int) -> Mapping[int, Measured]:
+    """How fast the leader accepts triggers, by the number of callers."""
+    tell("starting three nodes ...")
+    for name in NODES:
+        await ask(place.url(name), "GET", "/ready")
+    port = place.http_ports[await leader_of(place.url())]
+    triggers = {}
+    for callers in CALLERS:
+        tell(f"{_callers(callers)}, {seconds} s ...")
+        try:
+            triggers[callers] = await in_thread(load, port, f"/job/{JOB}", b'{"Args":["42"]}', callers, seconds)
+        except OSError:
+            await trio.sleep(END_SECONDS)
+            raise
+    return triggers

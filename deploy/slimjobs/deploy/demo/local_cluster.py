@@ -1,0 +1,123 @@
+"""Three ordinary nodes on this machine: their directory, ports, generated settings and processes."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from collections.abc import AsyncIterator, Mapping, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Final
+
+import msgspec
+import trio
+
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.http.server import AddressUnavailable, listen
+
+NODES: Final = ("node-0", "node-1", "node-2")
+LOOPBACK: Final = "127.0.0.1"
+PORTS_TRIED: Final = 100
+SOCKET: Final = "runner.sock"
+PREFIXES: Final = ("slimfaas__", "slimdata__")
+
+
+class Place(msgspec.Struct, frozen=True):
+    """What the processes share: a working directory, ports by node, a jobs configuration, and special settings."""
+
+    directory: Path
+    http_ports: Mapping[str, int]
+    raft_ports: Mapping[str, int]
+    jobs: Mapping[str, object]
+    settings: Mapping[str, str]
+
+    def url(self, *names: str) -> str:
+        """The URLs of these nodes, or of all, as `Client` takes them."""
+        return ",".join(f"http://{LOOPBACK}:{self.http_ports[name]}" for name in names or NODES)
+
+    def log(self, name: str) -> Path:
+        """The file with the stderr of this process, including all its restarts."""
+        return self.directory / f"{name}.log"
+
+    def command(self, name: str) -> str:
+        """The `slimjobs` command that this process runs: `serve` for nodes, and otherwise its own name."""
+        return "serve" if name in NODES else name
+
+    # Paths are relative to the working directory, because the path of a Unix socket must be short.
+    def environment(self, name: str) -> dict[str, str]:
+        """The environment of this process. Slimjobs settings in our own environment are left out."""
+        ours = {key: value for key, value in os.environ.items() if not key.lower().startswith(PREFIXES)}
+        shared = {
+            "SlimFaas__Orchestrator": "Process",
+            "SlimFaas__Runner": f"unix:{SOCKET}",
+            "SlimFaas__LogFormat": "console",
+            "SlimData__Directory": name,
+        }
+        return ours | shared | dict(self.settings) | (self._of_a_node(name) if name in NODES else {})
+
+    def _of_a_node(self, name: str) -> dict[str, str]:
+        return {
+            "SlimFaas__HttpPort": str(self.http_ports[name]),
+            "SlimFaas__JobsConfiguration": json.dumps(self.jobs),
+            "SlimData__Name": name,
+            "SlimData__Peers": ",".join(f"{each}={LOOPBACK}:{port}" for each, port in self.raft_ports.items()),
+        }
+
+
+async def ports_of_nodes(first: int) -> Mapping[str, int]:
+    """The first free ports from `first` on, one for each node, by name. Raises `Ended`."""
+    return dict(zip(NODES, await free_ports(first, len(NODES)), strict=True))
+
+
+async def free_ports(first: int, count: int) -> list[int]:
+    """The first `count` ports from `first` on that nobody listens on. Raises `Ended`."""
+    last = min(first + PORTS_TRIED, 65535)
+    free: list[int] = []
+    for port in range(first, last + 1):
+        if await _is_free(port):
+            free.append(port)
+        if len(free) == count:
+            return free
+    raise Ended(Exit.TAKEN, f"fewer than {count} ports from {first} to {last} are free")
+
+
+async def _is_free(port: int) -> bool:
+    try:
+        listeners = await listen(LOOPBACK, port)
+    except AddressUnavailable:
+        return False
+    for listener in listeners:
+        await listener.aclose()
+    return True
+
+
+# It gets its own process group, because ctrl-C is for the command that started it, which then ends it in order.
+@asynccontextmanager
+async def running(place: Place, name: str, inherited: Sequence[int] = ()) -> AsyncIterator[trio.Process]:
+    """Run this process during the block, with `inherited` descriptors. However the block ends, so does the process."""
+    watchdog = [sys.executable, "-P", "-m", "slimjobs.deploy.demo.parent_watchdog", str(place.directory)]
+    with place.log(name).open("ab") as log:
+        process = await trio.lowlevel.open_process(
+            [*watchdog, place.command(name)],
+            env=place.environment(name),
+            stdin=subprocess.PIPE,
+            stdout=log,
+            stderr=log,
+            pass_fds=tuple(inherited),
+            process_group=0,
+        )
+    try:
+        yield process
+    finally:
+        process.kill()
+        with trio.CancelScope(shield=True):
+            await process.wait()
+
+
+def failure(place: Place, name: str, code: int) -> Ended:
+    """The reason why a process has ended, from the last line of its stderr."""
+    lines = place.log(name).read_text(errors="replace").splitlines()
+    words = lines[-1].removeprefix("slimjobs: ") if lines else "it ended without a message"
+    return Ended(Exit(code) if code in list(Exit) else Exit.NO, f"{name}: {words}")

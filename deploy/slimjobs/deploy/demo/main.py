@@ -1,0 +1,91 @@
+"""The main program of `slimjobs demo`: prepares the directory, starts the processes and runs the show.
+
+It may be killed at any moment and started again: it continues with all runs that were accepted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+import click
+import trio
+
+from slimjobs.core.configuration.settings import LogFormat, LogLevel
+from slimjobs.deploy.demo.configuration import stage_with_free_ports
+from slimjobs.deploy.demo.processes import open_children
+from slimjobs.deploy.demo.scenario import Show
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.server.directory import DirectoryUnusable, held
+from slimjobs.deploy.server.log_messages import configure_messages
+from slimjobs.deploy.server.process import failures_as_exit_codes, stop_on_signal
+from slimjobs.deploy.streams import tell
+from slimjobs.eventlog.storage.errors import DirectoryTaken
+
+EXITS: Final[Mapping[type[BaseException], Exit]] = {
+    DirectoryTaken: Exit.TAKEN,
+    DirectoryUnusable: Exit.USAGE,
+}
+
+
+@click.command("demo")
+@click.option(
+    "--exit-when-done", is_flag=True, help="Exit when all runs have ended, with 0 if everything went as expected."
+)
+@click.option(
+    "--directory",
+    type=click.Path(readable=False, path_type=Path),
+    metavar="DIRECTORY",
+    default="./data/demo",
+    show_default=True,
+    help="Directory for all data and logs of the demo.",
+)
+@click.option(
+    "--port",
+    type=click.IntRange(1, 65535),
+    default=5000,
+    show_default=True,
+    help="Use the first three free ports from this one on.",
+)
+def demonstrate(directory: Path, port: int, exit_when_done: bool) -> None:
+    """Run three nodes and kill the leader: no run is lost.
+
+    The nodes share a runner that executes fibonacci jobs as real processes.
+    """
+    configure_messages(LogLevel.WARNING, LogFormat.CONSOLE)
+    with failures_as_exit_codes(EXITS):
+        trio.run(_demonstrate, directory, port, exit_when_done)
+
+
+async def _demonstrate(directory: Path, port: int, exit_when_done: bool) -> None:
+    stop, begun = trio.Event(), trio.Event()
+    broken: list[str] = []
+    async with trio.open_nursery() as nursery:
+        await nursery.start(stop_on_signal, stop, begun)
+        async with held(directory) as lock_fd:
+            begun.set()
+            place = await stage_with_free_ports(directory, port)
+            async with open_children(place, lock_fd) as children:
+                broken += await _shown(Show(place, children), stop)
+                if not exit_when_done and not stop.is_set():
+                    tell("\nThe nodes keep running; press ctrl-C to stop them.")
+                    await stop.wait()
+        nursery.cancel_scope.cancel()
+    if broken and exit_when_done:
+        raise Ended(Exit.NO, *broken)
+
+
+async def _shown(show: Show, stop: trio.Event) -> list[str]:
+    """Run the show until it is over or stopped. Returns the promises that were broken."""
+    broken: list[str] = []
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(_cancel_at, stop, nursery.cancel_scope)
+        broken += await show.run()
+        nursery.cancel_scope.cancel()
+    return broken
+
+
+async def _cancel_at(event: trio.Event, scope: trio.CancelScope) -> None:
+    await event.wait()
+    scope.cancel()

@@ -1,0 +1,111 @@
+"""Measures the speed of a disk and of a node, for `slimjobs bench` and for the repository's own benchmarks."""
+
+from __future__ import annotations
+
+import json
+import os
+import selectors
+import socket
+import tempfile
+import time
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from slimjobs.deploy.cli.client import Refused
+
+WARM_UP_SECONDS: Final = 1.0
+FILE_BYTES: Final = 1 << 20
+WRITE_BYTES: Final = 256
+
+
+class Measured(msgspec.Struct, frozen=True, rename="pascal"):
+    """How often something was done per second, and the median and 99th percentile of its duration."""
+
+    per_second: float
+    p50_ms: float
+    p99_ms: float
+
+
+def measured(taken: Sequence[float], seconds: float) -> Measured:
+    """Summarise durations in seconds (at least one), of things done within `seconds`."""
+    ordered = sorted(taken)
+    p50, p99 = (1000 * ordered[len(ordered) * part // 100] for part in (50, 99))
+    return Measured(len(ordered) / seconds, p50, p99)
+
+
+# Writes like the log does, and never to the same place twice: the second time would be cheaper.
+def fdatasyncs(directory: Path) -> Iterator[float]:
+    """The duration in seconds of one fdatasync after the other, each after a small write into a preallocated file."""
+    with tempfile.TemporaryFile(dir=directory) as opened:
+        file = opened.fileno()
+        os.posix_fallocate(file, 0, FILE_BYTES)
+        os.fdatasync(file)
+        for offset in range(0, FILE_BYTES, WRITE_BYTES):
+            os.pwrite(file, b"x" * WRITE_BYTES, offset)
+            begun = time.perf_counter()
+            os.fdatasync(file)
+            yield time.perf_counter() - begun
+
+
+def post_request(path: str, body: bytes) -> bytes:
+    """The bytes of a POST on a keep-alive connection."""
+    return f"POST {path} HTTP/1.1\r\nhost: bench\r\ncontent-length: {len(body)}\r\n\r\n".encode() + body
+
+
+def load(port: int, path: str, body: bytes, callers: int, seconds: float) -> Measured:
+    """POST this body for `seconds` after a short warm-up, with `callers` loopback connections.
+
+    Each connection has one request at a time. Raises `Refused` for any answer but 202, `OSError` if a connection ends.
+    """
+    request = post_request(path, body)
+    begun = dict[socket.socket, float]()
+    with ExitStack() as stack:
+        selector = stack.enter_context(selectors.DefaultSelector())
+        for _ in range(callers):
+            connection = stack.enter_context(socket.create_connection(("127.0.0.1", port)))
+            selector.register(connection, selectors.EVENT_READ, connection)
+            begun[connection] = time.perf_counter()
+            connection.sendall(request)
+        _exchange(selector, request, begun, WARM_UP_SECONDS)
+        started = time.perf_counter()
+        taken = _exchange(selector, request, begun, seconds)
+        return measured(taken, time.perf_counter() - started)
+
+
+def _exchange(
+    selector: selectors.BaseSelector, request: bytes, begun: dict[socket.socket, float], seconds: float
+) -> list[float]:
+    """Send the next request after each answer, for `seconds` and at least one answer. Returns their durations."""
+    until = time.perf_counter() + seconds
+    taken = list[float]()
+    while time.perf_counter() < until or not taken:
+        for key, _ in selector.select(timeout=1.0):
+            connection: socket.socket = key.data
+            _read_answer(connection)
+            now = time.perf_counter()
+            taken.append(now - begun[connection])
+            begun[connection] = now
+            connection.sendall(request)
+    return taken
+
+
+def _read_answer(connection: socket.socket) -> None:
+    """Read one complete answer."""
+    received = b""
+    while not is_complete(received):
+        if not (more := connection.recv(65536)):
+            raise ConnectionResetError("the node closed a connection instead of answering")
+        received += more
+    if not received.startswith(b"HTTP/1.1 202 "):
+        raise Refused(int(received.split(maxsplit=2)[1]), json.loads(received.partition(b"\r\n\r\n")[2]))
+
+
+def is_complete(received: bytes) -> bool:
+    """Whether these bytes are a whole response with a Content-Length."""
+    head, _, body = received.partition(b"\r\n\r\n")
+    length = head.lower().partition(b"content-length:")[2].partition(b"\r\n")[0]
+    return length != b"" and len(body) >= int(length)

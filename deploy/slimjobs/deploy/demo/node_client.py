@@ -1,0 +1,61 @@
+"""Requests to the nodes: plain blocking HTTP in a thread, as any client would send them."""
+
+from __future__ import annotations
+
+import time
+import uuid
+from collections.abc import Callable
+from http import HTTPStatus
+from typing import Final, TypeVar, TypeVarTuple, Unpack
+
+import trio
+
+from slimjobs.deploy.cli.client import Client, Lost, Refused, Response, Unreachable
+
+PATIENCE_SECONDS: Final = 60.0
+LOOKED_AT_SECONDS: Final = 0.2
+PASSING: Final = frozenset({HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT})
+
+Args = TypeVarTuple("Args")
+Answered = TypeVar("Answered")
+
+
+async def ask(url: str, method: str, path: str, body: object = None) -> Response:
+    """The answer of the first node at these URLs that gives one. An idempotency key makes repetitions harmless."""
+    headers = {} if method == "GET" else {"Idempotency-Key": uuid.uuid4().hex}
+    return await _patiently(Client(url).request, method, path, body, headers)
+
+
+async def leader_of(url: str) -> str:
+    """The name of the leader, according to the first node at these URLs that answers."""
+    leader: str = (await ask(url, "GET", "/cluster")).body["Leader"]
+    return leader
+
+
+async def output(url: str, path: str) -> str:
+    """The complete output behind a path."""
+
+    def read() -> bytes:
+        return b"".join(Client(url).stream(path))
+
+    return (await _patiently(read)).decode(errors="replace").strip()
+
+
+async def _patiently(call: Callable[[Unpack[Args]], Answered], *arguments: *Args) -> Answered:
+    """The result of a call, which is repeated while no node can answer, or if the answering one was killed.
+
+    Raises `Client`'s other errors at once, and these after PATIENCE_SECONDS.
+    """
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while True:
+        try:
+            return await in_thread(call, *arguments)
+        except (Refused, Unreachable, Lost) as error:
+            if (isinstance(error, Refused) and error.status not in PASSING) or time.monotonic() >= deadline:
+                raise
+        await trio.sleep(LOOKED_AT_SECONDS)
+
+
+async def in_thread(call: Callable[[Unpack[Args]], Answered], *arguments: *Args) -> Answered:
+    """Run a blocking call in a thread. If the task is cancelled, the thread is abandoned."""
+    return await trio.to_thread.run_sync(call, *arguments, abandon_on_cancel=True)

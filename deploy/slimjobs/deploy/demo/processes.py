@@ -1,0 +1,114 @@
+"""The processes of a demonstration: starts, kills, restarts and stops them, and leaves none behind."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import Final
+
+import click
+import trio
+
+from slimjobs.deploy.demo.configuration import RUNNER
+from slimjobs.deploy.demo.local_cluster import NODES, Place, failure, running
+
+STOP_SECONDS: Final = 10.0
+"""Twice the time that a node needs at most."""
+
+
+class Child:
+    """A process that is started again whenever somebody ends it."""
+
+    def __init__(self, name: str, place: Place, lock_fd: int) -> None:
+        self.name = name
+        self._place = place
+        self._lock_fd = lock_fd
+        self._process: trio.Process | None = None
+        self._begun = trio.Event()
+        self._may_begin = trio.Event()
+        self._may_begin.set()
+        self._stopping = False
+        self._over = trio.Event()
+
+    @property
+    def pid(self) -> int:
+        """The id of the present process, or of the last one."""
+        assert self._process is not None
+        return self._process.pid
+
+    async def live(self) -> None:
+        """Keep a process running until `stop`. Raises `Ended` if one fails, with its exit code and last message."""
+        while not self._stopping:
+            async with self._running() as process:
+                code = await process.wait()
+            if code > 0:
+                raise failure(self._place, self.name, code)
+            await self._until_it_may_begin(process.pid)
+        self._over.set()
+
+    async def _until_it_may_begin(self, former_pid: int) -> None:
+        if self._may_begin.is_set() and not self._stopping:
+            click.echo(f"{self.name} (pid {former_pid}) was killed from outside; restarting it")
+        await self._may_begin.wait()
+
+    # Every process inherits the lock, so the directory stays locked until the last one has ended.
+    @asynccontextmanager
+    async def _running(self) -> AsyncIterator[trio.Process]:
+        async with running(self._place, self.name, (self._lock_fd,)) as process:
+            self._process = process
+            self._catch_up(process)
+            yield process
+
+    def _catch_up(self, process: trio.Process) -> None:
+        """Apply `stop` or `kill` to a new process if it was called before the process existed."""
+        if self._stopping:
+            process.terminate()
+        elif not self._may_begin.is_set():
+            process.kill()
+        else:
+            self._begun.set()
+
+    async def begun(self) -> None:
+        """Return once there is a process."""
+        await self._begun.wait()
+
+    def kill(self) -> None:
+        """End the process with SIGKILL. It stays dead until `revive`."""
+        assert self._process is not None
+        self._begun, self._may_begin = trio.Event(), trio.Event()
+        self._process.kill()
+
+    async def revive(self) -> None:
+        """Start it again."""
+        self._may_begin.set()
+        await self._begun.wait()
+
+    async def stop(self) -> None:
+        """End it with SIGTERM."""
+        assert self._process is not None
+        self._stopping = True
+        self._may_begin.set()
+        self._process.terminate()
+        await self._over.wait()
+
+
+@asynccontextmanager
+async def open_children(place: Place, lock_fd: int) -> AsyncIterator[dict[str, Child]]:
+    """Start all processes, by name; they may not be ready yet. However the block ends, so do they."""
+    children = {name: Child(name, place, lock_fd) for name in (RUNNER, *NODES)}
+    async with trio.open_nursery() as nursery:
+        for child in children.values():
+            nursery.start_soon(child.live)
+        for child in children.values():
+            await child.begun()
+        yield children
+        with trio.move_on_after(STOP_SECONDS):
+            await _stop(children)
+        nursery.cancel_scope.cancel()
+
+
+async def _stop(children: dict[str, Child]) -> None:
+    async with trio.open_nursery() as nursery:
+        for name in NODES:
+            nursery.start_soon(children[name].stop)
+    await children[RUNNER].stop()

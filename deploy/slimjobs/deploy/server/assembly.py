@@ -1,0 +1,298 @@
+"""Assembles a node from its parts in the order of their dependencies, and takes it apart in reverse.
+
+directory (lock) -> log and snapshot -> state -> machine -> disk thread -> runner -> node -> REST -> configuration
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import asynccontextmanager
+from functools import partial
+from importlib.metadata import version
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+import msgspec
+import structlog
+import trio
+
+from slimjobs.core.backups.folder import BackupFolder
+from slimjobs.core.configuration.settings import Orchestrator, Settings
+from slimjobs.core.configuration.source import ConfigurationSource
+from slimjobs.core.decide.decision import Limits
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.node.backing_up import back_up_forever, mark_in
+from slimjobs.core.node.clock import SystemClock
+from slimjobs.core.node.configuring import propose_forever
+from slimjobs.core.node.opening import Opened, open_machine
+from slimjobs.core.node.problem_log import log_problems_forever
+from slimjobs.core.node.program import Node
+from slimjobs.core.orchestrators.declared import Declaration, DeclaredServices
+from slimjobs.core.orchestrators.kubernetes.access import Access
+from slimjobs.core.orchestrators.ports import Insiders, NoInsiders, Surroundings
+from slimjobs.core.orchestrators.ports import Orchestrator as JobsOrchestrator
+from slimjobs.core.orchestrators.process import open_runner
+from slimjobs.core.orchestrators.shared import claim_runner, open_remote
+from slimjobs.deploy.local_token import write_local_token
+from slimjobs.deploy.server.directory import held, usable
+from slimjobs.deploy.server.peer_discovery import Pod
+from slimjobs.deploy.server.peering import expect_peers, is_one_of_several, listen_for_peers, peers_by_name, transport
+from slimjobs.deploy.server.process import allow_descriptors
+from slimjobs.deploy.server.runner import runner_settings
+from slimjobs.eventlog.histogram import Histogram
+from slimjobs.eventlog.storage.retention import Retention
+from slimjobs.eventlog.storage.store import StorageOptions
+from slimjobs.http.application import create_app
+from slimjobs.http.meters import Meters
+from slimjobs.http.server import listen, port_of, serve
+from slimjobs.http.surface import SurfaceSettings, surface_settings
+
+if TYPE_CHECKING:
+    from slimjobs.core.orchestrators.kubernetes.api import Api
+    from slimjobs.deploy.server.scaling import Siblings
+
+# The longest that the disk thread waits for the GIL while the event loop is busy. Python's default of 5 ms is many
+# times the duration of an fsync.
+SWITCH_INTERVAL_SECONDS: Final = 0.0005
+
+VOLUME_BYTES_PER_KEY: Final = 512
+"""Keys are never removed for space. At this rate, those in two snapshots take a quarter of a small volume."""
+
+DESCRIPTORS_KEPT: Final = 256
+"""For the log, the runner's jobs and their output, and connections that are being refused."""
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
+
+
+class Running(msgspec.Struct, frozen=True):
+    """A node that answers at `url`. `ready` is set once it can serve, as `/ready` says; `ended` at its end."""
+
+    url: str
+    ready: trio.Event
+    ended: trio.Event
+
+
+async def run_node(
+    settings: Settings,
+    source: ConfigurationSource,
+    stop: trio.Event,
+    access: Access | None = None,
+    pod: Pod | None = None,
+    in_pod: bool = False,
+    *,
+    task_status: trio.TaskStatus[Running] = trio.TASK_STATUS_IGNORED,
+) -> None:
+    """Run a node until `stop` is set. Then accept nothing more, finish what is in flight, and end within 5 s.
+
+    A node that is scaled away may take 8 s. The node answers as soon as it has read its log.
+
+    `access` leads to Kubernetes, for a node whose jobs run there; the API server may be away at times. `pod` is the
+    node's own pod if it belongs to a StatefulSet, which may be scaled. `in_pod` holds for any pod.
+
+    Raises `DirectoryUnusable`, `DirectoryTaken`, `Damage`, `AddressUnavailable` and similar errors if the node cannot
+    start, and `DiskFailed` if it cannot go on.
+    """
+    sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
+    listeners = await listen(settings.http_host, settings.http_port)
+    running = Running(_url(settings, port_of(listeners)), trio.Event(), trio.Event())
+    peer_listeners = await listen_for_peers(settings) if is_one_of_several(settings) or pod is not None else []
+    folder = None if settings.backup_directory is None else BackupFolder(settings.backup_directory)
+    declaration = Declaration(source.configuration.services if source.configuration is not None else {})
+    files = usable(settings.directory, settings.max_bytes)
+    for_machine = machine_settings(settings, files.volume().total)
+    async with (
+        open_machine(
+            files,
+            storage_options(settings),
+            for_machine,
+            one_of_several=is_one_of_several(settings),
+            backup=mark_in(folder),
+        ) as opened,
+        open_world(settings, opened, declaration, access) as world,
+        trio.open_nursery() as nursery,
+    ):
+        node = Node(opened.machine, opened.start_disk, world.orchestrator, SystemClock(), world.surroundings)
+        siblings = _siblings(pod, settings, world.api)
+        if peer_listeners:
+            watches_peers = pod is not None and pod.of.namespace == settings.namespace
+            way = transport(node, settings, world.insiders if watches_peers else None)
+            await nursery.start(way.run, peer_listeners)
+            if siblings is not None:
+                nursery.start_soon(siblings.follow, partial(expect_peers, node, way))
+        await nursery.start(node.run)
+        nursery.start_soon(propose_forever, node, source, declaration, settings.job_default_time_zone)
+        if folder is not None:
+            nursery.start_soon(back_up_forever, node, folder, settings.node_name, settings.backup_interval_seconds)
+        nursery.start_soon(log_problems_forever, node.problems)
+        nursery.start_soon(_say_ready, node, running)
+        surface = within_descriptors(surface_settings(settings, _local_token(settings) if in_pod else None))
+        task_status.started(running)
+        closing = trio.Event()
+        nursery.start_soon(_hand_over, node, settings, siblings, stop, closing)
+        volume = None if settings.max_bytes is None else opened.volume
+        meters = Meters(for_machine.limits, opened.syncs, world.calls, settings.directory, volume)
+        app = create_app(node, surface, closing, meters, world.insiders)
+        await serve(app, listeners, surface.connections, closing, meters)
+        nursery.cancel_scope.cancel()
+    running.ended.set()
+
+
+def _local_token(settings: Settings) -> str:
+    try:
+        return write_local_token(settings.directory)
+    except OSError as error:
+        _log.warning("cannot store the local token; commands in this pod count as external", reason=str(error))
+        return ""
+
+
+def _siblings(pod: Pod | None, settings: Settings, api: Api | None) -> Siblings | None:
+    if pod is None or api is None:
+        return None
+    # Imported only here, since a node that runs processes does not need it.
+    from slimjobs.deploy.server.scaling import Siblings
+
+    return Siblings(pod, settings, api)
+
+
+# A leader goes on serving until another node leads, and a voter that is scaled away until the others can decide without
+# it. So clients do not notice.
+async def _hand_over(
+    node: Node, settings: Settings, siblings: Siblings | None, stop: trio.Event, closing: trio.Event
+) -> None:
+    await stop.wait()
+    await node.hand_over(settings.election_milliseconds / 1000)
+    if siblings is not None:
+        await siblings.let_go(node)
+    closing.set()
+
+
+async def _say_ready(node: Node, running: Running) -> None:
+    await node.until_ready()
+    running.ready.set()
+
+
+def _url(settings: Settings, port: int) -> str:
+    host = settings.http_host or "127.0.0.1"
+    return f"http://{f'[{host}]' if ':' in host else host}:{port}"
+
+
+class World(NamedTuple):
+    """What runs a node's jobs, the services that these depend on, who is an internal caller, and the API server if
+    any."""
+
+    orchestrator: JobsOrchestrator
+    surroundings: Surroundings
+    insiders: Insiders
+    api: Api | None = None
+
+    @property
+    def calls(self) -> Mapping[tuple[str, str], Histogram]:
+        """Durations of calls to the API server."""
+        return {} if self.api is None else self.api.durations
+
+
+@asynccontextmanager
+async def open_kubernetes(
+    access: Access, namespace: str, installation: str, cluster: Callable[[], str]
+) -> AsyncIterator[World]:
+    """A namespace of the Kubernetes cluster that `access` leads to."""
+    # Imported only here: it takes 0.7 MiB, which a node that runs processes saves.
+    from slimjobs.core.orchestrators.kubernetes.api import open_api
+    from slimjobs.core.orchestrators.kubernetes.insiders import open_insiders
+    from slimjobs.core.orchestrators.kubernetes.jobs import open_jobs
+    from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
+    from slimjobs.core.orchestrators.kubernetes.surroundings import open_surroundings
+
+    async with (
+        open_api(access) as api,
+        open_jobs(api, namespace, lambda: Ownership(cluster(), installation)) as jobs,
+        open_surroundings(api, namespace) as around,
+        open_insiders(api, namespace) as insiders,
+    ):
+        yield World(jobs, around, insiders, api)
+
+
+@asynccontextmanager
+async def open_world(
+    settings: Settings, opened: Opened, declaration: Declaration, access: Access | None
+) -> AsyncIterator[World]:
+    """What runs the jobs: Kubernetes if there is access to it, else the shared runner, else the node's own.
+
+    The node's own runner locks its folder in the node's directory, so that no `slimjobs runner` can use that.
+    """
+    if access is not None:
+        async with open_kubernetes(
+            access, settings.namespace, settings.installation or "", lambda: opened.machine.state.cluster
+        ) as world:
+            yield world
+    elif settings.runner is not None:
+        with claim_runner(settings.runner, opened.incarnation):
+            async with open_remote(settings.runner) as remote:
+                yield World(remote, DeclaredServices(remote, declaration), NoInsiders())
+    else:
+        own = settings.directory / "runner"
+        async with (
+            held(own),
+            open_runner(own, runner_settings(settings), lock_fd=opened.lock_fd, volume=opened.volume) as inside,
+        ):
+            yield World(inside, DeclaredServices(inside, declaration), NoInsiders())
+
+
+def storage_options(settings: Settings) -> StorageOptions:
+    """The part of the settings that is for the log."""
+    return StorageOptions(retention=Retention(settings.retention_days, settings.retention_bytes))
+
+
+def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize) -> MachineSettings:
+    """The part of the settings that is for the machine."""
+    return MachineSettings(
+        limits=Limits(
+            queued_jobs=settings.max_queued_jobs,
+            queued_bytes=settings.max_queued_bytes,
+            **_key_limits(settings, volume_bytes),
+            finished_jobs=settings.max_finished_jobs,
+            schedules=settings.max_schedules,
+            schedules_per_job=settings.max_schedules_per_job,
+        ),
+        election_milliseconds=settings.election_milliseconds,
+        snapshot_interval_entries=settings.snapshot_interval_entries,
+        snapshot_interval_bytes=settings.snapshot_interval_bytes,
+        image_required=settings.orchestrator is Orchestrator.KUBERNETES,
+        installation=(settings.installation or "") if settings.orchestrator is Orchestrator.KUBERNETES else None,
+        name=settings.node_name,
+        peers=peers_by_name(settings.peers),
+        hold_event_level=settings.hold_event_level,
+        version=version("slimjobs"),
+        max_clock_skew_seconds=settings.max_clock_skew_seconds,
+        default_time_zone=settings.job_default_time_zone,
+    )
+
+
+def _key_limits(settings: Settings, volume_bytes: int) -> dict[str, int]:
+    """The fields of `Limits` for idempotency keys. As in 0.1.0, one job may use all of an explicit total."""
+    limits = {"key_lifetime_ms": settings.idempotency_key_seconds * 1000}
+    if (total := settings.max_idempotency_keys) is not None:
+        limits.update(idempotency_keys=total, idempotency_keys_at_level_1=total, idempotency_keys_per_job=total)
+    elif (fitting := volume_bytes // VOLUME_BYTES_PER_KEY) < Limits().idempotency_keys:
+        least = Limits().idempotency_keys_at_level_1
+        limits.update(idempotency_keys=max(least, fitting), idempotency_keys_per_job=max(least, fitting // 2))
+    if settings.max_idempotency_keys_per_job is not None:
+        limits.update(idempotency_keys_per_job=settings.max_idempotency_keys_per_job)
+    return limits
+
+
+def within_descriptors(surface: SurfaceSettings) -> SurfaceSettings:
+    """Limit the connections to the file descriptors that the process may have, minus those that the node itself needs.
+
+    Raises that limit as far as needed and allowed. If connections took the last descriptor, the log would get none.
+    """
+    wanted = surface.connections.total + DESCRIPTORS_KEPT
+    allowed = allow_descriptors(wanted)
+    if allowed == wanted:
+        return surface
+    connections = max(allowed - DESCRIPTORS_KEPT, allowed // 2)
+    _log.warning(
+        "the limit on open files (ulimit -n) allows fewer connections than SlimFaas__MaxConnections",
+        allowed=connections,
+    )
+    return msgspec.structs.replace(surface, connections=msgspec.structs.replace(surface.connections, total=connections))

@@ -1,0 +1,115 @@
+"""Finds the peers of a node: those in SlimData__Peers; else, in a pod, those of its StatefulSet; else none.
+
+A node that wrongly believes to be alone founds a cluster of its own. So if a pod's name looks like one of a
+StatefulSet, only the API server can say that there is none. The node does not start without its answer.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+import structlog
+
+from slimjobs.core.configuration.place import find_place
+from slimjobs.core.configuration.setting_kinds import Peer
+from slimjobs.core.configuration.settings import Settings, contradictions
+from slimjobs.core.configuration.stateful_set import StatefulSet, numbered, peers_of, why_no_peers
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.server.peering import RAFT_PORT
+
+if TYPE_CHECKING:
+    from slimjobs.core.orchestrators.kubernetes.stateful_sets import Patience
+
+# Every container has this variable, even without a service account's token.
+IN_A_POD: Final = "KUBERNETES_SERVICE_HOST"
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
+
+
+class Pod(NamedTuple):
+    """The node's own pod, as one of a StatefulSet."""
+
+    of: StatefulSet
+    ordinal: int
+
+
+async def find_peers(
+    settings: Settings,
+    environment: Mapping[str, str],
+    service_account: Path,
+    patience: Patience | None = None,
+) -> tuple[Settings, Pod | None]:
+    """The settings, with peers from the StatefulSet if they name none and this pod belongs to one; and that pod.
+
+    The pod's name is taken from SlimData__Name, and then from the host name if that differs. Raises `Ended` if the
+    peers cannot be determined, or if the settings contradict them.
+    """
+    if settings.peers or IN_A_POD not in environment:
+        return settings, None
+    place = find_place(environment, service_account)
+    asking = _Asking(service_account, environment, place.namespace, patience)
+    for name in dict.fromkeys((settings.node_name, place.host_name)):
+        of = numbered(name)
+        stateful_set = None if of is None else await _stateful_set(of.name, settings, asking)
+        if of is not None and stateful_set is not None:
+            pod = Pod(stateful_set, of.ordinal)
+            return _with_peers_of(pod, settings), pod
+    _log.info("running as a single node: the pod belongs to no StatefulSet, and SlimData__Peers is not set")
+    return settings, None
+
+
+def peers_in(pod: Pod, settings: Settings) -> tuple[Peer, ...]:
+    """All nodes that there should be, from this pod's point of view."""
+    return peers_of(pod.of, pod.ordinal, settings.raft_port or RAFT_PORT)
+
+
+class _Asking(NamedTuple):
+    service_account: Path
+    environment: Mapping[str, str]
+    namespace: str | None
+    patience: Patience | None
+
+
+async def _stateful_set(name: str, settings: Settings, asking: _Asking) -> StatefulSet | None:
+    # Imported only here, since a node outside of a pod does not need it.
+    from slimjobs.core.orchestrators.kubernetes.access import PodAccess
+    from slimjobs.core.orchestrators.kubernetes.api import open_api
+    from slimjobs.core.orchestrators.kubernetes.stateful_sets import Unanswered, find_stateful_set
+
+    service_account, environment, namespace, patience = asking
+    if namespace is None:
+        raise _unknown(settings, f"{service_account / 'namespace'}, which contains the namespace, cannot be read")
+    try:
+        async with open_api(PodAccess(service_account, environment)) as api:
+            return await find_stateful_set(api, namespace, name, patience)
+    except Unanswered as error:
+        raise _unknown(
+            settings,
+            f"the API server did not answer whether the StatefulSet {name} exists in {namespace}: {error}",
+            "Allow its service account to get statefulsets of the API group apps there (RBAC).",
+        ) from None
+
+
+def _with_peers_of(pod: Pod, settings: Settings) -> Settings:
+    if why := why_no_peers(pod.of):
+        raise _unknown(settings, why)
+    if settings.raft_port == 0:
+        raise _unknown(settings, "SlimData__Port is 0 (any free port), but the other pods must know the port")
+    peers = peers_in(pod, settings)
+    found = dataclasses.replace(settings, peers=peers)
+    if problems := [*contradictions(found)]:
+        raise Ended(Exit.USAGE, *problems, f"The peers are the pods of the StatefulSet {pod.of.name}.")
+    _log.info("using the pods of the StatefulSet as peers", name=pod.of.name, peers=[peer.name for peer in peers])
+    return found
+
+
+def _unknown(settings: Settings, reason: str, *advice: str) -> Ended:
+    return Ended(
+        Exit.USAGE,
+        f"SlimData__Peers is not set, and the peers of {settings.node_name} cannot be determined: {reason}",
+        *advice,
+        f"Or set SlimData__Peers; for a single node: {settings.node_name}=127.0.0.1:{RAFT_PORT}. Nothing was started.",
+    )

@@ -1,0 +1,121 @@
+"""Connects a node to the peers in its settings: listeners, transport, encoding of messages."""
+
+from __future__ import annotations
+
+import ipaddress
+from typing import Final
+
+import structlog
+import trio
+
+from slimjobs.core.configuration.setting_kinds import Peer
+from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.machine.peer_messages import PeerMessage, decode_message, encode_letter, malformed
+from slimjobs.core.node.program import Node
+from slimjobs.core.orchestrators.ports import Insiders
+from slimjobs.deploy.server.peer_addresses import PeerAddressCheck
+from slimjobs.eventlog.transport.greeting import Greeting
+from slimjobs.eventlog.transport.sockets import PeerAddress, listen
+from slimjobs.eventlog.transport.tls import TlsFiles
+from slimjobs.eventlog.transport.transport import Transport
+
+RAFT_PORT: Final = 3262
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
+
+
+class PortUnavailable(Exception):
+    """The node cannot listen for peers. The message says where and why."""
+
+
+class MessageCodec:
+    """The encoding of the machine's messages for the transport."""
+
+    def encode(self, message: PeerMessage) -> bytes:
+        """The message as one MessagePack value."""
+        return encode_letter(message)
+
+    def decode(self, body: bytes, sender: Greeting) -> PeerMessage:
+        """Decode a message. Raises `MsgspecError` if it is invalid, `ValueError` if the sender may not send it."""
+        message: PeerMessage = decode_message(body)
+        if message.sender != sender.node:
+            raise ValueError(f"a message of node {message.sender:x}, sent by {sender.name} as node {sender.node:x}")
+        if wrong := malformed(message):
+            raise ValueError(wrong)
+        return message
+
+
+def is_one_of_several(settings: Settings) -> bool:
+    """Whether there are other nodes to talk to."""
+    return len(settings.peers) > 1
+
+
+async def listen_for_peers(settings: Settings) -> list[trio.SocketListener]:
+    """Listeners for peers. Raises `PortUnavailable`."""
+    own = own_entry(settings)
+    port = settings.raft_port if settings.raft_port is not None else own.port if own.port else RAFT_PORT
+    host = own.host if _is_loopback(own.host) else None
+    try:
+        return await listen(host, port)
+    except OSError as error:
+        where = f"{host or 'any address'} port {port}"
+        raise PortUnavailable(f"cannot listen for peers on {where}: {error.strerror or error}") from error
+
+
+def own_entry(settings: Settings) -> Peer:
+    """The entry of this node in the list of peers."""
+    return next(peer for peer in settings.peers if peer.name == settings.node_name)
+
+
+# Other machines reach this one by its name. Only a loopback address restricts where to listen.
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def transport(node: Node, settings: Settings, pods: Insiders | None) -> Transport[PeerMessage]:
+    """Create the transport between this node and its peers. Raises `TlsUnusable`.
+
+    `pods` watches the namespace of the node's StatefulSet, if the peers are its pods.
+    """
+    check = PeerAddressCheck(settings.check_peer_addresses, lambda: node.checks_peer_addresses, pods)
+    way = Transport(
+        settings.node_name,
+        _addresses(settings.peers),
+        lambda: node.greeting,
+        node.objection,
+        MessageCodec(),
+        node.deliver,
+        tls_files(settings),
+        allow_plaintext=settings.allow_plaintext_peers,
+        check_address=check.refusal,
+    )
+    if settings.allow_plaintext_peers and settings.tls_certificate is not None:
+        _log.warning("peers need no certificate; unset SlimData__AllowPlaintextPeers once all nodes have one")
+    node.post = way.send
+    return way
+
+
+def expect_peers(node: Node, way: Transport[PeerMessage], peers: tuple[Peer, ...]) -> None:
+    """Tell a running node that these are its peers from now on."""
+    way.expect(_addresses(peers))
+    node.expect(peers_by_name(peers))
+
+
+def peers_by_name(peers: tuple[Peer, ...]) -> dict[str, str]:
+    """The peers' addresses by name, in the form for people."""
+    return {peer.name: f"{peer.host}:{peer.port}" for peer in peers}
+
+
+def _addresses(peers: tuple[Peer, ...]) -> list[PeerAddress]:
+    return [PeerAddress(peer.name, peer.host, peer.port) for peer in peers]
+
+
+def tls_files(settings: Settings) -> TlsFiles | None:
+    """The three files for mutual TLS; None if they are not set. The settings have either all or none."""
+    certificate, key, authority = settings.tls_certificate, settings.tls_key, settings.tls_authority
+    if certificate is None or key is None or authority is None:
+        return None
+    return TlsFiles(certificate, key, authority)

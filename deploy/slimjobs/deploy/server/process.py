@@ -1,0 +1,76 @@
+"""The process of a long-running command: its stop signals, exit codes and limit of open files."""
+
+from __future__ import annotations
+
+import resource
+import signal
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import contextmanager
+
+import structlog
+import trio
+
+from slimjobs.deploy.exits import Ended, Exit
+
+Exits = Mapping[type[BaseException], Exit]
+"""Exit codes by type of exception; the first match counts."""
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
+
+
+@contextmanager
+def failures_as_exit_codes(exits: Exits) -> Iterator[None]:
+    """Turn the expected failures of a command into `Ended`, with their message and exit code.
+
+    Nurseries wrap exceptions in groups, which this unpacks. If the command was told to end, that takes precedence over
+    failures that followed. Unexpected exceptions pass unchanged.
+    """
+    try:
+        yield
+    except BaseExceptionGroup as group:
+        causes = list(_leaves(group))
+        ends = [cause for cause in causes if isinstance(cause, Ended | BrokenPipeError | KeyboardInterrupt)]
+        codes = [code for cause in causes if (code := _exit_of(cause, exits)) is not None]
+        if len(ends) + len(codes) < len(causes):
+            raise
+        if ends:
+            raise ends[0] from None
+        raise Ended(codes[0], *map(str, causes)) from None
+
+
+def _exit_of(cause: BaseException, exits: Exits) -> Exit | None:
+    return next((code for kind, code in exits.items() if isinstance(cause, kind)), None)
+
+
+def _leaves(group: BaseExceptionGroup[BaseException]) -> Iterator[BaseException]:
+    for each in group.exceptions:
+        if isinstance(each, BaseExceptionGroup):
+            yield from _leaves(each)
+        else:
+            yield each
+
+
+async def stop_on_signal(
+    stop: trio.Event, begun: trio.Event, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+) -> None:
+    """Set `stop` at the first SIGTERM or SIGINT. End at once at the second, or if `begun` is not set yet."""
+    with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
+        task_status.started()
+        received: AsyncIterator[int] = signals
+        async for number in received:
+            if stop.is_set():
+                raise Ended(Exit.NO, f"stopped immediately by a second {signal.Signals(number).name}")
+            _log.info("stopping", signal=signal.Signals(number).name)
+            if not begun.is_set():
+                raise Ended(Exit.DONE)
+            stop.set()
+
+
+# Called after the jobs' guard was started, so that it and the jobs keep the original limit.
+def allow_descriptors(wanted: int) -> int:
+    """Raise the limit to `wanted`, as far as allowed. Returns how many of these there may be."""
+    now, most = resource.getrlimit(resource.RLIMIT_NOFILE)
+    allowed = wanted if most == resource.RLIM_INFINITY else min(wanted, most)
+    if now != resource.RLIM_INFINITY and now < allowed:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, most))
+    return allowed

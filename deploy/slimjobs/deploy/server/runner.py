@@ -1,0 +1,73 @@
+"""`slimjobs runner`: a process runner that several nodes share, so that jobs outlive the node that started them.
+
+It listens at the address where the nodes expect it (SlimFaas__Runner) and keeps its objects in its own
+SlimData__Directory. The runner locks that directory, and so does its guard until the last job has ended. Stopping or
+killing the runner ends its jobs, like stopping a node that has its own runner. The next start takes up its objects.
+
+Whoever can connect can execute programs as this user. So it listens only on this machine. Prefer a Unix socket, which
+only this user can open, to a loopback port, which is open to everybody on the machine.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from typing import Final
+
+import structlog
+import trio
+
+from slimjobs.core.configuration.setting_kinds import RUNNER, RunnerAddress
+from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.orchestrators.process import DamagedObject, RunnerSettings, open_runner
+from slimjobs.core.orchestrators.shared import AddressTaken, listening, serve_runner, shown
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.server.directory import DirectoryUnusable, held
+from slimjobs.deploy.server.log_messages import configure_messages
+from slimjobs.deploy.server.process import allow_descriptors, failures_as_exit_codes, stop_on_signal
+from slimjobs.eventlog.storage.errors import DirectoryTaken
+
+DESCRIPTORS: Final = 4096
+"""For connections, for output that is being read, and a few for each active job."""
+
+EXITS: Final[Mapping[type[BaseException], Exit]] = {
+    AddressTaken: Exit.TAKEN,
+    DirectoryTaken: Exit.TAKEN,
+    DirectoryUnusable: Exit.USAGE,
+    DamagedObject: Exit.DAMAGE,
+}
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
+
+
+def run_until_stopped(settings: Settings) -> None:
+    """Run a shared runner until SIGTERM or SIGINT. Raises `Ended` if it cannot start."""
+    configure_messages(settings.log_level, settings.log_format)
+    if settings.runner is None:
+        raise Ended(Exit.USAGE, f"SlimFaas__Runner is not set; it must be {RUNNER.takes}")
+    with failures_as_exit_codes(EXITS):
+        trio.run(_run, settings, settings.runner)
+
+
+def runner_settings(settings: Settings) -> RunnerSettings:
+    """The part of the settings that is for the process runner."""
+    return RunnerSettings(settings.backoff_seconds, settings.grace_seconds, settings.max_output_bytes)
+
+
+async def _run(settings: Settings, address: RunnerAddress) -> None:
+    stop, begun = trio.Event(), trio.Event()
+    async with trio.open_nursery() as nursery:
+        await nursery.start(stop_on_signal, stop, begun)
+        with listening(address) as listener:
+            async with (
+                held(settings.directory) as lock_fd,
+                open_runner(settings.directory, runner_settings(settings), lock_fd=lock_fd) as runner,
+                trio.open_nursery() as serving,
+            ):
+                begun.set()
+                allow_descriptors(DESCRIPTORS)
+                serving.start_soon(serve_runner, runner, listener)
+                _log.info("ready", runner=shown(address), pid=os.getpid(), directory=str(settings.directory))
+                await stop.wait()
+                serving.cancel_scope.cancel()
+        nursery.cancel_scope.cancel()

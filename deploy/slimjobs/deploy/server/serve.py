@@ -1,0 +1,132 @@
+"""`slimjobs serve`: runs a node until it is told to stop, and logs its address once it is ready."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+import structlog
+import trio
+
+from slimjobs.core.configuration.place import SERVICE_ACCOUNT, find_place
+from slimjobs.core.configuration.settings import Orchestrator, Settings
+from slimjobs.core.configuration.source import ConfigurationSource
+from slimjobs.core.node.program import StateDiffers, TooOld
+from slimjobs.core.orchestrators.kubernetes.access import Access, AccessUnusable, PodAccess, find_access
+from slimjobs.core.orchestrators.process import DamagedObject
+from slimjobs.core.orchestrators.shared import AddressTaken
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.server.assembly import Running, run_node
+from slimjobs.deploy.server.directory import DirectoryUnusable
+from slimjobs.deploy.server.heap import release_free_memory
+from slimjobs.deploy.server.installation import warn_without_volume, with_installation
+from slimjobs.deploy.server.log_messages import configure_messages
+from slimjobs.deploy.server.peer_discovery import IN_A_POD, find_peers
+from slimjobs.deploy.server.peering import PortUnavailable
+from slimjobs.deploy.server.process import failures_as_exit_codes, stop_on_signal
+from slimjobs.eventlog.storage.errors import DirectoryTaken, NewerFormat, StorageError
+from slimjobs.eventlog.transport.tls import TlsUnusable
+from slimjobs.http.server import AddressUnavailable
+from slimjobs.projections.fold import BrokenLog
+from slimjobs.projections.snapshot import UnreadableSnapshot
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
+
+
+def serve_until_stopped(settings: Settings, service_account: Path = SERVICE_ACCOUNT) -> None:
+    """Run a node until SIGTERM or SIGINT. Raises `Ended` if it cannot start or go on."""
+    configure_messages(settings.log_level, settings.log_format)
+    source = readable_configuration(settings)
+    access = usable_access(settings, service_account)
+    if access is not None:
+        warn_of_ignored_services(source)
+    if IN_A_POD in os.environ:
+        warn_without_volume(settings.directory)
+    with failures_as_exit_codes(EXITS):
+        trio.run(_serve, settings, source, service_account, access)
+
+
+def usable_access(settings: Settings, service_account: Path) -> Access | None:
+    """Access to Kubernetes, for a node whose jobs run there. Raises `Ended` if it cannot work."""
+    if settings.orchestrator is not Orchestrator.KUBERNETES:
+        return None
+    access = find_access(os.environ, service_account)
+    try:
+        access.load()
+    except AccessUnusable as error:
+        advice = "Set KUBECONFIG, run in a pod with a service account, or set SlimFaas__Orchestrator to Process."
+        raise Ended(Exit.USAGE, f"cannot access Kubernetes: {error}", advice) from None
+    return access
+
+
+def readable_configuration(settings: Settings) -> ConfigurationSource:
+    """Read the configuration that the settings name. Raises `Ended` with all its problems and their places."""
+    source = ConfigurationSource.of(settings)
+    source.look()
+    if source.configuration is None:
+        told = ["the jobs configuration is invalid:", *map(str, source.problems)]
+        if settings.jobs_configuration.strip().endswith(".json"):
+            told.append(
+                "SlimFaas__JobsConfiguration takes the JSON itself; to name a file, use "
+                "SlimFaas__JobsConfigurationFile."
+            )
+        raise Ended(Exit.USAGE, *told)
+    return source
+
+
+def warn_of_ignored_services(source: ConfigurationSource) -> None:
+    """Warn of services in the configuration: only a runner of processes starts them, not Kubernetes."""
+    ignored = source.configuration.services if source.configuration is not None else {}
+    if ignored:
+        _log.warning(
+            "ignoring Dependencies in the configuration: on Kubernetes, use Deployments and StatefulSets",
+            ignored=sorted(ignored),
+        )
+
+
+# The first match counts, so subclasses of `StorageError` come before it.
+EXITS: Final[Mapping[type[BaseException], Exit]] = {
+    DirectoryTaken: Exit.TAKEN,
+    AddressUnavailable: Exit.TAKEN,
+    AddressTaken: Exit.TAKEN,
+    PortUnavailable: Exit.TAKEN,
+    TlsUnusable: Exit.USAGE,
+    StateDiffers: Exit.DIFFERS,
+    TooOld: Exit.USAGE,
+    DirectoryUnusable: Exit.USAGE,
+    NewerFormat: Exit.USAGE,
+    StorageError: Exit.DAMAGE,
+    BrokenLog: Exit.DAMAGE,
+    UnreadableSnapshot: Exit.DAMAGE,
+    DamagedObject: Exit.DAMAGE,
+}
+
+
+async def _serve(settings: Settings, source: ConfigurationSource, service_account: Path, access: Access | None) -> None:
+    stop, begun = trio.Event(), trio.Event()
+    async with trio.open_nursery() as nursery:
+        await nursery.start(stop_on_signal, stop, begun)
+        nursery.start_soon(release_free_memory)
+        settings, pod = await find_peers(settings, os.environ, service_account)
+        followed = pod if isinstance(access, PodAccess) else None  # otherwise Kubernetes may be another cluster
+        in_pod = "KUBERNETES_SERVICE_HOST" in os.environ  # a pod need not mount a service account
+        if isinstance(access, PodAccess):
+            settings = with_installation(settings, find_place(os.environ, service_account), pod)
+        running: Running = await nursery.start(run_node, settings, source, stop, access, followed, in_pod)
+        begun.set()
+        nursery.start_soon(_tell_when_ready, running, settings)
+        await running.ended.wait()
+        nursery.cancel_scope.cancel()
+
+
+async def _tell_when_ready(running: Running, settings: Settings) -> None:
+    await running.ready.wait()
+    _log.info(
+        "ready",
+        url=running.url,
+        pid=os.getpid(),
+        directory=str(settings.directory),
+        orchestrator=str(settings.orchestrator),
+    )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from typing import Generic, NamedTuple, TypeVar
+from typing import Generic, TypeVar
 
 import msgspec
 
@@ -41,7 +41,7 @@ class HistoryStart(msgspec.Struct, frozen=True):
     partial: bool = False
 
 
-class HistoryResult(NamedTuple, Generic[_T]):
+class HistoryResult(msgspec.Struct, Generic[_T], frozen=True):
     """The result of a query. It reflects the log up to `index`. `next` is the cursor of the next page, if any."""
 
     value: _T
@@ -74,7 +74,7 @@ class HistoryRun(msgspec.Struct, frozen=True):
     """A run, live or expired. `args` and `image` are the effective ones; `exit_code` is that of the last attempt.
 
     `index` is that of the record that enqueued it. `listed`: the routes under /job still have it. `partial`: it was
-    enqueued before the history begins, or its definition is unknown, so its actor, schedule or arguments may be missing.
+    enqueued before the history begins, or its definition is unknown, so its actor or arguments may be missing.
     `cause` is that of the record. For external callers, `actor` is None and `cause` is empty, and `args` is empty if
     the arguments may come from a pod template.
     """

@@ -40,7 +40,7 @@ BATCH_BODY: Final = b"[" + b",".join([b'{"Name":"fibonacci","Args":["42"]}'] * B
 class AcceptingService(MemoryService):
     """A node that accepts everything at once and remembers nothing."""
 
-    async def command(self, command: Command) -> Reply:
+    async def command(self, command: Command, actor=None) -> Reply:
         assert isinstance(command, Trigger)
         await trio.lowlevel.checkpoint()
         self.index += 1

@@ -119,7 +119,7 @@ class MemoryService:
         """How many entries are committed, but not on this node's disk yet."""
         self._runs: dict[RunId, tuple[str, str]] = {}
 
-    async def command(self, command: Command) -> Reply:
+    async def command(self, command: Command, actor=None) -> Reply:
         self.commands.append(command)
         if self.gate is not None:
             await self.gate.wait()

@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from slimjobs.core.configuration.place import Place
 from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.orchestrators.ports import NoInsiders
 from slimjobs.http.callers import Judge
 from slimjobs.http.surface import own_names
 
@@ -17,7 +18,7 @@ INSIDE, OUTSIDE, PROXY, PROXY_2 = "10.1.1.1", "203.0.113.7", "10.9.0.1", "10.9.0
 POD, POD_6, TOKEN = "198.51.100.5", "2001:db8::5", "a.token-of_ours"
 
 
-class Insiders:
+class Insiders(NoInsiders):
     """One pod with two addresses, and one token. `shown` are the tokens that it was asked about."""
 
     def __init__(self) -> None:

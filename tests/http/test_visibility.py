@@ -12,6 +12,7 @@ from typing import Any, Final, NamedTuple
 import pytest
 import trio
 
+from slimjobs.core.orchestrators.ports import NoInsiders
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
 from slimjobs.http.routes.table import ROUTES
 from slimjobs.http.surface import SurfaceSettings
@@ -25,7 +26,7 @@ SETTINGS: Final = SurfaceSettings(
 )
 
 
-class Insiders:
+class Insiders(NoInsiders):
     """One pod and one token."""
 
     def has_address(self, address: str) -> bool:

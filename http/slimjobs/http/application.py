@@ -63,7 +63,12 @@ class Application:
         self._framework = Framework(surface)
         settings = surface.settings
         self._judge = Judge(
-            settings.trusted_networks, settings.trusted_proxies, insiders, settings.names, settings.local_token
+            settings.trusted_networks,
+            settings.trusted_proxies,
+            insiders,
+            settings.names,
+            settings.local_token,
+            settings.user_header,
         )
         room = max(ROOM_BYTES, self._framework.longest_body)
         self._inside, self._outside = surface.meters.bodies = BodyRoom(room), BodyRoom(room)

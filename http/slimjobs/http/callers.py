@@ -15,6 +15,8 @@ The first rule that applies decides:
 The caller's address is the peer's. Behind trusted proxies, it is the address that the outermost of them saw. In any
 doubt, the caller is external. Insiders belong to the place where jobs run (the port `Insiders`). What external callers
 may do is decided in one place too: `core.decide.triggering.is_public`.
+
+The caller's pod, service account and user decide nothing. They are recorded in the log, as the actor of its commands.
 """
 
 from __future__ import annotations
@@ -30,7 +32,8 @@ import msgspec
 import structlog
 
 from slimjobs.core.orchestrators.addresses import IpAddress, parse_address
-from slimjobs.core.orchestrators.ports import Insiders
+from slimjobs.core.orchestrators.ports import UNKNOWN_WORKLOAD, Insiders, Workload
+from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
 from slimjobs.http.sidecars import LOCAL_TOKEN_HEADER, may_be_sidecar
 
 Network = IPv4Network | IPv6Network
@@ -58,16 +61,28 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.htt
 
 
 class Caller(msgspec.Struct, frozen=True):
-    """Who sent a request: the address that decided, and whether the caller is internal."""
+    """Who sent a request: the address that decided, whether the caller is internal, and what else is known of it."""
 
     address: str
     internal: bool
+    workload: Workload = UNKNOWN_WORKLOAD
+    user: str = ""
+
+    def actor(self, request_id: str) -> Actor:
+        """The caller as the log records it."""
+        kind = ActorKind.INTERNAL if self.internal else ActorKind.EXTERNAL
+        actor = Actor(kind, actor_text(self.address), request_id, user=self.user)
+        if self.workload is UNKNOWN_WORKLOAD:
+            return actor
+        pod, account = actor_text(self.workload.pod), actor_text(self.workload.service_account)
+        return msgspec.structs.replace(actor, pod=pod, service_account=account)
 
 
 class Judge:
     """The rules that make a caller internal or external. `names` are domain names that lead to this service.
 
     `local_token` is None outside a pod, where there are no sidecars, and empty if it could not be stored.
+    `user_header` is the header in which trusted proxies name their user.
     """
 
     def __init__(
@@ -77,6 +92,7 @@ class Judge:
         insiders: Insiders,
         names: Collection[str] = (),
         local_token: str | None = None,
+        user_header: str | None = None,
     ) -> None:
         self._networks = trusted_networks
         self._proxies = trusted_proxies
@@ -84,6 +100,7 @@ class Judge:
         self._names = names
         self._in_pod = local_token is not None
         self._local_token = (local_token or "").encode()
+        self._user_header = None if user_header is None else user_header.lower().encode()
         self._has_seen_sidecar = False
         # Most requests come from few addresses, so the result for each network address is cached.
         self._by_network = lru_cache(maxsize=1024)(self._judge_by_network)
@@ -99,10 +116,20 @@ class Judge:
             return Caller(self._by_network(peer).address, True)
         if self._in_pod and self._may_be_sidecar(peer, local):
             return await self._behind_sidecar(self._by_network(peer).address, headers)
+        caller = await self._by_address(peer, headers)
+        pod = self._insiders.workload_at(caller.address)
+        if pod is not UNKNOWN_WORKLOAD and caller.workload is UNKNOWN_WORKLOAD:
+            caller = msgspec.structs.replace(caller, workload=pod)
+        if self._user_header is not None and self._user_header in headers and self._is_proxy(peer):
+            user = actor_text(headers[self._user_header].decode(errors="replace"))
+            caller = msgspec.structs.replace(caller, user=user)
+        return caller
+
+    async def _by_address(self, peer: str, headers: Headers) -> Caller:
         is_sent_on = any(name in headers for name in FORWARDING)
         asks = self._seen_by_proxies(peer, headers) if is_sent_on else peer
         if asks is None:
-            return Caller(peer, False)
+            return Caller(self._by_network(peer).address, False)
         caller = self._by_network(asks)
         if _from_another_site(headers):
             return Caller(caller.address, False)
@@ -122,7 +149,13 @@ class Judge:
 
     async def _by_token(self, address: str, headers: Headers) -> Caller:
         token = _bearer(headers)
-        return Caller(address, token is not None and await self._insiders.has_token(token, address))
+        if token is None or not await self._insiders.has_token(token, address):
+            return Caller(address, False)
+        return Caller(address, True, self._insiders.workload_of(token))
+
+    def _is_proxy(self, peer: str) -> bool:
+        address = parse_address(peer)
+        return address is not None and _within(address, self._proxies)
 
     def _is_ours(self, name: str) -> bool:
         """Whether a name can lead here only because this service's operators arranged it."""
@@ -134,9 +167,8 @@ class Judge:
 
     def _seen_by_proxies(self, peer: str, headers: Headers) -> str | None:
         """The client's address as seen by the outermost trusted proxy; None if the peer is no trusted proxy."""
-        proxy = parse_address(peer)
         hops = _forwarded_for(headers)
-        if not hops or proxy is None or not _within(proxy, self._proxies):
+        if not hops or not self._is_proxy(peer):
             return None
         for text in reversed(hops):
             address = parse_address(text)

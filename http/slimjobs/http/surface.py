@@ -14,6 +14,7 @@ import trio
 
 from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.configuration.stateful_set import numbered
+from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.refusals import Invalid, NoLeader, Problem, Refusal
 from slimjobs.core.machine.queries import ListFires, ListRuns, ListSchedules, ShowRun, ShowStatus
 from slimjobs.core.node.service import Reply, Service
@@ -51,6 +52,7 @@ class SurfaceSettings(msgspec.Struct, frozen=True):
     default_time_zone: str = "UTC"
     connections: ConnectionLimits = ConnectionLimits()
     local_token: str | None = None
+    user_header: str | None = None
 
 
 def surface_settings(settings: Settings, local_token: str | None = None) -> SurfaceSettings:
@@ -65,6 +67,7 @@ def surface_settings(settings: Settings, local_token: str | None = None) -> Surf
         default_time_zone=settings.job_default_time_zone,
         connections=ConnectionLimits(settings.max_connections, settings.max_connections_per_address),
         local_token=local_token,
+        user_header=settings.trusted_proxy_user_header,
     )
 
 
@@ -137,6 +140,10 @@ class Surface:
         """Note the index of a reply, and return the reply."""
         self.newest_index = max(self.newest_index, reply.index)
         return reply
+
+    async def command(self, command: Command, asked: Asked) -> Reply:
+        """Have a command decided, with the caller as its actor. Routes send all commands this way."""
+        return self.seen(await self.service.command(command, asked.caller.actor(asked.trace.request)))
 
     # All reads that wait for the same index are answered in one turn of the event loop. Without a limit, external
     # callers would decide how much time and memory that takes. Stale reads have limits of their own, so that they never

@@ -37,7 +37,7 @@ PLAN_JSON = b"""
 class RecordingService:
     """Keeps the last command, and refuses it."""
 
-    async def command(self, command):
+    async def command(self, command, actor=None):
         self.last = command
         return Reply(0, NoLeader())
 

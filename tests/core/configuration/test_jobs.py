@@ -111,7 +111,7 @@ def test_every_key_of_a_definition_is_read_whatever_its_case() -> None:
       "visibility": "Public", "numberparalleljob": 3, "ttlsecondsafterfinished": 0, "restartpolicy": "OnFailure",
       "args": ["x", ""], "command": ["/bin/run", "-v"], "podtemplate": {"spec": {"b": 1, "a": [true, null, 0.5]}},
       "maxqueuedjobs": 7, "activedeadlineseconds": 60, "imagepulldeadlineseconds": 30, "allowreferenceoverrides": true,
-      "allowedoverrides": ["args"]
+      "allowedoverrides": ["args"], "keepfailedoutputbytes": 100
     }"""
     assert {key.casefold() for key in json.loads(body)} == set(DEFINITION_KEYS)
     assert definition(body) == Definition(
@@ -133,6 +133,7 @@ def test_every_key_of_a_definition_is_read_whatever_its_case() -> None:
         image_pull_deadline_seconds=30,
         allow_reference_overrides=True,
         allowed_overrides=("Args",),
+        keep_failed_output_bytes=100,
     )
 
 

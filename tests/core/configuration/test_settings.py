@@ -52,6 +52,7 @@ def test_defaults_on_a_laptop_run_processes_for_this_machine_alone() -> None:
         log_level=LogLevel.INFO,
         log_format=LogFormat.CONSOLE,
         trusted_proxies=(),
+        trusted_proxy_user_header=None,
         trusted_networks=(ip_network("127.0.0.0/8"), ip_network("::1/128")),
         host_names=(),
         job_default_time_zone="UTC",

@@ -208,3 +208,7 @@ LABEL_VALUE: Final = matching(
     "a label value: at most 63 letters, digits, '-', '.' and '_', with a letter or digit at both ends",
 )
 NAME: Final = matching(NODE_NAME, "the name of a node: letters, digits, '-', '.' and '_'")
+USER_HEADER: Final = matching(
+    r"(?i)(?!(proxy-)?authorization$|cookie$)[a-z0-9_-]{1,100}",
+    "the name of a header without credentials, such as X-Forwarded-User",
+)

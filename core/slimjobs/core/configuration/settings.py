@@ -140,6 +140,12 @@ class Settings:
     trusted_proxies: tuple[Network, ...] = setting(
         "SlimFaas__TrustedProxies", kinds.NETWORKS, "", "proxies whose X-Forwarded-For and Forwarded are trusted"
     )
+    trusted_proxy_user_header: str | None = setting(
+        "SlimFaas__TrustedProxyUserHeader",
+        kinds.optional(kinds.USER_HEADER),
+        "",
+        "header in which trusted proxies name the user, for the log",
+    )
     trusted_networks: tuple[Network, ...] = setting(
         "SlimFaas__TrustedNetworks",
         kinds.NETWORKS,

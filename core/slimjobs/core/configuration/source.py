@@ -40,6 +40,13 @@ class ConfigurationSource:
         """Whether no configuration was given; an empty one is written as `{}`."""
         return self.file is None and not self._text.strip()
 
+    @property
+    def name(self) -> str:
+        """The file or setting that the configuration comes from; empty if none was given."""
+        if self.file is not None:
+            return str(self.file)
+        return "" if self.is_absent else "SlimFaas__JobsConfiguration"
+
     def look(self) -> bool:
         """Read the source again. True if its content differs from the last time, readable or not.
 

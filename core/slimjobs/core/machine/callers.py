@@ -54,7 +54,10 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.timetables import Timetables
 from slimjobs.core.machine.waits import Waits
 from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events.actors import RecordActors, sole_actor
+from slimjobs.eventlog.events.cluster import LeaderTransferRequested
 from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.levels import blocking
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.raft import Index, NodeId, Term
 from slimjobs.projections.listing import status_of
@@ -132,7 +135,10 @@ class Callers:
         token = self._outbox.welcome(message.sender, message.token)
         if token is not None:
             said = message.said
-            self.ask(Called(token, said, message.cause) if isinstance(said, Command) else Asked(token, said), now)
+            if isinstance(said, Command):
+                self.ask(Called(token, said, message.cause, message.actor), now)
+            else:
+                self.ask(Asked(token, said), now)
 
     def ask_again(self, requests: Iterable[Request]) -> None:
         """Let these requests wait again, before all others."""
@@ -191,7 +197,7 @@ class Callers:
             self._hold(request, refusal)
             return True
         if isinstance(command, TransferLeadership):
-            self._transfer(request, command.to)
+            self._transfer(request, called, command.to, now)
             return True
         decision = self._decision(command, dependencies_seen, now)
         if isinstance(decision, Decision):
@@ -206,7 +212,8 @@ class Callers:
                 self._hold(request, decision.result)
             return True
         new_work = type(command) not in _NO_NEW_WORK
-        written = self._journal.append(decision.events, called.cause, now.wall_ms, new_work=new_work)
+        actors = _actors_of(called)
+        written = self._journal.append(decision.events, called.cause, now.wall_ms, new_work=new_work, actors=actors)
         if written is None and self._may_wait_for_disk(request, now):
             return False
         if written is None:
@@ -258,10 +265,13 @@ class Callers:
                 return decide_clock_reset(state, now.wall_ms)
 
     # Answered at once. If the answer were held, the next leader would get the same request, and transfer leadership
-    # too.
-    def _transfer(self, request: Request, to: str) -> None:
+    # too. Its record reaches the successor before that takes over. A full disk costs the record, not the transfer.
+    def _transfer(self, request: Request, called: Called, to: str, now: Now) -> None:
         result = self._members.transfer(to)
         if isinstance(result, Transferred):
+            event = LeaderTransferRequested(self._settings.name, result.to)
+            if event.to != event.leader and not blocking(event, self._journal.state.level):
+                self._journal.record((event,), called.cause, now.wall_ms, _actors_of(called))
             self._outbox.answer(request.token, self._journal.committed, result)
         else:
             self._hold(request, result)
@@ -409,6 +419,13 @@ class Callers:
         if (deadline := self.waiting.deadline_ns()) is not None:
             deadlines.append(deadline)
         return min(deadlines, default=None)
+
+
+def _actors_of(called: Called) -> RecordActors:
+    """The actor of a command, for its record. A run of a schedule that was started by hand also names the schedule."""
+    if called.actor is not None and type(called.command) is RunSchedule:
+        return sole_actor(msgspec.structs.replace(called.actor, schedule=called.command.schedule))
+    return sole_actor(called.actor)
 
 
 def _short(view: Value) -> Value:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from slimjobs.core.decide.discovering import decide_discovery
 from slimjobs.core.machine.inputs import Now
@@ -15,6 +15,8 @@ from slimjobs.core.orchestrators.ports import (
     SurroundingsObservation,
     SurroundingsUnobserved,
 )
+from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, actor_text
+from slimjobs.eventlog.events.record import Event
 
 
 class Discovery:
@@ -61,5 +63,15 @@ class Discovery:
         assert self._found is not None
         state, zone = self._journal.state, self._settings.default_time_zone
         events = decide_discovery(state, self._found, observed, self._timetables, zone, now.wall_ms)
-        if self._journal.record(events, "discovery", now.wall_ms):
+        if self._journal.record(events, "discovery", now.wall_ms, _cron_jobs_of(events)):
             self._decided = self._basis
+
+
+def _cron_jobs_of(events: Sequence[Event]) -> RecordActors:
+    """The CronJob that caused each event. It has the name of the job; an admission follows from the event before it."""
+    actors: list[tuple[int, Actor]] = []
+    for position, event in enumerate(events):
+        name = actor_text(getattr(event, "name", "") or getattr(event, "job", ""))
+        if name and (not actors or actors[-1][1].name != name):
+            actors.append((position, Actor(ActorKind.CRON_JOB, name=name)))
+    return tuple(actors)

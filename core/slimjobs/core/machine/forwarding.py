@@ -164,9 +164,10 @@ class Forwarding:
         self._send(self._last_number, request, leader)
 
     def _send(self, number: int, request: Request, leader: NodeId) -> None:
-        cause = "" if isinstance(request.said, Asked) else request.said.cause
-        message = Forwarded(self._outbox.node, leader, number, request.wish, cause, self._raft.term, self._session)
-        self._outbox.messages.append(message)
+        cause, actor = ("", None) if isinstance(request.said, Asked) else (request.said.cause, request.said.actor)
+        self._outbox.messages.append(
+            Forwarded(self._outbox.node, leader, number, request.wish, cause, self._raft.term, self._session, actor)
+        )
 
     # Messages may be lost. A request that is forwarded again gets another number, and only the answer to that one
     # counts: the leader may refuse the first copy and accept the second, never the reverse (see `arrivals`).

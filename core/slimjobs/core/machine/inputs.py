@@ -10,6 +10,7 @@ from slimjobs.core.decide.commands import Command
 from slimjobs.core.machine.peer_messages import PeerMessage
 from slimjobs.core.machine.queries import Query
 from slimjobs.core.orchestrators.ports import Observation, Outcome, SurroundingsObservation
+from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.storage.requests import DiskAnswer
 from slimjobs.eventlog.transport.greeting import PeerConnected, PeerDisconnected
 
@@ -29,11 +30,12 @@ class Started(msgspec.Struct, frozen=True):
 
 
 class Called(msgspec.Struct, frozen=True, gc=False):
-    """A caller sends a command. `cause` says who, for the log."""
+    """A caller sends a command. `cause` and `actor` say who, for the log."""
 
     token: Token
     command: Command
     cause: str
+    actor: Actor | None = None
 
 
 class Asked(msgspec.Struct, frozen=True, gc=False):

@@ -6,18 +6,18 @@ The state runs ahead of what is committed, so each decision sees those that stil
 applied, `disk` is asked whether it can be written.
 
 A decision is always in one record. Decisions that only queue runs share one if they are consecutive and have the same
-cause. With many callers, this saves a quarter of all nodes' processor time.
+cause, whoever their actors are. With many callers, this saves a quarter of all nodes' processor time.
 """
 
 from __future__ import annotations
 
 from collections import deque
 from collections.abc import Sequence
-from itertools import chain
 
 import msgspec
 
 from slimjobs.core.machine.disk_gauge import DiskGauge
+from slimjobs.eventlog.events.actors import Actor, RecordActors
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     ClockReset,
@@ -148,7 +148,9 @@ class Journal:
 
     # Records --------------------------------------------------------------------------------------------------------
 
-    def append(self, events: Sequence[Event], cause: str, wall_ms: int, *, new_work: bool) -> Written | None:
+    def append(
+        self, events: Sequence[Event], cause: str, wall_ms: int, *, new_work: bool, actors: RecordActors = ()
+    ) -> Written | None:
         """Stamp and apply a decision. Returns None, and does nothing, without events or without room on the disk.
 
         The caller has checked that the event level allows these events. Optional fields above it are left out here.
@@ -160,15 +162,15 @@ class Journal:
             level = max((event.level for event in events if type(event) is LevelRaised), default=level)
         missing = blocking(events, level)
         assert not missing, needs_level(missing, level)
-        events = without_optional(events, level)
         at = events[0].to_ms if type(events[0]) is ClockReset else max(self.state.at, wall_ms)
-        decided = Record(at, cause, tuple(events))
+        decided = without_optional(Record(at, cause, tuple(events), actors), level)
+        events = decided.events
         payload = encode_record(decided)
         size = footprint(len(payload), 1)
         if not self.disk.accepts(size, len(events), new_work=new_work) or (new_work and self.others_are_full):
             return None
         only_queues = _only_queues(events)
-        if not (only_queues and self._may_join(cause, size)):
+        if not (only_queues and self._may_join(decided, size)):
             begin_record(self.state, Index(self.seal() + 1), decided.at)
         apply_events(self.state, events)
         self._open.append(decided)
@@ -183,22 +185,25 @@ class Journal:
             self.named_at = written.index
         return written
 
-    def record(self, events: Sequence[Event], cause: str, wall_ms: int) -> bool:
+    def record(self, events: Sequence[Event], cause: str, wall_ms: int, actors: RecordActors = ()) -> bool:
         """Append events that follow from the state. False if there is no room for them."""
-        return not events or self.append(events, cause, wall_ms, new_work=False) is not None
+        return not events or self.append(events, cause, wall_ms, new_work=False, actors=actors) is not None
 
-    def _may_join(self, cause: str, size: int) -> bool:
-        return bool(self._open) and self._open[0].cause == cause and self._open_bytes + size <= SHARED_BYTES
+    # In a record with actors, a decision without one would be attributed to the actor before it.
+    def _may_join(self, decided: Record, size: int) -> bool:
+        if not self._open or self._open_bytes + size > SHARED_BYTES:
+            return False
+        return self._open[0].cause == decided.cause and bool(self._open[0].actors) == bool(decided.actors)
 
     def seal(self) -> Index:
         """Close the open record to further decisions. Returns the last index, which a read computed now reflects."""
         last = Index(self._raft.last_index + len(self._batch))
         if not self._open:
             return last
-        (record, *others), self._open, self._open_bytes = self._open, [], 0
-        payload = self._payload
-        if others:
-            record = Record(record.at, record.cause, tuple(chain(record.events, *(each.events for each in others))))
+        decisions, self._open, self._open_bytes = self._open, [], 0
+        record, payload = decisions[0], self._payload
+        if len(decisions) > 1:
+            record = _merged(decisions)
             payload = encode_record(record)
         end_record(self.state, payload)
         applied = Applied(Index(last + 1), self._raft.term, record)
@@ -241,6 +246,17 @@ class Journal:
         self.bytes_since_checkpoint += len(payload)
         if type(record.events[0]) is Checkpoint:
             self.entries_since_checkpoint = self.bytes_since_checkpoint = 0
+
+
+def _merged(decisions: Sequence[Record]) -> Record:
+    """One record for several decisions, each of which keeps its actor."""
+    events: list[Event] = []
+    actors: list[tuple[int, Actor]] = []
+    for decision in decisions:
+        for position, actor in decision.actors:
+            actors.append((len(events) + position, actor))
+        events += decision.events
+    return Record(decisions[0].at, decisions[0].cause, tuple(events), tuple(actors))
 
 
 # Most records have one event, for which `issuperset` takes three times as long as `in`.

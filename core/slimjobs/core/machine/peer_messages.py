@@ -27,7 +27,7 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.refusals import Refusal
 from slimjobs.core.machine.queries import ListFires, Query, ShowRun, View
-from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.actors import Actor, is_valid_actor
 from slimjobs.eventlog.events.definitions import Overrides, Resources
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.names import is_job_name
@@ -129,6 +129,8 @@ _NO_OVERRIDES: Final = Overrides()
 def malformed(message: PeerMessage) -> str:
     """Why no correct node sends this; empty if it is well formed. (Types check the ranges of numbers.)"""
     if type(message) is Forwarded:
+        if message.actor is not None and not is_valid_actor(message.actor):
+            return "an actor with a field that is too long or not printable"
         return malformed_wish(message.said) or _too_long(message.cause, "cause", CAUSE_CHARACTERS)
     if type(message) is Append and message.entries:
         first, last = message.entries[0], message.entries[-1]

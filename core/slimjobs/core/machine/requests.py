@@ -55,8 +55,8 @@ def asked_again(request: Request) -> Request:
     a change of a run gets its present status, since it may have missed the change.
     """
     match request.said:
-        case Called(token, command, cause) if isinstance(command, Trigger | DeleteRun | ScheduleCommand):
-            said: Called | Asked = Called(token, msgspec.structs.replace(command, repeated=True), cause)
+        case Called(token, command, cause, actor) if isinstance(command, Trigger | DeleteRun | ScheduleCommand):
+            said: Called | Asked = Called(token, msgspec.structs.replace(command, repeated=True), cause, actor)
         case Asked(token, ShowRun() as query, stale):
             said = Asked(token, msgspec.structs.replace(query, wait_seconds=0.0), stale)
         case _:

@@ -23,6 +23,7 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.timetables import Timetables
+from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, sole_actor
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
@@ -97,11 +98,13 @@ class Scheduling:
             return self._journal.record((retiming(schedule, timetable),), "clock reset", now.wall_ms)
         replaced = to_be_replaced(schedule, timetable, at, ask)
         cause = f"schedule {schedule_id_text(schedule.schedule)}"
-        if not all(self._delete(schedule.job, run, seen, cause, now) for run in replaced):
+        instant = timetable.latest(at.at, schedule.next_due)
+        actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
+        if not all(self._delete(schedule.job, run, seen, cause, actors, now) for run in replaced):
             return False
         events = decide_due(schedule, timetable, at, ask, replaced)
-        return self._journal.append(events, cause, now.wall_ms, new_work=True) is not None
+        return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
 
-    def _delete(self, job: str, run: RunId, seen: Collection[str], cause: str, now: Now) -> bool:
+    def _delete(self, job: str, run: RunId, seen: Collection[str], cause: str, actors: RecordActors, now: Now) -> bool:
         decision = decide_deletion(self._journal.state, DeleteRun(job, run, internal=True), seen)
-        return not isinstance(decision, Decision) or self._journal.record(decision.events, cause, now.wall_ms)
+        return not isinstance(decision, Decision) or self._journal.record(decision.events, cause, now.wall_ms, actors)

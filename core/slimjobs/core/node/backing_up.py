@@ -19,6 +19,7 @@ from slimjobs.core.backups.folder import BackupFolder
 from slimjobs.core.decide.commands import RestoreBackup, Restored
 from slimjobs.core.machine.queries import ShowBackup
 from slimjobs.core.node.program import Node
+from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
 from slimjobs.eventlog.events.schedules import BackupExpected
 from slimjobs.eventlog.transport.greeting import NO_BACKUP, BackupMark
 from slimjobs.projections.backups import BackupView
@@ -82,7 +83,8 @@ class _Backups:
             backup = await trio.to_thread.run_sync(read, head)
         except UnusableBackup as error:
             return f"{self._folder.file} was not restored: {error}. Use `slimjobs restore` for another backup."
-        reply = await self._node.command(RestoreBackup(backup, expected))
+        actor = Actor(ActorKind.NODE, name=actor_text(str(self._folder.file)), node=self._name)
+        reply = await self._node.command(RestoreBackup(backup, expected), actor)
         if isinstance(reply.value, Restored) and reply.value.schedules:
             _log.info("schedules restored", schedules=reply.value.schedules, cluster=_was(head))
         return ""

@@ -11,6 +11,7 @@ from slimjobs.core.decide.commands import Configure, Configured, Declared
 from slimjobs.core.decide.refusals import NotPossible, Refusal
 from slimjobs.core.node.program import Node
 from slimjobs.core.orchestrators.declared import Declaration
+from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
 
 LOOKED_AT_SECONDS = 1.0
 
@@ -36,12 +37,13 @@ async def propose_forever(
 
     Services go to `declaration` once their configuration is in force: they concern the runner, and are not in the log.
     """
+    actor = Actor(ActorKind.CONFIGURATION, name=actor_text(source.name), node=node.greeting.name)
     proposed: Configuration | None = None
     last_refusal: Refusal | None = None
     while True:
         found = source.configuration
         if found is not None and found is not proposed:
-            refusal = await _propose(node, found, proposal(found, time_zone, only_first=source.is_absent))
+            refusal = await _propose(node, found, proposal(found, time_zone, only_first=source.is_absent), actor)
             if refusal is None:
                 proposed = found
                 if declaration is not None:
@@ -60,9 +62,9 @@ async def propose_forever(
                 _log.error("the changed configuration is invalid; the previous one stays active", problem=problem)
 
 
-async def _propose(node: Node, configuration: Configuration, command: Configure) -> Refusal | None:
+async def _propose(node: Node, configuration: Configuration, command: Configure, actor: Actor) -> Refusal | None:
     """Propose it. Returns why it is not in force yet and must be proposed again, or None."""
-    reply = await node.command(command)
+    reply = await node.command(command, actor)
     if isinstance(reply.value, Refusal):
         return reply.value
     assert isinstance(reply.value, Configured)

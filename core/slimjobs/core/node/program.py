@@ -57,6 +57,7 @@ from slimjobs.core.node.clock import Clock
 from slimjobs.core.node.service import Reply
 from slimjobs.core.node.world_tasks import WorldTasks
 from slimjobs.core.orchestrators.ports import Orchestrator, Surroundings
+from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.requests import DiskAnswer, DiskRequest, Persist, SnapshotHeader, SnapshotRefused
@@ -148,10 +149,10 @@ class Node:
 
     # Service --------------------------------------------------------------------------------------------------------
 
-    async def command(self, command: Command) -> Reply:
+    async def command(self, command: Command, actor: Actor | None = None) -> Reply:
         """See `Service`."""
         cause = "internal" if getattr(command, "internal", True) else "external"
-        return await self._ask(lambda token: Called(token, command, cause))
+        return await self._ask(lambda token: Called(token, command, cause, actor))
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
         """See `Service`."""

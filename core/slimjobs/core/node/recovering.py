@@ -5,6 +5,8 @@ Every entry of the log counts, committed or not, since no other node is left to 
 
 from __future__ import annotations
 
+import os
+import pwd
 import secrets
 import time
 from typing import Final
@@ -13,6 +15,8 @@ import msgspec
 
 from slimjobs.core.decide.recovering import recover
 from slimjobs.core.node.opening import node_id
+from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text, sole_actor
+from slimjobs.eventlog.events.levels import without_optional
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Index, Membership, Term, encode_membership
 from slimjobs.eventlog.storage.files import Files
@@ -67,7 +71,11 @@ def _recover(storage: Storage, name: str) -> Recovered:
     before, cluster, node = state.cluster, secrets.token_hex(8), node_id(storage.incarnation)
     name = next((known for known, member in state.members.items() if member == node), name)
     term = Term(max(storage.hard_state.term, last_term) + 1)
-    record = Record(max(state.at, time.time_ns() // 1_000_000), "recover", recover(state, cluster, name, node))
+    at, actors = (
+        max(state.at, time.time_ns() // 1_000_000),
+        sole_actor(Actor(ActorKind.OFFLINE, user=_user(), node=name)),
+    )
+    record = without_optional(Record(at, "recover", recover(state, cluster, name, node), actors), state.level)
     first = storage.last_index + 1
     failed = len(state.active)
     storage.write_hard_state(HardState(term, node))
@@ -79,6 +87,14 @@ def _recover(storage: Storage, name: str) -> Recovered:
         ],
     )
     return Recovered(cluster, name, before, Index(first + 1), len(state.queued), failed)
+
+
+def _user() -> str:
+    """The name of the user of this process, or its uid if it has none, as is usual in a container."""
+    try:
+        return actor_text(pwd.getpwuid(os.getuid()).pw_name)
+    except KeyError:
+        return str(os.getuid())
 
 
 def _folded(storage: Storage) -> tuple[State, Term]:

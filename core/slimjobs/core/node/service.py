@@ -13,6 +13,7 @@ from slimjobs.core.event_feed.places import EventPage, Place, Wanted
 from slimjobs.core.history.api import HistoryService
 from slimjobs.core.machine.queries import Query, View
 from slimjobs.core.machine.standing import Standing
+from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.raft.types import Index
 
 
@@ -26,8 +27,8 @@ class Reply(msgspec.Struct, frozen=True):
 class Service(Protocol):
     """A running node. Every command and query ends within a bounded time, with an answer or a refusal."""
 
-    async def command(self, command: Command) -> Reply:
-        """Have a command decided. Returns once its record is committed, or with a refusal."""
+    async def command(self, command: Command, actor: Actor | None = None) -> Reply:
+        """Have a command decided. Returns once its record, which names the actor, is committed, or with a refusal."""
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
         """Answer a query linearizably. With `stale`, answer from what this node has, without asking other nodes, so

@@ -329,6 +329,16 @@ class Surroundings(Protocol):
         """
 
 
+class Workload(msgspec.Struct, frozen=True, gc=False):
+    """The pod and the service account of a caller; empty where unknown."""
+
+    pod: str = ""
+    service_account: str = ""
+
+
+UNKNOWN_WORKLOAD = Workload()
+
+
 class Insiders(Protocol):
     """Tells whether a caller comes from inside the platform that runs the jobs. Every node asks, not only the leader.
 
@@ -347,6 +357,12 @@ class Insiders(Protocol):
         `address` is the caller's. One that sends many tokens may be refused without a check.
         """
 
+    def workload_at(self, address: str) -> Workload:
+        """The pod that certainly has this address now, trusted or not."""
+
+    def workload_of(self, token: str) -> Workload:
+        """The owner of a token that `has_token` has accepted."""
+
 
 class NoInsiders:
     """`Insiders` for the process runner: there, only networks decide who is internal."""
@@ -362,3 +378,11 @@ class NoInsiders:
     async def has_token(self, token: str, address: str) -> bool:
         """See the port."""
         return False
+
+    def workload_at(self, address: str) -> Workload:
+        """See the port."""
+        return UNKNOWN_WORKLOAD
+
+    def workload_of(self, token: str) -> Workload:
+        """See the port."""
+        return UNKNOWN_WORKLOAD

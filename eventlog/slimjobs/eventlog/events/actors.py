@@ -12,6 +12,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES
 from slimjobs.eventlog.events.schedules import ScheduleId
 
 MAX_ACTOR_TEXT: Final = 256
@@ -26,7 +27,7 @@ class ActorKind(enum.StrEnum):
     SCHEDULE = "Schedule"  # a schedule that was due: `schedule` and `instant`
     CONFIGURATION = "Configuration"  # `name` is the file or setting, `node` the node that read it
     CRON_JOB = "CronJob"  # `name` is the annotated CronJob
-    NODE = "Node"  # `node` acted by itself, and `name` says why
+    NODE = "Node"  # `node` acted by itself: it restored the backup file `name` into a new cluster
     OFFLINE = "Offline"  # a command that `user` ran on the directory of the stopped `node`
 
 
@@ -48,6 +49,23 @@ class Actor(msgspec.Struct, frozen=True, array_like=True, gc=False):
     node: str = ""
     schedule: ScheduleId | None = None
     instant: int | None = None
+
+
+RecordActors = tuple[tuple[int, Actor], ...]
+"""The actors of a record, in order, each with the position of the first event that it caused."""
+
+
+def sole_actor(actor: Actor | None) -> RecordActors:
+    """The actors of a record whose events all have this one."""
+    return () if actor is None else ((0, actor),)
+
+
+def is_valid_actor(actor: Actor) -> bool:
+    """Whether all fields are within their bounds, as those from `actor_text` are."""
+    texts = actor.address, actor.request_id, actor.pod, actor.service_account, actor.user, actor.name, actor.node
+    joined = "".join(texts)
+    is_short = len(joined) <= MAX_ACTOR_TEXT or max(map(len, texts)) <= MAX_ACTOR_TEXT
+    return is_short and joined.isprintable() and (actor.schedule is None or len(actor.schedule) == RUN_ID_BYTES)
 
 
 def actor_text(text: str) -> str:

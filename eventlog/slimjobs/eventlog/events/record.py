@@ -13,7 +13,7 @@ from operator import itemgetter
 
 import msgspec
 
-from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.actors import Actor, RecordActors
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     CheckpointAgreed,
@@ -114,14 +114,13 @@ _NOTHING_HASHED = hashlib.blake2b(digest_size=len(CHAIN_START))
 class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """`at` is Unix ms, stamped by the leader, and decreases only with `ClockReset`. `cause` is who or what asked.
 
-    `actors` has a pair for each decision in the record: the position of its first event, and its actor. It is empty at
-    event level 1, and for what the leader records unasked.
+    `actors` is empty at event level 1, and for what the leader records unasked.
     """
 
     at: int
     cause: str
     events: tuple[Event, ...]
-    actors: tuple[tuple[int, Actor], ...] = ()
+    actors: RecordActors = ()
 
     def actor_at(self, position: int) -> Actor | None:
         """The actor of the event at this position, if the record names one."""

@@ -82,7 +82,7 @@ async def transfer(surface: Surface, asked: Asked, arguments: RouteArguments) ->
         to = read_transfer(arguments.request.body)
     except BadBody as error:
         raise BadRequest(Invalid(error.problems)) from None
-    reply = surface.seen(await surface.service.command(TransferLeadership(to)))
+    reply = await surface.command(TransferLeadership(to), asked)
     if isinstance(reply.value, Transferred):
         return json_answer(202, TransferTold(reply.value.to), reply.index)
     return _not_done(surface, reply, asked)
@@ -100,7 +100,7 @@ async def remove(surface: Surface, asked: Asked, arguments: RouteArguments) -> A
     name = arguments[NODE]
     if not re.fullmatch(NODE_NAME, name):
         raise bad_request(not_a_node(name))
-    reply = surface.seen(await surface.service.command(RemoveMember(name)))
+    reply = await surface.command(RemoveMember(name), asked)
     if isinstance(reply.value, Removed):
         return json_answer(200, MemberRemoved(reply.value.name), reply.index)
     return _not_done(surface, reply, asked)
@@ -121,7 +121,7 @@ async def restore(surface: Surface, asked: Asked, arguments: RouteArguments) -> 
         backup = await trio.to_thread.run_sync(_read_backup, arguments.request.body)
     except UnusableBackup as error:
         raise bad_request(f"the body is not a valid backup: {error}") from None
-    reply = surface.seen(await surface.service.command(RestoreBackup(backup)))
+    reply = await surface.command(RestoreBackup(backup), asked)
     if isinstance(reply.value, Restored):
         return json_answer(200, SchedulesRestored(reply.value.schedules, reply.value.known), reply.index)
     return _not_done(surface, reply, asked)
@@ -138,7 +138,7 @@ async def restore(surface: Surface, asked: Asked, arguments: RouteArguments) -> 
 async def reset_clock(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
     if b"".join(arguments.request.body.split()) not in (b"", b"{}"):
         raise bad_request("the body must be empty or {}: the log's time is always set to the leader's clock")
-    reply = surface.seen(await surface.service.command(ResetClock()))
+    reply = await surface.command(ResetClock(), asked)
     if isinstance(result := reply.value, ClockResetResult):
         return json_answer(200, ClockResetJson(result.changed, result.from_ms, result.to_ms), reply.index)
     return _not_done(surface, reply, asked, "It is safe to repeat it.")

@@ -127,7 +127,7 @@ async def delete_run(surface: Surface, asked: Asked, arguments: RouteArguments) 
     job, run = arguments[JOB], parse_run_id(arguments[RUN])
     if run is None:
         return await _no_id(surface, asked, job, arguments[RUN])
-    reply = surface.seen(await surface.service.command(DeleteRun(job, run, asked.caller.internal)))
+    reply = await surface.command(DeleteRun(job, run, asked.caller.internal), asked)
     if isinstance(reply.value, Deleted):
         return json_answer(200 if reply.value.promised else 202, {"Id": run_id_text(run)}, reply.index)
     if isinstance(reply.value, OutcomeUnknown):

@@ -101,7 +101,7 @@ async def add(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answ
     digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", asked, planned)
     internal = asked.caller.internal
     command = AddSchedule(ScheduleId(minted), job, planned.plan, internal, digests, tuple(problems), planned.paused)
-    reply = surface.seen(await surface.service.command(command))
+    reply = await surface.command(command, asked)
     if isinstance(reply.value, OutcomeUnknown):
         return _unknown(reply, f"/job-schedules/{job}", minted, asked)
     if not isinstance(reply.value, ScheduleMade):
@@ -181,7 +181,7 @@ async def remove(surface: Surface, asked: Asked, arguments: RouteArguments) -> A
     schedule = _schedule_id(text)
     if schedule is None:
         return await _no_id(surface, asked, job, text)
-    reply = surface.seen(await surface.service.command(RemoveSchedule(job, schedule, asked.caller.internal)))
+    reply = await surface.command(RemoveSchedule(job, schedule, asked.caller.internal), asked)
     if not isinstance(reply.value, ScheduleSet):
         return surface.refusal(reply, asked)
     return Answer(204, b"", index=reply.index)
@@ -218,7 +218,7 @@ async def _set_paused(surface: Surface, asked: Asked, arguments: RouteArguments,
         return await _no_id(surface, asked, job, text)
     if problems:
         return await surface.forbidden(job, asked) or refused(Invalid(problems), asked.path)
-    reply = surface.seen(await surface.service.command(PauseSchedule(job, schedule, paused, asked.caller.internal)))
+    reply = await surface.command(PauseSchedule(job, schedule, paused, asked.caller.internal), asked)
     if not isinstance(reply.value, ScheduleSet):
         return surface.refusal(reply, asked)
     return json_answer(200, Paused(text, paused), reply.index)
@@ -241,7 +241,7 @@ async def run_now(surface: Surface, asked: Asked, arguments: RouteArguments) -> 
         return await surface.forbidden(job, asked) or refused(Invalid(problems), asked.path)
     [run] = mint(1)
     digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", asked, ())
-    reply = surface.seen(await surface.service.command(RunSchedule(job, schedule, run, asked.caller.internal, digests)))
+    reply = await surface.command(RunSchedule(job, schedule, run, asked.caller.internal, digests), asked)
     if isinstance(reply.value, OutcomeUnknown):
         return _unknown(reply, f"/job/{job}", run, asked)
     if not isinstance(reply.value, Accepted):

@@ -237,7 +237,7 @@ async def _ask(
     problems: Sequence[Problem],
 ) -> Reply:
     command = Trigger(requested, asked.caller.internal, key, tuple(problems))
-    return surface.seen(await surface.service.command(command))
+    return await surface.command(command, asked)
 
 
 def _accepted_batch(batch: Batch, accepted: Accepted, index: int) -> Answer:

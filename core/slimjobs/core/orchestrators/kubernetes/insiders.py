@@ -12,8 +12,9 @@ import trio
 from slimjobs.core.orchestrators.kubernetes.api import Api
 from slimjobs.core.orchestrators.kubernetes.namespace_pods import SELECTED, NamespacePods, Pod, namespace_pod
 from slimjobs.core.orchestrators.kubernetes.objects import pods_path
-from slimjobs.core.orchestrators.kubernetes.tokens import Reviews
+from slimjobs.core.orchestrators.kubernetes.tokens import Reviews, claims_of
 from slimjobs.core.orchestrators.kubernetes.watching import All, Beginning, Gone, Kind, Put, list_and_watch_reduced
+from slimjobs.core.orchestrators.ports import UNKNOWN_WORKLOAD, Workload
 
 PAGE: Final = 100
 """Every node lists all pods. With pages of 500, ten thousand pods briefly took 7 MiB, too much for a small node."""
@@ -39,6 +40,16 @@ class KubernetesInsiders:
     async def has_token(self, token: str, address: str) -> bool:
         """Whether this token is for us, and of a service account of the namespace. See the port."""
         return await self._reviews.accept(token, address)
+
+    def workload_at(self, address: str) -> Workload:
+        """The pod that has this address. See the port."""
+        pod = self._namespace_pods.holder(address, trio.current_time())
+        return UNKNOWN_WORKLOAD if pod is None else Workload(pod.name, pod.service_account)
+
+    def workload_of(self, token: str) -> Workload:
+        """The service account of a reviewed token, and the pod that it is bound to, if any. See the port."""
+        claims = claims_of(token)
+        return Workload(claims.kubernetes.pod.name, claims.sub.rpartition(":")[2])
 
 
 async def _watch(api: Api, namespace: str, namespace_pods: NamespacePods) -> None:

@@ -8,6 +8,7 @@ reported as running, no other pod is reported with its address, and the API serv
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable
 from typing import Final
 
@@ -43,6 +44,7 @@ class Spec(msgspec.Struct, frozen=True, rename="camel"):
     """A pod on the host's network has an address that is not its own."""
 
     host_network: bool = False
+    service_account_name: str = ""
 
 
 class PodAddress(msgspec.Struct, frozen=True):
@@ -72,6 +74,7 @@ class NamespacePod(msgspec.Struct, frozen=True, gc=False):
     name: str
     addresses: tuple[str, ...]
     trusted: bool
+    service_account: str = ""
 
 
 def namespace_pod(pod: Pod) -> NamespacePod:
@@ -85,7 +88,7 @@ def namespace_pod(pod: Pod) -> NamespacePod:
     )
     parsed = [parse_address(each.ip) for each in pod.status.pod_ips] if runs else []
     addresses = dict.fromkeys([str(each) for each in parsed if each is not None])
-    return NamespacePod(pod.metadata.name, tuple(addresses), trusted)
+    return NamespacePod(pod.metadata.name, tuple(addresses), trusted, sys.intern(pod.spec.service_account_name))
 
 
 class NamespacePods:
@@ -99,15 +102,16 @@ class NamespacePods:
 
     def trusts(self, address: str, now: float) -> bool:
         """Whether this address, written as by `parse_address`, certainly belongs to a trusted pod."""
-        holder = self._holder(address, now)
+        holder = self.holder(address, now)
         return holder is not None and holder.trusted
 
     def is_address_of(self, name: str, address: str, now: float) -> bool:
         """Whether this address certainly belongs to the pod of this name, trusted or not."""
-        holder = self._holder(address, now)
+        holder = self.holder(address, now)
         return holder is not None and holder.name == name
 
-    def _holder(self, address: str, now: float) -> NamespacePod | None:
+    def holder(self, address: str, now: float) -> NamespacePod | None:
+        """The pod that certainly has this address, trusted or not."""
         return self._holders.get(address) if now - self._heard_at < SILENCE_SECONDS else None
 
     def heard(self, now: float) -> None:

@@ -3,7 +3,7 @@
     a token that claims to be for us -> (known by its digest?) -> a turn, if one is free -> TokenReview -> yes or no
 
 The claims in a token admit nobody. They only keep callers' tokens for other services, which are none of our business,
-from being sent to the API server.
+from being sent to the API server. Once a token is accepted, they name the caller in the log.
 """
 
 from __future__ import annotations
@@ -40,11 +40,24 @@ _CREATED: Final = 201
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
 
 
+class BoundObject(msgspec.Struct, frozen=True):
+    """An object to whose lifetime a token is bound."""
+
+    name: str = ""
+
+
+class KubernetesClaims(msgspec.Struct, frozen=True):
+    """The private claims of a service account's token."""
+
+    pod: BoundObject = BoundObject()
+
+
 class Claims(msgspec.Struct, frozen=True):
     """A token's claims about itself (RFC 7519 §4.1): whose it is, and for which audience."""
 
     sub: str = ""
     aud: str | tuple[str, ...] = ()
+    kubernetes: KubernetesClaims = msgspec.field(default=KubernetesClaims(), name="kubernetes.io")
 
 
 class User(msgspec.Struct, frozen=True):

@@ -117,6 +117,14 @@ groups:
           summary: "{{ $labels.limit }} is used to {{ $value | humanizePercentage }}; above its limit callers are refused"
           description: docs/metrics.md names its setting. For the disk, free some space or enlarge the volume.
 
+      - alert: SlimjobsMemoryIsShort
+        expr: increase(slimfaas_jobs_limit_refusals_total{limit="memory_bytes"}[5m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests because a node is short of memory"
+          description: slimjobs status names the node. Reduce the load, or raise the memory limit of the pods.
+
       - alert: SlimjobsDiskIsSlow
         # Acknowledgements wait for the disk. A leader whose disk takes an election timeout (1 s) loses leadership.
         expr: rate(slimfaas_jobs_fsync_seconds_sum[5m]) / rate(slimfaas_jobs_fsync_seconds_count[5m]) > 0.1

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import struct
 from collections.abc import Iterator
 
 import pytest
@@ -188,3 +189,21 @@ def test_however_often_it_is_paused_and_resumed_what_is_remembered_stays_small()
         log.write(SchedulePaused(FIRST), ScheduleResumed(FIRST, AT))
     assert log.due == (AT, FIRST)
     assert len(log.state.schedules._due) < 200  # nothing outside shows how many entries there are
+
+
+def test_ledger_keeps_its_released_bytes_in_snapshots() -> None:
+    first, last = 1 << 41, (1 << 41) + MINUTE
+    log = Log().write(added()).write(*fired(0), at=AT + 7)
+    log.write(ScheduleSkipped(FIRST, first, last, 2, SkipReason.DEADLINE, last + MINUTE, "", "fib"))
+    rows = struct.pack("<QQIB10sQQIB10s", AT, AT, 7, 0, run(0), first, last, 2, 2, bytes(10))
+    assert rows in b"".join(snapshot_frames(log.state))
+    assert restore(snapshot_frames(log.state)).schedules.by_id == log.state.schedules.by_id
+
+
+def test_ledger_growth_ends_when_the_ledger_is_full() -> None:
+    log = Log().write(added())
+    for number in range(ROWS_KEPT):
+        assert log.state.schedules.ledger_growth > 0
+        log.write(*fired(number))
+    assert log.state.schedules.ledger_growth == 0
+    assert log.write(added(SECOND), ScheduleRemoved(SECOND, "fib")).state.schedules.ledger_growth == 0

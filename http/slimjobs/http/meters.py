@@ -12,6 +12,7 @@ from typing import Final
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.refusals import NoRoom, QueueFull, Refusal, TooManyKeys
+from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.eventlog.histogram import Histogram, histogram
 from slimjobs.eventlog.storage.files import Volume
 from slimjobs.http.room import BodyRoom, UnsentAnswers
@@ -25,6 +26,7 @@ KEYS, KEYS_OF_DEFINITION, DISK = "idempotency_keys", "definition_idempotency_key
 CONNECTIONS, CONNECTIONS_PER_ADDRESS = "connections", "connections_per_address"
 EXTERNAL_REQUESTS, BODY, BATCH = "external_requests", "body_bytes", "batch_bytes"
 LONG_BODIES, LONG_ANSWERS = "long_bodies_bytes", "long_answers_bytes"
+MEMORY: Final = "memory_bytes"
 
 _NO_CALLS: Final[Mapping[tuple[str, str], Histogram]] = {}
 _TOO_LARGE: Final = 413
@@ -37,7 +39,8 @@ class Meters:
     the room for `bodies` and for `unsent` answers.
 
     From elsewhere: the log's `limits`, the durations of its fdatasyncs (us) and of calls to the API server by verb and
-    outcome (us), and the directory whose disk usage is shown, with its `volume` if that is not the file system.
+    outcome (us), and the directory whose disk usage is shown, with its `volume` if that is not the file system;
+    the `memory` budget.
     """
 
     def __init__(
@@ -47,7 +50,9 @@ class Meters:
         calls: Mapping[tuple[str, str], Histogram] = _NO_CALLS,
         directory: Path | None = None,
         volume: Callable[[], Volume] | None = None,
+        memory: MemoryBudget | None = None,
     ) -> None:
+        self.memory = memory or MemoryBudget()
         self.limits = limits or Limits()
         self.syncs = syncs
         self.calls = calls
@@ -72,6 +77,8 @@ class Meters:
     def refused(self, refusal: Refusal) -> None:
         """Count a refusal by the service, if a limit was its reason."""
         match refusal:
+            case QueueFull(memory=True):
+                self.refusals[MEMORY] += 1
             case QueueFull(limit=limit):
                 self.refusals[limit] += 1
             case TooManyKeys(definition=definition):

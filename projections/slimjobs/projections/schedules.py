@@ -11,6 +11,7 @@ import heapq
 import struct
 import sys
 from collections.abc import Callable, Iterator, Mapping
+from itertools import starmap
 from typing import Any, Final
 
 import msgspec
@@ -67,8 +68,13 @@ class LedgerRow(msgspec.Struct, frozen=True):
     run: RunId | None
 
 
-# first and last instant; how late, or how many; outcome; run (zeros for a skip)
-_ROW: Final = struct.Struct("<QQIB10s")
+# In memory: the first instant in 32 + 16 bits; how late, or how many; outcome; the run, or the last instant of a skip.
+_ROW: Final = struct.Struct("<IHIB10s")
+# In snapshots: first and last instant; how late, or how many; outcome; run (zeros for a skip).
+_SNAPSHOT_ROW: Final = struct.Struct("<QQIB10s")
+_LEDGER_BYTES: Final = ROWS_KEPT * _ROW.size
+_LEDGER_OVERHEAD: Final = 48  # the headers of a bytes object and of its allocation
+_WITH_RUN: Final = frozenset({LedgerOutcome.FIRED.value, LedgerOutcome.REPLACED.value})
 _NO_RUN: Final = RunId(bytes(10))
 _MOST: Final = (1 << 32) - 1
 _NO_OVERRIDES: Final = Overrides()
@@ -76,7 +82,7 @@ _NO_OVERRIDES: Final = Overrides()
 
 @added(2, "author", optional=True)
 @added(2, "needs_retiming")
-class Schedule(msgspec.Struct, array_like=True):
+class Schedule(msgspec.Struct, array_like=True, gc=False):
     """A schedule in force. Times are Unix ms; -1: never, or not paused.
 
     `private`: the definition of its job has been removed, and was private. `author`: see `ScheduleAdded`.
@@ -107,9 +113,11 @@ class Schedule(msgspec.Struct, array_like=True):
         """The latest instant, if its trigger was refused; otherwise -1."""
         if not self.ledger:
             return NEVER
-        _, last, _, outcome, _ = _ROW.unpack_from(self.ledger, len(self.ledger) - _ROW.size)
-        is_void = NEVER < self.next_due <= last  # the clock was reset to before that instant
-        return int(last) if outcome == LedgerOutcome.REFUSED and not is_void else NEVER
+        _, _, _, outcome, tail = _ROW.unpack_from(self.ledger, len(self.ledger) - _ROW.size)
+        if outcome != LedgerOutcome.REFUSED:
+            return NEVER
+        last = int.from_bytes(tail)
+        return NEVER if NEVER < self.next_due <= last else last  # the clock may have been reset to before that instant
 
     @property
     def overrides_author(self) -> Author | None:
@@ -118,12 +126,38 @@ class Schedule(msgspec.Struct, array_like=True):
 
     def rows(self) -> Iterator[LedgerRow]:
         """The latest instants and what happened at them, the latest first."""
-        for start in range(len(self.ledger) - _ROW.size, -1, -_ROW.size):
-            first, last, number, outcome, run = _ROW.unpack_from(self.ledger, start)
-            if outcome in (LedgerOutcome.FIRED, LedgerOutcome.REPLACED):
+        for first, last, number, outcome, run in reversed(_unpack_ledger(self.ledger)):
+            if outcome in _WITH_RUN:
                 yield LedgerRow(first, last, 1, LedgerOutcome(outcome), number, RunId(run))
             else:
                 yield LedgerRow(first, last, number, LedgerOutcome(outcome), 0, None)
+
+
+def _pack_row(first: int, last: int, number: int, outcome: int, run: bytes) -> bytes:
+    return _ROW.pack(first & _MOST, first >> 32, number, outcome, run if outcome in _WITH_RUN else last.to_bytes(10))
+
+
+def _unpack_ledger(ledger: bytes) -> list[tuple[int, int, int, int, bytes]]:
+    """The arguments of `_pack_row` for each row."""
+    return [
+        (first := high << 32 | low, first, number, outcome, tail)
+        if outcome in _WITH_RUN
+        else (high << 32 | low, int.from_bytes(tail), number, outcome, _NO_RUN)
+        for low, high, number, outcome, tail in _ROW.iter_unpack(ledger)
+    ]
+
+
+def to_snapshot(schedule: Schedule) -> Schedule:
+    """The schedule with its ledger in the longer format of snapshots."""
+    if not schedule.ledger:
+        return schedule
+    ledger = b"".join(starmap(_SNAPSHOT_ROW.pack, _unpack_ledger(schedule.ledger)))
+    return msgspec.structs.replace(schedule, ledger=ledger)
+
+
+def from_snapshot(saved: Schedule) -> Schedule:
+    """The inverse of `to_snapshot`."""
+    return msgspec.structs.replace(saved, ledger=b"".join(starmap(_pack_row, _SNAPSHOT_ROW.iter_unpack(saved.ledger))))
 
 
 def override_bytes(plan: Plan) -> int:
@@ -143,6 +177,7 @@ class Schedules:
     `expected` is the backup found at the founding and not restored yet, `restored` the last one that was. No schedule
     was removed after `removed_at` (the log's time), which a restored snapshot sets to its own time. `switched_at`: when
     a schedule was last paused or resumed, if that was after the snapshot of the time `snapshot_at`.
+    `ledger_growth`: the bytes of memory that the ledgers will still take until they are full.
     """
 
     def __init__(self) -> None:
@@ -150,7 +185,7 @@ class Schedules:
         self.by_job: dict[str, dict[ScheduleId, None]] = {}
         self.expected: BackupExpected | None = None
         self.restored: BackupRestored | None = None
-        self.override_bytes = 0
+        self.override_bytes = self.ledger_growth = 0
         self.removed_at = self.snapshot_at = NEVER
         self.switched_at: dict[ScheduleId, int] = {}
         self._due: list[tuple[int, ScheduleId]] = []
@@ -183,6 +218,7 @@ class Schedules:
         schedule.plan = _shared(schedule.plan)
         self.by_id[schedule.schedule] = schedule
         self.override_bytes += override_bytes(schedule.plan)
+        self.ledger_growth += _ledger_growth(schedule)
         self.by_job.setdefault(schedule.job, {})[schedule.schedule] = None
         self._unfinished.update(dict.fromkeys(schedule.unfinished, schedule.schedule))
         self.expect(schedule)
@@ -192,6 +228,7 @@ class Schedules:
         left = self.by_id.pop(schedule)
         self.switched_at.pop(schedule, None)
         self.override_bytes -= override_bytes(left.plan)
+        self.ledger_growth -= _ledger_growth(left)
         of_job = self.by_job[left.job]
         del of_job[schedule]
         if not of_job:
@@ -199,6 +236,12 @@ class Schedules:
         for run in left.unfinished:
             del self._unfinished[run]
         self._drop_stale()
+
+    def set_ledger(self, schedule: Schedule, rows: bytes) -> None:
+        """Keeps the last of these rows as the ledger of a schedule."""
+        self.ledger_growth -= _ledger_growth(schedule)
+        schedule.ledger = rows[-_LEDGER_BYTES:]
+        self.ledger_growth += _ledger_growth(schedule)
 
     def expect(self, schedule: Schedule) -> None:
         """Updates when a schedule is due next."""
@@ -291,7 +334,8 @@ def _fired(schedules: Schedules, event: ScheduleFired, at: int) -> None:
     ledger = schedule.ledger
     for run in event.replaced:
         ledger = _with_outcome(ledger, run, LedgerOutcome.REPLACED)
-    schedule.ledger = _longer(ledger, _ROW.pack(event.instant, event.instant, late, LedgerOutcome.FIRED, event.run))
+    row = _pack_row(event.instant, event.instant, late, LedgerOutcome.FIRED, event.run)
+    schedules.set_ledger(schedule, ledger + row)
     if schedule.plan.concurrency is not ConcurrencyPolicy.ALLOW:
         schedules.began(schedule, event.run)
     schedules.expect(schedule)
@@ -300,8 +344,8 @@ def _fired(schedules: Schedules, event: ScheduleFired, at: int) -> None:
 def _skipped(schedules: Schedules, event: ScheduleSkipped, _: int) -> None:
     schedule = schedules.by_id[event.schedule]
     schedule.next_due, schedule.needs_retiming = event.next_due, False
-    row = _ROW.pack(event.first, event.last, min(event.count, _MOST), SKIPS[event.reason], _NO_RUN)
-    schedule.ledger = _longer(schedule.ledger, row)
+    row = _pack_row(event.first, event.last, min(event.count, _MOST), SKIPS[event.reason], _NO_RUN)
+    schedules.set_ledger(schedule, schedule.ledger + row)
     schedules.expect(schedule)
 
 
@@ -313,16 +357,16 @@ def _restored(schedules: Schedules, event: BackupRestored, _: int) -> None:
     schedules.expected, schedules.restored = None, event
 
 
-def _longer(ledger: bytes, row: bytes) -> bytes:
-    return (ledger + row)[-ROWS_KEPT * _ROW.size :]
+def _ledger_growth(schedule: Schedule) -> int:
+    return _LEDGER_BYTES - len(schedule.ledger) if schedule.ledger else _LEDGER_BYTES + _LEDGER_OVERHEAD
 
 
 def _with_outcome(ledger: bytes, run: RunId, outcome: LedgerOutcome) -> bytes:
     """Sets the outcome in the row of a run, if the ledger still has that row."""
     for start in range(0, len(ledger), _ROW.size):
-        first, last, number, _, fired = _ROW.unpack_from(ledger, start)
-        if fired == run:
-            row = _ROW.pack(first, last, number, outcome, run)
+        low, high, number, before, fired = _ROW.unpack_from(ledger, start)
+        if fired == run and before in _WITH_RUN:
+            row = _ROW.pack(low, high, number, outcome, run)
             return ledger[:start] + row + ledger[start + _ROW.size :]
     return ledger
 

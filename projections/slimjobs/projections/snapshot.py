@@ -30,7 +30,7 @@ from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.keys import ChunkRow, Key
 from slimjobs.projections.run_tables import count_names, enter_active, enter_deleted, enter_finished, enter_queue
-from slimjobs.projections.schedules import Schedule
+from slimjobs.projections.schedules import Schedule, from_snapshot, to_snapshot
 from slimjobs.projections.state import (
     Clock,
     DeletedRun,
@@ -197,7 +197,7 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
         yield _Table.CLOCK, (state.clock,)
     yield from _cut(_Table.REFUSED, sorted(state.refused.items()))
     yield from _cut(_Table.TROUBLE, sorted(state.troubles.items()))
-    yield from _cut(_Table.SCHEDULE, state.schedules.by_id.values(), 1)
+    yield from _cut(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)
     yield from _cut(_Table.FOREIGN_CLUSTER, state.foreign_clusters)
     yield from _cut(_Table.HELD_SLOTS, sorted(state.held_slots().items()))
 
@@ -381,7 +381,7 @@ def _trouble(state: State, row: tuple[str, Trouble]) -> None:
 
 
 def _schedule(state: State, schedule: Schedule) -> None:
-    state.schedules.enter(schedule)
+    state.schedules.enter(from_snapshot(schedule))
 
 
 def _foreign_cluster(state: State, row: ForeignCluster) -> None:

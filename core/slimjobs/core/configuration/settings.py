@@ -233,6 +233,12 @@ class Settings:
         "0",
         "limit per external address, or /64 of IPv6; 0: no limit",
     )
+    max_memory_bytes: int | None = setting(
+        "SlimFaas__MaxMemoryBytes",
+        kinds.optional(kinds.byte_size(0)),
+        "",
+        "memory of the node's process; near it 429 and 503. Empty: the container's limit, if it has one; 0: no limit",
+    )
     max_output_bytes: int = setting(
         "SlimFaas__MaxOutputBytes",
         kinds.byte_size(1024),

@@ -87,12 +87,14 @@ class QueueLimit(enum.StrEnum):
     SCHEDULE_BYTES = "schedule_bytes"
 
 
+@added(2, "memory", optional=True)
 class QueueFull(msgspec.Struct, frozen=True, tag="QueueFull"):
-    """A limit on waiting runs or on schedules is reached. The request may succeed later."""
+    """A limit on waiting runs or on schedules is reached, or else `memory` is short. The request may succeed later."""
 
     detail: str
     retry_after_seconds: int = 5
     limit: QueueLimit = QueueLimit.RUNS
+    memory: bool = False
 
 
 @added(2, "definition", optional=True)

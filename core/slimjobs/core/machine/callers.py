@@ -25,7 +25,7 @@ from slimjobs.core.decide.commands import (
     Trigger,
 )
 from slimjobs.core.decide.configuring import decide_configuration
-from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.deleting import decide_deletion
 from slimjobs.core.decide.refusals import NoLeader, NoRoom, OutcomeUnknown, Refusal
 from slimjobs.core.decide.restoring import decide_restore
@@ -44,6 +44,7 @@ from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.known_problems import KnownProblems
 from slimjobs.core.machine.level_gate import LevelGate
 from slimjobs.core.machine.members import Members
+from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.peer_messages import Forwarded
 from slimjobs.core.machine.queries import Query, ShowCluster, ShowRun
@@ -101,12 +102,14 @@ class Callers:
         supervisor: Supervisor,
         members: Members,
         gate: LevelGate,
+        memory: MemoryGauge,
         timetables: Timetables,
         outbox: Outbox,
         settings: MachineSettings,
     ) -> None:
         self.answers = Answers(outbox)
-        self.problems = KnownProblems(settings, members.why_no_service)
+        self.problems = KnownProblems(settings, members.why_no_service, memory.problems)
+        self.memory = memory
         self.waiting: RequestQueue[Request] = RequestQueue()
         self.has_more = False
         self._journal = journal
@@ -199,7 +202,7 @@ class Callers:
         if isinstance(command, TransferLeadership):
             self._transfer(request, called, command.to, now)
             return True
-        decision = self._decision(command, dependencies_seen, now)
+        decision = self.memory.decide_new_work(lambda limits: self._decision(command, limits, dependencies_seen, now))
         if isinstance(decision, Decision):
             decision = self._gate.refusal(command, level, decision.events) or decision
         if not isinstance(decision, Decision):
@@ -232,10 +235,11 @@ class Callers:
     def _decision(
         self,
         command: Trigger | DeleteRun | Configure | ScheduleCommand | RestoreBackup | RemoveMember | ResetClock,
+        limits: Limits,
         dependencies_seen: Collection[str],
         now: Now,
     ) -> Decision | Refusal:
-        state, limits, image_required = self._journal.state, self._settings.limits, self._settings.image_required
+        state, image_required = self._journal.state, self._settings.image_required
         match command:
             case Trigger():
                 return decide_trigger(state, command, limits, dependencies_seen, image_required, now.wall_ms)
@@ -308,7 +312,7 @@ class Callers:
     def _view(self, query: Query, dependencies_seen: Collection[str]) -> Value:
         if isinstance(query, ShowCluster):
             return self._members.view()
-        view = read(self._journal.state, query, dependencies_seen, self.problems.in_words)
+        view = self.memory.admit_view(read(self._journal.state, query, dependencies_seen, self.problems.in_words))
         return (
             self._with_trouble(query.run, view) if isinstance(query, ShowRun) and isinstance(view, RunDetail) else view
         )

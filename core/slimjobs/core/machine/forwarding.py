@@ -147,7 +147,7 @@ class Forwarding:
         else:
             state = self._journal.state
             view = read(state, asked.query, state.dependencies, self._callers.problems.in_words)
-            self._outbox.answer(request.token, self._journal.applied_index, view)
+            self._outbox.answer(request.token, self._journal.applied_index, self._callers.memory.admit_view(view))
 
     # Forwarding -----------------------------------------------------------------------------------------------------
 

@@ -92,6 +92,13 @@ class BackupTold(msgspec.Struct, frozen=True):
     problem: str
 
 
+class MemoryMeasured(msgspec.Struct, frozen=True, gc=False):
+    """The bytes that are left of this node's memory budget, negative above it, and whether it refuses requests."""
+
+    free: int
+    refuses_requests: bool = False
+
+
 class PeersExpected(msgspec.Struct, frozen=True):
     """The nodes that there should be from now on, including this one: their addresses by name."""
 
@@ -118,6 +125,7 @@ Input = (
     | EffectEnded
     | ConfigurationRefused
     | BackupTold
+    | MemoryMeasured
     | PeersExpected
     | HandOver
     | PeerConnected

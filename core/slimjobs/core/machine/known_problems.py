@@ -24,11 +24,14 @@ class KnownProblems:
     `wall_ms` is the clock at the present call of the machine.
     """
 
-    def __init__(self, settings: MachineSettings, why_no_leader: Callable[[], str]) -> None:
+    def __init__(
+        self, settings: MachineSettings, why_no_leader: Callable[[], str], of_memory: Callable[[], Iterator[str]]
+    ) -> None:
         self._limits = settings.limits
         self.wall_ms = 0
         self.stalled = StalledWork(settings)
         self._why_no_leader = why_no_leader
+        self._of_memory = of_memory
         self.of_configuration: tuple[str, ...] = ()
         self.of_backups = ""
         self.of_disks: tuple[str, ...] = ()
@@ -51,6 +54,7 @@ class KnownProblems:
             yield f"No run is accepted or started: {reason}"
         yield from self.of_configuration
         yield from self.of_disks
+        yield from self._of_memory()
         yield from self.stalled.problems(state)
         if self.of_backups:
             yield self.of_backups

@@ -80,8 +80,8 @@ class Leading:
         self._reports = reports
         self._gate = gate
         self._callers = callers
-        self._supervising = Supervising(journal, supervisor, callers.answers, callers.problems, outbox, settings)
-        self._scheduling = Scheduling(journal, timetables, settings)
+        self._supervising = Supervising(journal, supervisor, callers.answers, callers.problems, callers.memory, outbox)
+        self._scheduling = Scheduling(journal, timetables, callers.memory, settings)
         self.services = Services(journal, outbox)
         self.discovery = Discovery(journal, timetables, settings)
         self._checkpoints = checkpoints

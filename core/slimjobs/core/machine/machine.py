@@ -28,6 +28,7 @@ from slimjobs.core.machine.inputs import (
     EffectEnded,
     HandOver,
     Input,
+    MemoryMeasured,
     Now,
     Observed,
     PeersExpected,
@@ -40,6 +41,7 @@ from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leading import Leading
 from slimjobs.core.machine.level_gate import LevelGate
 from slimjobs.core.machine.members import Members
+from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import Output, Stop, StopReason, Tell, WakeAt
 from slimjobs.core.machine.peer_messages import (
@@ -86,6 +88,9 @@ from slimjobs.projections.state import State
 LOAD_BYTES: Final = 3 << 20
 """How much is read from the disk at once. With a third of it, a node that caught up by log waited half of the time."""
 
+TIGHT_LOAD_BYTES: Final = 512 << 10
+"""The same in a small pod. In memory, short entries take three times their size."""
+
 APPLIED_AT_ONCE_BYTES: Final = 256 << 10
 """After applying so many bytes of entries (some 30 ms of work) a call ends, and the next one goes on."""
 
@@ -125,9 +130,10 @@ class Machine:
         )
         self._ticking = Ticking(self._raft, self._members, settings.election_milliseconds)
         self._gate = LevelGate(self._raft, self._journal, self._members, settings)
+        self._memory = MemoryGauge(self._journal, self._reports, self._members, settings.limits, settings.name)
         timetables = Timetables()
         self._callers = Callers(
-            self._journal, self._supervisor, self._members, self._gate, timetables, self._outbox, settings
+            self._journal, self._supervisor, self._members, self._gate, self._memory, timetables, self._outbox, settings
         )
         self._forwarding = Forwarding(
             self._raft, self._journal, self._members, self._gate, self._callers, self._outbox, settings, start.seed
@@ -289,7 +295,9 @@ class Machine:
             self._outbox.outputs.append(Tell(told, {"seconds": seconds}, warning=True))
         self._callers.refuse_impatient(self._now, lambda: self.not_ready)
         self._forwarding.refuse_impatient(self._now)
-        self._reports.tell(self._checkpoints.last, self._disk.is_full, self._gate.accepted_level, self._now)
+        self._reports.tell(
+            self._checkpoints.last, self._disk.is_full, self._memory.is_short, self._gate.accepted_level, self._now
+        )
 
     def _follow(self) -> None:
         self._supervisor.follow()
@@ -385,6 +393,9 @@ class Machine:
 
     def _backup_told(self, told: BackupTold) -> None:
         self._callers.problems.of_backups = told.problem
+
+    def _memory_measured(self, measured: MemoryMeasured) -> None:
+        self._memory.measured(measured)
 
     # The disk -------------------------------------------------------------------------------------------------------
 
@@ -516,7 +527,7 @@ class Machine:
     # The disk reads faster than this node applies. Without waiting, the whole log might end up in memory.
     def _load_more(self) -> None:
         if self._to_load is not None and not self._backlog:
-            self._outbox.outputs.append(Load(*self._to_load, LOAD_BYTES))
+            self._outbox.outputs.append(Load(*self._to_load, TIGHT_LOAD_BYTES if self._memory.is_tight else LOAD_BYTES))
             self._to_load = None
 
     def _commit(self, entry: Entry) -> None:
@@ -585,7 +596,7 @@ class Machine:
 
 
 ROUTINE: Final = frozenset[type[Input | PeerMessage]](
-    {Called, Asked, Forwarded, Answered, Append, AppendAnswer, CommitNotice, Persisted, Room}
+    {Called, Asked, Forwarded, Answered, Append, AppendAnswer, CommitNotice, Persisted, Room, MemoryMeasured}
 )
 """There are thousands of these per second. If a call brings nothing else and no tick is due, the rest has to wait."""
 
@@ -617,6 +628,7 @@ _TAKES: Final[Mapping[type, Callable[[Machine, Any], None]]] = {
     EffectEnded: Machine._effect_ended,
     ConfigurationRefused: Machine._configuration_refused,
     BackupTold: Machine._backup_told,
+    MemoryMeasured: Machine._memory_measured,
     Tick: Machine._nothing,
     Persisted: Machine._persisted,
     Room: Machine._room,

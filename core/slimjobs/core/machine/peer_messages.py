@@ -102,6 +102,7 @@ class Piece(msgspec.Struct, frozen=True, array_like=True, tag=37, gc=False):
     content: bytes
 
 
+@added(2, "is_short_of_memory", optional=True)
 class Report(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=False):
     """A member's condition, for its leader (see `reports`). `digest` is the hash of its state at `checkpoint`."""
 
@@ -116,6 +117,7 @@ class Report(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=False):
     version: str
     term: Term
     is_full: bool = False
+    is_short_of_memory: bool = False
 
 
 PeerMessage = Message | Forwarded | Answered | NotLeading | Withdrawn | PieceWanted | Piece | Report

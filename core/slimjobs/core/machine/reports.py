@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -19,6 +19,9 @@ from slimjobs.core.machine.peer_messages import Report
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.cluster import CheckpointAgreed
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role, Term
+
+MEMORY_REPORT_ELECTIONS: Final = 3
+"""A report of short memory counts for so many election timeouts. A member that has died must not stop new work."""
 
 
 class Heard(msgspec.Struct, frozen=True):
@@ -37,7 +40,10 @@ class CheckpointHash(NamedTuple):
 
 
 class Reports:
-    """The latest report of every member. `own`: this node's last checkpoint, as of `now_ns`."""
+    """The latest report of every member. `own`: this node's last checkpoint, as of `now_ns`.
+
+    `short_of_memory`: the members that have lately reported so to this leader.
+    """
 
     def __init__(self, raft: Raft, outbox: Outbox, settings: MachineSettings) -> None:
         self.heard: dict[NodeId, Heard] = {}
@@ -50,6 +56,7 @@ class Reports:
         self._clock_ms = 0
         self.own = CheckpointHash()
         self.now_ns = 0
+        self.short_of_memory: list[NodeId] = []
 
     # If clocks were compared only when others report, a change of this node's own clock would go unnoticed until then.
     def read_clock(self, now: Now) -> bool:
@@ -61,9 +68,15 @@ class Reports:
         """Take in a member's report. One from another term is ignored later (see `is_heard`)."""
         self.heard[report.sender] = Heard(report, now.monotonic_ns, _beginning_ms(report.wall_ms, now))
 
-    def tell(self, checkpoint: CheckpointHash, is_full: bool, level: int, now: Now) -> None:
+    def tell(self, checkpoint: CheckpointHash, is_full: bool, is_short_of_memory: bool, level: int, now: Now) -> None:
         """Report to the leader: to a new one at once, then at the rate of heartbeats. `level`: the one it accepts."""
         self.own, self.now_ns = checkpoint, now.monotonic_ns
+        since_ns = now.monotonic_ns - MEMORY_REPORT_ELECTIONS * self._settings.election_milliseconds * 1_000_000
+        self.short_of_memory = [
+            node
+            for node, heard in self.heard.items()
+            if heard.report.is_short_of_memory and heard.at_ns > since_ns and self.is_heard(node)
+        ]
         raft = self._raft
         leader = raft.leader, raft.term
         if raft.role is not Role.FOLLOWER or not raft.leader:
@@ -74,8 +87,9 @@ class Reports:
         self._tell_again_ns = now.monotonic_ns + self._settings.election_milliseconds * 100_000
         version = self._settings.version
         me, to, last_index, commit = raft.id, raft.leader, raft.last_index, raft.commit
+        lacks = is_full, is_short_of_memory
         self._outbox.messages.append(
-            Report(me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, is_full)
+            Report(me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, *lacks)
         )
 
     @property

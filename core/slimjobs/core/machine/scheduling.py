@@ -13,7 +13,7 @@ from typing import Final
 
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.commands import DeleteRun, Requested, Trigger
-from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.deleting import decide_deletion
 from slimjobs.core.decide.firing import Due, decide_due, to_be_replaced
 from slimjobs.core.decide.refusals import Refusal
@@ -21,6 +21,7 @@ from slimjobs.core.decide.scheduling import due_by_the_rules, retiming
 from slimjobs.core.decide.triggering import decide_trigger
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.timetables import Timetables
 from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, sole_actor
@@ -36,9 +37,12 @@ FIRED_AT_ONCE: Final = 256
 class Scheduling:
     """The schedules, by the leader's clock."""
 
-    def __init__(self, journal: Journal, timetables: Timetables, settings: MachineSettings) -> None:
+    def __init__(
+        self, journal: Journal, timetables: Timetables, memory: MemoryGauge, settings: MachineSettings
+    ) -> None:
         self._journal = journal
         self._timetables = timetables
+        self._memory = memory
         self._settings = settings
         self._led_since_ms = 0
         self._by_old_rules: list[ScheduleId] = []
@@ -86,12 +90,15 @@ class Scheduling:
     def _fire(self, schedule: Schedule, at: Due, seen: Collection[str], now: Now) -> bool:
         """Record the outcome of a schedule that is due. Returns whether that was possible."""
 
-        def ask(requested: Requested) -> Decision | Refusal:
+        def decide(requested: Requested, limits: Limits) -> Decision | Refusal:
             trigger = Trigger((requested,), internal=schedule.author is not Author.EXTERNAL)
             state, settings = self._journal.state, self._settings
             # No schedule from the API gets the reserved tenth. `decide_trigger` deducts it for an external trigger.
-            limits = settings.limits.of(schedule.source is not Source.API) if trigger.internal else settings.limits
+            limits = limits.of(schedule.source is not Source.API) if trigger.internal else limits
             return decide_trigger(state, trigger, limits, seen, settings.image_required, now.wall_ms)
+
+        def ask(requested: Requested) -> Decision | Refusal:
+            return self._memory.decide_new_work(lambda limits: decide(requested, limits))
 
         timetable = self._timetables(schedule.plan)
         if schedule.needs_retiming:

@@ -10,10 +10,10 @@ from slimjobs.core.machine.answers import Answers
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.known_problems import KnownProblems
+from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import StartEffect
 from slimjobs.core.machine.predecessors import Predecessors
-from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Job
 from slimjobs.core.supervisor.plan import Step
 from slimjobs.core.supervisor.supervisor import RunLookup, Supervisor
@@ -33,14 +33,14 @@ class Supervising:
         supervisor: Supervisor,
         answers: Answers,
         problems: KnownProblems,
+        memory: MemoryGauge,
         outbox: Outbox,
-        settings: MachineSettings,
     ) -> None:
         self._journal = journal
         self._supervisor = supervisor
         self._answers = answers
         self._outbox = outbox
-        self._settings = settings
+        self._memory = memory
         self._lookup = lookup_in(journal)
         self._predecessors = Predecessors(journal, supervisor, problems, outbox)
         self._orphans: dict[RunId, int] = {}
@@ -114,7 +114,7 @@ class Supervising:
         events = self._events(state, run)
         if not events:
             return
-        everything = with_consequences(state, events, dependencies_seen, self._settings.limits)
+        everything = with_consequences(state, events, dependencies_seen, self._memory.limits_for_ended_runs())
         if not self._journal.record(everything, "orchestrator", now.wall_ms):
             self._supervisor.look_later(run)
 

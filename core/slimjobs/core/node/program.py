@@ -31,6 +31,7 @@ from slimjobs.core.machine.inputs import (
     ConfigurationRefused,
     HandOver,
     Input,
+    MemoryMeasured,
     PeersExpected,
     Started,
     Tick,
@@ -54,6 +55,7 @@ from slimjobs.core.machine.peer_messages import PeerMessage
 from slimjobs.core.machine.queries import Query
 from slimjobs.core.machine.standing import Standing
 from slimjobs.core.node.clock import Clock
+from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.core.node.service import Reply
 from slimjobs.core.node.world_tasks import WorldTasks
 from slimjobs.core.orchestrators.ports import Orchestrator, Surroundings
@@ -129,7 +131,9 @@ class Node:
         orchestrator: Orchestrator,
         clock: Clock,
         surroundings: Surroundings | None = None,
+        memory: MemoryBudget | None = None,
     ) -> None:
+        self._memory = memory if memory is not None and memory.limit is not None else None
         self._machine = machine
         self._start_disk = start_disk
         self._orchestrator = orchestrator
@@ -259,11 +263,15 @@ class Node:
         self._feed = EventFeed(self._machine, disk.read_page, self._next_turn_made)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._wake_in_time)
+            if self._memory is not None:
+                nursery.start_soon(self._memory.watch, lambda: self._post(Tick()))
             task_status.started()
             while True:
                 await self._next_turn()
                 if self._failure is not None:
                     raise self._failure
+                if self._memory is not None:
+                    self._inbox.append(MemoryMeasured(self._memory.free(), self._memory.refuses_requests))
                 inputs, self._inbox = self._inbox, []
                 for each in self._machine.handle(inputs, self._clock.now()):
                     self._carry_out(each, disk, nursery)

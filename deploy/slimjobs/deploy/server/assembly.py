@@ -111,7 +111,8 @@ async def run_node(
         open_world(settings, opened, declaration, access) as world,
         trio.open_nursery() as nursery,
     ):
-        node = Node(opened.machine, opened.start_disk, world.orchestrator, SystemClock(), world.surroundings)
+        memory = memory_budget(settings.max_memory_bytes)
+        node = Node(opened.machine, opened.start_disk, world.orchestrator, SystemClock(), world.surroundings, memory)
         siblings = _siblings(pod, settings, world.api)
         if peer_listeners:
             watches_peers = pod is not None and pod.of.namespace == settings.namespace
@@ -130,7 +131,7 @@ async def run_node(
         closing = trio.Event()
         nursery.start_soon(_hand_over, node, settings, siblings, stop, closing)
         volume = None if settings.max_bytes is None else opened.volume
-        meters = Meters(for_machine.limits, opened.syncs, world.calls, settings.directory, volume)
+        meters = Meters(for_machine.limits, opened.syncs, world.calls, settings.directory, volume, memory)
         app = create_app(node, surface, closing, meters, world.insiders)
         await serve(app, listeners, surface.connections, closing, meters)
         nursery.cancel_scope.cancel()

@@ -11,21 +11,38 @@ from typing import Final
 
 import trio
 
+from slimjobs.core.node.memory_budget import MemoryBudget, cgroup_limit
+
 TRIM_SECONDS: Final = 2.0
 
 _M_TRIM_THRESHOLD: Final = -1
 _M_MMAP_THRESHOLD: Final = -3
+_libc: Final = ctypes.CDLL(None)
+
+
+def trim_heap() -> None:
+    """Return free pages to the system, also those between blocks that are in use."""
+    if hasattr(_libc, "malloc_trim"):
+        _libc.malloc_trim(ctypes.c_size_t(0))
+
+
+def memory_budget(max_memory_bytes: int | None) -> MemoryBudget:
+    """The budget for this value of `SlimFaas__MaxMemoryBytes`."""
+    container = cgroup_limit()
+    if container is None:
+        return MemoryBudget(max_memory_bytes or None, trim_heap)
+    limit = container.size if max_memory_bytes is None else max_memory_bytes
+    return MemoryBudget(limit or None, trim_heap, container.directory)
 
 
 async def release_free_memory() -> None:
     """Runs until cancelled."""
-    libc = ctypes.CDLL(None)
-    if not hasattr(libc, "malloc_trim"):
+    if not hasattr(_libc, "malloc_trim"):
         return
     # By default, both thresholds rise whenever a large block is freed (mallopt(3)). Reads from sockets and files have
     # 256 KiB, and stay in the heap.
-    libc.mallopt(_M_MMAP_THRESHOLD, 320 * 1024)
-    libc.mallopt(_M_TRIM_THRESHOLD, 1024 * 1024)
+    _libc.mallopt(_M_MMAP_THRESHOLD, 320 * 1024)
+    _libc.mallopt(_M_TRIM_THRESHOLD, 1024 * 1024)
     while True:
-        libc.malloc_trim(ctypes.c_size_t(0))  # also releases free pages between blocks that are in use
+        trim_heap()
         await trio.sleep(TRIM_SECONDS)

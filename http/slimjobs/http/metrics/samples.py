@@ -146,6 +146,8 @@ def _limits(
         found[limits.LONG_BODIES] = (fullest.size, fullest.taken)
     if meters.unsent is not None:
         found[limits.LONG_ANSWERS] = (meters.unsent.size, meters.unsent.taken)
+    if meters.memory.limit is not None:
+        found[limits.MEMORY] = (meters.memory.capacity, meters.memory.used())
     if usage is not None:
         found[limits.DISK] = (usage.total, usage.total - usage.free)
     return found

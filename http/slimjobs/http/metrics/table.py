@@ -135,5 +135,6 @@ LIMITS: Final = {
     "batch_bytes": "`SlimFaas__MaxBatchBytes`",
     "long_bodies_bytes": "memory for large request bodies being read: internal or external, whichever is fuller",
     "long_answers_bytes": "long answers that clients have not read yet; above it, stalled ones are cut off",
+    "memory_bytes": "`SlimFaas__MaxMemoryBytes` or the container's limit, less a reserve of 7 MiB; if there is a limit",
     "disk": "bytes of the file system that holds `SlimData__Directory`, or `SlimData__MaxBytes`",
 }

@@ -1,0 +1,122 @@
+"""What a node does while memory is short. The measurements are inputs; `node.memory_budget` makes them.
+
+Every member holds the same state, so the leader refuses new work while any of them is short. Whatever frees memory
+goes on, and so does a minimum of new work (`MINIMUM`), which fits into the budget's reserve.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.refusals import NoLeader, QueueFull, Refusal
+from slimjobs.core.machine.inputs import MemoryMeasured
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.members import Members
+from slimjobs.core.machine.queries import View
+from slimjobs.core.machine.reports import Reports
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.projections.views import RunDetail, RunPage, ScheduleList
+
+MINIMUM: Final = {
+    "queued_jobs": 1_000,
+    "queued_bytes": 128 << 10,
+    "idempotency_keys": 1_000,
+    "schedules": 100,
+}
+"""The `Limits` that apply while memory is short."""
+
+MINIMUM_FINISHED_BYTES: Final = 128 << 10
+MINIMUM_VIEW_BYTES: Final = 1 << 20
+"""The views that are always allowed between two measurements."""
+
+SHORT_VIEW_BYTES: Final = 4096
+ROW_BYTES: Final = 400
+"""The memory of one row in a list of runs or schedules."""
+
+TIGHT_BYTES: Final = 32 << 20
+
+CURE: Final = "Reduce the load, or give the nodes more memory (the container's limit, or SlimFaas__MaxMemoryBytes)"
+REQUEST_REFUSED: Final = f"This node is short of memory; nothing was done. Try again later. {CURE}."
+
+
+class MemoryGauge:
+    """The last measurement of this node, and the reports of the others. Without measurements, nothing is refused."""
+
+    def __init__(self, journal: Journal, reports: Reports, members: Members, limits: Limits, name: str) -> None:
+        self._journal = journal
+        self._reports = reports
+        self._members = members
+        self._limits = limits
+        self._minimum = msgspec.structs.replace(
+            limits, **{limit: min(least, getattr(limits, limit)) for limit, least in MINIMUM.items()}
+        )
+        self._name = name
+        self._measured: MemoryMeasured | None = None
+        self._view_bytes = 0
+        self._finished_bytes: int | None = None
+
+    def measured(self, measured: MemoryMeasured) -> None:
+        """Take in a measurement."""
+        self._measured, self._view_bytes = measured, 0
+
+    # Ledgers grow without any request that could be refused, so they count as full.
+    @property
+    def is_short(self) -> bool:
+        """Whether this node has no memory for a larger state."""
+        return self._measured is not None and self._measured.free < self._journal.state.schedules.ledger_growth
+
+    @property
+    def is_tight(self) -> bool:
+        """Whether this node should prefer little memory to speed."""
+        return self._measured is not None and self._measured.free < TIGHT_BYTES
+
+    def _short_nodes(self) -> list[str]:
+        others = self._reports.short_of_memory
+        return [self._name] * self.is_short + [self._members.name_of(node) for node in others]
+
+    def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal:
+        """Decide by the configured limits. While memory is short, refuse what would exceed the minimum."""
+        decision = decide(self._limits)
+        if not (self.is_short or self._reports.short_of_memory) or not isinstance(decision, Decision):
+            return decision
+        if isinstance(decide(self._minimum), Decision):
+            return decision
+        detail = f"Memory is short on {', '.join(self._short_nodes())}; nothing was added. Try again later. {CURE}."
+        return QueueFull(detail, memory=True)
+
+    def limits_for_ended_runs(self) -> Limits:
+        """The limits for a run that ends now. While memory is short, it replaces an older one, as in a full list."""
+        if not (self.is_short or self._reports.short_of_memory):
+            self._finished_bytes = None
+            return self._limits
+        if self._finished_bytes is None:
+            kept = sum(queue.finished_bytes for queue in self._journal.state.queues.values())
+            self._finished_bytes = min(max(kept, MINIMUM_FINISHED_BYTES), self._limits.finished_bytes)
+        return msgspec.structs.replace(self._limits, finished_bytes=self._finished_bytes)
+
+    # One call may answer a query of every connection, and each view stays in memory until its response is written.
+    def admit_view(self, view: View | Refusal) -> View | Refusal:
+        """The view, or a refusal if the long views since the last measurement have used up the free memory."""
+        if self._measured is None or (size := _view_bytes(view)) <= SHORT_VIEW_BYTES:
+            return view
+        if self._view_bytes > max(self._measured.free // 2, MINIMUM_VIEW_BYTES):
+            return NoLeader(f"{self._name} is short of memory for so many long responses at once")
+        self._view_bytes += size
+        return view
+
+    def problems(self) -> Iterator[str]:
+        """What is refused for lack of memory."""
+        if short := self._short_nodes():
+            yield f"Memory is short on {', '.join(short)}: new runs, idempotency keys and schedules are refused. {CURE}"
+        if self._measured is not None and self._measured.refuses_requests:
+            yield f"Memory is short on {self._name}: connections, long bodies or long responses are refused. {CURE}"
+
+
+def _view_bytes(view: View | Refusal) -> int:
+    if isinstance(view, RunPage | ScheduleList):
+        return ROW_BYTES * len(view.rows)
+    return len(encode(view.definition)) if isinstance(view, RunDetail) else 0

@@ -1,0 +1,141 @@
+"""The memory budget that all limits share. Each limit fits a pod of 76 MiB, but together they do not.
+
+    limit - 9 MiB   further connections, long bodies and long responses get 503
+    limit - 7 MiB   connections that can be dropped are closed; new runs, keys and schedules get 429 (`MemoryGauge`)
+    limit           the kernel kills the process
+
+The last 7 MiB are for what is never refused: consensus, snapshots, backups, the lists of a new leader, and a minimum of
+each kind of request. That minimum also keeps a node in service if CPython cannot return memory that it has freed.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+from typing import Final, NamedTuple, NoReturn
+
+import trio
+
+RESERVE_BYTES: Final = 7 << 20
+REQUEST_MARGIN_BYTES: Final = 2 << 20
+"""Requests are refused this much earlier than new work, so that open connections alone do not stop triggers."""
+
+KERNEL_BYTES_PER_CONNECTION: Final = 4096
+"""A socket and its entry in epoll count towards the limit, but are not in the process's own figures."""
+
+GROWTH_BYTES_PER_SECOND: Final = 100 << 20
+"""The fastest growth that is expected. The nearer the limit, the more often a node measures."""
+
+SHORTEST_INTERVAL_SECONDS: Final = 0.05
+LONGEST_INTERVAL_SECONDS: Final = 2.0
+
+PROBLEM_SECONDS: Final = 30.0
+"""How long a refused request is listed as a problem."""
+
+_PAGE_BYTES: Final = os.sysconf("SC_PAGE_SIZE")
+_NO_LIMIT_FROM: Final = 1 << 60  # cgroup v1 shows "no limit" as the largest multiple of the page size
+
+
+class CgroupLimit(NamedTuple):
+    """A memory limit in bytes, and the directory of the control group that has it."""
+
+    size: int
+    directory: Path
+
+
+def cgroup_limit(root: Path = Path("/sys/fs/cgroup"), own: Path = Path("/proc/self/cgroup")) -> CgroupLimit | None:
+    """The lowest memory limit of this process's control group and its ancestors, in cgroup v1 or v2; None without."""
+    try:
+        lines = [line.split(":", 2) for line in own.read_text().splitlines()]
+    except OSError:
+        return None
+    paths = {controller: path for _, controllers, path in lines for controller in controllers.split(",")}
+    if "memory" in paths:
+        root, name, group = root / "memory", "memory.limit_in_bytes", Path(paths["memory"].lstrip("/"))
+    else:
+        name, group = "memory.max", Path(paths.get("", "").lstrip("/"))
+    limits = []
+    for each in (group, *group.parents):  # a container often has its own group mounted as the root
+        with suppress(OSError, ValueError):  # not mounted, or "max"
+            limits.append(CgroupLimit(int((root / each / name).read_text()), root / each))
+    return min((limit for limit in limits if limit.size < _NO_LIMIT_FROM), default=None)
+
+
+@cache  # stays open: a node must be able to measure when its file descriptors have run out
+def _statm() -> int:
+    return os.open("/proc/self/statm", os.O_RDONLY)
+
+
+class MemoryBudget:
+    """Compares this process's memory with a limit in bytes. Without a limit it allows everything.
+
+    `release` returns free heap to the system. `cgroup` is the directory whose socket buffers count. The HTTP server
+    sets `connections`, which counts the open ones, and `shed`, which closes some to free so many bytes.
+    """
+
+    def __init__(
+        self, limit: int | None = None, release: Callable[[], object] = lambda: None, cgroup: Path | None = None
+    ) -> None:
+        self.limit = limit
+        self.connections: Callable[[], int] = lambda: 0
+        self.shed: Callable[[int], None] = lambda _: None
+        self._release = release
+        self._cgroup = cgroup
+        self._socket_bytes = 0
+        self._released_at = self._refused_at = -math.inf
+
+    @property
+    def capacity(self) -> int:
+        """The use above which new work is refused."""
+        return 0 if self.limit is None else self.limit - RESERVE_BYTES
+
+    def used(self) -> int:
+        """The bytes that the kernel cannot reclaim: anonymous memory and sockets. Mapped program files are not."""
+        _, resident, of_files, _ = os.pread(_statm(), 256, 0).split(maxsplit=3)
+        sockets = self._socket_bytes + KERNEL_BYTES_PER_CONNECTION * self.connections()
+        return (int(resident) - int(of_files)) * _PAGE_BYTES + sockets
+
+    def free(self, wanted: int = 0) -> int:
+        """The bytes left of the capacity; negative above it. Below `wanted`, free heap is released first."""
+        free = self.capacity - self.used()
+        if free < wanted and trio.current_time() >= self._released_at + SHORTEST_INTERVAL_SECONDS:
+            self._release()
+            self._released_at = trio.current_time()
+            free = self.capacity - self.used()
+        return free
+
+    def allows(self, size: int) -> bool:
+        """Whether requests may take so many more bytes."""
+        wanted = size + REQUEST_MARGIN_BYTES
+        if self.limit is None or self.free(wanted) >= wanted:
+            return True
+        self._refused_at = trio.current_time()
+        return False
+
+    @property
+    def refuses_requests(self) -> bool:
+        """Whether `allows` has refused lately."""
+        return trio.current_time() < self._refused_at + PROBLEM_SECONDS
+
+    async def watch(self, wake: Callable[[], None]) -> NoReturn:
+        """Shed connections above the capacity, and `wake` the node, which measures too. Needs a limit."""
+        while True:
+            self._socket_bytes = self._read_socket_bytes()
+            if (free := self.free()) < 0:
+                self.shed(-free)
+            wake()
+            seconds = free / GROWTH_BYTES_PER_SECOND
+            await trio.sleep(min(max(seconds, SHORTEST_INTERVAL_SECONDS), LONGEST_INTERVAL_SECONDS))
+
+    def _read_socket_bytes(self) -> int:
+        """The buffers of sockets. Only cgroup v2 counts them towards the limit, and only it has this key."""
+        if self._cgroup is not None:
+            with suppress(OSError):
+                for line in (self._cgroup / "memory.stat").read_text().splitlines():
+                    if line.startswith("sock "):
+                        return int(line.split()[1])
+        return 0

@@ -1,0 +1,138 @@
+"""What a cluster refuses, and what it still does, while one of its nodes is short of memory."""
+
+import pytest
+
+from slimjobs.core.decide.commands import (
+    Accepted,
+    AddSchedule,
+    Deleted,
+    IdempotencyKey,
+    Requested,
+    ScheduleMade,
+    Trigger,
+)
+from slimjobs.core.decide.refusals import NoLeader, QueueFull
+from slimjobs.core.machine import memory_gauge
+from slimjobs.core.machine.inputs import MemoryMeasured, Tick
+from slimjobs.core.machine.queries import ListRuns, ShowStatus
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.schedules import Plan, ScheduleId
+from slimjobs.projections.schedules import LedgerOutcome
+from slimjobs.projections.views import RunPage
+from tests.core.machine.test_cluster_stories import OLDER, delete, followers, run_of, the_leader, three_nodes, trigger
+from tests.core.machine.world import World, definition
+
+SHORT, PLENTY = MemoryMeasured(-1), MemoryMeasured(20 << 20)
+BLOCKED = Overrides(depends_on=("absent",))
+SCHEDULE = ScheduleId(b"schedule-1")
+
+
+@pytest.fixture(autouse=True)
+def small_minimum(monkeypatch):
+    for limit, least in {"queued_jobs": 3, "idempotency_keys": 1, "schedules": 0}.items():
+        monkeypatch.setitem(memory_gauge.MINIMUM, limit, least)
+
+
+def blocked(*runs):
+    return trigger(*runs, overrides=BLOCKED)
+
+
+def keyed(run):
+    return Trigger((Requested(run_of(run), "fib", BLOCKED),), True, key=IdempotencyKey(bytes([run]) * 16, bytes(16)))
+
+
+def one_node():
+    world = World({"fib": definition(cap=2)})
+    world.settle()
+    return world
+
+
+def is_refused(value):
+    return isinstance(value, QueueFull) and value.memory and "SlimFaas__MaxMemoryBytes" in value.detail
+
+
+def test_new_work_is_refused_above_the_minimum_until_memory_is_free():
+    world = one_node()
+    world.turn(SHORT)
+    assert isinstance(world.told(blocked(1, 2, 3)), Accepted)
+    assert is_refused(world.told(blocked(4)))
+    assert is_refused(world.told(AddSchedule(SCHEDULE, "fib", Plan("@yearly", "UTC"), internal=True)))
+    assert [each for each in world.told(ShowStatus(True)).problems if "Memory is short" in each]
+    world.turn(PLENTY)
+    assert isinstance(world.told(blocked(4)), Accepted)
+    assert not [each for each in world.told(ShowStatus(True)).problems if "Memory" in each]
+
+
+def test_deletes_make_room_although_no_memory_is_returned():
+    world = one_node()
+    world.told(blocked(1, 2, 3))
+    world.turn(SHORT)
+    assert isinstance(world.told(delete(1)), Deleted)
+    assert isinstance(world.told(blocked(4)), Accepted)
+
+
+def test_known_key_is_replayed_and_new_key_is_refused():
+    world = one_node()
+    world.told(keyed(1))
+    world.turn(SHORT)
+    assert world.told(keyed(1)).replayed
+    assert is_refused(world.told(keyed(2)))
+
+
+def test_ledger_counts_as_full_and_refused_instant_is_skipped():
+    world = one_node()
+    world.told(blocked(1, 2, 3))
+    made = world.told(AddSchedule(SCHEDULE, "fib", Plan("* * * * *", "UTC"), internal=True))
+    assert isinstance(made, ScheduleMade)
+    world.turn(MemoryMeasured(100))
+    world.pass_time(60 * 10**9)
+    world.settle_node()
+    assert next(world.machine.state.schedules.by_id[SCHEDULE].rows()).outcome is LedgerOutcome.REFUSED
+
+
+def test_ended_runs_stop_growing(monkeypatch):
+    monkeypatch.setattr(memory_gauge, "MINIMUM_FINISHED_BYTES", 0)
+    world = one_node()
+    for run in range(12):
+        if run == 4:
+            world.turn(SHORT)
+        world.told(trigger(run))
+        world.settle()
+    assert 4 <= len(world.machine.state.finished) <= 6
+    assert run_of(11) in world.machine.state.finished
+
+
+def test_burst_of_long_lists_is_refused_but_one_at_a_time_is_served(monkeypatch):
+    monkeypatch.setattr(memory_gauge, "MINIMUM_VIEW_BYTES", 0)
+    world, query = one_node(), ListRuns("fib", True, None, 1000, None)
+    world.told(blocked(*range(20)))
+    for _ in range(2):
+        world.turn(SHORT)
+        tokens = world.call_together([query, query, ShowStatus(True)])
+        world.settle_node()
+        first, second, status = map(world.value_of, tokens)
+        assert isinstance(first, RunPage) and len(status.problems) == 1
+        assert isinstance(second, NoLeader) and "short of memory" in second.detail
+
+
+@pytest.mark.parametrize("end", ["recovers", "dies"])
+def test_short_follower_stops_new_work(end):
+    world = three_nodes()
+    leader, follower = the_leader(world).name, followers(world)[0].name
+    world.told(leader, blocked(1, 2, 3))
+    world.tell(follower, SHORT, Tick())
+    world.run_for(1)
+    refusal = world.told(follower, blocked(4))
+    assert is_refused(refusal) and follower in refusal.detail
+    world.tell(follower, PLENTY) if end == "recovers" else world.crash(follower)
+    world.run_for(4)
+    assert isinstance(world.told(leader, blocked(5)), Accepted)
+
+
+def test_refusal_reaches_a_node_of_level_1():
+    world = three_nodes(OLDER)
+    leader = the_leader(world).name
+    world.told(leader, blocked(1, 2, 3))
+    world.tell(leader, SHORT)
+    refusal = world.told(followers(world)[0].name, blocked(4))
+    assert "Memory is short" in refusal.detail and not refusal.memory

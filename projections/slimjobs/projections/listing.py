@@ -191,10 +191,11 @@ def detail_of_run(state: State, run: RunId, observed: Collection[str]) -> RunDet
 
 
 def _shown(event: HistoryEvent) -> RunEvent:
-    return RunEvent(event.index, event.at, type_name(event.event), _said(event.event))
+    return RunEvent(event.index, event.at, type_name(event.event), event_detail(event.event))
 
 
-def _said(event: Event) -> str:
+def event_detail(event: Event) -> str:
+    """The details of an event of a run, as text."""
     match event:
         case RunBound(uid=uid):
             return uid

@@ -25,6 +25,8 @@ FORMATS: Final = {
     "time-zone": st.sampled_from(["UTC", "Europe/Paris", "Asia/Kolkata"]),
     "resource-name": st.sampled_from(["cpu", "memory"]),
     "quantity": st.sampled_from(["1", "1000m", "1e0"]),  # equal amounts: a request above a limit would be refused
+    "instant": st.sampled_from(["0", "2026-03-01", "2026-03-01T03:00:00+01:00", "4102444800000"]),
+    "duration": st.sampled_from(["60", "5m", "1h30m", "7d"]),
     "cursor": st.just(""),
     "ndjson": LINES.map(lambda lines: "\n".join(['{"Name":"fibonacci"}', *lines])),
 }

@@ -10,6 +10,7 @@ import msgspec
 
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide.refusals import Invalid, Problem
+from slimjobs.core.history.filters import TIME_FORMS, parse_time
 from slimjobs.eventlog.events.names import job_name
 from slimjobs.http.openapi.examples import ID as EXAMPLE_ID
 from slimjobs.http.openapi.wire import ID, JOB_NAME
@@ -129,6 +130,12 @@ def switch(name: str, description: str) -> Parameter[bool]:
     return Parameter(
         name, "query", schema, False, description, lambda text: _SWITCH.get(text.lower()), False, "true or false"
     )
+
+
+def instant(name: str, description: str) -> Parameter[int | None]:
+    """A time in ISO 8601 or Unix ms, as Unix ms."""
+    schema, description = {"type": "string", "format": "instant"}, f"{description} ISO 8601 or Unix ms."
+    return Parameter(name, "query", schema, "2026-03-01T02:00Z", description, parse_time, None, TIME_FORMS)
 
 
 def job_filter(description: str) -> Parameter[str | None]:

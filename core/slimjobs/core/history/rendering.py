@@ -1,0 +1,253 @@
+"""History rows as users get them, from REST and from offline commands alike. Timestamps are Unix ms, -1 for none.
+
+The store leaves out the rows, actors and arguments that an external caller may not see. This module also hides the
+values in definitions, and texts of the orchestrator that may name a Secret.
+"""
+
+from __future__ import annotations
+
+import io
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.event_feed.redaction import redacted
+from slimjobs.eventlog.events.actors import Actor, ActorKind
+from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, job_object_name, run_id_text
+from slimjobs.eventlog.events.schedules import schedule_id_text
+from slimjobs.eventlog.events.type_names import type_name
+from slimjobs.projections.history.views import (
+    ChangeKind,
+    HistoryChange,
+    HistoryRun,
+    HistoryRunDetail,
+    HistoryStatus,
+    HistoryWait,
+    StepStats,
+)
+from slimjobs.projections.listing import event_detail
+from slimjobs.projections.views import WhyKind
+
+HISTORY_FROM: Final = "X-SlimFaas-History-From"
+HISTORY_PARTIAL: Final = "X-SlimFaas-History-Partial"
+OUTPUT_SOURCE: Final = "X-SlimFaas-Output"
+OUTPUT_ATTEMPT: Final = "X-SlimFaas-Attempt"
+OUTPUT_TRUNCATED: Final = "X-SlimFaas-Truncated"
+
+_KINDS: Final = {kind.lower(): kind for kind in ActorKind}
+
+
+class CallerJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """Who requested something. Unknown fields are left out."""
+
+    kind: ActorKind
+    address: str | None = None
+    request_id: str | None = None
+    pod: str | None = None
+    service_account: str | None = None
+    user: str | None = None
+    name: str | None = None
+    node: str | None = None
+    schedule: str | None = None
+    instant: int | None = None
+
+
+class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """A live or expired run. `Schedule` is empty if none triggered it. `Partial`: some of its details are unknown."""
+
+    id: str
+    name: str
+    status: HistoryStatus
+    position_in_queue: int
+    in_queue_timestamp: int
+    start_timestamp: int
+    finish_timestamp: int
+    reason: str
+    attempts: int
+    job: str
+    args: Sequence[str]
+    image: str
+    exit_code: int | None
+    schedule: str
+    caller: CallerJson | None
+    partial: bool
+
+
+class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """One event of a run, and who requested it, if anybody did."""
+
+    index: int
+    at: int
+    type: str
+    detail: str
+    caller: CallerJson | None
+
+
+class AttemptJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """One pod or process of a run. `OutputKept`: the history has the end of its output."""
+
+    number: int
+    start_timestamp: int
+    finish_timestamp: int
+    exit_code: int | None
+    reason: str
+    output_kept: bool
+
+
+class HistoryRunDetailJson(HistoryRunJson, frozen=True):
+    """A run with its events and attempts. `WaitMilliseconds` is its time in the queue, -1 while it is still there."""
+
+    path: str
+    events: Sequence[HistoryEventJson]
+    attempt_list: Sequence[AttemptJson]
+    wait_milliseconds: int
+    waits: Sequence[HistoryWait]
+
+
+class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
+    """Durations in ms, rounded to two significant digits."""
+
+    p50: int
+    p90: int
+    p99: int
+    max: int
+
+
+class StatsJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
+    """The runs of a job that ended in one step. Durations are those of runs that succeeded or failed."""
+
+    job: str
+    from_ms: int = msgspec.field(name="From")
+    to_ms: int = msgspec.field(name="To")
+    succeeded: int
+    failed: int
+    deleted: int
+    wait_milliseconds: PercentilesJson | None
+    run_milliseconds: PercentilesJson | None
+
+
+class FieldChangeJson(msgspec.Struct, frozen=True, rename={"field": "Field", "before": "From", "after": "To"}):
+    """A field such as `Resources.Limits.cpu`, with its value before and after; null if it was absent."""
+
+    field: str
+    before: object
+    after: object
+
+
+class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """A change of a definition, a schedule, a member or the cluster. `Partial`: the previous values are unknown."""
+
+    index: int
+    at: int
+    kind: ChangeKind
+    name: str
+    job: str
+    action: str
+    caller: CallerJson | None
+    fields: Sequence[FieldChangeJson]
+    partial: bool
+
+
+def history_run_json(run: HistoryRun, position_in_queue: int = -1) -> HistoryRunJson:
+    """A run in a list. Only a node's state knows positions in the queue."""
+    return HistoryRunJson(
+        id=run_id_text(run.id),
+        name=job_object_name(run.job, run.id),
+        status=run.status,
+        position_in_queue=position_in_queue,
+        in_queue_timestamp=run.enqueued_at,
+        start_timestamp=run.admitted_at,
+        finish_timestamp=run.ended_at,
+        reason=run.reason,
+        attempts=run.attempts,
+        job=run.job,
+        args=run.args,
+        image=run.image,
+        exit_code=run.exit_code,
+        schedule="" if run.schedule is None else schedule_id_text(run.schedule),
+        caller=_caller_json(run.actor, run.cause),
+        partial=run.partial,
+    )
+
+
+def history_detail_json(detail: HistoryRunDetail, internal: bool, position_in_queue: int = -1) -> HistoryRunDetailJson:
+    """One run, as this caller may see it."""
+    run = detail.run
+    left_queue_at = run.admitted_at if run.admitted_at >= 0 else run.ended_at
+    return HistoryRunDetailJson(
+        **msgspec.structs.asdict(history_run_json(run, position_in_queue)),
+        path=run.path,
+        events=[
+            HistoryEventJson(
+                each.index,
+                each.at,
+                type_name(each.event),
+                redacted(event_detail(each.event), internal),
+                _caller_json(each.actor, each.cause) if isinstance(each.event, RunEnqueued | RunDeleted) else None,
+            )
+            for each in detail.events
+        ],
+        attempt_list=[
+            AttemptJson(
+                each.number,
+                each.started_at,
+                each.ended_at,
+                each.exit_code,
+                redacted(each.reason, internal),
+                each.has_output,
+            )
+            for each in detail.attempts
+        ],
+        wait_milliseconds=-1 if left_queue_at < 0 else max(0, left_queue_at - run.enqueued_at),
+        waits=[
+            msgspec.structs.replace(each, detail=redacted(each.detail, internal or each.kind is not WhyKind.RETRY))
+            for each in detail.waits
+        ],
+    )
+
+
+def stats_json(step: StepStats) -> StatsJson:
+    """One step of one job."""
+    waited, ran = (
+        None if each is None else PercentilesJson(each.p50, each.p90, each.p99, each.max)
+        for each in (step.waited, step.ran)
+    )
+    return StatsJson(step.job, step.from_ms, step.to_ms, step.succeeded, step.failed, step.deleted, waited, ran)
+
+
+def change_json(change: HistoryChange) -> ChangeJson:
+    """One change."""
+    fields = [FieldChangeJson(each.field, each.before, each.after) for each in change.fields]
+    caller = _caller_json(change.actor, change.cause)
+    return ChangeJson(
+        change.index, change.at, change.kind, change.name, change.job, change.action, caller, fields, change.partial
+    )
+
+
+def last_lines(output: bytes, count: int | None) -> bytes:
+    """The last `count` lines of an output; all of it for None."""
+    if count is None:
+        return output
+    lines = io.BytesIO(output).readlines()
+    return b"".join(lines[max(0, len(lines) - count) :])
+
+
+def _caller_json(actor: Actor | None, cause: str) -> CallerJson | None:
+    """Records of event level 1 have no actor, but their cause, such as `external` or `schedule ID`, gives its kind."""
+    if actor is None:
+        word, _, schedule = cause.partition(" ")
+        kind = _KINDS.get(word)
+        return None if kind is None else CallerJson(kind, schedule=schedule or None)
+    return CallerJson(
+        actor.kind,
+        actor.address or None,
+        actor.request_id or None,
+        actor.pod or None,
+        actor.service_account or None,
+        actor.user or None,
+        actor.name or None,
+        actor.node or None,
+        None if actor.schedule is None else schedule_id_text(actor.schedule),
+        actor.instant,
+    )

@@ -100,7 +100,7 @@ async def test_every_limit_is_there_from_the_beginning_with_how_often_it_refused
     refusals = {dict(labels)["limit"] for name, labels in values if name == "limit_refusals_total"}
     assert refusals == set(LIMITS) - {"finished_jobs"}
     limits = {dict(labels)["limit"] for name, labels in values if name == "limit"}
-    assert limits == set(LIMITS) - {"definition_queued_jobs", "external_requests", "disk"}
+    assert limits == set(LIMITS) - {"definition_queued_jobs", "external_requests", "disk", "memory_bytes"}
 
 
 async def test_nothing_is_told_that_is_not_in_the_table(service: MemoryService, tmp_path: Path) -> None:

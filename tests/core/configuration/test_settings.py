@@ -70,6 +70,7 @@ def test_defaults_on_a_laptop_run_processes_for_this_machine_alone() -> None:
         max_connections=1000,
         max_connections_per_address=200,
         external_requests_per_second=0.0,
+        max_memory_bytes=None,
         max_output_bytes=2**20,
         backoff_seconds=10.0,
         grace_seconds=30.0,

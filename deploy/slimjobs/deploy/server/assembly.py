@@ -35,6 +35,7 @@ from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.shared import claim_runner, open_remote
 from slimjobs.deploy.local_token import write_local_token
 from slimjobs.deploy.server.directory import held, usable
+from slimjobs.deploy.server.heap import memory_budget
 from slimjobs.deploy.server.peer_discovery import Pod
 from slimjobs.deploy.server.peering import expect_peers, is_one_of_several, listen_for_peers, peers_by_name, transport
 from slimjobs.deploy.server.process import allow_descriptors

@@ -111,8 +111,10 @@ def test_burst_of_long_lists_is_refused_but_one_at_a_time_is_served(monkeypatch)
         tokens = world.call_together([query, query, ShowStatus(True)])
         world.settle_node()
         first, second, status = map(world.value_of, tokens)
-        assert isinstance(first, RunPage) and len(status.problems) == 1
-        assert isinstance(second, NoLeader) and "short of memory" in second.detail
+        assert isinstance(first, RunPage)
+        assert len(status.problems) == 1
+        assert isinstance(second, NoLeader)
+        assert "short of memory" in second.detail
 
 
 @pytest.mark.parametrize("end", ["recovers", "dies"])
@@ -123,7 +125,8 @@ def test_short_follower_stops_new_work(end):
     world.tell(follower, SHORT, Tick())
     world.run_for(1)
     refusal = world.told(follower, blocked(4))
-    assert is_refused(refusal) and follower in refusal.detail
+    assert is_refused(refusal)
+    assert follower in refusal.detail
     world.tell(follower, PLENTY) if end == "recovers" else world.crash(follower)
     world.run_for(4)
     assert isinstance(world.told(leader, blocked(5)), Accepted)
@@ -135,4 +138,5 @@ def test_refusal_reaches_a_node_of_level_1():
     world.told(leader, blocked(1, 2, 3))
     world.tell(leader, SHORT)
     refusal = world.told(followers(world)[0].name, blocked(4))
-    assert "Memory is short" in refusal.detail and not refusal.memory
+    assert "Memory is short" in refusal.detail
+    assert not refusal.memory

@@ -49,10 +49,12 @@ async def test_budget_without_limit_allows_everything():
 
 async def test_budget_refuses_while_memory_is_in_use(autojump_clock):
     budget = budget_with(10 * MIB)
-    assert budget.allows(MIB) and not budget.refuses_requests
+    assert budget.allows(MIB)
+    assert not budget.refuses_requests
     with allocated(20 * MIB):
         assert not budget.allows(0)
-    assert budget.allows(MIB) and budget.refuses_requests
+    assert budget.allows(MIB)
+    assert budget.refuses_requests
     await trio.sleep(PROBLEM_SECONDS)
     assert not budget.refuses_requests
 

@@ -16,7 +16,7 @@ from typing import Final
 import click
 import pytest
 
-from slimjobs.core.configuration import definitions, schedules, services
+from slimjobs.core.configuration import job_fields, schedules, services
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.core.orchestrators.process.states import STAGES
@@ -259,12 +259,12 @@ def test_every_setting_is_heeded() -> None:
 
 def test_the_page_of_schedules_lists_every_key_that_a_trigger_does_not_have() -> None:
     keys = [key for key, *_ in table("docs/schedules.md", "key", "default", "meaning")]
-    assert sorted(keys) == sorted(set(schedules.KEYS.values()) - set(definitions.KEYS.values()))
+    assert sorted(keys) == sorted(set(schedules.KEYS.values()) - set(job_fields.DEFINITION_KEYS.values()))
 
 
 def test_the_page_of_jobs_lists_every_key_of_a_definition() -> None:
     keys = [key for key, *_ in table("docs/jobs.md", "key", "if absent", "meaning")]
-    assert sorted(keys) == sorted(definitions.KEYS.values())
+    assert sorted(keys) == sorted(job_fields.DEFINITION_KEYS.values())
 
 
 def test_the_page_of_dependencies_lists_every_key_of_a_service() -> None:

@@ -14,13 +14,13 @@ from hypothesis import strategies as st
 from slimjobs.core.backups.document import document, head_of, read_head
 from slimjobs.core.backups.document import read as read_backup
 from slimjobs.core.configuration.environments import REFERENCES
-from slimjobs.core.configuration.reading import MAX_TEXT_BYTES
+from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS
+from slimjobs.core.configuration.readers import MAX_TEXT_BYTES
+from slimjobs.core.configuration.strict_json import MAX_VALUES
 from slimjobs.core.decide.refusals import Problem
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleId
-from slimjobs.http.bodies import MAX_BATCH, BadBody, Line, read_batch, read_plan, read_trigger
-from slimjobs.http.overrides import OVERRIDES
-from slimjobs.http.strict_json import MAX_VALUES
+from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, NamedTrigger, read_batch, read_plan, read_trigger
 from slimjobs.projections.backups import BackedSchedule, Backup
 
 
@@ -78,7 +78,7 @@ def test_an_empty_image_means_that_of_the_definition() -> None:
     assert read_trigger(b'{"Image": ""}') == Overrides()
 
 
-@given(st.lists(st.sampled_from(sorted(OVERRIDES.values())), unique=True), st.randoms(use_true_random=False))
+@given(st.lists(st.sampled_from(sorted(OVERRIDE_KEYS.values())), unique=True), st.randoms(use_true_random=False))
 def test_keys_match_in_any_case_and_order(keys: list[str], chance: Any) -> None:
     values: dict[str, Any] = {
         "Args": ["x"],
@@ -172,7 +172,7 @@ def test_what_cannot_be_taken_is_refused_with_its_place(body: bytes, pointer: st
 def test_an_amount_that_cannot_be_read_is_left_out_for_nobody_else_can_read_it_either() -> None:
     with pytest.raises(BadBody) as bad:
         read_trigger(b'{"Resources": {"Requests": {"cpu": "much", "memory": "1Gi"}}}')
-    [read] = bad.value.read
+    [read] = bad.value.partial
     assert read == Overrides(resources=Resources({"memory": "1Gi"}))
 
 
@@ -199,7 +199,7 @@ def test_more_strings_or_variables_than_make_sense_are_refused() -> None:
 
 
 def test_a_batch_is_an_array_or_an_object_a_line() -> None:
-    lines = (Line("fibonacci", Overrides(args=("42",))), Line("other", Overrides()))
+    lines = (NamedTrigger("fibonacci", Overrides(args=("42",))), NamedTrigger("other", Overrides()))
     array = read_batch(b' [{"Name": "Fibonacci", "Args": ["42"]},\n {"name": "other"}]')
     assert (array.triggers, array.lines) == (lines, None)
     ndjson = read_batch(b'{"Name": "Fibonacci", "Args": ["42"]}\r\n\n{"name": "other"}\n')
@@ -243,7 +243,7 @@ def test_a_string_may_hold_any_number_of_commas() -> None:
 
 Json = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=True) | st.text(),
-    lambda inner: st.lists(inner) | st.dictionaries(st.sampled_from(sorted(OVERRIDES.values())) | st.text(), inner),
+    lambda inner: st.lists(inner) | st.dictionaries(st.sampled_from(sorted(OVERRIDE_KEYS.values())) | st.text(), inner),
 )
 
 
@@ -286,7 +286,7 @@ def test_what_is_written_is_what_is_read(values: dict[str, Any]) -> None:
         restart_policy=values.get("RestartPolicy"),
     )
     [line] = read_batch(json.dumps([{"Name": "fibonacci", **values}]).encode()).triggers
-    assert line == Line("fibonacci", read)
+    assert line == NamedTrigger("fibonacci", read)
 
 
 TEXTS = st.text(st.characters(exclude_categories=["Cs"]), max_size=5)

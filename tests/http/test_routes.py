@@ -34,12 +34,12 @@ from slimjobs.core.node.service import Reply
 from slimjobs.core.orchestrators.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import parse_run_id
-from slimjobs.http.bodies import MAX_BATCH
 from slimjobs.http.framework import BODY_SECONDS
 from slimjobs.http.problems import KINDS
 from slimjobs.http.room import ROOM_BYTES
 from slimjobs.http.routes.parameters import MAX_UNKNOWN
 from slimjobs.http.routes.runs import SILENT_SECONDS
+from slimjobs.http.schemas.requests import MAX_BATCH
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.http.surface import VIEWS_AT_ONCE, SurfaceSettings, surface_settings
 from slimjobs.projections.views import RunStatus

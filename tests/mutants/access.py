@@ -112,9 +112,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "external-callers-see-values",
-        "http/rendering.py",
-        "return VariableJson(variable.name)",
-        "return VariableJson(variable.name, variable.value)",
+        "core/configuration/job_fields.py",
+        "EnvironmentVariable(variable.name) for",
+        "EnvironmentVariable(variable.name, variable.value) for",
         ("http/test_visibility.py::test_nobody_from_outside_sees_a_value_or_the_name_of_a_private_job",),
     ),
     Mutant(

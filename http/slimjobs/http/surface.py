@@ -12,6 +12,7 @@ from typing import Final, TypeVar
 import msgspec
 import trio
 
+from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.configuration.stateful_set import numbered
 from slimjobs.core.decide.commands import Command
@@ -26,7 +27,6 @@ from slimjobs.http.callers import Caller, Network
 from slimjobs.http.meters import Meters
 from slimjobs.http.problems import refused
 from slimjobs.http.server import ConnectionLimits
-from slimjobs.http.strict_json import shown
 from slimjobs.http.tracing import Trace
 from slimjobs.projections.views import RunDetail
 
@@ -207,7 +207,7 @@ def checked_name(text: str) -> str:
     """Read a part of the path as a job's name. Raises BadRequest."""
     name = job_name(text)
     if name is None:
-        raise BadRequest(Invalid((Problem("", f"'{shown(text)}' is not a valid job name: {JOB_NAME_RULE}"),)))
+        raise BadRequest(Invalid((Problem("", f"'{printable(text)}' is not a valid job name: {JOB_NAME_RULE}"),)))
     return name
 
 

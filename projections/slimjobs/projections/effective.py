@@ -6,7 +6,8 @@ no trigger may change (command, pod template, visibility, limits).
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from typing import Any, Final
 
 import msgspec
 
@@ -20,43 +21,30 @@ def effective(definition: Definition, overrides: Overrides) -> Definition:
     overrides nothing, but an empty `depends_on` removes all dependencies.
     """
     changes: dict[str, object] = {}
-    if overrides.args is not None:
-        changes["args"] = overrides.args
-    if overrides.image:
-        changes["image"] = overrides.image
-    if overrides.resources is not None:
-        changes["resources"] = merged_resources(definition.resources, overrides.resources)
-    if overrides.environments is not None:
-        changes["environments"] = _merged_environments(definition.environments, overrides.environments)
-    if overrides.depends_on is not None:
-        changes["depends_on"] = overrides.depends_on
-    if overrides.backoff_limit is not None:
-        changes["backoff_limit"] = overrides.backoff_limit
-    if overrides.ttl_seconds_after_finished is not None:
-        changes["ttl_seconds_after_finished"] = overrides.ttl_seconds_after_finished
-    if overrides.restart_policy is not None:
-        changes["restart_policy"] = overrides.restart_policy
+    for name in _OVERRIDABLE:
+        value = getattr(overrides, name)
+        if value is not None and value != "":
+            changes[name] = _MERGES[name](getattr(definition, name), value) if name in _MERGES else value
     return msgspec.structs.replace(definition, **changes) if changes else definition
 
 
-def merged_resources(defined: Resources, asked: Resources) -> Resources:
-    """Merges resources by kind and key. What the trigger asks for wins."""
-    return Resources(
-        requests=_merged_amounts(defined.requests, asked.requests), limits=_merged_amounts(defined.limits, asked.limits)
-    )
-
-
-def _merged_amounts(defined: Mapping[str, str], asked: Mapping[str, str]) -> Mapping[str, str]:
-    return {**defined, **asked} if asked else defined
+def merged_resources(defined: Resources, requested: Resources) -> Resources:
+    """Merges resources by kind and key. The trigger's amounts win."""
+    return Resources({**defined.requests, **requested.requests}, {**defined.limits, **requested.limits})
 
 
 def _merged_environments(
-    defined: tuple[EnvironmentVariable, ...], asked: tuple[EnvironmentVariable, ...]
+    defined: tuple[EnvironmentVariable, ...], requested: tuple[EnvironmentVariable, ...]
 ) -> tuple[EnvironmentVariable, ...]:
-    """Merges variables by name. What the trigger asks for wins, in the definition's place.
+    """Merges variables by name. A trigger's variable replaces the definition's, at the same position.
 
     The order matters: Kubernetes expands `$(NAME)` in a value only from variables before it.
     """
-    by_name = {variable.name: variable for variable in defined}
-    by_name.update((variable.name, variable) for variable in asked)
-    return tuple(by_name.values())
+    return tuple({variable.name: variable for variable in (*defined, *requested)}.values())
+
+
+_OVERRIDABLE: Final = tuple(name for name in Overrides.__struct_fields__ if name in Definition.__struct_fields__)
+_MERGES: Final[Mapping[str, Callable[[Any, Any], object]]] = {
+    "resources": merged_resources,
+    "environments": _merged_environments,
+}

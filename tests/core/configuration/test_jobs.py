@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
-from slimjobs.core.configuration.definitions import KEYS as DEFINITION_KEYS
+from slimjobs.core.configuration.job_fields import DEFINITION_KEYS
 from slimjobs.core.configuration.jobs import EMPTY, Configuration, read_configuration
 from slimjobs.core.configuration.services import Service
 from slimjobs.eventlog.events.definitions import (

@@ -10,27 +10,20 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.core.configuration.relaxed_json import (
-    MAX_CHARACTERS,
-    MAX_DEPTH,
-    MAX_PROBLEMS,
-    Array,
-    Number,
-    Object,
-    parse,
-    plain,
-)
+from slimjobs.core.configuration.json_tree import JsonNumber, Unreadable, to_builtins
+from slimjobs.core.configuration.readers import read_array
+from slimjobs.core.configuration.relaxed_json import MAX_CHARACTERS, MAX_DEPTH, MAX_PROBLEMS, RelaxedDocument
 
 
 def read(text: str | bytes) -> Any:  # Any: whatever JSON holds, compared with literals
-    document = parse(text)
+    document = RelaxedDocument(text)
     assert document.problems == []
-    assert document.root is not None
-    return plain(document.root)
+    assert not isinstance(document.root.value, Unreadable)
+    return to_builtins(document.root.value)
 
 
 def complaints(text: str | bytes) -> list[tuple[str, int, int, str]]:
-    return [(problem.path, problem.line, problem.column, problem.text) for problem in parse(text).problems]
+    return [(problem.path, problem.line, problem.column, problem.text) for problem in RelaxedDocument(text).problems]
 
 
 @pytest.mark.parametrize(
@@ -120,22 +113,20 @@ def test_all_mistakes_are_found_in_one_reading() -> None:
 
 
 def test_what_could_be_read_is_in_the_tree_beside_what_could_not() -> None:
-    document = parse('{"good": 1, "bad": oops, "also good": [2]}')
-    assert document.root is not None
-    assert plain(document.root) == {"good": 1, "bad": None, "also good": [2]}
+    document = RelaxedDocument('{"good": 1, "bad": oops, "also good": [2]}')
+    assert not isinstance(document.root.value, Unreadable)
+    assert to_builtins(document.root.value) == {"good": 1, "bad": None, "also good": [2]}
 
 
 def test_every_value_and_every_key_knows_its_place() -> None:
-    document = parse('{\n  "é": [10,\n    "x"]\n}')
-    assert document.root is not None
-    assert isinstance(document.root.value, Object)
-    (member,) = document.root.value.members
-    assert document.position(member.at) == (2, 3)
-    assert document.position(member.node.at) == (2, 8)
-    assert isinstance(member.node.value, Array)
-    ten, x = member.node.value.nodes
-    assert (document.position(ten.at), document.position(x.at)) == ((2, 9), (3, 5))
-    assert ten.value == Number("10")
+    document = RelaxedDocument('{\n  "é": [10,\n    "x"]\n}')
+    [(_, member)] = document.root.members()
+    ten, x = read_array(member, lambda item: item)
+    member.error("key", at_key=True)
+    for location in (member, ten, x):
+        location.error("value")
+    assert [(problem.line, problem.column) for problem in document.problems] == [(2, 3), (2, 8), (2, 9), (3, 5)]
+    assert (type(ten.value), ten.value) == (JsonNumber, "10")
 
 
 def test_bytes_that_are_no_utf_8_are_refused_where_they_stand() -> None:
@@ -159,7 +150,7 @@ def test_a_mebibyte_is_read_in_a_second_or_so() -> None:
     text = json.dumps({f"job-{number}": entry for number in range(9000)}, indent=1)
     assert len(text) > 1024 * 1024
     started = time.process_time()
-    document = parse(text)
+    document = RelaxedDocument(text)
     assert document.problems == []
     assert time.process_time() - started < 5
 
@@ -199,8 +190,8 @@ def test_comments_between_any_two_tokens_change_nothing(value: object, drawn: st
 
 @given(st.text() | st.text(alphabet='{}[]",:\\/*#1e.-tn \n') | st.binary())
 def test_any_text_is_answered_with_a_tree_or_with_problems(text: str | bytes) -> None:
-    document = parse(text)
-    assert document.root is not None or document.problems
+    document = RelaxedDocument(text)
+    assert not isinstance(document.root.value, Unreadable) or document.problems
 
 
 @given(st.text(alphabet='{}[]",:1tn \n', max_size=60))
@@ -209,8 +200,8 @@ def test_what_strict_json_takes_this_takes_and_what_this_refuses_strict_json_ref
         strict = json.loads(text)
     except ValueError:
         return
-    document = parse(text)
+    document = RelaxedDocument(text)
     duplicates = [problem for problem in document.problems if "given twice" in problem.text]
     assert document.problems == duplicates
-    assert document.root is not None
-    assert duplicates or plain(document.root) == strict
+    assert not isinstance(document.root.value, Unreadable)
+    assert duplicates or to_builtins(document.root.value) == strict

@@ -4,13 +4,13 @@ import json
 
 import pytest
 
-from slimjobs.core.configuration.allowed_overrides import OVERRIDE_KEYS
+from slimjobs.core.configuration.job_fields import OVERRIDE_FIELDS
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.decide.overrides import NO_VIOLATIONS, check
 from slimjobs.core.decide.unsafe_variables import UNSAFE
 from slimjobs.core.decide.violations import OverrideNotListed, VariableRule
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.http.bodies import read_trigger
+from slimjobs.http.schemas.requests import read_trigger
 
 SECRET = {"secretKeyRef": {"name": "database", "key": "password"}}
 OTHER_SECRET = {"secretKeyRef": {"name": "other", "key": "password"}}
@@ -173,8 +173,8 @@ def test_incomplete_template_imports_nothing_and_unreadable_one_anything(pod, ex
 
 
 def test_every_override_has_a_key():
-    assert tuple(OVERRIDE_KEYS) == Overrides.__struct_fields__
-    assert list(OVERRIDE_KEYS.values()) == list(EVERY_OVERRIDE)
+    assert tuple(field.name for field in OVERRIDE_FIELDS) == Overrides.__struct_fields__
+    assert [field.key for field in OVERRIDE_FIELDS] == list(EVERY_OVERRIDE)
 
 
 @pytest.mark.parametrize("key", EVERY_OVERRIDE)

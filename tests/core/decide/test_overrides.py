@@ -9,15 +9,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from slimjobs.core.configuration.quantities import parse_quantity
-from slimjobs.core.decide.overrides import MOST, NO_VIOLATIONS, Violations, check
+from slimjobs.core.configuration.readers import MAX_INTEGER
+from slimjobs.core.decide.overrides import NO_VIOLATIONS, Violations, check
 from slimjobs.core.decide.violations import (
-    BoundlessLimit,
     ImageNotAllowed,
     NoImage,
     NumberOutOfRange,
     ReferenceNotAllowed,
     RequestAboveLimit,
     ResourceAboveCeiling,
+    UnboundedLimit,
     UnknownResource,
     Violation,
 )
@@ -138,9 +139,9 @@ def test_amounts_up_to_the_ceiling_are_taken(defined: Resources, asked: Resource
         # Reported once: lowered to the ceiling, the request is also below its limit.
         (BOTH, Resources({"cpu": "2"}), [ResourceAboveCeiling("/Resources/Requests/cpu", "2", "400m")]),
         # Kubernetes treats a limit of zero as no limit.
-        (BOTH, Resources({}, {"memory": "0"}), [BoundlessLimit("/Resources/Limits/memory", "1Gi")]),
-        (BOTH, Resources({"cpu": "0"}, {"cpu": "0"}), [BoundlessLimit("/Resources/Limits/cpu", "1")]),
-        (REQUESTS_ONLY, Resources({}, {"cpu": "0"}), [BoundlessLimit("/Resources/Limits/cpu", "400m")]),
+        (BOTH, Resources({}, {"memory": "0"}), [UnboundedLimit("/Resources/Limits/memory", "1Gi")]),
+        (BOTH, Resources({"cpu": "0"}, {"cpu": "0"}), [UnboundedLimit("/Resources/Limits/cpu", "1")]),
+        (REQUESTS_ONLY, Resources({}, {"cpu": "0"}), [UnboundedLimit("/Resources/Limits/cpu", "400m")]),
         # If the definition contradicts itself, the trigger must still not touch the contradiction.
         (CONTRADICTORY, Resources({"cpu": "1m"}), [RequestAboveLimit("/Resources/Requests/cpu", "1m", "0")]),
         # A slash in a name is escaped in the pointer.
@@ -214,16 +215,16 @@ def test_a_definition_may_open_itself_to_references() -> None:
 # The rest -----------------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("number", [0, 1, MOST])
+@pytest.mark.parametrize("number", [0, 1, MAX_INTEGER])
 def test_numbers_are_what_kubernetes_takes(number: int) -> None:
     assert wrong(FIBONACCI, Overrides(backoff_limit=number, ttl_seconds_after_finished=number)) == ()
 
 
-@pytest.mark.parametrize("number", [-1, MOST + 1])
+@pytest.mark.parametrize("number", [-1, MAX_INTEGER + 1])
 def test_numbers_that_kubernetes_does_not_take_are_refused(number: int) -> None:
     assert wrong(FIBONACCI, Overrides(backoff_limit=number, ttl_seconds_after_finished=number)) == (
-        NumberOutOfRange("/BackoffLimit", number, MOST),
-        NumberOutOfRange("/TtlSecondsAfterFinished", number, MOST),
+        NumberOutOfRange("/BackoffLimit", number, MAX_INTEGER),
+        NumberOutOfRange("/TtlSecondsAfterFinished", number, MAX_INTEGER),
     )
 
 
@@ -246,7 +247,7 @@ def test_everything_wrong_is_told_at_once_below_the_triggers_place_in_a_batch() 
             ImageNotAllowed("/3/Image", "evil:1", (IMAGE, *WHITELIST)),
             UnknownResource("/3/Resources/Requests/gpu", "gpu", ("cpu", "memory")),
             ResourceAboveCeiling("/3/Resources/Limits/memory", "2Gi", "400Mi"),
-            NumberOutOfRange("/3/BackoffLimit", -1, MOST),
+            NumberOutOfRange("/3/BackoffLimit", -1, MAX_INTEGER),
         ),
         forbidden=(ReferenceNotAllowed("/3/Environments/0/valueFrom", "A"),),
     )

@@ -13,14 +13,15 @@ from typing import Any
 import pytest
 import trio
 
+from slimjobs.core.configuration import environments, job_fields, resources
 from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
 from slimjobs.core.decide.refusals import Refusal
-from slimjobs.http import bodies, overrides
 from slimjobs.http.application import PROBES
 from slimjobs.http.framework import Framework
 from slimjobs.http.meters import Meters
 from slimjobs.http.openapi.refusals import DETAILS, EXAMPLES
 from slimjobs.http.routes.table import ROUTES, SUBJECTS
+from slimjobs.http.schemas import requests
 from slimjobs.http.surface import Surface, SurfaceSettings
 from tests.http.client import Client
 from tests.http.memory_service import MemoryService
@@ -131,12 +132,12 @@ def test_whoever_is_counted_may_be_refused_for_asking_too_often() -> None:
 @pytest.mark.parametrize(
     ("component", "keys"),
     [
-        ("TriggerAsked", overrides.OVERRIDES),
-        ("LineAsked", bodies._LINE),
-        ("ScheduleAsked", bodies._PLAN),
-        ("TransferAsked", bodies._TRANSFER),
-        ("ResourcesAsked", overrides._RESOURCES),
-        ("VariableAsked", overrides._VARIABLE),
+        ("TriggerAsked", job_fields.OVERRIDE_KEYS),
+        ("LineAsked", requests.BATCH_KEYS),
+        ("ScheduleAsked", requests.SCHEDULE_KEYS),
+        ("TransferAsked", requests.TRANSFER_KEYS),
+        ("ResourcesAsked", resources.KEYS),
+        ("VariableAsked", environments.KEYS),
     ],
 )
 def test_the_keys_of_a_body_are_those_that_its_reader_knows(component: str, keys: Mapping[str, str]) -> None:
@@ -146,7 +147,7 @@ def test_the_keys_of_a_body_are_those_that_its_reader_knows(component: str, keys
 
 
 def test_what_is_taken_for_an_absent_key_is_what_the_reader_takes() -> None:
-    plan = bodies.read_plan(b'{"Schedule":"@daily"}', "UTC")
+    plan = requests.read_plan(b'{"Schedule":"@daily"}', "UTC")
     properties = DOCUMENT["components"]["schemas"]["ScheduleAsked"]["properties"]
     assert properties["ConcurrencyPolicy"]["default"] == plan.plan.concurrency
     assert properties["StartingDeadlineSeconds"]["default"] == plan.plan.starting_deadline_seconds

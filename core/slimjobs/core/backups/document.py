@@ -8,16 +8,24 @@ from __future__ import annotations
 
 import hashlib
 from codecs import BOM_UTF8
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Annotated, Any, Final
 
 import msgspec
 
-from slimjobs.core.configuration.names import job_name_complaint
-from slimjobs.core.configuration.reading import Fields, Spot, known_keys, one_of, text, whole
-from slimjobs.core.configuration.relaxed_json import parse
-from slimjobs.core.configuration.schedules import KEYS, schedule_of
-from slimjobs.eventlog.events.definitions import EnvironmentVariable, Resources
+from slimjobs.core.configuration.json_tree import JsonLocation
+from slimjobs.core.configuration.names import job_name_error
+from slimjobs.core.configuration.readers import (
+    IntegerReader,
+    JsonObject,
+    checked_string,
+    known_keys,
+    one_of,
+    read_string,
+)
+from slimjobs.core.configuration.relaxed_json import RelaxedDocument
+from slimjobs.core.configuration.rendering import render_overrides
+from slimjobs.core.configuration.schedules import KEYS, read_schedule
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.backups import BackedSchedule, Backup
@@ -28,7 +36,8 @@ FORMAT: Final = 2
 NEVER: Final = -1
 LATEST_MS: Final = 2**53 - 1
 
-_KEYS: Final = {**KEYS, **known_keys("Id", "Job", "NextDue", "LastFired", "PausedSince", "Author")}
+_TIME_KEYS: Final = ("NextDue", "LastFired", "PausedSince")
+_KEYS: Final = known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author")
 
 
 class UnusableBackup(Exception):
@@ -52,38 +61,6 @@ class _Versioned(msgspec.Struct, frozen=True, rename="pascal"):
     format: Annotated[int, msgspec.Meta(ge=1)]
 
 
-class _Variable(msgspec.Struct, frozen=True, omit_defaults=True):
-    name: str
-    value: str | None = None
-    value_from: msgspec.Raw | None = msgspec.field(name="valueFrom", default=None)
-
-
-class _Resources(msgspec.Struct, frozen=True, rename="pascal"):
-    requests: Mapping[str, str]
-    limits: Mapping[str, str]
-
-
-class _Schedule(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
-    id: str
-    job: str
-    schedule: str
-    time_zone: str
-    concurrency_policy: str
-    starting_deadline_seconds: int
-    next_due: int = NEVER
-    last_fired: int = NEVER
-    paused_since: int = NEVER
-    args: Sequence[str] | None = None
-    image: str | None = None
-    depends_on: Sequence[str] | None = None
-    resources: _Resources | None = None
-    environments: Sequence[_Variable] | None = None
-    backoff_limit: int | None = None
-    ttl_seconds_after_finished: int | None = None
-    restart_policy: str | None = None
-    author: Author | None = None
-
-
 class _Encoded(Sequence[msgspec.Raw]):
     """Schedules as written. Each is encoded when it is needed: together they may take more than 10 MiB."""
 
@@ -96,7 +73,7 @@ class _Encoded(Sequence[msgspec.Raw]):
     def __getitem__(self, index: int | slice) -> Any:
         if isinstance(index, slice):
             return _Encoded(self._schedules[index])
-        return msgspec.Raw(msgspec.json.encode(_schedule(self._schedules[index])))
+        return msgspec.Raw(msgspec.json.encode(_render_schedule(self._schedules[index])))
 
 
 def head_of(backup: Backup) -> Head:
@@ -113,8 +90,8 @@ def document(head: Head) -> bytes:
 
 def document_parts(head: Head) -> Iterator[bytes]:
     """The document in parts of one schedule at most."""
-    said = {"Format": head.format, "Cluster": head.cluster, "Index": head.index, "Time": head.time}
-    first = b",\n".join(b'"%s": %s' % (key.encode(), msgspec.json.encode(value)) for key, value in said.items())
+    header = {"Format": head.format, "Cluster": head.cluster, "Index": head.index, "Time": head.time}
+    first = b",\n".join(b'"%s": %s' % (key.encode(), msgspec.json.encode(value)) for key, value in header.items())
     yield b'{%s,\n"Sha256": "%s",\n"Schedules": [\n' % (first, head.sha256.encode())
     yield from _separated(head.schedules, b",\n")
     yield b"\n]}\n"
@@ -154,9 +131,9 @@ def read(head: Head) -> Backup:
     problems: list[str] = []
     schedules: dict[ScheduleId, BackedSchedule] = {}
     for number, raw in enumerate(head.schedules):
-        page = parse(bytes(raw))
-        found = None if page.root is None else _read_schedule(Spot(page, page.root, ("Schedules", number)))
-        problems += [f"{problem.path}: {problem.text}" for problem in page.problems]
+        parsed = RelaxedDocument(bytes(raw))
+        found = _read_schedule(parsed.root)
+        problems += [f"$.Schedules[{number}]{each.path.removeprefix('$')}: {each.text}" for each in parsed.problems]
         if found is not None and found.schedule in schedules:
             problems.append(f"$.Schedules[{number}]: the id {schedule_id_text(found.schedule)} is given twice")
         elif found is not None:
@@ -166,67 +143,38 @@ def read(head: Head) -> Backup:
     return Backup(head.cluster, head.index, head.time, tuple(schedules.values()))
 
 
-def _schedule(backed: BackedSchedule) -> _Schedule:
-    plan, overrides = backed.plan, backed.plan.overrides
-    return _Schedule(
-        id=schedule_id_text(backed.schedule),
-        job=backed.job,
-        schedule=plan.expression,
-        time_zone=plan.time_zone,
-        concurrency_policy=plan.concurrency,
-        starting_deadline_seconds=plan.starting_deadline_seconds,
-        next_due=backed.next_due,
-        last_fired=backed.last_fired,
-        paused_since=backed.paused_since,
-        args=overrides.args,
-        image=overrides.image,
-        depends_on=overrides.depends_on,
-        resources=_resources(overrides.resources),
-        environments=None if overrides.environments is None else [*map(_variable, overrides.environments)],
-        backoff_limit=overrides.backoff_limit,
-        ttl_seconds_after_finished=overrides.ttl_seconds_after_finished,
-        restart_policy=overrides.restart_policy,
-        author=backed.author,
-    )
+def _render_schedule(backed: BackedSchedule) -> dict[str, object]:
+    plan, times = backed.plan, (backed.next_due, backed.last_fired, backed.paused_since)
+    return {
+        "Id": schedule_id_text(backed.schedule),
+        "Job": backed.job,
+        "Schedule": plan.expression,
+        "TimeZone": plan.time_zone,
+        "ConcurrencyPolicy": plan.concurrency,
+        "StartingDeadlineSeconds": plan.starting_deadline_seconds,
+        **{key: time for key, time in zip(_TIME_KEYS, times, strict=True) if time != NEVER},
+        **render_overrides(plan.overrides, internal=True),
+        **({} if backed.author is None else {"Author": backed.author}),
+    }
 
 
-def _resources(resources: Resources | None) -> _Resources | None:
-    return None if resources is None else _Resources(resources.requests, resources.limits)
-
-
-def _variable(variable: EnvironmentVariable) -> _Variable:
-    reference = None if variable.value_from is None else msgspec.Raw(variable.value_from)
-    return _Variable(variable.name, variable.value, reference)
-
-
-_moment: Final = whole(NEVER, LATEST_MS)
-
-
-def _read_schedule(spot: Spot) -> BackedSchedule | None:
-    fields = Fields(spot, _KEYS)
-    schedule, job, declared = fields.need("Id", _id), fields.need("Job", _job), schedule_of(fields)
+def _read_schedule(location: JsonLocation) -> BackedSchedule | None:
+    fields = JsonObject(location, _KEYS)
+    schedule, job = fields.require("Id", _read_id), fields.require("Job", checked_string(job_name_error))
+    declared = read_schedule(fields)
     next_due, last_fired, paused_since = (
-        fields.take_or(key, _moment, NEVER) for key in ("NextDue", "LastFired", "PausedSince")
+        fields.get_or(key, IntegerReader(NEVER, LATEST_MS), NEVER) for key in _TIME_KEYS
     )
-    author = fields.take("Author", one_of(Author))
+    author = fields.get("Author", one_of(Author))
     if schedule is None or job is None or declared is None:
         return None
     return BackedSchedule(schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author)
 
 
-def _id(spot: Spot) -> ScheduleId | None:
-    if (said := text(spot)) is None:
+def _read_id(location: JsonLocation) -> ScheduleId | None:
+    if (text := read_string(location)) is None:
         return None
-    if (parsed := parse_run_id(said)) is None:
-        spot.expected("an id: 16 characters of a-z and 2-7")
+    if (parsed := parse_run_id(text)) is None:
+        location.expected("an id: 16 characters of a-z and 2-7")
         return None
     return ScheduleId(parsed)
-
-
-def _job(spot: Spot) -> str | None:
-    said = text(spot)
-    complaint = None if said is None else job_name_complaint(said)
-    if complaint is not None:
-        spot.problem(complaint)
-        return None
-    return said

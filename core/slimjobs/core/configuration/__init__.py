@@ -1,10 +1,9 @@
-"""What people write, read into definitions: relaxed JSON, quantities, cron expressions and settings.
+"""Reads jobs, schedules and settings from text, and renders jobs as JSON again.
 
-Reading returns either everything or every problem at once, each with its place. Only `source` (the file) and `place`
-(the machine) do I/O; everything else takes text and returns values. This module exports nothing, so that importing
-`quantities` does not load the file reader.
+Reading returns either the result or all errors, each with its location. Only `source` (the file) and `place` (the
+machine) do I/O. This module exports nothing, so that importing `quantities` does not load the rest.
 
-Reading order: `relaxed_json` (text to a tree with positions), `problems`, `quantities`, `cron`, `reading` (how a tree
-is walked), `resources`, `environments`, `definitions`, `schedules` and `services` (what the keys mean), `jobs` (the
-whole configuration), `source`; for the settings of a node `settings`, `setting_kinds`, `place`.
+Reading order: `json_tree`, which the parsers `strict_json` and `relaxed_json` build; `readers`, `resources` and
+`environments` (values); `job_fields` (the table of a job's fields) and `rendering`; `definitions`, `schedules`,
+`services` and `jobs` (the whole configuration); `source`. For a node's settings: `settings`, `setting_kinds`, `place`.
 """

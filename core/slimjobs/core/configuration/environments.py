@@ -1,4 +1,4 @@
-"""Reads a container's environment variables: values and references, in the configuration's or Kubernetes' spelling."""
+"""Reads a container's environment variables, in Kubernetes' format: literal values and references."""
 
 from __future__ import annotations
 
@@ -7,89 +7,80 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.reading import Fields, Reader, Spot, either, items, known_keys, text, truth
-from slimjobs.core.configuration.relaxed_json import Array
+from slimjobs.core.configuration.json_tree import JsonLocation, printable
+from slimjobs.core.configuration.readers import (
+    JsonObject,
+    Reader,
+    checked_string,
+    known_keys,
+    read_array,
+    read_boolean,
+    read_string,
+)
 from slimjobs.core.configuration.resources import read_quantity
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
 
 KEYS: Final = known_keys("name", "value", "valueFrom")
 
-
-# Kubernetes' EnvVarSource: the required and the optional fields of each kind of reference. They are texts, except for
-# `optional` (true or false) and `divisor` (a quantity).
 REFERENCES: Final[Mapping[str, tuple[tuple[str, ...], tuple[str, ...]]]] = {
     "secretKeyRef": (("name", "key"), ("optional",)),
     "configMapKeyRef": (("name", "key"), ("optional",)),
     "fieldRef": (("fieldPath",), ("apiVersion",)),
     "resourceFieldRef": (("resource",), ("containerName", "divisor")),
 }
+"""Kubernetes' EnvVarSource: the required and the optional keys of each kind of reference."""
+
+_REFERENCE_KINDS: Final = known_keys(*REFERENCES)
+
+_read_name: Final = checked_string(
+    lambda name: None if name and "=" not in name else "a variable's name must not be empty or contain '='"
+)
 
 
-def read_environments(spot: Spot) -> tuple[EnvironmentVariable, ...] | None:
-    """The variables, in order. Each name may occur once."""
-    variables: dict[str, EnvironmentVariable] = {}
-    for item in items(spot):
-        variable = _variable(item)
-        if variable is None:
+def read_environments(location: JsonLocation) -> tuple[EnvironmentVariable, ...] | None:
+    """The variables, in order. Each has a unique name, and a value (by default empty) or a reference."""
+    names: set[str] = set()
+
+    def read_variable(item: JsonLocation) -> EnvironmentVariable | None:
+        fields = JsonObject(item, KEYS)
+        name = fields.require("name", _read_name)
+        value, reference = fields.get("value", read_string), fields.get("valueFrom", _read_reference)
+        if value is not None and reference is not None:
+            item.error("a variable can have a value or a valueFrom, not both")
+        if name is None:
+            return None
+        if name in names:
+            item.error(f"the variable '{printable(name)}' is set twice")
+            return None
+        names.add(name)
+        return EnvironmentVariable(name, (value or "") if reference is None else None, reference)
+
+    return read_array(location, read_variable, "variables")
+
+
+def _read_reference(location: JsonLocation) -> bytes | None:
+    """Exactly one reference, as canonical JSON."""
+    kinds = JsonObject(location, _REFERENCE_KINDS)
+    references = {}
+    for kind, (required, optional) in REFERENCES.items():
+        member = kinds.members.get(kind)
+        if member is None or member.value is None:
             continue
-        if variable.name in variables:
-            item.problem(f"the variable '{variable.name}' is set twice")
-        variables.setdefault(variable.name, variable)
-    return tuple(variables.values()) if isinstance(spot.node.value, Array) else None
+        fields = JsonObject(member, known_keys(*required, *optional))
+        values: dict[str, object] = {key: fields.require(key, read_string) for key in required}
+        values |= {key: fields.get(key, _NOT_STRINGS.get(key, read_string)) for key in optional}
+        if fields.is_object:
+            references[kind] = {key: value for key, value in values.items() if value is not None}
+    if len(references) == 1:
+        return msgspec.json.encode(references, order="sorted")
+    if kinds.is_object:
+        location.error(f"must have exactly one of {', '.join(REFERENCES)}")
+    return None
 
 
-def _variable(spot: Spot) -> EnvironmentVariable | None:
-    """A variable with a value (empty if absent, as in Kubernetes) or a reference, not both."""
-    fields = Fields(spot, KEYS)
-    name = fields.need("name", _variable_name)
-    value = fields.take("value", text)
-    reference = fields.take("valueFrom", _reference)
-    if value is not None and reference is not None:
-        spot.problem("a variable can have a value or a valueFrom, not both")
-    if name is None:
-        return None
-    if reference is not None:
-        return EnvironmentVariable(name, value_from=reference)
-    return EnvironmentVariable(name, value or "")
+def _read_divisor(location: JsonLocation) -> str | None:
+    """A quantity, which a body must write as a string."""
+    return None if location.document.is_body and read_string(location) is None else read_quantity(location)
 
 
-def _variable_name(spot: Spot) -> str | None:
-    name = text(spot)
-    if name is not None and (not name or "=" in name):
-        spot.problem("a variable's name must not be empty or contain '='")
-        return None
-    return name
-
-
-def _reference(spot: Spot) -> bytes | None:
-    """Exactly one reference, in Kubernetes' spelling, as canonical JSON."""
-    fields = Fields(spot, known_keys(*REFERENCES))
-    given = {kind: plain for kind in REFERENCES if (plain := fields.take(kind, _fields_of(kind))) is not None}
-    if len(given) != 1:
-        spot.expected(f"exactly one of {either(list(REFERENCES))}")
-        return None
-    return msgspec.json.encode(given, order="sorted")
-
-
-def _fields_of(kind: str) -> Reader[Mapping[str, object]]:
-    needed, allowed = REFERENCES[kind]
-
-    def read(spot: Spot) -> Mapping[str, object]:
-        fields = Fields(spot, known_keys(*needed, *allowed))
-        found = {key: fields.need(key, _reader_of(key)) for key in needed}
-        found |= {key: fields.take(key, _reader_of(key)) for key in allowed}
-        return {key: value for key, value in found.items() if value is not None}
-
-    return read
-
-
-def _reader_of(key: str) -> Reader[object]:
-    return _OTHER_THAN_TEXT.get(key, text)
-
-
-def _divisor(spot: Spot) -> str | None:
-    quantity = read_quantity(spot)
-    return None if quantity is None else str(quantity)
-
-
-_OTHER_THAN_TEXT: Final[Mapping[str, Reader[object]]] = {"optional": truth, "divisor": _divisor}
+_NOT_STRINGS: Final[Mapping[str, Reader[object]]] = {"optional": read_boolean, "divisor": _read_divisor}

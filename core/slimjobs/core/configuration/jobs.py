@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Final
+from collections.abc import Callable, Mapping
+from typing import Final, TypeVar
 
 import msgspec
 
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT, read_definition
-from slimjobs.core.configuration.names import DEFAULT, dependency_name_complaint, job_name_complaint
-from slimjobs.core.configuration.problems import Problem
-from slimjobs.core.configuration.reading import Fields, Spot, known_keys, named
-from slimjobs.core.configuration.relaxed_json import Document, parse
+from slimjobs.core.configuration.json_tree import JsonLocation
+from slimjobs.core.configuration.names import DEFAULT, dependency_name_error, job_name_error
+from slimjobs.core.configuration.readers import JsonObject, Reader, known_keys
+from slimjobs.core.configuration.relaxed_json import ConfigurationProblem, RelaxedDocument
 from slimjobs.core.configuration.schedules import DeclaredSchedule, read_schedules
 from slimjobs.core.configuration.services import Service, read_service
 from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.names import lower_case
+
+T = TypeVar("T")
 
 KEYS: Final = known_keys("Configurations", "Schedules", "Dependencies")
 
@@ -43,46 +46,43 @@ class ConfigurationReading(msgspec.Struct, frozen=True):
     """The configuration, or None and every problem in the order of the text."""
 
     configuration: Configuration | None
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[ConfigurationProblem, ...] = ()
 
 
 def read_configuration(source: str | bytes) -> ConfigurationReading:
     """Read the configuration from this text, or from these UTF-8 bytes."""
     # A file that is being written, or whose writer failed, is empty. Accepting it would remove every job.
     if not source.strip():
-        return ConfigurationReading(None, (Problem("$", 0, 0, BLANK),))
-    document = parse(source)
-    configuration = None if document.root is None else _configuration(Spot(document, document.root))
-    if document.problems:
-        return ConfigurationReading(None, tuple(_in_order(document)))
-    return ConfigurationReading(configuration)
-
-
-def _in_order(document: Document) -> list[Problem]:
-    problems = sorted(document.problems, key=lambda problem: (problem.line, problem.column))
-    if document.unlisted:
-        problems.append(Problem("$", 0, 0, f"and {document.unlisted} more problems"))
-    return problems
-
-
-def _configuration(spot: Spot) -> Configuration:
-    fields = Fields(spot, KEYS)
-    definitions = fields.take("Configurations", _definitions) or {}
-    return Configuration(
+        return ConfigurationReading(None, (ConfigurationProblem("$", 0, 0, BLANK),))
+    document = RelaxedDocument(source)
+    sections = JsonObject(document.root, KEYS)
+    definitions = sections.get("Configurations", _by_name(read_definition, job_name_error)) or {}
+    configuration = Configuration(
         definitions={DEFAULT: BUILT_IN_DEFAULT} | definitions,
-        schedules=fields.take("Schedules", _schedules) or {},
-        services=fields.take("Dependencies", _services) or {},
+        schedules=sections.get("Schedules", _by_name(read_schedules, job_name_error)) or {},
+        services=sections.get("Dependencies", _by_name(read_service, dependency_name_error)) or {},
         default_is_built_in=DEFAULT not in definitions,
     )
+    problems = sorted(document.problems, key=lambda problem: (problem.line, problem.column))
+    if document.unlisted:
+        problems.append(ConfigurationProblem("$", 0, 0, f"and {document.unlisted} more problems"))
+    return ConfigurationReading(None if problems else configuration, tuple(problems))
 
 
-def _definitions(spot: Spot) -> dict[str, Definition]:
-    return named(spot, read_definition, job_name_complaint)
+def _by_name(reader: Reader[T], name_error: Callable[[str], str | None]) -> Reader[dict[str, T]]:
+    """A reader for an object whose keys are names. They are converted to lower case, and must be unique."""
 
+    def read(location: JsonLocation) -> dict[str, T]:
+        values: dict[str, T] = {}
+        for key, member in location.members():
+            name = lower_case(key)
+            if (error := name_error(name)) is not None:
+                member.error(error, at_key=True)
+            value = reader(member)
+            if name in values:
+                member.error(f"'{name}' is given twice (names are not case-sensitive)", at_key=True)
+            elif value is not None and error is None:
+                values[name] = value
+        return values
 
-def _schedules(spot: Spot) -> dict[str, tuple[DeclaredSchedule, ...]]:
-    return named(spot, read_schedules, job_name_complaint)
-
-
-def _services(spot: Spot) -> dict[str, Service]:
-    return named(spot, read_service, dependency_name_complaint)
+    return read

@@ -1,147 +1,33 @@
-"""JSON as people write it in a ConfigMap: the first step from text to definitions.
+"""Parses the configuration, annotations and backups: JSON with `#`, `//` and `/* */` comments and trailing commas.
 
-On top of strict JSON (RFC 8259) it accepts `#`, `//` and `/* */` comments and trailing commas, and nothing else. The
-result is a tree with the offset of every value and key, so that the checks that follow (`reading`) can name line and
-column, and a list of everything that is wrong with the text, not only the first mistake.
-
-After a mistake that leaves the structure clear (a missing comma, a bad escape, a bare word) the parser goes on. A value
-that it could not read is `Unreadable` in the tree, so that nobody reports it again. It stops at mismatched brackets,
-since everything after them would be a guess.
+Errors have a JSONPath, a line and a column. The parser continues after an error that leaves the structure clear (a
+missing comma, a bad escape, a bare word), so that one pass finds them all. It stops at mismatched brackets.
 """
 
 from __future__ import annotations
 
 import bisect
+import math
 import re
-from collections.abc import Iterator
-from typing import Final, NamedTuple
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.problems import Path, Problem, path_text
+from slimjobs.core.configuration.json_tree import (
+    JsonDocument,
+    JsonLocation,
+    JsonMembers,
+    JsonNumber,
+    JsonValue,
+    Unreadable,
+)
 
 MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
 MAX_DEPTH: Final = 64  # a pod template nests about fifteen deep
-MAX_PROBLEMS: Final = 100  # so many are listed; the rest is counted
+MAX_PROBLEMS: Final = 100  # further ones are only counted
 MAX_NUMBER_CHARACTERS: Final = 40
-MAX_INTEGER: Final = 2**63 - 1
-
-
-class Number(msgspec.Struct, frozen=True):
-    """A number as it was written, since quantities must not pass through a float."""
-
-    text: str
-
-    @property
-    def is_integer(self) -> bool:
-        return not any(mark in self.text for mark in ".eE")
-
-
-class Unreadable(msgspec.Struct, frozen=True):
-    """Stands for a value that could not be read. Its problem is already reported."""
-
-
-class Node(msgspec.Struct, frozen=True):
-    """A value and the offset of its first character."""
-
-    value: Value
-    at: int
-
-
-class Member(msgspec.Struct, frozen=True):
-    """A key of an object, the offset of its quote, and its value."""
-
-    key: str
-    at: int
-    node: Node
-
-
-class Object(msgspec.Struct, frozen=True):
-    members: tuple[Member, ...]
-
-
-class Array(msgspec.Struct, frozen=True):
-    nodes: tuple[Node, ...]
-
-
-Value = None | bool | str | Number | Array | Object | Unreadable
-PlainValue = None | bool | str | int | float | list["PlainValue"] | dict[str, "PlainValue"]
-
-
-class Position(NamedTuple):
-    """Line and column, both from 1; columns count characters."""
-
-    line: int
-    column: int
-
-
-class Document:
-    """A text that was parsed: its tree (None if nothing could be read), its problems, and its lines."""
-
-    def __init__(self, text: str) -> None:
-        self.root: Node | None = None
-        self.problems: list[Problem] = []
-        self.unlisted = 0
-        self._noted: set[int] = set()
-        self._newlines = [match.start() for match in re.finditer("\n", text)]
-
-    def position(self, at: int) -> Position:
-        """Line and column of the character at this offset."""
-        line = bisect.bisect_left(self._newlines, at)
-        start = self._newlines[line - 1] + 1 if line else 0
-        return Position(line + 1, at - start + 1)
-
-    def problem(self, path: Path, at: int, text: str) -> None:
-        """Report that something is wrong at this offset."""
-        self._noted.add(at)
-        if self.is_full:
-            self.unlisted += 1
-        else:
-            self.problems.append(Problem(path_text(path), *self.position(at), text))
-
-    @property
-    def is_full(self) -> bool:
-        """Whether `problems` is full, so that further messages need no careful wording."""
-        return len(self.problems) >= MAX_PROBLEMS
-
-    def is_noted(self, at: int) -> bool:
-        """Whether a problem at this offset is already reported."""
-        return at in self._noted
-
-
-def parse(source: str | bytes) -> Document:
-    """Parse this text, or these UTF-8 bytes. Never raises, whatever they are."""
-    text = source.decode("utf-8", "surrogateescape") if isinstance(source, bytes) else source
-    document = Document(text)
-    if len(text) > MAX_CHARACTERS:
-        document.problem((), 0, f"the text has {len(text)} characters; the limit is {MAX_CHARACTERS}")
-    elif (bad := _SURROGATE.search(text)) is not None:
-        document.problem((), bad.start(), "the text is not valid UTF-8 here; save it as UTF-8")
-    else:
-        _Parser(text, document).run()
-    return document
-
-
-def plain(node: Node) -> PlainValue:
-    """The value as plain Python values; numbers become int or float."""
-    value = node.value
-    if isinstance(value, Object):
-        return {member.key: plain(member.node) for member in value.members}
-    if isinstance(value, Array):
-        return [plain(item) for item in value.nodes]
-    if isinstance(value, Number):
-        return int(value.text) if value.is_integer else float(value.text)
-    return None if isinstance(value, Unreadable) else value
-
-
-def is_readable(node: Node) -> bool:
-    """Whether the parser could read every value in this tree."""
-    if isinstance(node.value, Object):
-        return all(is_readable(member.node) for member in node.value.members)
-    if isinstance(node.value, Array):
-        return all(is_readable(item) for item in node.value.nodes)
-    return not isinstance(node.value, Unreadable)
-
+MAX_INT64: Final = 2**63 - 1
 
 _SURROGATE: Final = re.compile("[\ud800-\udfff]")
 # No group is possessive: Python before 3.11.5 leaves the position moved when such a group fails half-way.
@@ -156,35 +42,131 @@ _FOUR_HEX: Final = re.compile(r"[0-9a-fA-F]{4}")
 _WORDS: Final = {"true": True, "false": False, "null": None}
 _ESCAPES: Final = {'"': '"', "\\": "\\", "/": "/", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 _UNREADABLE: Final = Unreadable()
+_IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+
+
+class ConfigurationProblem(msgspec.Struct, frozen=True):
+    """An error with its JSONPath, line and column (both from 1). Line 0 means that it concerns the whole text."""
+
+    path: str
+    line: int
+    column: int
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.path} (line {self.line}, column {self.column}): {self.text}" if self.line else self.text
+
+
+class _Offsets(msgspec.Struct):
+    """Where a value and its key begin in the text. The children mirror the members or items of the value."""
+
+    key: int = 0
+    value: int = 0
+    children: Sequence[_Offsets] = ()
+
+
+class RelaxedDocument(JsonDocument):
+    """A parsed text, or parsed UTF-8 bytes, and its errors. The constructor never raises."""
+
+    is_body = False
+
+    def __init__(self, source: str | bytes) -> None:
+        text = source.decode("utf-8", "surrogateescape") if isinstance(source, bytes) else source
+        self.problems: list[ConfigurationProblem] = []
+        self.unlisted = 0
+        self._reported: set[int] = set()
+        self._newlines = [match.start() for match in re.finditer("\n", text)]
+        self._offsets = _Offsets()
+        self._value: JsonValue = _UNREADABLE
+        if len(text) > MAX_CHARACTERS:
+            self.report_at((), 0, f"the text has {len(text)} characters; the limit is {MAX_CHARACTERS}")
+        elif (bad := _SURROGATE.search(text)) is not None:
+            self.report_at((), bad.start(), "the text is not valid UTF-8 here; save it as UTF-8")
+        else:
+            self._value = _Parser(text, self).parse(self._offsets)
+
+    @property
+    def root(self) -> JsonLocation:
+        """The top-level value. It is `Unreadable` if the parser had to stop."""
+        return JsonLocation(self, self._value)
+
+    def report(self, location: JsonLocation, message: str, *, at_key: bool = False) -> None:
+        offsets = self._offsets_of(location)
+        if not (at_key and offsets.key in self._reported):
+            self.report_at(location.path, offsets.key if at_key else offsets.value, message)
+
+    def report_mismatch(self, location: JsonLocation, expected: str) -> None:
+        match location.value:
+            case Unreadable():
+                return
+            case JsonNumber() as number:
+                found = f"the number {number}"
+            case str() as text:
+                found = f'"{shortened(text)}"'
+            case list():
+                found = "an array"
+            case JsonMembers():
+                found = "an object"
+            case literal:
+                found = msgspec.json.encode(literal).decode()
+        self.report(location, f"expected {expected}, found {found}")
+
+    def report_at(self, path: Sequence[str | int], offset: int, message: str) -> None:
+        """Report an error at this character of the text."""
+        self._reported.add(offset)
+        if len(self.problems) < MAX_PROBLEMS:
+            json_path = "$" + "".join(map(_path_segment, path))
+            self.problems.append(ConfigurationProblem(json_path, *self.position(offset), message))
+        else:
+            self.unlisted += 1
+
+    def position(self, offset: int) -> tuple[int, int]:
+        """The line and column of a character."""
+        line = bisect.bisect_left(self._newlines, offset)
+        start = self._newlines[line - 1] + 1 if line else 0
+        return line + 1, offset - start + 1
+
+    def _offsets_of(self, location: JsonLocation) -> _Offsets:
+        return self._offsets if location.parent is None else self._offsets_of(location.parent).children[location.index]
+
+
+def _path_segment(step: str | int) -> str:
+    """One step of a JSONPath (RFC 9535) such as `$.Schedules['my-job'][0]`."""
+    if isinstance(step, int):
+        return f"[{step}]"
+    if _IDENTIFIER.fullmatch(step):
+        return f".{step}"
+    return "['" + step.replace("\\", "\\\\").replace("'", "\\'") + "']"
 
 
 class _Stop(Exception):
-    """Parsing cannot go on. The reason is already among the problems."""
+    """Parsing cannot continue. The error is already reported."""
 
 
 class _Parser:
     """A recursive-descent parser. MAX_DEPTH bounds the recursion."""
 
-    def __init__(self, text: str, document: Document) -> None:
+    def __init__(self, text: str, document: RelaxedDocument) -> None:
         self.text = text
         self.document = document
         self.at = 0
         self.path: list[str | int] = []
 
-    def run(self) -> None:
+    def parse(self, offsets: _Offsets) -> JsonValue:
         try:
             self.at = 1 if self.text.startswith("\ufeff") else 0  # skips a byte order mark
             self.skip_space()
-            self.document.root = self.node()
+            root = self.value(offsets)
             self.skip_space()
             if self.at < len(self.text):
                 self.report(self.at, f"expected the end of the text, found {self.found()}")
         except _Stop:
-            self.document.root = None
+            return _UNREADABLE
+        return root
 
     def report(self, at: int, text: str) -> None:
-        self.document.problem(self.path, at, text)
-        if self.document.is_full:
+        self.document.report_at(self.path, at, text)
+        if len(self.document.problems) >= MAX_PROBLEMS:
             raise _Stop
 
     def stop(self, at: int, text: str) -> _Stop:
@@ -195,7 +177,7 @@ class _Parser:
         return self.text[self.at : self.at + 1]
 
     def found(self) -> str:
-        """What is at this position, for a message."""
+        """Describe the token at the current position, for a message."""
         character = self.peek()
         if character == "":
             return "the end of the text"
@@ -210,51 +192,51 @@ class _Parser:
         if self.text.startswith("/*", self.at):
             raise self.stop(self.at, "unterminated comment: expected '*/'")
 
-    def node(self) -> Node:
-        at = self.at
+    def value(self, offsets: _Offsets) -> JsonValue:
+        offsets.value = self.at
         match self.peek():
             case "{":
-                return Node(Object(tuple(self.members(at))), at)
+                return JsonMembers(self.members(self.at, self.enter(offsets)))
             case "[":
-                return Node(Array(tuple(self.items(at))), at)
+                return list(self.items(self.at, self.enter(offsets)))
             case '"':
-                return Node(self.string(), at)
+                return self.string()
             case "," | "}" | "]" | "":
-                self.report(at, f"expected a value, found {self.found()}")
-                return Node(_UNREADABLE, at)
+                self.report(self.at, f"expected a value, found {self.found()}")
+                return _UNREADABLE
             case _:
-                return Node(self.word(), at)
+                return self.word()
 
-    def enter(self, at: int) -> None:
+    def enter(self, offsets: _Offsets) -> list[_Offsets]:
+        """Skip an opening bracket. Returns the list for the offsets of the container's content."""
         if len(self.path) >= MAX_DEPTH:
-            raise self.stop(at, f"nested deeper than {MAX_DEPTH}")
+            raise self.stop(self.at, f"nested deeper than {MAX_DEPTH}")
         self.at += 1
         self.skip_space()
+        children: list[_Offsets] = []
+        offsets.children = children
+        return children
 
-    def items(self, opened: int) -> Iterator[Node]:
-        self.enter(opened)
-        index = 0
+    def items(self, opened: int, offsets: list[_Offsets]) -> Iterator[JsonValue]:
         while self.peek() != "]":
-            self.path.append(index)
-            yield self.node()
+            self.path.append(len(offsets))
+            offsets.append(_Offsets())
+            yield self.value(offsets[-1])
             self.path.pop()
             self.comma("]", opened)
-            index += 1
         self.at += 1
 
-    def members(self, opened: int) -> Iterator[Member]:
-        self.enter(opened)
+    def members(self, opened: int, offsets: list[_Offsets]) -> Iterator[tuple[str, JsonValue]]:
         seen: dict[str, int] = {}
         while self.peek() != "}":
             at = self.at
             key = self.key()
             if key is not None:
                 self.path.append(key)
-                if key in seen:
-                    line = self.document.position(seen[key]).line
-                    self.report(at, f"the key is given twice: already in line {line}")
-                seen.setdefault(key, at)
-                yield Member(key, at, self.member_value())
+                if seen.setdefault(key, at) != at:
+                    self.report(at, f"the key is given twice: already in line {self.document.position(seen[key])[0]}")
+                offsets.append(_Offsets(key=at))
+                yield key, self.member_value(offsets[-1])
                 self.path.pop()
             self.comma("}", opened)
         self.at += 1
@@ -273,14 +255,15 @@ class _Parser:
         self.at = word.end()
         return word.group().strip("'")
 
-    def member_value(self) -> Node:
+    def member_value(self, offsets: _Offsets) -> JsonValue:
         self.skip_space()
         if self.peek() == ":":
             self.at += 1
             self.skip_space()
-            return self.node()
+            return self.value(offsets)
         self.report(self.at, f"expected ':' after the key, found {self.found()}")
-        return Node(_UNREADABLE, self.at) if self.peek() in {",", "}", ""} else self.node()
+        offsets.value = self.at
+        return _UNREADABLE if self.peek() in {",", "}", ""} else self.value(offsets)
 
     def comma(self, closing: str, opened: int) -> None:
         """Skip the comma after a member or item. A closing bracket is left to the caller."""
@@ -290,14 +273,14 @@ class _Parser:
             self.at += 1
             self.skip_space()
         elif character == "" or (character in "}]:" and character != closing):
-            line = self.document.position(opened).line
+            line, _ = self.document.position(opened)
             opening = self.text[opened]
             expected = f"expected ',' or '{closing}' for the '{opening}' of line {line}"
             raise self.stop(self.at, f"{expected}, found {self.found()}")
         elif character != closing:
             self.report(self.at, f"expected ',' or '{closing}', found {self.found()}")
 
-    def word(self) -> Value:
+    def word(self) -> JsonValue:
         at = self.at
         quoted = _SINGLE_QUOTED.match(self.text, at)
         if quoted is not None:
@@ -311,13 +294,13 @@ class _Parser:
         word = match.group()
         if word in _WORDS:
             return _WORDS[word]
-        complaint = number_complaint(word)
-        if complaint is None:
-            return Number(word)
-        self.report(at, complaint)
+        error = _number_error(word)
+        if error is None:
+            return JsonNumber(word)
+        self.report(at, error)
         return _UNREADABLE
 
-    def string(self) -> Value:
+    def string(self) -> JsonValue:
         simple = _PLAIN_STRING.match(self.text, self.at)
         if simple is not None:
             self.at = simple.end()
@@ -380,15 +363,15 @@ class _Parser:
         return int(digits.group(), 16)
 
 
-def number_complaint(word: str) -> str | None:
+def _number_error(word: str) -> str | None:
     """Why this bare word is not an accepted number; None if it is one."""
     if _NUMBER.fullmatch(word) is None:
         return f"expected a value, found '{shortened(word)}' (a text needs double quotes)"
     if len(word) > MAX_NUMBER_CHARACTERS:
         return f"a number must have at most {MAX_NUMBER_CHARACTERS} characters"
-    if Number(word).is_integer:
-        return f"the number must not exceed {MAX_INTEGER}" if abs(int(word)) > MAX_INTEGER else None
-    return "the number is too large" if float(word) in {float("inf"), float("-inf")} else None
+    if JsonNumber(word).is_integer:
+        return f"the number must not exceed {MAX_INT64}" if abs(int(word)) > MAX_INT64 else None
+    return "the number is too large" if math.isinf(float(word)) else None
 
 
 def shortened(text: str, most: int = 40) -> str:

@@ -1,4 +1,4 @@
-"""Reads declared schedules: when a job is due, and what its runs override."""
+"""Reads schedules, from the configuration, annotations, backups and request bodies."""
 
 from __future__ import annotations
 
@@ -7,26 +7,22 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron import CronError, CronExpression, parse_cron, time_zone_complaint
-from slimjobs.core.configuration.definitions import read_dependencies, read_image
-from slimjobs.core.configuration.environments import read_environments
-from slimjobs.core.configuration.reading import Fields, Spot, all_of, known_keys, one_of, text, texts, whole
-from slimjobs.core.configuration.resources import read_resources
-from slimjobs.eventlog.events.definitions import Overrides, RestartPolicy
+from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS, read_overrides
+from slimjobs.core.configuration.json_tree import JsonLocation
+from slimjobs.core.configuration.readers import (
+    IntegerReader,
+    JsonObject,
+    array_of,
+    checked_string,
+    known_keys,
+    one_of,
+    read_string,
+)
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 
 KEYS: Final = known_keys(
-    "Schedule",
-    "TimeZone",
-    "ConcurrencyPolicy",
-    "StartingDeadlineSeconds",
-    "Args",
-    "Image",
-    "DependsOn",
-    "Resources",
-    "Environments",
-    "BackoffLimit",
-    "TtlSecondsAfterFinished",
-    "RestartPolicy",
+    "Schedule", "TimeZone", "ConcurrencyPolicy", "StartingDeadlineSeconds", *OVERRIDE_KEYS.values()
 )
 
 STARTING_DEADLINE_SECONDS: Final = 200
@@ -47,48 +43,23 @@ class DeclaredSchedule(msgspec.Struct, frozen=True):
         return Plan(self.expression.text, zone, self.overrides, policy, self.starting_deadline_seconds)
 
 
-def read_schedule(spot: Spot) -> DeclaredSchedule | None:
-    """The schedule at this spot; None if its expression is missing or cannot be read."""
-    return schedule_of(Fields(spot, KEYS))
-
-
-def schedule_of(fields: Fields) -> DeclaredSchedule | None:
-    """The schedule that these members describe; None if the expression is missing or cannot be read."""
-    expression = fields.need("Schedule", _expression)
-    overrides = Overrides(
-        args=fields.take("Args", texts),
-        image=fields.take("Image", read_image) or None,
-        resources=fields.take("Resources", read_resources),
-        environments=fields.take("Environments", read_environments),
-        depends_on=fields.take("DependsOn", read_dependencies),
-        backoff_limit=fields.take("BackoffLimit", whole(0)),
-        ttl_seconds_after_finished=fields.take("TtlSecondsAfterFinished", whole(0)),
-        restart_policy=fields.take("RestartPolicy", one_of(RestartPolicy)),
-    )
-    time_zone = fields.take("TimeZone", _time_zone)
-    policy = fields.take_or("ConcurrencyPolicy", one_of(ConcurrencyPolicy), ConcurrencyPolicy.ALLOW)
-    deadline = fields.take_or("StartingDeadlineSeconds", whole(0), STARTING_DEADLINE_SECONDS)
+def read_schedule(fields: JsonObject) -> DeclaredSchedule | None:
+    """The schedule in these members; None if its expression is missing or invalid."""
+    expression = fields.require("Schedule", _read_expression)
+    deadline = fields.get_or("StartingDeadlineSeconds", IntegerReader(0), STARTING_DEADLINE_SECONDS)
+    time_zone = fields.get("TimeZone", checked_string(time_zone_complaint))
+    overrides = read_overrides(fields)
+    policy = fields.get_or("ConcurrencyPolicy", one_of(ConcurrencyPolicy), ConcurrencyPolicy.ALLOW)
     return None if expression is None else DeclaredSchedule(expression, overrides, time_zone, policy, deadline)
 
 
-read_schedules: Final = all_of(read_schedule)
+read_schedules: Final = array_of(lambda location: read_schedule(JsonObject(location, KEYS)), "schedules")
 
 
-def _expression(spot: Spot) -> CronExpression | None:
-    written = text(spot)
-    if written is None:
-        return None
+def _read_expression(location: JsonLocation) -> CronExpression | None:
+    text = read_string(location)
     try:
-        return parse_cron(written)
+        return None if text is None else parse_cron(text)
     except CronError as error:
-        spot.problem(str(error))
+        location.error(str(error))
         return None
-
-
-def _time_zone(spot: Spot) -> str | None:
-    name = text(spot)
-    complaint = None if name is None else time_zone_complaint(name)
-    if complaint is not None:
-        spot.problem(complaint)
-        return None
-    return name

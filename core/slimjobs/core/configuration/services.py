@@ -9,8 +9,9 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.configuration.definitions import read_command
-from slimjobs.core.configuration.reading import Fields, Spot, known_keys, whole
+from slimjobs.core.configuration.job_fields import read_command
+from slimjobs.core.configuration.json_tree import JsonLocation
+from slimjobs.core.configuration.readers import IntegerReader, JsonObject, known_keys
 
 KEYS: Final = known_keys("Command", "ReadyPort", "ReplicasAtStart", "TimeoutSecondBeforeSetReplicasMin")
 
@@ -24,21 +25,21 @@ class Service(msgspec.Struct, frozen=True):
     sleep_after_seconds: int = 300
 
 
-def read_service(spot: Spot) -> Service | None:
-    """The service at this spot; None if a required key is missing."""
-    fields = Fields(spot, KEYS)
-    command = fields.need("Command", _program)
-    ready_port = fields.need("ReadyPort", whole(1, 65535))
-    replicas = fields.take_or("ReplicasAtStart", whole(1, 100), 1)
-    sleep_after = fields.take_or("TimeoutSecondBeforeSetReplicasMin", whole(0), 300)
+def read_service(location: JsonLocation) -> Service | None:
+    """A service; None if a required key is missing."""
+    fields = JsonObject(location, KEYS)
+    command = fields.require("Command", _read_program)
+    ready_port = fields.require("ReadyPort", IntegerReader(1, 65535))
+    replicas = fields.get_or("ReplicasAtStart", IntegerReader(1, 100), 1)
+    sleep_after = fields.get_or("TimeoutSecondBeforeSetReplicasMin", IntegerReader(0), 300)
     if command is None or ready_port is None:
         return None
     return Service(command, ready_port, replicas, sleep_after)
 
 
-def _program(spot: Spot) -> tuple[str, ...] | None:
-    command = read_command(spot)
+def _read_program(location: JsonLocation) -> tuple[str, ...] | None:
+    command = read_command(location)
     if command == ():
-        spot.problem("a service needs a program")
+        location.error("a service needs a program")
         return None
     return command

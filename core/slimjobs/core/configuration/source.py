@@ -10,8 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationReading, read_configuration
-from slimjobs.core.configuration.problems import Problem
-from slimjobs.core.configuration.relaxed_json import MAX_CHARACTERS
+from slimjobs.core.configuration.relaxed_json import MAX_CHARACTERS, ConfigurationProblem
 from slimjobs.core.configuration.settings import Settings
 
 MAX_BYTES: Final = 4 * MAX_CHARACTERS  # a character takes up to four bytes in UTF-8
@@ -25,10 +24,10 @@ class ConfigurationSource:
 
     def __init__(self, text: str, file: Path | None = None) -> None:
         self.configuration: Configuration | None = None
-        self.problems: tuple[Problem, ...] = ()
+        self.problems: tuple[ConfigurationProblem, ...] = ()
         self.file = file
         self._text = text
-        self._seen: bytes | str | Problem | None = None
+        self._seen: bytes | str | ConfigurationProblem | None = None
 
     @classmethod
     def of(cls, settings: Settings) -> ConfigurationSource:
@@ -56,7 +55,7 @@ class ConfigurationSource:
         if found == self._seen:
             return False
         self._seen = found
-        reading = ConfigurationReading(None, (found,)) if isinstance(found, Problem) else self._read(found)
+        reading = ConfigurationReading(None, (found,)) if isinstance(found, ConfigurationProblem) else self._read(found)
         self.problems = reading.problems
         if reading.configuration is not None:
             self.configuration = reading.configuration
@@ -66,12 +65,12 @@ class ConfigurationSource:
         return ConfigurationReading(EMPTY) if self.is_absent else read_configuration(found)
 
 
-def _content(file: Path) -> bytes | Problem:
+def _content(file: Path) -> bytes | ConfigurationProblem:
     try:
         with file.open("rb") as opened:
             content = opened.read(MAX_BYTES + 1)
     except OSError as error:
-        return Problem("$", 0, 0, f"the file {file} cannot be read: {error.strerror}")
+        return ConfigurationProblem("$", 0, 0, f"the file {file} cannot be read: {error.strerror}")
     if len(content) > MAX_BYTES:
-        return Problem("$", 0, 0, f"the file {file} is larger than the limit of {MAX_BYTES} bytes")
+        return ConfigurationProblem("$", 0, 0, f"the file {file} is larger than the limit of {MAX_BYTES} bytes")
     return content

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from typing import Final
 
-from slimjobs.core.configuration.allowed_overrides import ALL_VARIABLES, OVERRIDE_KEYS, VARIABLE_PREFIX
+from slimjobs.core.configuration.job_fields import ALL_VARIABLES, OVERRIDE_FIELDS, VARIABLE_PREFIX
 from slimjobs.core.decide.images import pattern_pieces, pieces_match
 from slimjobs.core.decide.references import DefinedVariables, defined_variables, is_confidential, reference_of, target
 from slimjobs.core.decide.unsafe_variables import HARMLESS, is_unsafe, normalized
@@ -39,19 +39,20 @@ def external_violations(definition: Definition, overrides: Overrides, pointer: s
     """The overrides that an external caller has no right to, each with a JSON pointer that begins with `pointer`."""
     allowed = definition.allowed_overrides
     if allowed is not None:
-        for field, key in OVERRIDE_KEYS.items():
-            if key != ALL_VARIABLES and key not in allowed and getattr(overrides, field) not in _UNCHANGED:
-                yield OverrideNotListed(f"{pointer}/{key}", key, allowed)
+        for field in OVERRIDE_FIELDS:
+            is_set = getattr(overrides, field.name) not in _UNCHANGED
+            if is_set and field.key != ALL_VARIABLES and field.key not in allowed:
+                yield OverrideNotListed(f"{pointer}/{field.key}", field.key, allowed)
     if not overrides.environments:
         return
     defined, selects = defined_variables(definition), _selector(allowed or ())
     for position, variable in enumerate(overrides.environments):
-        place, entry = f"{pointer}/Environments/{position}", VARIABLE_PREFIX + variable.name
+        variable_pointer, entry = f"{pointer}/Environments/{position}", VARIABLE_PREFIX + variable.name
         selected = _is_trace_context(variable) or selects(variable.name)
         if allowed is not None and not selected and ALL_VARIABLES not in allowed:
-            yield OverrideNotListed(place, entry, allowed)
+            yield OverrideNotListed(variable_pointer, entry, allowed)
         elif (rule := _broken_rule(definition, defined, variable, selected)) is not None:
-            yield VariableNotAllowed(place, variable.name, rule)
+            yield VariableNotAllowed(variable_pointer, variable.name, rule)
 
 
 @lru_cache(maxsize=32)  # a batch may have fifty thousand variables

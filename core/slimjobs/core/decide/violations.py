@@ -1,6 +1,6 @@
-"""What can be wrong with the overrides of a trigger: a value per rule, with what was asked and what is allowed.
+"""The errors that `overrides.check` finds: one type per rule, with the requested and the allowed values.
 
-`overrides.check` makes them, and refusals show them: `pointer` is the place in the body, `detail` says what is wrong.
+`pointer` is a JSON pointer into the request body, and `detail` is the message.
 """
 
 from __future__ import annotations
@@ -10,35 +10,35 @@ from typing import Final
 
 import msgspec
 
-MOST_NAMED: Final = 10
-MOST_CHARACTERS: Final = 100  # bounds how much of a stranger's input is sent back
+MAX_LISTED: Final = 10
+MAX_QUOTED_CHARACTERS: Final = 100  # limits how much of the caller's input a message repeats
 
 
 class ImageNotAllowed(msgspec.Struct, frozen=True):
     """The image is neither the definition's nor matched by its whitelist."""
 
     pointer: str
-    asked: str
+    requested: str
     allowed: tuple[str, ...]
 
     @property
     def detail(self) -> str:
-        return f"image {_quoted(self.asked)} is not allowed; allowed: {_listed(self.allowed)}"
+        return f"image {_quoted(self.requested)} is not allowed; allowed: {_listed(self.allowed)}"
 
 
 class NoImage(msgspec.Struct, frozen=True):
     """Neither the definition nor the trigger names an image, and there is no command to run without one.
 
-    `command_would_do`: the jobs run as processes, which need no image.
+    `command_suffices`: the jobs run as processes, which need no image.
     """
 
     pointer: str
     allowed: tuple[str, ...]
-    command_would_do: bool = False
+    command_suffices: bool = False
 
     @property
     def detail(self) -> str:
-        if self.command_would_do:
+        if self.command_suffices:
             return "the job's definition has no Command; add one"
         if self.allowed:
             return f"the job's definition has no Image, so a trigger must give one; allowed: {_listed(self.allowed)}"
@@ -49,27 +49,27 @@ class UnknownResource(msgspec.Struct, frozen=True):
     """The definition does not mention this resource."""
 
     pointer: str
-    asked: str
+    requested: str
     known: tuple[str, ...]
 
     @property
     def detail(self) -> str:
-        return f"resource {_quoted(self.asked)} is not in the job's definition; it has: {_listed(self.known)}"
+        return f"resource {_quoted(self.requested)} is not in the job's definition; it has: {_listed(self.known)}"
 
 
 class ResourceAboveCeiling(msgspec.Struct, frozen=True):
     """The trigger asks for more than the definition allows."""
 
     pointer: str
-    asked: str
+    requested: str
     ceiling: str
 
     @property
     def detail(self) -> str:
-        return f"{self.asked} is above the job's ceiling of {self.ceiling}"
+        return f"{self.requested} is above the job's ceiling of {self.ceiling}"
 
 
-class BoundlessLimit(msgspec.Struct, frozen=True):
+class UnboundedLimit(msgspec.Struct, frozen=True):
     """A limit of zero, which Kubernetes treats as no limit."""
 
     pointer: str
@@ -96,15 +96,16 @@ class RequestAboveLimit(msgspec.Struct, frozen=True):
 
 
 class NumberOutOfRange(msgspec.Struct, frozen=True):
-    """A number that Kubernetes does not accept."""
+    """A number outside the bounds of its field."""
 
     pointer: str
-    asked: int
-    most: int
+    requested: int
+    maximum: int
+    minimum: int = 0
 
     @property
     def detail(self) -> str:
-        return f"must be a whole number from 0 to {self.most}, not {self.asked}"
+        return f"must be a whole number from {self.minimum} to {self.maximum}, not {self.requested}"
 
 
 class ReferenceNotAllowed(msgspec.Struct, frozen=True):
@@ -128,13 +129,13 @@ class OverrideNotListed(msgspec.Struct, frozen=True):
     """An external caller overrides something that the definition's `AllowedOverrides` does not list."""
 
     pointer: str
-    asked: str
+    requested: str
     allowed: tuple[str, ...]
 
     @property
     def detail(self) -> str:
         return (
-            f"external callers may not override {_quoted(self.asked)}; the job's AllowedOverrides are: "
+            f"external callers may not override {_quoted(self.requested)}; the job's AllowedOverrides are: "
             f"{_listed(self.allowed)}"
         )
 
@@ -165,7 +166,7 @@ Violation = (
     | NoImage
     | UnknownResource
     | ResourceAboveCeiling
-    | BoundlessLimit
+    | UnboundedLimit
     | RequestAboveLimit
     | NumberOutOfRange
     | ReferenceNotAllowed
@@ -175,10 +176,10 @@ Violation = (
 
 
 def _quoted(text: str) -> str:
-    return f"'{text}'" if len(text) <= MOST_CHARACTERS else f"'{text[:MOST_CHARACTERS]}...'"
+    return f"'{text}'" if len(text) <= MAX_QUOTED_CHARACTERS else f"'{text[:MAX_QUOTED_CHARACTERS]}...'"
 
 
 def _listed(words: tuple[str, ...]) -> str:
-    named = ", ".join(_quoted(word) for word in words[:MOST_NAMED])
-    more = len(words) - MOST_NAMED
+    named = ", ".join(_quoted(word) for word in words[:MAX_LISTED])
+    more = len(words) - MAX_LISTED
     return f"{named} and {more} more" if more > 0 else named or "none"

@@ -15,11 +15,12 @@ from typing import Any, Final, get_args
 
 import msgspec
 
+from slimjobs.core.configuration.rendering import redact
 from slimjobs.core.event_feed.places import Place
 from slimjobs.core.event_feed.redaction import redacted
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunId, RunsExpired, run_id_text, unpacked_ids
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
@@ -103,13 +104,14 @@ def _show(value: Any, internal: bool) -> Any:
     match value:
         case EnvironmentVariable(name, text, reference):
             # The spelling of Kubernetes and of the other routes.
-            shown = {"name": name, "value": text if internal else None, "valueFrom": _document(reference, internal)}
+            shown = {"name": name, "value": text, "valueFrom": _document(reference, internal)}
             return {key: each for key, each in shown.items() if each is not None}
         case msgspec.Struct():
             words: Words = {}
-            _add_fields(words, value, internal)
+            visible = redact(value) if isinstance(value, Definition | Overrides) and not internal else value
+            _add_fields(words, visible, internal)
             if isinstance(value, Definition) and value.pod_template is not None and not internal:
-                words.pop("Args", None)  # they may come from the template
+                del words["Args"]  # redacted, not empty
             return words
         case tuple():
             return [_show(each, internal) for each in value]
@@ -131,8 +133,8 @@ def _ids(value: tuple[RunId, ...] | bytes, _: bool) -> list[str]:
     return list(map(run_id_text, unpacked_ids(value) if isinstance(value, bytes) else value))
 
 
-def _document(value: bytes | None, internal: bool) -> msgspec.Raw | None:
-    return msgspec.Raw(value) if value is not None and internal else None
+def _document(value: bytes | None, _: bool) -> msgspec.Raw | None:
+    return None if value is None else msgspec.Raw(value)
 
 
 _NAMES: Final[Mapping[tuple[type, str], str]] = {

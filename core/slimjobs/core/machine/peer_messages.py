@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron import CronError, is_time_zone, parse_cron
-from slimjobs.core.configuration.names import dependency_name_complaint
+from slimjobs.core.configuration.names import dependency_name_error
 from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
 from slimjobs.core.decide.commands import (
     DIGEST_BYTES,
@@ -211,7 +211,7 @@ def _malformed_overrides(overrides: Overrides, refused: bool) -> str:
         return wrong
     if refused:
         return ""
-    if overrides.depends_on and any(map(dependency_name_complaint, overrides.depends_on)):
+    if overrides.depends_on and any(map(dependency_name_error, overrides.depends_on)):
         return "a run that depends on what can be no service"
     names = () if resources is None else (*resources.requests, *resources.limits)
     texts = "".join((overrides.image or "", *(overrides.args or ()), *names))

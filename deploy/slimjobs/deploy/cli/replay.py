@@ -23,7 +23,7 @@ from slimjobs.deploy.exits import Ended, Exit
 from slimjobs.deploy.streams import tell
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
-from slimjobs.http.rendering import run_json, status_json
+from slimjobs.http.schemas.responses import run_json, status_json
 from slimjobs.projections.listing import detail_of_run, first_page, page_of_runs, parse_cursor, status_of_definitions
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Status

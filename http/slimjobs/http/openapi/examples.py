@@ -6,43 +6,40 @@ from typing import Final
 
 from slimjobs.core.backups.document import Head, checksum
 from slimjobs.core.machine.queries import MemberRole, MemberRow
-from slimjobs.eventlog.events.definitions import RestartPolicy, Source, Visibility
+from slimjobs.eventlog.events.definitions import (
+    Definition,
+    EnvironmentVariable,
+    Resources,
+    Source,
+    Visibility,
+)
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.eventlog.events.type_names import TYPE_NAMES
-from slimjobs.http.rendering import (
+from slimjobs.http.schemas.responses import (
     ClusterJson,
-    DefinitionJson,
     DefinitionStatusJson,
-    ResourcesJson,
     RunJson,
     ScheduleJson,
     StatusJson,
-    VariableJson,
+    definition_json,
 )
 from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 ID: Final = "aaaaaaaaaaaaaaaa"
 AT: Final = 1_760_000_000_000
 
-DEFINITION: Final = DefinitionJson(
-    image="fibonacci:1",
-    images_whitelist=["fibonacci:*"],
-    command=[],
-    args=["42"],
-    resources=ResourcesJson({"cpu": "400m"}, {"cpu": "400m"}),
-    depends_on=[],
-    environments=[VariableJson("LEVEL", "debug")],
-    backoff_limit=1,
-    visibility=Visibility.PUBLIC,
-    number_parallel_job=2,
-    ttl_seconds_after_finished=60,
-    restart_policy=RestartPolicy.NEVER,
-    max_queued_jobs=None,
-    active_deadline_seconds=None,
-    image_pull_deadline_seconds=300,
-    allow_reference_overrides=False,
-    pod_template=None,
+DEFINITION: Final = definition_json(
+    Definition(
+        image="fibonacci:1",
+        images_whitelist=("fibonacci:*",),
+        args=("42",),
+        resources=Resources({"cpu": "400m"}, {"cpu": "400m"}),
+        environments=(EnvironmentVariable("LEVEL", "debug"),),
+        visibility=Visibility.PUBLIC,
+        number_parallel_job=2,
+    ),
+    internal=True,
 )
 OBJECT: Final = f"fibonacci-slimfaas-job-{ID}"
 ROW: Final = RunRow(ID, OBJECT, RunStatus.QUEUED, 1, AT)

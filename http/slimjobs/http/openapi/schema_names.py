@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from slimjobs.core.backups.document import Head
+from slimjobs.core.configuration.rendering import ResourcesJson, VariableJson
 from slimjobs.core.machine.queries import MemberRole, MemberRow
 from slimjobs.eventlog.events.definitions import RestartPolicy, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
@@ -29,15 +30,13 @@ from slimjobs.http.openapi.wire import (
     TriggerAsked,
     VariableAsked,
 )
-from slimjobs.http.rendering import (
+from slimjobs.http.schemas.responses import (
     ClusterJson,
     DefinitionJson,
     DefinitionStatusJson,
-    ResourcesJson,
     RunJson,
     ScheduleJson,
     StatusJson,
-    VariableJson,
 )
 from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
 

@@ -1,26 +1,39 @@
 """Bodies that have no struct elsewhere: those of requests, which are parsed key by key, and small answers.
 
-`bodies` and `overrides` decide which keys a request may have and what they take; tests compare these structs with them.
+The overrides come from the table of job fields. Tests compare the other keys with those that `schemas.requests` reads.
 Every key may be null, which means the same as its absence.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from typing import Annotated, Final
+from typing import Annotated, Any, Final
 
 import msgspec
 from msgspec import Meta
 
-from slimjobs.core.configuration.environments import REFERENCES
+from slimjobs.core.configuration.environments import REFERENCES, read_environments
+from slimjobs.core.configuration.job_fields import (
+    MAX_IMAGE_CHARACTERS,
+    OVERRIDE_FIELDS,
+    JobField,
+    read_dependencies,
+    read_image,
+)
 from slimjobs.core.configuration.names import DEPENDENCY_NAME
-from slimjobs.core.configuration.reading import MAX_INTEGER, MAX_TEXT_BYTES
+from slimjobs.core.configuration.readers import (
+    MAX_BODY_ITEMS,
+    MAX_INTEGER,
+    MAX_TEXT_BYTES,
+    IntegerReader,
+    read_arguments,
+    read_string,
+)
+from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
 from slimjobs.core.configuration.setting_kinds import NODE_NAME
-from slimjobs.eventlog.events.definitions import RestartPolicy
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
-from slimjobs.http.fields import MAX_STRINGS
-from slimjobs.http.overrides import MAX_IMAGE_CHARACTERS, MAX_VARIABLES
+from slimjobs.http.schemas.responses import with_fields
 from slimjobs.projections.views import Fire
 
 JOB_NAME: Final = "^[A-Za-z0-9][A-Za-z0-9-]{1,28}[A-Za-z0-9]$"
@@ -36,7 +49,7 @@ Whole = Annotated[int, Meta(ge=0, le=MAX_INTEGER)]
 Image = Annotated[str, Meta(pattern="^[^\\s\\u0000-\\u001f\\u007f]*$", max_length=MAX_IMAGE_CHARACTERS)]
 Dependency = Annotated[str, Meta(pattern=f"^{DEPENDENCY_NAME}$")]
 VariableName = Annotated[str, Meta(pattern="^[^=\\u0000]+$", max_length=MAX_TEXT_BYTES)]
-Texts = Annotated[Sequence[Text], Meta(max_length=MAX_STRINGS)]
+Texts = Annotated[Sequence[Text], Meta(max_length=MAX_BODY_ITEMS)]
 
 # These have more rules than a pattern can express. The name of the format says which.
 Cron = Annotated[
@@ -104,7 +117,9 @@ Variable = Annotated[VariableAsked, Meta(extra_json_schema=NOT_BOTH)]
 Variables = Annotated[
     Sequence[Variable],
     Meta(
-        description="Each name may be set only once.", max_length=MAX_VARIABLES, extra_json_schema={"uniqueItems": True}
+        description="Each name may be set only once.",
+        max_length=MAX_BODY_ITEMS,
+        extra_json_schema={"uniqueItems": True},
     ),
 ]
 
@@ -116,17 +131,26 @@ class ResourcesAsked(Asked, frozen=True):
     limits: Mapping[ResourceName, Quantity] | None = None
 
 
+_REQUEST_TYPES: Final[Mapping[object, object]] = {
+    read_string: Text,
+    read_arguments: Texts,
+    read_image: Image,
+    read_resources: ResourcesAsked,
+    read_environments: Variables,
+    read_dependencies: Annotated[Sequence[Dependency], Meta(max_length=MAX_BODY_ITEMS)],
+}
+"""The values that a reader accepts, where it is stricter than the type of its field."""
+
+
+def _request_type(field: JobField) -> Any:
+    if isinstance(field.read, IntegerReader):
+        return Annotated[int, Meta(ge=field.read.minimum, le=field.read.maximum)]
+    return _REQUEST_TYPES.get(field.read, field.type)
+
+
+@with_fields((field.name, _request_type(field) | None, None) for field in OVERRIDE_FIELDS)
 class TriggerAsked(Asked, frozen=True):
     """Overrides of the job's definition for one run."""
-
-    args: Texts | None = None
-    image: Image | None = None
-    resources: ResourcesAsked | None = None
-    environments: Variables | None = None
-    depends_on: Annotated[Sequence[Dependency], Meta(max_length=MAX_STRINGS)] | None = None
-    backoff_limit: Whole | None = None
-    ttl_seconds_after_finished: Whole | None = None
-    restart_policy: RestartPolicy | None = None
 
 
 class LineAsked(TriggerAsked, frozen=True, kw_only=True):

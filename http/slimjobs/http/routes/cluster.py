@@ -5,7 +5,6 @@ Names and addresses of nodes concern only operators, so external callers get 403
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 import msgspec
@@ -27,11 +26,9 @@ from slimjobs.core.decide.refusals import Invalid, NotPossible, OutcomeUnknown
 from slimjobs.core.machine.queries import ClusterView, ShowCluster
 from slimjobs.core.node.service import Reply
 from slimjobs.http.answers import Answer, json_answer
-from slimjobs.http.bodies import BadBody, not_a_node, read_transfer
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import ClockResetJson, MemberRemoved, SchedulesRestored, TransferAsked, TransferTold
 from slimjobs.http.problems import KINDS, problem
-from slimjobs.http.rendering import cluster_json
 from slimjobs.http.routes.declaration import (
     JSON_TYPE,
     READ,
@@ -46,6 +43,8 @@ from slimjobs.http.routes.parameters import (
     bad_request,
     in_path,
 )
+from slimjobs.http.schemas.requests import BadBody, node_name_error, read_transfer
+from slimjobs.http.schemas.responses import cluster_json
 from slimjobs.http.surface import Asked, BadRequest, Surface
 from slimjobs.projections.backups import Backup
 
@@ -98,8 +97,8 @@ async def transfer(surface: Surface, asked: Asked, arguments: RouteArguments) ->
 )
 async def remove(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
     name = arguments[NODE]
-    if not re.fullmatch(NODE_NAME, name):
-        raise bad_request(not_a_node(name))
+    if (error := node_name_error(name)) is not None:
+        raise bad_request(error)
     reply = await surface.command(RemoveMember(name), asked)
     if isinstance(reply.value, Removed):
         return json_answer(200, MemberRemoved(reply.value.name), reply.index)

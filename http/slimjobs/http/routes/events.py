@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 import trio
 
+from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.refusals import EventsGone
 from slimjobs.core.event_feed.places import (
     COMPLETE_FROM,
@@ -47,7 +48,6 @@ from slimjobs.http.routes.parameters import (
     job_filter,
     whole,
 )
-from slimjobs.http.strict_json import shown
 from slimjobs.http.surface import Asked, Surface
 from slimjobs.projections.state import DEFAULT_DEFINITION
 from slimjobs.projections.views import RunPage
@@ -248,5 +248,5 @@ async def _refuse_if_never(surface: Surface, begin: Place, wanted: Wanted) -> No
 def _after(last_id: str) -> Place:
     """The place behind the event with this id. Raises BadRequest."""
     if (place := place_after(last_id)) is None:
-        raise bad_request(f"'{shown(last_id)}' is not an event id: expected INDEX.POSITION.")
+        raise bad_request(f"'{printable(last_id)}' is not an event id: expected INDEX.POSITION.")
     return place

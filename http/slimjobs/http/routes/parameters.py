@@ -8,13 +8,13 @@ from typing import Any, Final, Generic, Literal, TypeVar, cast
 
 import msgspec
 
+from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide.refusals import Invalid, Problem
 from slimjobs.core.history.filters import TIME_FORMS, parse_time
 from slimjobs.eventlog.events.names import job_name
 from slimjobs.http.openapi.examples import ID as EXAMPLE_ID
 from slimjobs.http.openapi.wire import ID, JOB_NAME
-from slimjobs.http.strict_json import shown
 from slimjobs.http.surface import BadRequest, checked_name
 
 MAX_UNKNOWN: Final = 10  # each one reported is compared with every known one
@@ -68,11 +68,13 @@ class RouteArguments:
             text = _text_of(parameter, request)
             value = self._values[parameter] = parameter.default if text is None else parameter.parse(text)
             if text is not None and value is None:
-                problems.append(f"the parameter '{parameter.name}' must be {parameter.expected}, not '{shown(text)}'")
+                problems.append(
+                    f"the parameter '{parameter.name}' must be {parameter.expected}, not '{printable(text)}'"
+                )
         if request.query and not ignores_query:
             known = [each.name for each in parameters if each.place == "query"]
             unknown = [name for name in request.query if name not in known][:MAX_UNKNOWN]
-            problems += [f"unknown parameter '{shown(name)}'{did_you_mean(name, known)}" for name in unknown]
+            problems += [f"unknown parameter '{printable(name)}'{did_you_mean(name, known)}" for name in unknown]
             problems += [f"the parameter '{name}' is given twice" for name in known if request.query.get(name, ())[1:]]
         if problems:
             raise bad_request(*problems)

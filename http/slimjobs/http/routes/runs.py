@@ -11,6 +11,7 @@ from urllib.parse import urlencode
 import msgspec
 import trio
 
+from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.commands import Deleted, DeleteRun
 from slimjobs.core.decide.refusals import OutcomeUnknown, UnknownRun
 from slimjobs.core.event_feed.redaction import redacted
@@ -21,7 +22,6 @@ from slimjobs.http.answers import Answer, Header, StreamedAnswer, json_answer
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import Made
 from slimjobs.http.problems import KINDS, plain_problem, problem, unknown_outcome
-from slimjobs.http.rendering import run_json, status_json
 from slimjobs.http.routes.declaration import (
     JSON_TYPE,
     READ,
@@ -42,7 +42,7 @@ from slimjobs.http.routes.parameters import (
     switch,
     whole,
 )
-from slimjobs.http.strict_json import shown
+from slimjobs.http.schemas.responses import run_json, status_json
 from slimjobs.http.surface import Asked, Surface
 from slimjobs.projections.views import RunDetail, RunPage, RunRow, RunStatus, Status
 
@@ -218,7 +218,7 @@ def next_link(path: str, arguments: RouteArguments, cursor: str | None) -> tuple
 
 async def _no_id(surface: Surface, asked: Asked, job: str, text: str, stale: bool = False) -> Answer:
     """The 404 for an invalid id, as for an unknown one; a caller that may not see the job gets its 403."""
-    detail = f"No run '{shown(text)}' of job '{job}' exists: an id has 16 characters of a-z and 2-7."
+    detail = f"No run '{printable(text)}' of job '{job}' exists: an id has 16 characters of a-z and 2-7."
     return await surface.forbidden(job, asked, stale) or problem(KINDS[UnknownRun], detail, asked.path, {})
 
 

@@ -7,6 +7,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.commands import (
     Accepted,
     AddSchedule,
@@ -30,12 +31,10 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.http.answers import JSON, Answer, json_answer
-from slimjobs.http.bodies import BadBody, ParsedSchedule, problems_of_unexpected_body, read_plan
 from slimjobs.http.keys import idempotency_key, key_problems, replayed
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import ID, Fires, Made, Paused, ScheduleAsked
 from slimjobs.http.problems import KINDS, Member, problem, refused, run_location
-from slimjobs.http.rendering import ScheduleJson, schedule_json
 from slimjobs.http.routes.declaration import (
     ENQUEUE,
     JSON_TYPE,
@@ -55,7 +54,8 @@ from slimjobs.http.routes.parameters import (
     whole,
 )
 from slimjobs.http.routes.triggers import ENQUEUED, REPLAYABLE
-from slimjobs.http.strict_json import shown
+from slimjobs.http.schemas.requests import BadBody, ParsedSchedule, problems_of_unexpected_body, read_plan
+from slimjobs.http.schemas.responses import ScheduleJson, schedule_json
 from slimjobs.http.surface import Asked, Surface, mint
 from slimjobs.projections.views import FireList, ScheduleList
 
@@ -94,7 +94,7 @@ async def add(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answ
         planned = read_plan(body, surface.settings.default_time_zone)
     except BadBody as error:
         problems += error.problems
-        planned = next((each for each in error.read if isinstance(each, ParsedSchedule)), None)
+        planned = next((each for each in error.partial if isinstance(each, ParsedSchedule)), None)
     if planned is None:
         return await surface.forbidden(job, asked) or refused(Invalid(tuple(problems)), asked.path)
     [minted] = mint(1)
@@ -267,5 +267,5 @@ def _unknown(reply: Reply, under: str, minted: RunId, asked: Asked) -> Answer:
 
 
 async def _no_id(surface: Surface, asked: Asked, job: str, text: str) -> Answer:
-    detail = f"No schedule '{shown(text)}' of job '{job}' exists: an id has 16 characters of a-z and 2-7."
+    detail = f"No schedule '{printable(text)}' of job '{job}' exists: an id has 16 characters of a-z and 2-7."
     return await surface.forbidden(job, asked) or problem(KINDS[UnknownSchedule], detail, asked.path, {})

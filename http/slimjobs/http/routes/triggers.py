@@ -19,7 +19,6 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.answers import JSON, NDJSON, Answer, json_answer
-from slimjobs.http.bodies import MAX_BATCH, BadBody, Batch, Line, Read, read_batch, read_trigger
 from slimjobs.http.keys import idempotency_key, key_problems, replayed
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import LineAsked, Made, MadeOfBatch, TriggerAsked
@@ -41,6 +40,7 @@ from slimjobs.http.routes.parameters import (
     RouteArguments,
     in_path,
 )
+from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, Batch, NamedTrigger, ParsedBody, read_batch, read_trigger
 from slimjobs.http.surface import Asked, Surface, in_turn, mint
 from slimjobs.http.tracing import affordable, traced
 
@@ -119,16 +119,16 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
 async def trigger(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
     job, path, key, body = arguments[JOB], arguments[REST_OF_PATH], arguments[KEY], arguments.request.body
     problems = [*_path_problems(path), *key_problems(key)]
-    overrides: Read | None
+    overrides: ParsedBody | None
     try:
         overrides = read_trigger(body)
     except BadBody as error:
-        [overrides] = error.read or [None]
+        [overrides] = error.partial or [None]
         problems += error.problems
     if not isinstance(overrides, Overrides):
         return await surface.forbidden(job, asked) or refused(Invalid(tuple(problems)), asked.path)
     [run] = mint(1)
-    digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", asked, [Line(job, overrides)])
+    digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", asked, [NamedTrigger(job, overrides)])
     requested = Requested(run, job, traced(overrides, asked.trace.variables), path)
     reply = await _ask(surface, (requested,), asked, digests, problems)
     if isinstance(reply.value, Accepted):
@@ -201,7 +201,7 @@ async def _trigger_batch(surface: Surface, asked: Asked, key: bytes | None, body
         batch = await trio.to_thread.run_sync(read_batch, body) if len(body) > READ_AT_ONCE else read_batch(body)
     except BadBody as error:
         problems += error.problems
-        readable = [(at, line) for at, line in enumerate(error.read) if isinstance(line, Line)]
+        readable = [(at, line) for at, line in enumerate(error.partial) if isinstance(line, NamedTrigger)]
         reply = await _ask(surface, _requested(readable, asked), asked, None, problems)
         return surface.refusal(reply, asked, error.lines)
     requested = _requested(enumerate(batch.triggers), asked)
@@ -217,7 +217,7 @@ async def _trigger_batch(surface: Surface, asked: Asked, key: bytes | None, body
     return surface.refusal(reply, asked, batch.lines)
 
 
-def _requested(lines: Iterable[tuple[int, Line]], asked: Asked) -> tuple[Requested, ...]:
+def _requested(lines: Iterable[tuple[int, NamedTrigger]], asked: Asked) -> tuple[Requested, ...]:
     """The runs that the lines of a batch ask for, each with its position."""
     placed = list(lines)
     runs, variables = mint(len(placed)), affordable(asked.trace.variables, len(placed))

@@ -1,21 +1,22 @@
-"""Reads the definition of a job from an annotated CronJob: every field that has a meaning here.
+"""Reads the definition of a job from an annotated CronJob.
 
-The CronJob is translated into a configuration and read by the configuration's reader. So the same rules apply, and
-problems have the same texts, with their place in the CronJob.
+The table of job fields says where a CronJob has each field. The values are collected into a definition as the
+configuration would contain it, and read by the same reader. Errors are then mapped back to paths in the CronJob.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import Any, Final, get_origin
 from urllib.parse import quote
 
 import msgspec
 
 from slimjobs.core.configuration.definitions import read_definition
-from slimjobs.core.configuration.names import job_name_complaint
-from slimjobs.core.configuration.reading import Spot
-from slimjobs.core.configuration.relaxed_json import parse
+from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX, DEFINITION_FIELDS, JOB_SPEC, JobField
+from slimjobs.core.configuration.names import job_name_error
+from slimjobs.core.configuration.relaxed_json import RelaxedDocument
 from slimjobs.core.configuration.schedules import DeclaredSchedule, read_schedules
 from slimjobs.core.orchestrators.kubernetes.annotations import whole_number
 from slimjobs.core.orchestrators.ports import FoundDefinition
@@ -23,34 +24,8 @@ from slimjobs.eventlog.events.definitions import Definition
 
 DECLARES: Final = "SlimFaas/Job"
 SCHEDULES: Final = "SlimFaas/Schedules"
-WHITELIST: Final = "SlimFaas/JobImagesWhitelist"
-VISIBILITY: Final = "SlimFaas/DefaultVisibility"
-PARALLEL: Final = "SlimFaas/NumberParallelJob"
-DEPENDS_ON: Final = "SlimFaas/DependsOn"
-ALLOWED_OVERRIDES: Final = "SlimFaas/AllowedOverrides"
 
-_JOB: Final = "spec.jobTemplate.spec"
-_POD: Final = f"{_JOB}.template"
-_CONTAINER: Final = f"{_POD}.spec.containers[0]"
-
-PLACES: Final[Mapping[str, str]] = {
-    "Image": f"{_CONTAINER}.image",
-    "Command": f"{_CONTAINER}.command",
-    "Args": f"{_CONTAINER}.args",
-    "Resources": f"{_CONTAINER}.resources",
-    "Environments": f"{_CONTAINER}.env",
-    "RestartPolicy": f"{_POD}.spec.restartPolicy",
-    "BackoffLimit": f"{_JOB}.backoffLimit",
-    "TtlSecondsAfterFinished": f"{_JOB}.ttlSecondsAfterFinished",
-    "ActiveDeadlineSeconds": f"{_JOB}.activeDeadlineSeconds",
-    "PodTemplate": _POD,
-    "ImagesWhitelist": f"the annotation {WHITELIST}",
-    "Visibility": f"the annotation {VISIBILITY}",
-    "NumberParallelJob": f"the annotation {PARALLEL}",
-    "DependsOn": f"the annotation {DEPENDS_ON}",
-    "AllowedOverrides": f"the annotation {ALLOWED_OVERRIDES}",
-}
-"""The place in a CronJob from which each key of the configuration comes."""
+_FIELDS: Final = {field.key: field for field in DEFINITION_FIELDS if field.cron_job}
 
 
 def cron_jobs_path(namespace: str) -> str:
@@ -77,7 +52,6 @@ class CronJob(msgspec.Struct, frozen=True):
 
 class _PodSpec(msgspec.Struct, rename="camel"):
     containers: list[dict[str, Any]] = []
-    restart_policy: Any = None
 
 
 class _Pod(msgspec.Struct):
@@ -86,9 +60,6 @@ class _Pod(msgspec.Struct):
 
 class _JobSpec(msgspec.Struct, rename="camel"):
     template: msgspec.Raw = msgspec.Raw(b"{}")
-    backoff_limit: Any = None
-    ttl_seconds_after_finished: Any = None
-    active_deadline_seconds: Any = None
     completions: int = 1
     parallelism: int = 1
     completion_mode: object = None
@@ -107,30 +78,30 @@ class _CronJobSpec(msgspec.Struct, rename="camel"):
 
 
 def found_definition(cron_job: CronJob) -> FoundDefinition:
-    """The definition in a CronJob that declares a job, or everything that is wrong with it."""
-    name = cron_job.metadata.name
+    """The definition in a CronJob that declares a job, or all its errors."""
+    name, annotations = cron_job.metadata.name, cron_job.metadata.annotations
     problems: list[str] = []
-    if complaint := job_name_complaint(name):
-        problems.append(f"metadata.name: {complaint}")
-    definition, schedules = None, _schedules(cron_job.metadata.annotations, problems)
+    if name_error := job_name_error(name):
+        problems.append(f"metadata.name: {name_error}")
+    definition, schedules = None, _read_schedules(annotations.get(SCHEDULES, ""), problems)
     try:
         spec = msgspec.json.decode(cron_job.spec, type=_CronJobSpec)
-        job = spec.job_template.spec
-        pod = msgspec.json.decode(job.template, type=_Pod)
+        msgspec.json.decode(spec.job_template.spec.template, type=_Pod)  # only checks its shape
+        manifest = {"spec": msgspec.json.decode(cron_job.spec)}
     except msgspec.MsgspecError as error:
         problems.append(f"spec: {error}")
     else:
         if not spec.suspend:
             problems.append("spec.suspend: expected true, otherwise Kubernetes starts Jobs from it as well")
-        problems += (f"{_JOB}.{field}: {why}" for field, why in _not_heeded(job))
-        definition = _definition(_written(cron_job.metadata.annotations, job, pod), problems)
+        problems += (f"{JOB_SPEC}.{field}: {reason}" for field, reason in _unsupported(spec.job_template.spec))
+        definition = _read_definition(annotations, manifest, problems)
     if problems:
         return FoundDefinition(name, None, problems=tuple(problems))
     return FoundDefinition(name, definition, schedules)
 
 
-def _not_heeded(job: _JobSpec) -> Iterator[tuple[str, str]]:
-    """Fields that a run would ignore, with what is wrong. Silence could repeat what must not be repeated."""
+def _unsupported(job: _JobSpec) -> Iterator[tuple[str, str]]:
+    """Fields that a run would ignore, each with its error. Ignoring them could repeat work that must run once."""
     for field, count in (("completions", job.completions), ("parallelism", job.parallelism)):
         if count != 1:
             yield field, "expected 1, because a run has one pod at a time"
@@ -144,73 +115,58 @@ def _not_heeded(job: _JobSpec) -> Iterator[tuple[str, str]]:
         yield "managedBy", "not supported; Kubernetes' own controller creates the pods of a run"
 
 
-def _written(annotations: Mapping[str, str], job: _JobSpec, pod: _Pod) -> dict[str, Any]:
-    """The definition as it would be in the configuration. Absent fields stay absent."""
-    container = pod.spec.containers[0] if pod.spec.containers else {}
-    resources = container.get("resources")
-    written = {
-        "Image": container.get("image"),
-        "Command": container.get("command"),
-        "Args": container.get("args"),
-        "Resources": _resources(resources) if isinstance(resources, dict) else resources,
-        "Environments": container.get("env"),
-        "RestartPolicy": pod.spec.restart_policy,
-        "BackoffLimit": job.backoff_limit,
-        "TtlSecondsAfterFinished": job.ttl_seconds_after_finished,
-        "ActiveDeadlineSeconds": job.active_deadline_seconds,
-        "PodTemplate": msgspec.json.decode(job.template),
-        "ImagesWhitelist": _listed(annotations.get(WHITELIST)),
-        "Visibility": annotations.get(VISIBILITY),
-        "NumberParallelJob": _number(annotations.get(PARALLEL)),
-        "DependsOn": _listed(annotations.get(DEPENDS_ON)),
-        "AllowedOverrides": _listed(annotations.get(ALLOWED_OVERRIDES)),
+def _read_definition(annotations: Mapping[str, str], manifest: object, problems: list[str]) -> Definition:
+    values = {
+        key: _from_annotation(field, annotations) if _is_annotation(field) else _at_path(manifest, field.cron_job)
+        for key, field in _FIELDS.items()
     }
-    return {key: value for key, value in written.items() if value is not None}
-
-
-def _resources(found: dict[str, Any]) -> dict[str, Any]:
-    pairs = (("Requests", found.get("requests")), ("Limits", found.get("limits")))
-    return {key: value for key, value in pairs if value is not None}
-
-
-def _listed(text: str | None) -> list[str] | None:
-    """The items of a comma-separated list. An empty text has none."""
-    return None if text is None else [word.strip() for word in text.split(",") if word.strip()]
-
-
-def _number(text: str | None) -> int | str | None:
-    """A number, or any other text as it is, so that the reader reports it."""
-    number = None if text is None else whole_number(text)
-    return text if number is None else number
-
-
-def _definition(written: dict[str, Any], problems: list[str]) -> Definition:
-    document = parse(msgspec.json.encode(written))
-    assert document.root is not None
-    definition = read_definition(Spot(document, document.root))
-    for problem in document.problems:
-        problems.append(f"{_place(problem.path)}: {problem.text}")
+    values["PodTemplate"] = values["PodTemplate"] or {}
+    if isinstance(resources := values["Resources"], dict):
+        values["Resources"] = {key: resources.get(key) for key in ("requests", "limits")}  # without `claims`
+    document = RelaxedDocument(msgspec.json.encode(values))
+    definition = read_definition(document.root)
+    problems += (f"{_cron_job_path(problem.path)}: {problem.text}" for problem in document.problems)
     return definition
 
 
-def _place(path: str) -> str:
-    """The place in the CronJob that corresponds to this path in the configuration."""
-    for key, place in PLACES.items():
-        if path == f"$.{key}" or path.startswith((f"$.{key}.", f"$.{key}[")):
-            return place + path[len(key) + 2 :].replace(".Requests", ".requests").replace(".Limits", ".limits")
-    return path
+def _is_annotation(field: JobField) -> bool:
+    return field.cron_job.startswith(ANNOTATION_PREFIX)
 
 
-def _schedules(annotations: Mapping[str, str], problems: list[str]) -> tuple[DeclaredSchedule, ...]:
-    text = annotations.get(SCHEDULES)
-    if text is None or not text.strip():
+def _from_annotation(field: JobField, annotations: Mapping[str, str]) -> object:
+    """The annotation as a value of the field's type. An invalid one stays text, so that the reader reports it."""
+    text = annotations.get(field.cron_job)
+    if text is not None and get_origin(field.type) is tuple:
+        return [word.strip() for word in text.split(",") if word.strip()]
+    if text is not None and field.type is int and (number := whole_number(text)) is not None:
+        return number
+    return text
+
+
+def _at_path(value: Any, path: str) -> object:
+    """The value at a path such as `spec.containers[0].image`; None if it is absent."""
+    try:
+        for step in re.findall(r"\w+", path):
+            value = value[int(step) if step.isdigit() else step]
+    except (LookupError, TypeError):
+        return None
+    return value
+
+
+def _cron_job_path(json_path: str) -> str:
+    """Translate a path in the definition, such as `$.Args[1]`, to the CronJob."""
+    match = re.match(r"\$\.(\w+)", json_path)
+    if match is None:
+        return json_path
+    field = _FIELDS[match[1]]
+    return ("the annotation " if _is_annotation(field) else "") + field.cron_job + json_path[match.end() :]
+
+
+def _read_schedules(text: str, problems: list[str]) -> tuple[DeclaredSchedule, ...]:
+    if not text.strip():
         return ()
-    document = parse(text)
-    schedules = None if document.root is None else read_schedules(Spot(document, document.root))
-    problems += _told(document.problems)
+    document = RelaxedDocument(text)
+    schedules = read_schedules(document.root)
+    for problem in document.problems:
+        problems.append(f"the annotation {SCHEDULES}, line {problem.line}, column {problem.column}: {problem.text}")
     return schedules or ()
-
-
-def _told(problems: list[Any]) -> Iterator[str]:
-    for problem in problems:
-        yield f"the annotation {SCHEDULES}, line {problem.line}, column {problem.column}: {problem.text}"

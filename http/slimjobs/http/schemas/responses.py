@@ -1,14 +1,23 @@
-"""Views as JSON. Decides what external callers do not see of runs and definitions."""
+"""Renders runs, definitions and schedules as JSON, without what external callers may not see."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, Final, TypeVar, cast
 
 import msgspec
 
+from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, OVERRIDE_FIELDS, JobField
+from slimjobs.core.configuration.rendering import (
+    SCHEDULE_OVERRIDE_FIELDS,
+    render_definition,
+    render_overrides,
+    rendered_type,
+)
 from slimjobs.core.event_feed.redaction import redacted
 from slimjobs.core.machine.queries import ClusterView, MemberRow
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Source, Visibility
+from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
+from slimjobs.eventlog.events.levels import addition_of
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.projections.views import (
     DefinitionStatus,
@@ -22,41 +31,31 @@ from slimjobs.projections.views import (
     WhyKind,
 )
 
+_Struct = TypeVar("_Struct", bound=type[msgspec.Struct])
 
-class VariableJson(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A variable with the keys of Kubernetes."""
-
-    name: str
-    value: str | None = None
-    value_from: msgspec.Raw | None = msgspec.field(default=None, name="valueFrom")
+_ATTRIBUTES: Final = {field.key: field.name for field in OVERRIDE_FIELDS}
 
 
-class ResourcesJson(msgspec.Struct, frozen=True, rename="pascal"):
-    requests: Mapping[str, str]
-    limits: Mapping[str, str]
+def with_fields(fields: Iterable[tuple[str, Any, Any]]) -> Callable[[_Struct], _Struct]:
+    """A class decorator that appends fields (name, type, default) to a struct, unless it declares them itself."""
+
+    def extend(struct: _Struct) -> _Struct:
+        added = [field for field in fields if field[0] not in struct.__struct_fields__]
+        namespace = {"__doc__": struct.__doc__, "__module__": struct.__module__}
+        return cast(_Struct, msgspec.defstruct(struct.__name__, added, bases=(struct,), namespace=namespace))
+
+    return extend
 
 
+def _definition_field(field: JobField) -> tuple[str, Any, Any]:
+    """Only fields that the first release lacks have a default, since older nodes do not send them."""
+    default = getattr(Definition(), field.name) if addition_of(Definition, field.name) else msgspec.NODEFAULT
+    return field.name, rendered_type(field) | None if field.is_nullable else rendered_type(field), default
+
+
+@with_fields(map(_definition_field, DEFINITION_FIELDS))
 class DefinitionJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A definition with the keys of the configuration."""
-
-    image: str
-    images_whitelist: Sequence[str]
-    command: Sequence[str]
-    args: Sequence[str]
-    resources: ResourcesJson
-    depends_on: Sequence[str]
-    environments: Sequence[VariableJson]
-    backoff_limit: int
-    visibility: Visibility
-    number_parallel_job: int
-    ttl_seconds_after_finished: int
-    restart_policy: RestartPolicy
-    max_queued_jobs: int | None
-    active_deadline_seconds: int | None
-    image_pull_deadline_seconds: int
-    allow_reference_overrides: bool
-    pod_template: msgspec.Raw | None
-    allowed_overrides: Sequence[str] | None = None
 
 
 class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -78,6 +77,7 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     why: Sequence[Why]
 
 
+@with_fields((field.name, rendered_type(field) | None, None) for field in SCHEDULE_OVERRIDE_FIELDS)
 class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
     """One schedule: its settings and when it fires. Without overrides, `Args` is null and the others are omitted."""
 
@@ -92,13 +92,6 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     concurrency_policy: ConcurrencyPolicy
     starting_deadline_seconds: int
     args: Sequence[str] | None
-    image: str | None = None
-    depends_on: Sequence[str] | None = None
-    resources: ResourcesJson | None = None
-    environments: Sequence[VariableJson] | None = None
-    backoff_limit: int | None = None
-    ttl_seconds_after_finished: int | None = None
-    restart_policy: RestartPolicy | None = None
 
 
 class DefinitionStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -157,45 +150,21 @@ def _why(why: Why, internal: bool) -> Why:
 
 
 def status_json(status: Status, internal: bool) -> StatusJson:
-    """All definitions, as this caller may see them. Problems may name private ones, so only insiders see them."""
+    """All definitions, as this caller may see them. Problems may name private ones, so external callers get none."""
     return StatusJson(
         [_definition_status(each, internal) for each in status.definitions], status.problems if internal else ()
     )
 
 
 def definition_json(definition: Definition, internal: bool) -> DefinitionJson:
-    """A definition, as this caller may see it.
-
-    External callers see only the names of variables, and not the pod template, which may hold more of them. With a pod
-    template they do not see the arguments either, which may come from it.
-    """
-    template = definition.pod_template
-    return DefinitionJson(
-        image=definition.image,
-        images_whitelist=definition.images_whitelist,
-        command=definition.command,
-        args=definition.args if internal or template is None else (),
-        resources=ResourcesJson(definition.resources.requests, definition.resources.limits),
-        depends_on=definition.depends_on,
-        environments=[_variable(variable, internal) for variable in definition.environments],
-        backoff_limit=definition.backoff_limit,
-        visibility=definition.visibility,
-        number_parallel_job=definition.number_parallel_job,
-        ttl_seconds_after_finished=definition.ttl_seconds_after_finished,
-        restart_policy=definition.restart_policy,
-        max_queued_jobs=definition.max_queued_jobs,
-        active_deadline_seconds=definition.active_deadline_seconds,
-        image_pull_deadline_seconds=definition.image_pull_deadline_seconds,
-        allow_reference_overrides=definition.allow_reference_overrides,
-        pod_template=msgspec.Raw(template) if template is not None and internal else None,
-        allowed_overrides=definition.allowed_overrides,
-    )
+    """A definition, as this caller may see it."""
+    return DefinitionJson(*render_definition(definition, internal).values())
 
 
 def schedule_json(row: ScheduleRow, internal: bool) -> ScheduleJson:
     """A schedule, as this caller may see it."""
-    plan, overrides = row.plan, row.plan.overrides
-    resources, variables = overrides.resources, overrides.environments
+    plan = row.plan
+    overrides = {_ATTRIBUTES[key]: value for key, value in render_overrides(plan.overrides, internal).items()}
     return ScheduleJson(
         id=row.id,
         name=row.job,
@@ -207,23 +176,9 @@ def schedule_json(row: ScheduleRow, internal: bool) -> ScheduleJson:
         paused=row.paused,
         concurrency_policy=plan.concurrency,
         starting_deadline_seconds=plan.starting_deadline_seconds,
-        args=overrides.args,
-        image=overrides.image,
-        depends_on=overrides.depends_on,
-        resources=None if resources is None else ResourcesJson(resources.requests, resources.limits),
-        environments=None if variables is None else [_variable(each, internal) for each in variables],
-        backoff_limit=overrides.backoff_limit,
-        ttl_seconds_after_finished=overrides.ttl_seconds_after_finished,
-        restart_policy=overrides.restart_policy,
+        args=overrides.pop("args", None),
+        **overrides,
     )
-
-
-def _variable(variable: EnvironmentVariable, internal: bool) -> VariableJson:
-    """A variable. External callers see only its name, since a reference names a Secret and its key."""
-    if not internal:
-        return VariableJson(variable.name)
-    reference = None if variable.value_from is None else msgspec.Raw(variable.value_from)
-    return VariableJson(variable.name, variable.value, reference)
 
 
 def _definition_status(status: DefinitionStatus, internal: bool) -> DefinitionStatusJson:

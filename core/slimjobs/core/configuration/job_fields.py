@@ -1,0 +1,173 @@
+"""The table of a job's fields.
+
+It drives the configuration, request bodies, CronJobs, `AllowedOverrides`, backups, responses and the OpenAPI document.
+A row belongs to definitions if `Definition` has its attribute, and to triggers and schedules if `Overrides` has it.
+These structs also supply its type and its default.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable
+from types import NoneType, UnionType
+from typing import Any, Final, get_args
+
+import msgspec
+
+from slimjobs.core.configuration.environments import read_environments
+from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, printable, to_builtins
+from slimjobs.core.configuration.names import DEPENDENCY_NAME, DEPENDENCY_NAME_RULE
+from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.configuration.readers import (
+    IntegerReader,
+    JsonObject,
+    Reader,
+    alternatives,
+    array_of,
+    known_keys,
+    matching_string,
+    one_of,
+    read_arguments,
+    read_boolean,
+    read_string,
+)
+from slimjobs.core.configuration.resources import read_resources
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, RestartPolicy, Visibility
+
+MAX_IMAGE_CHARACTERS: Final = 1024
+MAX_KEPT_OUTPUT_BYTES: Final = 64 << 10
+ALL_VARIABLES: Final = "Environments"
+VARIABLE_PREFIX: Final = f"{ALL_VARIABLES}/"
+
+ANNOTATION_PREFIX: Final = "SlimFaas/"
+JOB_SPEC: Final = "spec.jobTemplate.spec"
+_POD: Final = f"{JOB_SPEC}.template"
+_CONTAINER: Final = f"{_POD}.spec.containers[0]"
+
+_TYPES: Final = {each.name: each.type for struct in (Overrides, Definition) for each in msgspec.structs.fields(struct)}
+
+
+class JobField:
+    """One field of a job.
+
+    `key` is its name in JSON, and `name` the same in snake case: its attribute in the structs. `cron_job` is where a
+    CronJob has it: a path, or an annotation. `redact` returns the part of a value that external callers may see.
+    """
+
+    def __init__(
+        self, key: str, read: Reader[object], cron_job: str = "", redact: Callable[[Any], object] | None = None
+    ) -> None:
+        self.key = key
+        self.name = re.sub("(?<!^)(?=[A-Z])", "_", key).lower()
+        self.read = read
+        self.cron_job = cron_job
+        self.redact = redact
+        annotation = _TYPES[self.name]
+        self.is_nullable = isinstance(annotation, UnionType) and NoneType in get_args(annotation)
+        self.type: Any = get_args(annotation)[0] if self.is_nullable else annotation
+
+
+_IMAGE_CHARACTER: Final = r"[^\s\0-\x1f\x7f]"
+_read_image_name: Final = matching_string(
+    f"{_IMAGE_CHARACTER}{{0,{MAX_IMAGE_CHARACTERS}}}",
+    "an image without spaces",
+    f"an image must have no spaces and at most {MAX_IMAGE_CHARACTERS} characters",
+)
+_read_image_pattern: Final = matching_string(
+    f"{_IMAGE_CHARACTER}{{1,{MAX_IMAGE_CHARACTERS}}}", "an image without spaces; '*' matches any characters"
+)
+read_dependencies: Final = array_of(
+    matching_string(DEPENDENCY_NAME, "the name of a Deployment or StatefulSet", "'{}': " + DEPENDENCY_NAME_RULE)
+)
+
+
+def read_image(location: JsonLocation) -> str | None:
+    """An image. An empty one counts as absent."""
+    return _read_image_name(location) or None
+
+
+def read_command(location: JsonLocation) -> tuple[str, ...] | None:
+    """The program and its first arguments."""
+    command = read_arguments(location)
+    if command and not command[0]:
+        location.error("the first item of a command is the program and must not be empty")
+        return None
+    return command
+
+
+def _read_pod_template(location: JsonLocation) -> bytes | None:
+    """A PodTemplateSpec as canonical JSON. The API server validates its content."""
+    if not isinstance(location.value, JsonMembers):
+        location.expected("an object, a Kubernetes PodTemplateSpec")
+        return None
+    return msgspec.json.encode(to_builtins(location.value), order="sorted")
+
+
+def _read_allowed_override(location: JsonLocation) -> str | None:
+    """An entry of `AllowedOverrides` in canonical form. Keys are case-insensitive; the names of variables are not."""
+    entry = read_string(location)
+    if entry is None:
+        return None
+    written, slash, pattern = entry.partition("/")
+    key = OVERRIDE_KEYS.get(written.casefold())
+    if key is None:
+        hint = did_you_mean(written, OVERRIDE_KEYS.values()) or f"; expected {alternatives(OVERRIDE_KEYS.values())}"
+        location.error(f"'{printable(written)}' is not a key that a trigger can override{hint}")
+    elif not slash:
+        return key
+    elif key != ALL_VARIABLES:
+        location.error(f"'{key}' can only be allowed as a whole")
+    elif not pattern or "=" in pattern:
+        location.expected(f"a variable's name after '{VARIABLE_PREFIX}'; '*' matches any characters")
+    else:
+        return VARIABLE_PREFIX + pattern if pattern.strip("*") else ALL_VARIABLES
+    return None
+
+
+def _only_names(variables: tuple[EnvironmentVariable, ...]) -> tuple[EnvironmentVariable, ...]:
+    """Values may be confidential, and a reference names a Secret and its key."""
+    return tuple(EnvironmentVariable(variable.name) for variable in variables)
+
+
+JOB_FIELDS: Final = (
+    JobField("Image", read_image, f"{_CONTAINER}.image"),
+    JobField("ImagesWhitelist", array_of(_read_image_pattern), "SlimFaas/JobImagesWhitelist"),
+    JobField("Command", read_command, f"{_CONTAINER}.command"),
+    JobField("Args", read_arguments, f"{_CONTAINER}.args"),
+    JobField("Resources", read_resources, f"{_CONTAINER}.resources"),
+    JobField("DependsOn", read_dependencies, "SlimFaas/DependsOn"),
+    JobField("Environments", read_environments, f"{_CONTAINER}.env", redact=_only_names),
+    JobField("BackoffLimit", IntegerReader(0), f"{JOB_SPEC}.backoffLimit"),
+    JobField("Visibility", one_of(Visibility), "SlimFaas/DefaultVisibility"),
+    JobField("NumberParallelJob", IntegerReader(1), "SlimFaas/NumberParallelJob"),
+    JobField("TtlSecondsAfterFinished", IntegerReader(0), f"{JOB_SPEC}.ttlSecondsAfterFinished"),
+    JobField("RestartPolicy", one_of(RestartPolicy), f"{_POD}.spec.restartPolicy"),
+    JobField("MaxQueuedJobs", IntegerReader(1)),
+    JobField("ActiveDeadlineSeconds", IntegerReader(1), f"{JOB_SPEC}.activeDeadlineSeconds"),
+    JobField("ImagePullDeadlineSeconds", IntegerReader(1)),
+    JobField("AllowReferenceOverrides", read_boolean),
+    JobField("PodTemplate", _read_pod_template, _POD, redact=lambda _: None),
+    JobField("AllowedOverrides", array_of(_read_allowed_override), "SlimFaas/AllowedOverrides"),
+    JobField("KeepFailedOutputBytes", IntegerReader(0, MAX_KEPT_OUTPUT_BYTES)),
+)
+"""In the order in which responses show a definition."""
+
+DEFINITION_FIELDS: Final = tuple(field for field in JOB_FIELDS if field.name in Definition.__struct_fields__)
+OVERRIDE_FIELDS: Final = tuple(each for name in Overrides.__struct_fields__ for each in JOB_FIELDS if each.name == name)
+
+DEFINITION_KEYS: Final = known_keys(*(field.key for field in DEFINITION_FIELDS))
+OVERRIDE_KEYS: Final = known_keys(*(field.key for field in OVERRIDE_FIELDS))
+
+
+def read_fields(source: JsonObject, fields: Iterable[JobField]) -> dict[str, Any]:
+    """The values of those fields that are present and valid, by attribute name."""
+    return {
+        field.name: value
+        for field in fields
+        if field.key in source.members and (value := source.get(field.key, field.read)) is not None
+    }
+
+
+def read_overrides(source: JsonObject) -> Overrides:
+    """The overrides of a trigger or schedule. Invalid ones are reported and left out."""
+    return Overrides(**read_fields(source, OVERRIDE_FIELDS))

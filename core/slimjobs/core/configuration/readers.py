@@ -1,0 +1,207 @@
+"""Readers for objects, arrays and scalars, shared by the configuration, annotations, backups and request bodies.
+
+A reader takes a `JsonLocation` and returns the value, or reports an error there and returns None. It reads as much as
+it can, so that one pass finds all errors. Each difference between bodies and the other texts is a test of `is_body`.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shlex
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from decimal import Decimal
+from enum import StrEnum
+from typing import Final, TypeVar
+
+import msgspec
+
+from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, JsonNumber, printable
+from slimjobs.core.configuration.nearest import did_you_mean
+
+MAX_INTEGER: Final = 2**31 - 1  # Kubernetes stores counts and seconds as int32
+MAX_TEXT_BYTES: Final = 128 * 1024 - 1  # the longest argument or variable that Linux accepts (MAX_ARG_STRLEN)
+MAX_BODY_ITEMS: Final = 1000  # per array of a request body
+
+# Arguments and variables end at a NUL, and an unpaired surrogate cannot be encoded.
+UNSAFE_CHARACTER: Final = re.compile("[\0\ud800-\udfff]")
+_SHORT_NUMBER: Final = re.compile(r"-?[0-9]{1,19}(\.[0-9]{1,19})?([eE][+-]?[0-9]{1,2})?")
+
+T = TypeVar("T")
+E = TypeVar("E", bound=StrEnum)
+Reader = Callable[[JsonLocation], T | None]
+
+
+def known_keys(*keys: str) -> Mapping[str, str]:
+    """The keys of an object by their lower-case form, for `JsonObject`."""
+    return {key.lower(): key for key in keys}
+
+
+class JsonObject:
+    """The members of an object by known key. Keys are case-insensitive, and null counts as absent."""
+
+    def __init__(self, location: JsonLocation, known: Mapping[str, str]) -> None:
+        """Report unknown and duplicate keys, or that the value is not an object."""
+        self.location = location
+        self.is_object = isinstance(location.value, JsonMembers)
+        self.members: dict[str, JsonLocation] = {}
+        fold = str.lower if location.document.is_body else str.casefold
+        for written, member in location.members():
+            key = known.get(fold(written))
+            if key is None:
+                report_unknown(member, "key", written, known.values())
+            elif key in self.members:
+                member.error(f"'{key}' is given twice", at_key=True)
+            else:
+                self.members[key] = member
+
+    def get(self, key: str, reader: Reader[T]) -> T | None:
+        """The value of a key; None if it is absent or invalid."""
+        member = self.members.get(key)
+        return None if member is None or member.value is None else reader(member)
+
+    def get_or(self, key: str, reader: Reader[T], default: T) -> T:
+        """The value of a key; the default if it is absent or invalid."""
+        value = self.get(key, reader)
+        return default if value is None else value
+
+    def require(self, key: str, reader: Reader[T]) -> T | None:
+        """As `get`, but an absent key is an error. Outside of bodies, a null is reported at its own position."""
+        member = self.members.get(key)
+        if member is not None and not (member.value is None and member.document.is_body):
+            return reader(member)
+        if self.is_object:
+            self.location.error(f"'{key}' is missing")
+        return None
+
+
+def report_unknown(member: JsonLocation, noun: str, key: str, known: Collection[str]) -> None:
+    """Report an unknown key, with the most similar known one, or with all of them if they are few."""
+    hint = ""
+    if member.document.suggestions_left:
+        member.document.suggestions_left -= 1
+        hint = did_you_mean(key, known) or (f" (known: {', '.join(known)})" if len(known) <= 5 else "")
+    member.error(f"unknown {noun} '{printable(key)}'{hint}", at_key=True)
+
+
+def read_array(location: JsonLocation, reader: Reader[T], noun: str = "strings") -> tuple[T, ...] | None:
+    """The valid items of an array. `noun` names them in messages."""
+    document, values = location.document, location.value
+    if not isinstance(values, list):
+        location.expected(f"an array of {noun}" if document.is_body else "an array")
+    elif len(values) > MAX_BODY_ITEMS and document.is_body:
+        location.error(f"must have at most {MAX_BODY_ITEMS} {noun}")
+    else:
+        items = [reader(JsonLocation(document, value, location, index)) for index, value in enumerate(values)]
+        return tuple([item for item in items if item is not None])
+    return None
+
+
+def array_of(reader: Reader[T], noun: str = "strings") -> Reader[tuple[T, ...]]:
+    """A reader for an array of such items."""
+    return lambda location: read_array(location, reader, noun)
+
+
+def read_string(location: JsonLocation) -> str | None:
+    """A string that can be an argument or a variable of a process."""
+    value = location.value
+    if type(value) is not str:  # JsonNumber is a subclass
+        location.expected("a string" if location.document.is_body else "a text")
+    elif UNSAFE_CHARACTER.search(value):
+        location.error("a string must not contain a NUL character or an unpaired surrogate")
+    elif len(value) > MAX_TEXT_BYTES or len(value.encode()) > MAX_TEXT_BYTES:
+        location.error(f"a string has at most {MAX_TEXT_BYTES} bytes")
+    else:
+        return value
+    return None
+
+
+def read_arguments(location: JsonLocation) -> tuple[str, ...] | None:
+    """An array of strings. For a short shell command in the configuration, the error shows the equivalent array."""
+    line = location.value
+    if type(line) is str and len(line) <= 40 and not location.document.is_body:
+        with suppress(ValueError):  # an unclosed quotation
+            location.expected(f"an array such as {json.dumps(shlex.split(line), ensure_ascii=False)}")
+            return None
+    return read_array(location, read_string)
+
+
+def checked_string(find_error: Callable[[str], str | None]) -> Reader[str]:
+    """A reader for a string in which `find_error` finds no error."""
+
+    def read(location: JsonLocation) -> str | None:
+        value = read_string(location)
+        if value is not None and (error := find_error(value)) is not None:
+            location.error(error)
+            return None
+        return value
+
+    return read
+
+
+def matching_string(pattern: str, description: str, body_error: str = "") -> Reader[str]:
+    """A reader for a string that matches a pattern. `body_error` is the message in a body, with `{}` for the string.
+
+    A mismatch is reported but still returned, so that the rules of the job's definition are applied to it too.
+    """
+    matches = re.compile(pattern).fullmatch
+
+    def read(location: JsonLocation) -> str | None:
+        value = read_string(location)
+        if value is not None and not matches(value):
+            if body_error and location.document.is_body:
+                location.error(body_error.format(printable(value)))
+            else:
+                location.expected(description)
+        return value
+
+    return read
+
+
+class IntegerReader(msgspec.Struct, frozen=True):
+    """A reader for an integer within bounds. A body may also write it as `1.0` or `1e3`, as JSON Schema allows."""
+
+    minimum: int = 0
+    maximum: int = MAX_INTEGER
+
+    def __call__(self, location: JsonLocation) -> int | None:
+        value, is_body = location.value, location.document.is_body
+        if isinstance(value, JsonNumber) and (is_body or value.is_integer) and _SHORT_NUMBER.fullmatch(value):
+            number = Decimal(value)
+            if self.minimum <= number <= self.maximum and number == int(number):
+                return int(number)
+        description = f"a whole number from {self.minimum} to {self.maximum}"
+        if isinstance(value, JsonNumber) and is_body:
+            location.error(f"must be {description}, not {printable(value)}")
+        else:
+            location.expected(description)
+        return None
+
+
+def read_boolean(location: JsonLocation) -> bool | None:
+    if isinstance(location.value, bool):
+        return location.value
+    location.expected("true or false")
+    return None
+
+
+def one_of(enumeration: type[E]) -> Reader[E]:
+    """A reader for the values of an enumeration, which are case-sensitive."""
+    members = {member.value: member for member in enumeration}
+
+    def read(location: JsonLocation) -> E | None:
+        member = members.get(location.value) if isinstance(location.value, str) else None
+        if member is None and location.document.is_body:
+            location.error(f"must be one of {', '.join(members)}")
+        elif member is None:
+            location.expected(alternatives(members))
+        return member
+
+    return read
+
+
+def alternatives(words: Collection[str]) -> str:
+    """`"a", "b" or "c"`, for messages."""
+    *others, last = (f'"{word}"' for word in words)
+    return f"{', '.join(others)} or {last}" if others else last

@@ -1,0 +1,76 @@
+"""Renders definitions and overrides as JSON, field by field, and redacts them for external callers."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final, TypeVar
+
+import msgspec
+
+from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, JOB_FIELDS, OVERRIDE_FIELDS, JobField
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources
+
+_Job = TypeVar("_Job", bound=Definition | Overrides)
+
+
+class VariableJson(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A variable with the keys of Kubernetes."""
+
+    name: str
+    value: str | None = None
+    value_from: msgspec.Raw | None = msgspec.field(default=None, name="valueFrom")
+
+
+class ResourcesJson(msgspec.Struct, frozen=True, rename="pascal"):
+    requests: Mapping[str, str]
+    limits: Mapping[str, str]
+
+
+def render_variable(variable: EnvironmentVariable) -> VariableJson:
+    reference = None if variable.value_from is None else msgspec.Raw(variable.value_from)
+    return VariableJson(variable.name, variable.value, reference)
+
+
+_CONVERSIONS: Final[Mapping[object, tuple[object, Callable[[Any], object]]]] = {
+    Resources: (ResourcesJson, lambda resources: ResourcesJson(resources.requests, resources.limits)),
+    tuple[EnvironmentVariable, ...]: (Sequence[VariableJson], lambda variables: [*map(render_variable, variables)]),
+    bytes: (msgspec.Raw, msgspec.Raw),
+}
+"""For each stored type that is not rendered as it is: the rendered type, and the conversion."""
+
+_REDACTIONS: Final = tuple((field.name, field.redact) for field in JOB_FIELDS if field.redact is not None)
+
+_FIRST_KEYS: Final = ("Args", "Image", "DependsOn")
+SCHEDULE_OVERRIDE_FIELDS: Final = tuple(sorted(OVERRIDE_FIELDS, key=lambda field: field.key not in _FIRST_KEYS))
+"""The overrides in the order in which schedules and backups show them. A backup's checksum depends on it."""
+
+
+def render_definition(definition: Definition, internal: bool) -> dict[str, Any]:
+    """All fields of a definition by key, as this caller may see them."""
+    visible = definition if internal else redact(definition)
+    return {field.key: _render(field, getattr(visible, field.name)) for field in DEFINITION_FIELDS}
+
+
+def render_overrides(overrides: Overrides, internal: bool) -> dict[str, Any]:
+    """The overridden fields by key, as this caller may see them."""
+    visible = overrides if internal else redact(overrides)
+    values = ((field, getattr(visible, field.name)) for field in SCHEDULE_OVERRIDE_FIELDS)
+    return {field.key: _render(field, value) for field, value in values if value is not None}
+
+
+def redact(job: _Job) -> _Job:
+    """A definition or overrides without the values that external callers may not see."""
+    changes = {name: hide(value) for name, hide in _REDACTIONS if (value := getattr(job, name, None)) is not None}
+    if "pod_template" in changes:
+        changes["args"] = ()  # they may come from the template
+    return msgspec.structs.replace(job, **changes) if changes else job
+
+
+def rendered_type(field: JobField) -> Any:
+    """The type of a field's rendered values, other than None."""
+    return _CONVERSIONS[field.type][0] if field.type in _CONVERSIONS else field.type
+
+
+def _render(field: JobField, value: object) -> object:
+    conversion = None if value is None else _CONVERSIONS.get(field.type)
+    return value if conversion is None else conversion[1](value)

@@ -1,0 +1,176 @@
+"""Reads the bodies of POST requests: a trigger's overrides, a schedule, a batch of named triggers, or a node's name.
+
+Only shape and types are checked here; `core.decide.overrides` applies the limits of the job's definition. All errors
+of a body are reported together (`BadBody`), each with a JSON pointer, and for NDJSON with its line.
+"""
+
+from __future__ import annotations
+
+import re
+from codecs import BOM_UTF8
+from collections.abc import Sequence
+from io import BytesIO
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration import schedules
+from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS, read_overrides
+from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, JsonValue, printable
+from slimjobs.core.configuration.readers import JsonObject, checked_string, known_keys, read_boolean
+from slimjobs.core.configuration.setting_kinds import NAME, NODE_NAME
+from slimjobs.core.configuration.strict_json import BodyDocument, JsonSyntaxError, parse_body, type_name
+from slimjobs.core.decide.refusals import Problem
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
+from slimjobs.eventlog.events.schedules import Plan
+
+MAX_BATCH: Final = 10_000  # a batch is one decision; this many take about 100 ms, in which other requests wait
+MAX_BATCH_PROBLEMS: Final = 10_000
+
+TRANSFER_KEYS: Final = known_keys("To")
+SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), "Paused")
+BATCH_KEYS: Final = known_keys("Name", *OVERRIDE_KEYS.values())
+_WHITESPACE: Final = b" \t\r\n"
+
+
+class NamedTrigger(msgspec.Struct, frozen=True):
+    """One trigger of a batch. The names of its fields are part of idempotency digests."""
+
+    job: str
+    overrides: Overrides
+
+
+class ParsedSchedule(msgspec.Struct, frozen=True):
+    """A schedule, and whether it starts paused."""
+
+    plan: Plan
+    paused: bool
+
+
+ParsedBody = Overrides | NamedTrigger | ParsedSchedule
+
+
+class Batch(msgspec.Struct, frozen=True):
+    """A batch in order. `lines` are the line numbers of its triggers in an NDJSON body; None for a JSON array."""
+
+    triggers: tuple[NamedTrigger, ...]
+    lines: tuple[int, ...] | None
+
+
+class BadBody(Exception):
+    """An invalid body. `partial` has what could be read of it, by position: the service may find more errors there."""
+
+    def __init__(
+        self,
+        problems: tuple[Problem, ...],
+        lines: tuple[int, ...] | None = None,
+        partial: Sequence[ParsedBody | None] = (),
+    ) -> None:
+        super().__init__(problems)
+        self.problems = problems
+        self.lines = lines
+        self.partial = partial
+
+
+def read_trigger(body: bytes) -> Overrides:
+    """Read the overrides of one trigger; an empty body has none. Raises BadBody."""
+    document = BodyDocument()
+    overrides = read_overrides(JsonObject(_root_object(document, body), OVERRIDE_KEYS))
+    _raise_errors(document, [overrides])
+    return overrides
+
+
+def read_plan(body: bytes, default_time_zone: str) -> ParsedSchedule:
+    """Read a schedule: when it fires, and the overrides of its runs. Raises BadBody."""
+    document = BodyDocument()
+    fields = JsonObject(_root_object(document, body), SCHEDULE_KEYS)
+    declared, paused = schedules.read_schedule(fields), fields.get_or("Paused", read_boolean, False)
+    parsed = [] if declared is None else [ParsedSchedule(declared.plan(default_time_zone), paused)]
+    _raise_errors(document, parsed)
+    return parsed[0]
+
+
+def read_batch(body: bytes) -> Batch:
+    """Read a batch: a JSON array, or else one object per line (NDJSON). Raises BadBody."""
+    items: Sequence[JsonValue | bytes]
+    if body.removeprefix(BOM_UTF8).lstrip(_WHITESPACE).startswith(b"["):
+        array = _parse(body)
+        items, lines = array if isinstance(array, list) else [], None
+    else:
+        # Lines are parsed one at a time, later. One more than MAX_BATCH is enough to reject the body.
+        numbered = ((number, line) for number, line in enumerate(BytesIO(body), start=1) if line.strip(_WHITESPACE))
+        by_number = dict(islice(numbered, MAX_BATCH + 1))
+        items, lines = list(by_number.values()), tuple(by_number)
+    if not 0 < len(items) <= MAX_BATCH:
+        raise BadBody((Problem("", f"a batch must have 1 to {MAX_BATCH} jobs"),))
+    document = BodyDocument(MAX_BATCH_PROBLEMS)
+    root = JsonLocation(document, [])
+    triggers = [_read_named_trigger(root, index, item) for index, item in enumerate(items)]
+    _raise_errors(document, triggers, lines)
+    return Batch(tuple(trigger for trigger in triggers if trigger is not None), lines)
+
+
+def read_transfer(body: bytes) -> str:
+    """Read the name of the node that should lead; empty if the body has none. Raises BadBody."""
+    document = BodyDocument()
+    name = JsonObject(_root_object(document, body), TRANSFER_KEYS).get_or("To", checked_string(node_name_error), "")
+    _raise_errors(document)
+    return name
+
+
+def problems_of_unexpected_body(body: bytes) -> tuple[Problem, ...]:
+    """The errors of a body on a route that takes none: only an empty one and an empty object are accepted."""
+    document = BodyDocument()
+    try:
+        for key, member in _root_object(document, body).members():
+            member.error(f"unknown key '{printable(key)}': no keys are allowed here")
+    except BadBody as error:
+        return error.problems
+    return tuple(Problem(*error) for error in document.errors)
+
+
+def node_name_error(name: str) -> str | None:
+    """Why this text cannot name a node; None if it can."""
+    return None if re.fullmatch(NODE_NAME, name) else f"'{printable(name)}' is not {NAME.takes}"
+
+
+_read_job_name: Final = checked_string(
+    lambda name: None if job_name(name) else f"'{printable(name)}' is not a valid job name: {JOB_NAME_RULE}"
+)
+
+
+def _read_named_trigger(batch: JsonLocation, index: int, item: JsonValue | bytes) -> NamedTrigger | None:
+    """Read an item of the array, or the bytes of a line."""
+    try:
+        value = parse_body(item) if isinstance(item, bytes) else item
+    except JsonSyntaxError as error:
+        JsonLocation(batch.document, None, batch, index).error(str(error))
+        return None
+    fields = JsonObject(JsonLocation(batch.document, value, batch, index), BATCH_KEYS)
+    name, overrides = fields.require("Name", _read_job_name), read_overrides(fields)
+    return None if name is None else NamedTrigger(name.lower(), overrides)
+
+
+def _root_object(document: BodyDocument, body: bytes) -> JsonLocation:
+    """Parse a JSON object; an empty body counts as an empty one. Raises BadBody."""
+    value = _parse(body) if body.strip(_WHITESPACE) else JsonMembers()
+    if not isinstance(value, JsonMembers):
+        raise BadBody((Problem("", f"the body must be an object, not {type_name(value)}"),))
+    return JsonLocation(document, value)
+
+
+def _parse(body: bytes) -> JsonValue:
+    try:
+        return parse_body(body)
+    except JsonSyntaxError as error:
+        raise BadBody((Problem("", str(error)),)) from None
+
+
+def _raise_errors(
+    document: BodyDocument, partial: Sequence[ParsedBody | None] = (), lines: tuple[int, ...] | None = None
+) -> None:
+    if document.errors:
+        unlisted = [("", f"{document.unlisted} further problems are not listed")] if document.unlisted else []
+        raise BadBody(tuple(Problem(*error) for error in document.errors + unlisted), lines, partial)

@@ -25,6 +25,7 @@ from slimjobs.core.decide.commands import (
 )
 from slimjobs.core.decide.refusals import EventsGone, Forbidden, Invalid, Refusal, UnknownRun
 from slimjobs.core.event_feed.places import EventPage, Place, ShownEvent, Wanted
+from slimjobs.core.history.api import NoHistory
 from slimjobs.core.machine.queries import (
     ClusterView,
     ListRuns,
@@ -92,6 +93,7 @@ class MemoryService:
 
     def __init__(self) -> None:
         self.index = 0
+        self.history = NoHistory()
         self.not_ready = ""
         self.leads = self.knows_leader = True
         self.measures: Measures | Refusal = Measures((), 0, 0, (0, 0), 0, 0, 0, 0, 0, 0)

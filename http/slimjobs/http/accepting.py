@@ -18,7 +18,7 @@ MAX_REMEMBERED_BYTES: Final = 512
 PLAIN: Final = frozenset({b"", b"identity"})
 
 _RANGE: Final = re.compile(r"(?P<range>[^\s;/]+/[^\s;/]+)(?P<parameters>\s*(?:;.*)?)", re.S)
-_NO_WEIGHT: Final = re.compile(r";\s*q\s*=\s*0(\.0*)?\s*(;|$)")
+_WEIGHT: Final = re.compile(r";\s*q\s*=\s*([01](?:\.[0-9]*)?)\s*(?:;|$)")
 
 
 def not_acceptable(accept: bytes | None, media: Sequence[str], instance: str) -> Answer | None:
@@ -37,6 +37,12 @@ def asks_for(accept: bytes | None, media: bytes) -> bool:
     return any(each.partition(b";")[0].strip() == media for each in named) and _takes(accept or b"", (media.decode(),))
 
 
+def preferred(accept: bytes | None, media: Sequence[str]) -> str:
+    """The type with the greatest weight in `Accept`; of equal ones, one that it names, and then the first."""
+    weights = _weights(accept or b"")
+    return max(media, key=lambda each: (_weight(each, weights), each in weights))
+
+
 def coded(headers: Mapping[bytes, bytes], instance: str) -> Answer | None:
     """The 415 for a compressed body, with the encoding that is accepted instead (RFC 9110 §12.5.3); else None."""
     coding = headers.get(b"content-encoding", b"").strip().lower()
@@ -47,18 +53,24 @@ def coded(headers: Mapping[bytes, bytes], instance: str) -> Answer | None:
 
 
 def _takes(accept: bytes, media: tuple[str, ...]) -> bool:
-    """Whether `Accept` allows any of these types.
-
-    The most specific range that matches a type decides (RFC 9110 §12.5.1). Parameters other than `q` are ignored, since
-    no type here has variants. So are ranges that cannot be parsed.
-    """
-    ranges = [_RANGE.fullmatch(each.strip()) for each in accept.decode("latin-1").lower().split(",")]
-    weights = {each["range"]: not _NO_WEIGHT.search(each["parameters"]) for each in ranges if each is not None}
+    """Whether `Accept` allows any of these types."""
+    weights = _weights(accept)
     return not weights or any(_weight(each, weights) for each in media)
 
 
-def _weight(media: str, weights: Mapping[str, bool]) -> bool:
-    return weights.get(media, weights.get(f"{media.partition('/')[0]}/*", weights.get("*/*", False)))
+def _weights(accept: bytes) -> dict[str, float]:
+    """The weight of each range. Invalid ranges are ignored, and parameters other than `q`: no type has variants."""
+    weights = {}
+    for text in accept.decode("latin-1").lower().split(","):
+        if (found := _RANGE.fullmatch(text.strip())) is not None:
+            weight = _WEIGHT.search(found["parameters"])
+            weights[found["range"]] = 1.0 if weight is None else float(weight[1])
+    return weights
+
+
+def _weight(media: str, weights: Mapping[str, float]) -> float:
+    """The most specific range that matches a type decides (RFC 9110 §12.5.1)."""
+    return weights.get(media, weights.get(f"{media.partition('/')[0]}/*", weights.get("*/*", 0.0)))
 
 
 _remembered = lru_cache(maxsize=256)(_takes)

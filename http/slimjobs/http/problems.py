@@ -25,6 +25,7 @@ from slimjobs.core.decide.refusals import (
     UnknownRun,
     UnknownSchedule,
 )
+from slimjobs.core.history.api import HistoryError, HistoryRefused, HistoryTooLarge
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.answers import Answer, Header
 
@@ -70,6 +71,15 @@ def refused(refusal: Refusal, instance: str, lines: Sequence[int] | None = None)
     if isinstance(refusal, QueueFull | TooManyKeys | NoRoom | NoLeader):
         headers.append((b"retry-after", str(refusal.retry_after_seconds).encode()))
     return problem(kind, refusal.detail, instance, members, headers)
+
+
+def history_problem(error: HistoryError, instance: str) -> Answer:
+    """The answer to a history query that has no result."""
+    if isinstance(error, HistoryRefused):
+        return refused(error.refusal, instance)
+    if isinstance(error, HistoryTooLarge):
+        return refused(Invalid((Problem("", str(error)),)), instance)
+    return plain_problem(503, str(error), instance, ((b"retry-after", b"5"),))
 
 
 def unknown_outcome(detail: str, job: str, run: RunId, instance: str) -> Answer:

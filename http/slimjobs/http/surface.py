@@ -118,8 +118,8 @@ class Surface:
 
     `newest_index` is the newest log index that any answer reflected, and `counted_until` that of the last counters on
     the metrics page. One such page is written at a time. `metrics_pages` has the last ones, for internal (True) and
-    external callers, with the time when they were begun. `streams` counts the open event streams of both, and
-    `long_batches` lets one long batch at a time of each in.
+    external callers, with the time when they were begun. `streams` counts the open event streams of both,
+    `exports` their exports of the history, and `long_batches` lets one long batch at a time of each in.
     """
 
     def __init__(self, service: Service, settings: SurfaceSettings, stop: trio.Event, meters: Meters) -> None:
@@ -132,6 +132,7 @@ class Surface:
         self.metrics_turn = trio.Lock()
         self.metrics_pages: dict[bool, tuple[float, bytes]] = {}
         self.streams = Counter[bool]()
+        self.exports = Counter[bool]()
         self.long_batches = {True: trio.Lock(), False: trio.Lock()}
         kinds = product((True, False), repeat=2)  # internal or external, stale or not
         self._views = {each: trio.CapacityLimiter(VIEWS_AT_ONCE) for each in kinds}

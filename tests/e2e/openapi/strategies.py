@@ -13,7 +13,9 @@ from typing import Any, Final
 import schemathesis
 from hypothesis import strategies as st
 
-from slimjobs.http.routes.runs import MAX_WAIT_SECONDS
+from slimjobs.core.history.filters import parse_time
+from slimjobs.http.routes.history_lists import LIMIT
+from slimjobs.http.routes.runs import MAX_ROWS, MAX_WAIT_SECONDS
 
 ENTRY: Final = st.sampled_from(["*", "*/7", "1-5", "2,3"])
 SHORTLY: Final = 0.01
@@ -47,6 +49,8 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], __: M
     """Set no variable twice, use no key twice, keep waits short, and read only a part of the log."""
     if case.operation.path == "/events":
         case.query.setdefault("limit", FEW)
+    if case.operation.path in ("/runs", "/stats", "/changes"):
+        _fit_history_filters(case.query)
     with suppress(KeyError, TypeError, ValueError):
         if SHORTLY < float(case.query["wait"]) <= MAX_WAIT_SECONDS:
             case.query["wait"] = SHORTLY
@@ -67,6 +71,16 @@ def after_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], respon
     name = case.path_parameters.get("name")
     if response.status_code < 300 and isinstance(name, str):
         case.path_parameters["name"] = name.lower()
+
+
+def _fit_history_filters(query: dict[str, Any]) -> None:
+    """Meet the rules that span several parameters: a period is not reversed, and a page of JSON is not too long."""
+    first, last = (parse_time(str(query.get(name))) for name in ("from", "to"))
+    if first is not None and last is not None and first > last:
+        query["from"], query["to"] = query["to"], query["from"]
+    with suppress(KeyError, TypeError, ValueError):
+        if MAX_ROWS < int(query["limit"]) <= LIMIT.schema["maximum"]:
+            query["limit"] = MAX_ROWS
 
 
 def _without_repeated_names(variables: Sequence[object]) -> list[object]:

@@ -6,12 +6,11 @@ import csv
 import io
 import re
 from collections.abc import Iterable, Sequence
-from datetime import UTC, datetime, timedelta
 from typing import Final
 
 import msgspec
 
-from slimjobs.core.history.rendering import CallerJson, ChangeJson, FieldChangeJson, HistoryRunJson
+from slimjobs.core.history.rendering import CallerJson, ChangeJson, FieldChangeJson, HistoryRunJson, iso_time
 
 _CALLER_COLUMNS: Final = (
     "CallerKind",
@@ -44,7 +43,6 @@ CHANGE_COLUMNS: Final = (
 # A spreadsheet evaluates a cell that begins with one of these signs, in ASCII or full width. Depending on its locale,
 # it also begins a cell after a semicolon, a tab or a line break, whatever the quotes say.
 _FORMULA: Final = re.compile('(?:\\A|[;\t\r\n])(?=[ "]*[-=+@\uff0d\uff1d\uff0b\uff20])')
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _NO_FIELD: Final = FieldChangeJson("", None, None)
 
 Cell = str | int | None
@@ -55,7 +53,7 @@ def run_csv(runs: Iterable[HistoryRunJson], header: bool) -> bytes:
     rows = (
         (
             *(run.id, run.name, run.job, run.status, run.reason, run.exit_code, run.attempts),
-            *map(_time, (run.in_queue_timestamp, run.start_timestamp, run.finish_timestamp)),
+            *map(iso_time, (run.in_queue_timestamp, run.start_timestamp, run.finish_timestamp)),
             *(run.image, _value(run.args), run.schedule, *_caller(run.caller), _value(run.partial)),
         )
         for run in runs
@@ -67,7 +65,7 @@ def change_csv(changes: Iterable[ChangeJson], header: bool) -> bytes:
     """A row per changed field, and one for a change without fields."""
     rows = (
         (
-            *(change.index, _time(change.at), change.kind, change.name, change.job, change.action),
+            *(change.index, iso_time(change.at), change.kind, change.name, change.job, change.action),
             *(field.field, _value(field.before), _value(field.after), *_caller(change.caller), _value(change.partial)),
         )
         for change in changes
@@ -87,12 +85,6 @@ def csv_rows(rows: Iterable[Sequence[Cell]]) -> bytes:
 
 def _mark_as_text(found: re.Match[str]) -> str:
     return f"{found[0]}'"
-
-
-def _time(ms: int) -> str:
-    if ms < 0:
-        return ""
-    return (_EPOCH + timedelta(milliseconds=ms)).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def _value(value: object) -> Cell:

@@ -7,23 +7,28 @@ values in definitions, and texts of the orchestrator that may name a Secret.
 from __future__ import annotations
 
 import io
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
+from slimjobs.core.configuration.rendering import render_definition
 from slimjobs.core.event_feed.redaction import redacted
 from slimjobs.eventlog.events.actors import Actor, ActorKind
-from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, job_object_name, run_id_text
+from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunId, job_object_name, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.projections.history.views import (
     ChangeKind,
     HistoryChange,
+    HistoryOutput,
     HistoryRun,
     HistoryRunDetail,
+    HistoryStart,
     HistoryStatus,
     HistoryWait,
+    Percentiles,
     StepStats,
 )
 from slimjobs.projections.listing import event_detail
@@ -35,6 +40,9 @@ OUTPUT_SOURCE: Final = "X-SlimFaas-Output"
 OUTPUT_ATTEMPT: Final = "X-SlimFaas-Attempt"
 OUTPUT_TRUNCATED: Final = "X-SlimFaas-Truncated"
 
+JsonValue: TypeAlias = Any  # msgspec neither decodes nor describes `object`
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _KINDS: Final = {kind.lower(): kind for kind in ActorKind}
 
 
@@ -96,9 +104,12 @@ class AttemptJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class HistoryRunDetailJson(HistoryRunJson, frozen=True):
-    """A run with its events and attempts. `WaitMilliseconds` is its time in the queue, -1 while it is still there."""
+    """A run with its events and attempts. `Definition` is as in `Run`, null if unknown. `WaitMilliseconds` is its time
+    in the queue, -1 while it is still there.
+    """
 
     path: str
+    definition: Mapping[str, JsonValue] | None
     events: Sequence[HistoryEventJson]
     attempt_list: Sequence[AttemptJson]
     wait_milliseconds: int
@@ -131,8 +142,8 @@ class FieldChangeJson(msgspec.Struct, frozen=True, rename={"field": "Field", "be
     """A field such as `Resources.Limits.cpu`, with its value before and after; null if it was absent."""
 
     field: str
-    before: object
-    after: object
+    before: JsonValue
+    after: JsonValue
 
 
 class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -178,6 +189,7 @@ def history_detail_json(detail: HistoryRunDetail, internal: bool, position_in_qu
     return HistoryRunDetailJson(
         **msgspec.structs.asdict(history_run_json(run, position_in_queue)),
         path=run.path,
+        definition=None if detail.definition is None else render_definition(detail.definition, internal),
         events=[
             HistoryEventJson(
                 each.index,
@@ -209,11 +221,12 @@ def history_detail_json(detail: HistoryRunDetail, internal: bool, position_in_qu
 
 def stats_json(step: StepStats) -> StatsJson:
     """One step of one job."""
-    waited, ran = (
-        None if each is None else PercentilesJson(each.p50, each.p90, each.p99, each.max)
-        for each in (step.waited, step.ran)
-    )
+    waited, ran = _percentiles_json(step.waited), _percentiles_json(step.ran)
     return StatsJson(step.job, step.from_ms, step.to_ms, step.succeeded, step.failed, step.deleted, waited, ran)
+
+
+def _percentiles_json(each: Percentiles | None) -> PercentilesJson | None:
+    return None if each is None else PercentilesJson(each.p50, each.p90, each.p99, each.max)
 
 
 def change_json(change: HistoryChange) -> ChangeJson:
@@ -223,6 +236,33 @@ def change_json(change: HistoryChange) -> ChangeJson:
     return ChangeJson(
         change.index, change.at, change.kind, change.name, change.job, change.action, caller, fields, change.partial
     )
+
+
+def iso_time(ms: int) -> str:
+    """A timestamp in ISO 8601 and UTC; empty for none."""
+    if ms < 0:
+        return ""
+    return (_EPOCH + timedelta(milliseconds=ms)).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def why_no_run(run: RunId, start: HistoryStart) -> str:
+    """The error for a run that the history does not have."""
+    begins = f" It begins at {iso_time(start.at)}; runs that ended before are not kept." if start.at else ""
+    return f"The history has no run {run_id_text(run)}.{begins}"
+
+
+def why_no_output(detail: HistoryRunDetail, attempt: int | None, kept: HistoryOutput | None, internal: bool) -> str:
+    """The error for a run that has no live output, and no kept one or only the reason why it could not be read."""
+    run = detail.run
+    if kept is not None:
+        return f"The output of attempt {kept.attempt} could not be kept: {redacted(kept.error, internal)}"
+    if not detail.uid and run.ended_at < 0:
+        return f"The run is {run.status} and has not written anything yet."
+    if not detail.uid and not run.partial:
+        return "The run never started, so it has written nothing."
+    if attempt is not None and attempt > run.attempts:
+        return f"The run has no attempt {attempt}; it had {run.attempts}."
+    return "The output is gone. Only the end of a failed attempt's output is kept (KeepFailedOutputBytes)."
 
 
 def last_lines(output: bytes, count: int | None) -> bytes:

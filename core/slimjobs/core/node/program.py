@@ -60,10 +60,12 @@ from slimjobs.core.node.service import Reply
 from slimjobs.core.node.world_tasks import WorldTasks
 from slimjobs.core.orchestrators.ports import Orchestrator, Surroundings
 from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.requests import DiskAnswer, DiskRequest, Persist, SnapshotHeader, SnapshotRefused
 from slimjobs.eventlog.transport.greeting import Greeting, PeerConnected, PeerDisconnected
+from slimjobs.projections.listing import queued_row
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.node")
 
@@ -172,6 +174,11 @@ class Node:
         """See `Service`."""
         assert self._feed is not None, "the node does not run yet"
         return await self._feed.events(place, wanted)
+
+    def queue_position(self, run: RunId) -> int:
+        """See `Service`."""
+        state = self._machine.state
+        return queued_row(state, run).position_in_queue if run in state.queued else -1
 
     @property
     def settled(self) -> Index:

@@ -14,6 +14,7 @@ from slimjobs.core.history.api import HistoryService
 from slimjobs.core.machine.queries import Query, View
 from slimjobs.core.machine.standing import Standing
 from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 
 
@@ -44,6 +45,9 @@ class Service(Protocol):
         """The next events from a place on, all committed and in the order of the log. Waits for them without a limit. A
         page is empty if none of the new events are wanted.
         """
+
+    def queue_position(self, run: RunId) -> int:
+        """The position of a run in its queue on this node now, from 1; -1 if it is not queued."""
 
     @property
     def history(self) -> HistoryService:

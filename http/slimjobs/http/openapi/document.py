@@ -12,6 +12,13 @@ from typing import Any, Final
 import msgspec
 
 from slimjobs.core.decide.refusals import OutcomeUnknown
+from slimjobs.core.history.rendering import (
+    HISTORY_FROM,
+    HISTORY_PARTIAL,
+    OUTPUT_ATTEMPT,
+    OUTPUT_SOURCE,
+    OUTPUT_TRUNCATED,
+)
 from slimjobs.http.openapi.refusals import SCHEMAS, name_of, response_of, status_of
 from slimjobs.http.openapi.schemas import schemas_of
 from slimjobs.http.routes.declaration import Media, RefusalKind, Route, Shown
@@ -43,6 +50,20 @@ HEADERS: Final[Mapping[str, Schema]] = {
         "description": "Present if the answer is incomplete: events before this log index are missing.",
         "schema": {"type": "integer"},
     },
+    HISTORY_FROM: {
+        "description": "The history is complete from this time on (Unix ms); 0 if nothing was ever dropped.",
+        "schema": {"type": "integer"},
+    },
+    HISTORY_PARTIAL: {
+        "description": "Present if the oldest part of the history lacks details.",
+        "schema": {"const": "true"},
+    },
+    OUTPUT_SOURCE: {
+        "description": "Whether the output comes from the pod or process, or was kept after its failure.",
+        "schema": {"enum": ["live", "kept"]},
+    },
+    OUTPUT_ATTEMPT: {"description": "The attempt that a kept output belongs to.", "schema": {"type": "integer"}},
+    OUTPUT_TRUNCATED: {"description": "Present if a kept output lacks its beginning.", "schema": {"const": "true"}},
     "Location": {"description": "The path of the new or affected resource.", "schema": {"type": "string"}},
     "Retry-After": {"description": "Seconds to wait before trying again.", "schema": {"type": "integer"}},
     "Link": {"description": "The next page (RFC 8288), if there is one.", "schema": {"type": "string"}},
@@ -65,7 +86,9 @@ TOKEN: Final[Schema] = {
 MADE: Final = {"name": "$request.path.name", "id": "$response.body#/Id"}
 
 # These headers may be absent from an answer that lists them; all others are always present.
-SOMETIMES: Final = frozenset({"Link", "Idempotent-Replayed", "X-SlimFaas-Complete-From"})
+SOMETIMES: Final = frozenset(
+    {"Link", "Idempotent-Replayed", "X-SlimFaas-Complete-From", HISTORY_PARTIAL, OUTPUT_ATTEMPT, OUTPUT_TRUNCATED}
+)
 
 OF_REFUSALS: Final[Mapping[str, frozenset[int]]] = {
     "Retry-After": frozenset({429, 503, 507}),

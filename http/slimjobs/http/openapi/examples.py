@@ -4,8 +4,22 @@ from __future__ import annotations
 
 from typing import Final
 
+import msgspec
+
 from slimjobs.core.backups.document import Head, checksum
+from slimjobs.core.history.rendering import (
+    AttemptJson,
+    CallerJson,
+    ChangeJson,
+    FieldChangeJson,
+    HistoryEventJson,
+    HistoryRunDetailJson,
+    HistoryRunJson,
+    PercentilesJson,
+    StatsJson,
+)
 from slimjobs.core.machine.queries import MemberRole, MemberRow
+from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import (
     Definition,
     EnvironmentVariable,
@@ -24,6 +38,7 @@ from slimjobs.http.schemas.responses import (
     StatusJson,
     definition_json,
 )
+from slimjobs.projections.history.views import ChangeKind, HistoryStatus, HistoryWait
 from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 ID: Final = "aaaaaaaaaaaaaaaa"
@@ -97,5 +112,46 @@ EVENT: Final = (
 )
 CLUSTER: Final = ClusterJson(
     "c1", "a", 3, [MemberRow("a", "a.jobs:3262", MemberRole.LEADER, True, 7, 7, 0, 0, "0.1.0", 5, "c0ffee")], "a", 2
+)
+CALLER: Final = CallerJson(ActorKind.INTERNAL, "10.0.0.7", "4021c562-38", user="alice")
+PAST_RUN: Final = HistoryRunJson(
+    id=ID,
+    name=OBJECT,
+    status=HistoryStatus.FAILED,
+    position_in_queue=-1,
+    in_queue_timestamp=AT,
+    start_timestamp=AT + 500,
+    finish_timestamp=AT + 3000,
+    reason="BackoffLimitExceeded",
+    attempts=1,
+    job="fibonacci",
+    args=["42"],
+    image="fibonacci:1",
+    exit_code=1,
+    schedule="",
+    caller=CALLER,
+    partial=False,
+)
+PAST_DETAIL: Final = HistoryRunDetailJson(
+    **msgspec.structs.asdict(PAST_RUN),
+    path="",
+    definition=msgspec.to_builtins(DEFINITION),
+    events=[HistoryEventJson(7, AT, TYPE_NAMES[RunEnqueued], "", CALLER)],
+    attempt_list=[AttemptJson(1, AT + 900, AT + 3000, 1, "Error", True)],
+    wait_milliseconds=500,
+    waits=[HistoryWait(WhyKind.CAP, "2 of 2 runs hold a slot", (ID,), AT, AT + 500, 7)],
+)
+STATS: Final = StatsJson(
+    "fibonacci",
+    AT,
+    AT + 3_600_000,
+    58,
+    2,
+    0,
+    PercentilesJson(2, 500, 900, 900),
+    PercentilesJson(2500, 3100, 4000, 4000),
+)
+CHANGE: Final = ChangeJson(
+    7, AT, ChangeKind.SCHEDULE, ID, "fibonacci", "Paused", CALLER, [FieldChangeJson("Paused", False, True)], False
 )
 BACKUP: Final = Head(1, "c1", 7, AT, checksum([]), [])

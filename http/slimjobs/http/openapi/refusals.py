@@ -70,6 +70,7 @@ SCHEMAS: Final[Mapping[str, Schema]] = {
             "detail": {"type": "string"},
             "instance": {"type": "string"},
             "errors": {"type": "array", "items": {"$ref": "#/components/schemas/Error"}},
+            "History": {"type": "string"},
             "Oldest": {"type": "integer"},
             "Id": {"type": "string"},
             "Location": {"type": "string"},

@@ -10,7 +10,19 @@ from typing import Final
 
 from slimjobs.core.backups.document import Head
 from slimjobs.core.configuration.rendering import ResourcesJson, VariableJson
+from slimjobs.core.history.rendering import (
+    AttemptJson,
+    CallerJson,
+    ChangeJson,
+    FieldChangeJson,
+    HistoryEventJson,
+    HistoryRunDetailJson,
+    HistoryRunJson,
+    PercentilesJson,
+    StatsJson,
+)
 from slimjobs.core.machine.queries import MemberRole, MemberRow
+from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import RestartPolicy, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.http.openapi.wire import (
@@ -38,26 +50,38 @@ from slimjobs.http.schemas.responses import (
     ScheduleJson,
     StatusJson,
 )
+from slimjobs.projections.history.views import ChangeKind, HistoryStatus, HistoryWait
 from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 SCHEMA_NAMES: Final[Mapping[type, str]] = {
     Alive: "Alive",
+    AttemptJson: "Attempt",
+    CallerJson: "Caller",
+    ActorKind: "CallerKind",
+    ChangeJson: "Change",
+    ChangeKind: "ChangeKind",
+    ClockResetJson: "ClockResetResult",
     ClusterJson: "Cluster",
     ConcurrencyPolicy: "ConcurrencyPolicy",
     DefinitionJson: "Definition",
     DefinitionStatusJson: "DefinitionStatus",
+    FieldChangeJson: "FieldChange",
     Fire: "Fire",
     FireOutcome: "FireOutcome",
     Fires: "Fires",
     Head: "Head",
+    HistoryEventJson: "HistoryEvent",
+    HistoryRunJson: "HistoryRun",
+    HistoryRunDetailJson: "HistoryRunDetail",
+    HistoryStatus: "HistoryStatus",
     LineAsked: "LineAsked",
     Made: "Made",
     MadeOfBatch: "MadeOfBatch",
-    ClockResetJson: "ClockResetResult",
     MemberRemoved: "MemberRemoved",
     MemberRole: "MemberRole",
     MemberRow: "MemberRow",
     Paused: "Paused",
+    PercentilesJson: "Percentiles",
     ResourcesJson: "Resources",
     ResourcesAsked: "ResourcesAsked",
     RestartPolicy: "RestartPolicy",
@@ -69,6 +93,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     ScheduleAsked: "ScheduleAsked",
     SchedulesRestored: "SchedulesRestored",
     Source: "Source",
+    StatsJson: "Stats",
     StatusJson: "Status",
     TransferAsked: "TransferAsked",
     TransferTold: "TransferTold",
@@ -76,6 +101,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     VariableJson: "Variable",
     VariableAsked: "VariableAsked",
     Visibility: "Visibility",
+    HistoryWait: "Wait",
     Why: "Why",
     WhyKind: "WhyKind",
 }

@@ -4,6 +4,6 @@ Each handler stands under its declaration: method, path, parameters, body, respo
 (`framework`), the parsing of parameters and the OpenAPI document (`openapi`) are all derived from it. Handlers do not
 import the web framework.
 
-Reading order: `declaration`, `parameters`, `table` (all routes), then `triggers`, `runs`, `schedules`, `events`,
-`cluster` and `node`.
+Reading order: `declaration`, `parameters`, `table` (all routes), then `triggers`, `runs`, `schedules`, `history`,
+`history_lists`, `events`, `cluster` and `node`.
 """

@@ -18,10 +18,11 @@ from slimjobs.core.decide.refusals import (
     Refusal,
     TooManyKeys,
 )
+from slimjobs.core.history.api import HistoryError
 from slimjobs.eventlog.events.names import job_name
 from slimjobs.http.accepting import not_acceptable
 from slimjobs.http.answers import JSON, NDJSON, Answer, StreamedAnswer
-from slimjobs.http.problems import refused
+from slimjobs.http.problems import history_problem, refused
 from slimjobs.http.routes.parameters import JOB, Parameter, RawRequest, RouteArguments
 from slimjobs.http.surface import Asked, BadRequest, Surface, SurfaceSettings
 
@@ -40,7 +41,7 @@ WRITE: Final[tuple[RefusalKind, ...]] = (*READ, OutcomeUnknown, NoRoom)
 ENQUEUE: Final[tuple[RefusalKind, ...]] = (*WRITE, KeyReused, QueueFull, TooManyKeys)
 
 Handler = Callable[[Surface, Asked, RouteArguments], Awaitable[Answer | StreamedAnswer]]
-"""May raise BadRequest."""
+"""May raise BadRequest and HistoryError."""
 
 
 class Body(msgspec.Struct, frozen=True):
@@ -103,6 +104,8 @@ class Route(msgspec.Struct, frozen=True):
             job = job_name(request.path_values["name"]) if JOB in self.parameters else None
             hidden = await surface.forbidden(job, asked) if job and isinstance(error.refusal, Invalid) else None
             return hidden or refused(error.refusal, asked.path)
+        except HistoryError as error:
+            return history_problem(error, asked.path)
 
 
 class RouteGroup:

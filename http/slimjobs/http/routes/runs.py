@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import math
 import re
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from typing import Final
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from contextlib import suppress
+from typing import Final, TypeVar
 from urllib.parse import urlencode
 
 import msgspec
@@ -15,9 +16,11 @@ from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.commands import Deleted, DeleteRun
 from slimjobs.core.decide.refusals import OutcomeUnknown, UnknownRun
 from slimjobs.core.event_feed.redaction import redacted
+from slimjobs.core.history.api import HistoryError, HistoryQueries
 from slimjobs.core.machine.queries import ListRuns, ShowRun, ShowStatus
+from slimjobs.core.node.service import Reply
 from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
-from slimjobs.eventlog.events.runs import parse_run_id, run_id_text
+from slimjobs.eventlog.events.runs import job_object_name, parse_run_id, run_id_text
 from slimjobs.http.answers import Answer, Header, StreamedAnswer, json_answer
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import Made
@@ -27,6 +30,7 @@ from slimjobs.http.routes.declaration import (
     READ,
     TEXT,
     WRITE,
+    Media,
     RouteGroup,
     Shown,
     json_response,
@@ -44,7 +48,8 @@ from slimjobs.http.routes.parameters import (
 )
 from slimjobs.http.schemas.responses import run_json, status_json
 from slimjobs.http.surface import Asked, Surface
-from slimjobs.projections.views import RunDetail, RunPage, RunRow, RunStatus, Status
+from slimjobs.projections.history.views import HistoryRun
+from slimjobs.projections.views import DefinitionStatus, RunDetail, RunPage, RunRow, RunStatus, Status
 
 MAX_WAIT_SECONDS: Final = 60.0
 MAX_ROWS: Final = 1000
@@ -52,6 +57,10 @@ MAX_ROWS: Final = 1000
 SILENT_SECONDS: Final = 1.0
 """How long a followed job may write nothing before its answer begins anyway: proxies give up without a head."""
 
+HISTORY_SECONDS: Final = 1.0
+"""How long these routes wait for an addition from the history. They answer without it if it is slow or unavailable."""
+
+_T = TypeVar("_T")
 _DECIMAL: Final = re.compile(r"[0-9]{1,20}(\.[0-9]{1,20})?([eE][+-]?[0-9]{1,3})?")  # as JSON writes numbers
 
 STATUS: Final = one_of("status", list(RunStatus), "Queued", "Only runs with this status.")
@@ -69,6 +78,11 @@ WAIT: Final[Parameter[float]] = Parameter(
 FOLLOW: Final = switch("follow", "Stream new output until the attempt ends.")
 TAIL: Final = whole("tail", 0, 1_000_000, None, 100, "Only this many of the last lines.")
 ATTEMPT: Final = whole("attempt", 1, 1_000_000, None, 1, "Number of the attempt; the latest by default.")
+
+OUTPUT: Final[Media] = {TEXT: ({"type": "string", "description": "The output of the run, byte for byte."}, "one\n")}
+PLAIN_TEXT: Final = b"text/plain; charset=utf-8"
+NO_SNIFFING: Final[Header] = (b"x-content-type-options", b"nosniff")
+"""Output can be anything, so browsers must not interpret it as a page."""
 
 group: Final = RouteGroup("runs")
 
@@ -110,7 +124,7 @@ async def show_run(surface: Surface, asked: Asked, arguments: RouteArguments) ->
         return await _no_id(surface, asked, job, arguments[RUN], stale)
     reply = surface.seen(await surface.waited(ShowRun(job, run, asked.caller.internal, arguments[WAIT]), stale))
     if not isinstance(reply.value, RunDetail):
-        return surface.refusal(reply, asked)
+        return await _refusal(surface, reply, asked)
     return json_answer(200, run_json(reply.value, asked.caller.internal), reply.index)
 
 
@@ -133,18 +147,14 @@ async def delete_run(surface: Surface, asked: Asked, arguments: RouteArguments) 
     if isinstance(reply.value, OutcomeUnknown):
         detail = "The run may or may not have been deleted. Delete it again: if it was, the answer is 404 and says so."
         return msgspec.structs.replace(unknown_outcome(detail, job, run, asked.path), index=reply.index)
-    return surface.refusal(reply, asked)
+    return await _refusal(surface, reply, asked)
 
 
 @group.add(
     "GET /job/{name}/{id}/logs",
     "showOutput",
     "Show the output of a run",
-    Shown(
-        200,
-        "The raw output, with `follow` until the attempt ends.",
-        {TEXT: ({"type": "string", "description": "The output of the run, byte for byte."}, "one\n")},
-    ),
+    Shown(200, "The raw output, with `follow` until the attempt ends.", OUTPUT),
     refusals=(*READ, UnknownRun, 503),
     parameters=(JOB, RUN, FOLLOW, TAIL, ATTEMPT, STALE),
     description="If a followed output breaks off without its last chunk, it is incomplete: the node stopped, or the "
@@ -156,24 +166,40 @@ async def run_output(surface: Surface, asked: Asked, arguments: RouteArguments) 
         return await _no_id(surface, asked, job, arguments[RUN], stale)
     reply = await surface.view(ShowRun(job, run, asked.caller.internal), stale)
     if not isinstance(reply.value, RunDetail):
-        return surface.refusal(reply, asked)
+        return await _refusal(surface, reply, asked)
     if not reply.value.uid:
-        return _no_output(asked, _why_nothing_was_written(reply.value, asked.caller.internal), reply.index)
-    first, follow = b"", arguments[FOLLOW] and arguments.request.method != "HEAD"
+        detail = _why_nothing_was_written(reply.value, asked.caller.internal)
+        return msgspec.structs.replace(plain_problem(404, detail, asked.path), index=reply.index)
     try:
-        pieces = surface.service.output(
-            reply.value.row.name, reply.value.uid, arguments[ATTEMPT], arguments[TAIL], follow
-        )
-        with trio.move_on_after(SILENT_SECONDS if follow else math.inf):
-            first = await anext(pieces, b"")
-    except OutputUnavailable as away:
-        cause = redacted(str(away), asked.caller.internal)
-        return plain_problem(503, f"The output cannot be read now: {cause}.", asked.path, ((b"retry-after", b"1"),))
+        pieces = await live_output(surface, arguments, reply.value.row.name, reply.value.uid)
     except OutputMissing as missing:
-        return _no_output(asked, redacted(str(missing), asked.caller.internal), reply.index)
-    # Output can be anything, so browsers must not interpret it as a page.
-    headers = ((b"x-content-type-options", b"nosniff"),)
-    return StreamedAnswer(_chain(first, pieces), b"text/plain; charset=utf-8", headers, reply.index)
+        kept = await _from_history(surface, asked, lambda history: history.output(run, arguments[ATTEMPT]).value)
+        advice = (
+            f" The end of attempt {kept.attempt} is kept at /runs/{arguments[RUN]}/logs."
+            if kept and not kept.error
+            else ""
+        )
+        return msgspec.structs.replace(output_problem(missing, asked, advice), index=reply.index)
+    return StreamedAnswer(pieces, PLAIN_TEXT, (NO_SNIFFING,), reply.index)
+
+
+async def live_output(surface: Surface, arguments: RouteArguments, name: str, uid: str) -> AsyncGenerator[bytes, None]:
+    """The output of a run's object, as `FOLLOW`, `TAIL` and `ATTEMPT` select it. Raises OutputMissing."""
+    first, follow = b"", arguments[FOLLOW] and arguments.request.method != "HEAD"
+    pieces = surface.service.output(name, uid, arguments[ATTEMPT], arguments[TAIL], follow)
+    with trio.move_on_after(SILENT_SECONDS if follow else math.inf):
+        first = await anext(pieces, b"")
+    return _chain(first, pieces)
+
+
+def output_problem(missing: OutputMissing, asked: Asked, advice: str = "") -> Answer:
+    """The 404 for an output that does not exist, or the 503 for one that cannot be reached."""
+    cause = redacted(str(missing), asked.caller.internal)
+    if isinstance(missing, OutputUnavailable):
+        return plain_problem(
+            503, f"The output cannot be read now: {cause}.{advice}", asked.path, ((b"retry-after", b"1"),)
+        )
+    return plain_problem(404, f"{cause.removesuffix('.')}.{advice}" if advice else cause, asked.path)
 
 
 async def _chain(first: bytes, rest: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
@@ -205,7 +231,19 @@ async def show_status(surface: Surface, asked: Asked, arguments: RouteArguments)
     reply = await surface.view(ShowStatus(asked.caller.internal), arguments[STALE])
     if not isinstance(reply.value, Status):
         return surface.refusal(reply, asked)
-    return json_answer(200, status_json(reply.value, asked.caller.internal), reply.index)
+    # The state forgets a run at the end of its TTL, the history does not.
+    last_ended = await _from_history(surface, asked, lambda history: history.last_ended().value) or {}
+    definitions = tuple(_with_last_ended(each, last_ended.get(each.name)) for each in reply.value.definitions)
+    status = msgspec.structs.replace(reply.value, definitions=definitions)
+    return json_answer(200, status_json(status, asked.caller.internal), reply.index)
+
+
+def _with_last_ended(status: DefinitionStatus, run: HistoryRun | None) -> DefinitionStatus:
+    if run is None or (status.last_ended is not None and status.last_ended.finish_timestamp >= run.ended_at):
+        return status
+    name, times = job_object_name(run.job, run.id), (run.enqueued_at, run.admitted_at, run.ended_at)
+    row = RunRow(run_id_text(run.id), name, RunStatus(run.status), -1, *times, run.reason, run.attempts)
+    return msgspec.structs.replace(status, last_ended=row)
 
 
 def next_link(path: str, arguments: RouteArguments, cursor: str | None) -> tuple[Header, ...]:
@@ -222,5 +260,25 @@ async def _no_id(surface: Surface, asked: Asked, job: str, text: str, stale: boo
     return await surface.forbidden(job, asked, stale) or problem(KINDS[UnknownRun], detail, asked.path, {})
 
 
-def _no_output(asked: Asked, detail: str, index: int) -> Answer:
-    return msgspec.structs.replace(plain_problem(404, detail, asked.path), index=index)
+async def _refusal(surface: Surface, reply: Reply, asked: Asked) -> Answer:
+    """The answer to a refused request about a run. The 404 for a run that has left the lists points to its history."""
+    if isinstance(unknown := reply.value, UnknownRun):
+        past = (
+            None
+            if unknown.history
+            else await _from_history(surface, asked, lambda history: history.run(unknown.run).value)
+        )
+        if unknown.history or (past is not None and past.run.job == unknown.job):
+            path = f"/runs/{run_id_text(unknown.run)}"
+            answer = problem(
+                KINDS[UnknownRun], f"{unknown.detail} Its history is at {path}.", asked.path, {"History": path}
+            )
+            return msgspec.structs.replace(answer, index=reply.index)
+    return surface.refusal(reply, asked)
+
+
+async def _from_history(surface: Surface, asked: Asked, query: Callable[[HistoryQueries], _T]) -> _T | None:
+    """The result of a query on what this node has; None if that cannot be had at once."""
+    with trio.move_on_after(HISTORY_SECONDS), suppress(HistoryError):
+        return await surface.service.history.read(query, internal=asked.caller.internal, stale=True, wait=False)
+    return None

@@ -6,15 +6,16 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.http.routes import cluster, events, node, runs, schedules, triggers
+from slimjobs.http.routes import cluster, events, history, node, runs, schedules, triggers
 
 ROUTES: Final = tuple(
-    route for module in (triggers, runs, schedules, events, cluster, node) for route in module.group.routes
+    route for module in (triggers, runs, schedules, history, events, cluster, node) for route in module.group.routes
 )
 
 SUBJECTS: Final[Mapping[str, str]] = {
     "runs": "Each trigger of a job creates a run.",
     "schedules": "Schedules trigger jobs automatically.",
+    "history": "Past and present runs and changes, for as long as the log is kept.",
     "events": "Everything that happened, in log order.",
     "cluster": "The nodes of the cluster; for internal callers only.",
     "node": "The node that answers the request.",

@@ -1,0 +1,350 @@
+"""The routes of the history: runs and their output after they expired, statistics, and changes.
+
+The history store decides what an external caller sees. `Route.respond` turns its errors into responses.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.json_tree import printable
+from slimjobs.core.decide.refusals import Forbidden, UnknownRun
+from slimjobs.core.history.api import HistoryQueries
+from slimjobs.core.history.csv_export import change_csv, run_csv
+from slimjobs.core.history.filters import (
+    DURATION_FORMS,
+    MAX_TIME_MS,
+    STATUS_FORMS,
+    TIME_FORMS,
+    parse_duration,
+    parse_statuses,
+)
+from slimjobs.core.history.rendering import (
+    HISTORY_FROM,
+    HISTORY_PARTIAL,
+    OUTPUT_ATTEMPT,
+    OUTPUT_SOURCE,
+    OUTPUT_TRUNCATED,
+    ChangeJson,
+    HistoryRunDetailJson,
+    HistoryRunJson,
+    StatsJson,
+    change_json,
+    history_detail_json,
+    history_run_json,
+    last_lines,
+    stats_json,
+    why_no_output,
+    why_no_run,
+)
+from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
+from slimjobs.eventlog.events.runs import job_object_name, parse_run_id
+from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.http.answers import JSON, Answer, StreamedAnswer, json_answer
+from slimjobs.http.openapi import examples
+from slimjobs.http.openapi.wire import ID
+from slimjobs.http.problems import KINDS, plain_problem, problem, refused
+from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE, READ, RouteGroup, Shown
+from slimjobs.http.routes.history_lists import CSV_TYPE, LIST_PARAMETERS, HistoryList, start_headers
+from slimjobs.http.routes.parameters import (
+    RUN,
+    STALE,
+    Parameter,
+    RouteArguments,
+    bad_request,
+    instant,
+    job_filter,
+    one_of,
+)
+from slimjobs.http.routes.runs import (
+    ATTEMPT,
+    FOLLOW,
+    NO_SNIFFING,
+    OUTPUT,
+    PLAIN_TEXT,
+    TAIL,
+    live_output,
+    output_problem,
+)
+from slimjobs.http.surface import Asked, Surface
+from slimjobs.projections.history.views import (
+    ChangeFilter,
+    ChangeKind,
+    HistoryResult,
+    HistoryRun,
+    HistoryRunDetail,
+    HistoryStatus,
+    RunFilter,
+    StatsFilter,
+)
+
+MAX_TEXT_CHARACTERS: Final = 1000
+HOUR_MS: Final = 3_600_000
+MAX_STEP_MS: Final = 366 * 24 * HOUR_MS
+
+
+def _text(name: str, example: str, description: str) -> Parameter[str | None]:
+    """Any text but the empty one, which usually comes from an unset shell variable."""
+
+    def parse(text: str) -> str | None:
+        return text if 0 < len(text) <= MAX_TEXT_CHARACTERS and "\0" not in text else None
+
+    schema = {"type": "string", "pattern": "^[^\\u0000]+$", "maxLength": MAX_TEXT_CHARACTERS}
+    expected = f"a text of 1 to {MAX_TEXT_CHARACTERS} characters without NUL"
+    return Parameter(name, "query", schema, example, description, parse, None, expected)
+
+
+JOB_FILTER: Final = job_filter("Only this job.")
+FROM: Final = instant("from", "Start of the period, inclusive.")
+TO: Final = instant("to", "End of the period, exclusive.")
+ACTIVE_AT: Final = instant("activeAt", "Only runs that held a slot at this time.")
+REASON: Final = _text("reason", "BackoffLimitExceeded", "Only runs with this `Reason`.")
+TEXT_IN_ARGS: Final = _text("q", "42", "Only runs with this text in their arguments, ignoring case. No wildcards.")
+CALLER: Final = _text(
+    "caller",
+    "alice",
+    "Only if the kind, user, address, pod, service account or name of `Caller` equals this. For internal callers.",
+)
+KIND: Final = one_of("kind", list(ChangeKind), "Definition", "Only changes of this kind.")
+STATUSES: Final[Parameter[tuple[HistoryStatus, ...]]] = Parameter(
+    "status",
+    "query",
+    {"type": "string", "pattern": "^({0})(,({0}))*$".format("|".join(HistoryStatus))},
+    "Failed,Deleted",
+    "Only runs with one of these statuses.",
+    parse_statuses,
+    (),
+    STATUS_FORMS,
+)
+SCHEDULE: Final[Parameter[ScheduleId | None]] = Parameter(
+    "schedule",
+    "query",
+    {"type": "string", "pattern": ID},
+    examples.ID,
+    "Only runs of this schedule.",
+    lambda text: None if (parsed := parse_run_id(text)) is None else ScheduleId(parsed),
+    None,
+    "the id of a schedule, 16 characters of a-z and 2-7",
+)
+STEP: Final[Parameter[int]] = Parameter(
+    "step",
+    "query",
+    {"type": "string", "format": "duration", "default": "1h"},
+    "1d",
+    "Length of a step, such as `5m`, `1h` or `1d`, or in seconds; at most 366 days.",
+    lambda text: ms if (ms := parse_duration(text)) is not None and ms <= MAX_STEP_MS else None,
+    HOUR_MS,
+    f"{DURATION_FORMS}, from 1s to 366d",
+)
+
+START_HEADERS: Final = (HISTORY_FROM, HISTORY_PARTIAL)
+REFUSALS: Final = (*READ, 503)
+
+group: Final = RouteGroup("history")
+
+
+def _list_response(description: str, items: object, example: msgspec.Struct, csv: bytes) -> Shown:
+    media = {
+        JSON_TYPE: (items, [example]),
+        CSV_TYPE: ({"type": "string"}, csv.decode()),
+        NDJSON_TYPE: ({"type": "string"}, f"{msgspec.json.encode(example).decode()}\n"),
+    }
+    formats = "JSON is paged. CSV and NDJSON have all results, and break off without their last chunk if incomplete."
+    return Shown(200, f"{description} {formats}", media, (*START_HEADERS, "Link"))
+
+
+@group.add(
+    "GET /runs",
+    "searchRuns",
+    "List live and expired runs",
+    _list_response(
+        "The runs, last triggered first.",
+        Sequence[HistoryRunJson],
+        examples.PAST_RUN,
+        run_csv([examples.PAST_RUN], True),
+    ),
+    refusals=REFUSALS,
+    parameters=(JOB_FILTER, STATUSES, REASON, FROM, TO, ACTIVE_AT, SCHEDULE, CALLER, TEXT_IN_ARGS, *LIST_PARAMETERS),
+    description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
+    "runs of public jobs, without `Caller`.",
+)
+async def search_runs(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+    if (refusal := await _check_filters(surface, asked, arguments, arguments[CALLER])) is not None:
+        return refusal
+    where = RunFilter(
+        job=arguments[JOB_FILTER],
+        statuses=arguments[STATUSES],
+        reason=arguments[REASON],
+        from_ms=arguments[FROM],
+        to_ms=arguments[TO],
+        active_at=arguments[ACTIVE_AT],
+        schedule=arguments[SCHEDULE],
+        caller=arguments[CALLER],
+        text=arguments[TEXT_IN_ARGS],
+    )
+    return await HistoryList(
+        "runs",
+        lambda history, limit, before: history.runs(where, limit, before),
+        lambda run: history_run_json(run, _position(surface, run)),
+        run_csv,
+        max(where.from_ms or 0, where.active_at or 0),
+    ).respond(surface, asked, arguments)
+
+
+@group.add(
+    "GET /runs/{id}",
+    "showRunHistory",
+    "Show a live or expired run",
+    Shown(
+        200,
+        "The run with its events and attempts, and what it waited for.",
+        {JSON_TYPE: (HistoryRunDetailJson, examples.PAST_DETAIL)},
+        START_HEADERS,
+    ),
+    refusals=(*REFUSALS, UnknownRun),
+    parameters=(RUN, STALE),
+    description="For an external caller, a run of a private job does not exist.",
+)
+async def show_run(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+    found = await _find_run(surface, asked, arguments)
+    if isinstance(found, Answer):
+        return found
+    detail = history_detail_json(found.value, asked.caller.internal, _position(surface, found.value.run))
+    return json_answer(200, detail, found.index, start_headers(found.start))
+
+
+@group.add(
+    "GET /runs/{id}/logs",
+    "showKeptOutput",
+    "Show the output of a live or expired run",
+    Shown(
+        200,
+        "The live output while it exists, otherwise the kept end of the output of a failed attempt.",
+        OUTPUT,
+        (*START_HEADERS, OUTPUT_SOURCE, OUTPUT_ATTEMPT, OUTPUT_TRUNCATED),
+    ),
+    refusals=(*REFUSALS, UnknownRun),
+    parameters=(RUN, FOLLOW, TAIL, ATTEMPT, STALE),
+)
+async def show_output(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+    found, internal = await _find_run(surface, asked, arguments), asked.caller.internal
+    if isinstance(found, Answer):
+        return found
+    run, uid, attempt, headers = found.value.run, found.value.uid, arguments[ATTEMPT], start_headers(found.start)
+    missing = None
+    if run.listed and uid:
+        try:
+            pieces = await live_output(surface, arguments, job_object_name(run.job, run.id), uid)
+            return StreamedAnswer(
+                pieces, PLAIN_TEXT, (*headers, NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"live")), found.index
+            )
+        except OutputMissing as error:
+            missing = error
+    result = await surface.service.history.read(
+        lambda history: history.output(run.id, attempt), internal=internal, stale=True
+    )
+    kept = result.value
+    # While the live output only cannot be reached, an earlier attempt must not stand in for the latest.
+    is_other_attempt = (
+        isinstance(missing, OutputUnavailable) and kept is not None and kept.attempt != (attempt or run.attempts)
+    )
+    if kept is not None and not kept.error and not is_other_attempt:
+        headers += (NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"kept"), (OUTPUT_ATTEMPT.encode(), b"%d" % kept.attempt))
+        if kept.truncated:
+            headers += ((OUTPUT_TRUNCATED.encode(), b"true"),)
+        return Answer(200, last_lines(kept.output, arguments[TAIL]), PLAIN_TEXT, headers, result.index)
+    if missing is not None:
+        answer = output_problem(missing, asked)
+    else:
+        answer = plain_problem(404, why_no_output(found.value, attempt, kept, internal), asked.path)
+    return msgspec.structs.replace(answer, headers=(*answer.headers, *headers), index=result.index)
+
+
+@group.add(
+    "GET /stats",
+    "showStats",
+    "Show outcomes and durations per job and time step",
+    Shown(
+        200,
+        "The steps in which runs ended, by time and job.",
+        {JSON_TYPE: (Sequence[StatsJson], [examples.STATS])},
+        START_HEADERS,
+    ),
+    refusals=REFUSALS,
+    parameters=(JOB_FILTER, FROM, TO, STEP, STALE),
+    description="By default, the period begins 24 hours before `to` or now. It is widened to whole steps, which are "
+    "counted from 1970 in UTC.",
+)
+async def show_stats(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+    if (refusal := await _check_filters(surface, asked, arguments, None)) is not None:
+        return refusal
+    first, last = arguments[FROM], arguments[TO]
+    if first is None:
+        first = max(0, (int(time.time() * 1000) if last is None else last) - 24 * HOUR_MS)
+    where = StatsFilter(first, MAX_TIME_MS if last is None else last, arguments[STEP], arguments[JOB_FILTER])
+
+    def encoded(history: HistoryQueries) -> Answer:  # in the query's thread: there may be 10,000 steps
+        result = history.stats(where)
+        steps = b",".join(msgspec.json.encode(stats_json(step)) for step in result.value)
+        return Answer(200, b"[%b]" % steps, JSON, start_headers(result.start), result.index)
+
+    return await surface.service.history.read(encoded, internal=asked.caller.internal, stale=arguments[STALE])
+
+
+@group.add(
+    "GET /changes",
+    "listChanges",
+    "List the changes of definitions, schedules and the cluster",
+    _list_response(
+        "The changes, latest first.", Sequence[ChangeJson], examples.CHANGE, change_csv([examples.CHANGE], True)
+    ),
+    refusals=REFUSALS,
+    parameters=(JOB_FILTER, KIND, FROM, TO, CALLER, *LIST_PARAMETERS),
+    description="External callers see only changes of public jobs, without `Caller` and without values of variables.",
+)
+async def list_changes(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+    if (refusal := await _check_filters(surface, asked, arguments, arguments[CALLER])) is not None:
+        return refusal
+    where = ChangeFilter(arguments[JOB_FILTER], arguments[KIND], arguments[FROM], arguments[TO], arguments[CALLER])
+    return await HistoryList(
+        "changes",
+        lambda history, limit, before: history.changes(where, limit, before),
+        change_json,
+        change_csv,
+        where.from_ms or 0,
+    ).respond(surface, asked, arguments)
+
+
+async def _check_filters(
+    surface: Surface, asked: Asked, arguments: RouteArguments, caller: str | None
+) -> Answer | None:
+    """The 403 for a filter that this caller may not use, else None. Raises BadRequest for a reversed period."""
+    first, last, job = arguments[FROM], arguments[TO], arguments[JOB_FILTER]
+    if first is not None and last is not None and first > last:
+        raise bad_request(f"the parameter 'from' must not be after 'to'; each is {TIME_FORMS}")
+    if caller is not None and not asked.caller.internal:
+        return refused(Forbidden("Only internal callers may filter by caller."), asked.path)
+    return None if job is None else await surface.forbidden(job, asked, arguments[STALE])
+
+
+def _position(surface: Surface, run: HistoryRun) -> int:
+    return surface.service.queue_position(run.id) if run.status is HistoryStatus.QUEUED else -1
+
+
+async def _find_run(
+    surface: Surface, asked: Asked, arguments: RouteArguments
+) -> HistoryResult[HistoryRunDetail] | Answer:
+    """The run in the path, or the 404."""
+    if (run := parse_run_id(arguments[RUN])) is None:
+        detail = f"No run '{printable(arguments[RUN])}' exists: an id has 16 characters of a-z and 2-7."
+        return problem(KINDS[UnknownRun], detail, asked.path, {})
+    internal, stale = asked.caller.internal, arguments[STALE]
+    found = await surface.service.history.read(lambda history: history.run(run), internal=internal, stale=stale)
+    if found.value is not None:
+        return HistoryResult(found.value, found.start, found.index)
+    answer = problem(KINDS[UnknownRun], why_no_run(run, found.start), asked.path, {}, start_headers(found.start))
+    return msgspec.structs.replace(answer, index=found.index)

@@ -1,0 +1,144 @@
+"""Sends a list from the history: one page as JSON, or all of it as a stream of CSV or NDJSON.
+
+An export reads a page only after the previous one was sent, each in a transaction of its own. So it takes constant
+memory, and a slow client keeps no transaction open. The cursor is a position in the log, so no row comes twice.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import aclosing
+from typing import Final, Generic, TypeVar
+
+import msgspec
+
+from slimjobs.core.history.api import HistoryError, HistoryQueries, HistoryUnavailable
+from slimjobs.core.history.csv_export import csv_rows
+from slimjobs.core.history.rendering import HISTORY_FROM, HISTORY_PARTIAL
+from slimjobs.core.orchestrators.ports import OutputUnavailable
+from slimjobs.http.accepting import preferred
+from slimjobs.http.answers import NDJSON, Answer, Header, StreamedAnswer, json_answer
+from slimjobs.http.problems import plain_problem
+from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE
+from slimjobs.http.routes.parameters import CONTINUE, STALE, Parameter, RouteArguments, bad_request, one_of, whole
+from slimjobs.http.routes.runs import MAX_ROWS, NO_SNIFFING, next_link
+from slimjobs.http.surface import Asked, Surface
+from slimjobs.projections.history.views import HistoryResult, HistoryStart
+
+DEFAULT_ROWS: Final = 100
+EXPORT_PAGE_ROWS: Final = 250
+EXPORTS_AT_ONCE: Final = 4
+"""How many internal callers may export at once, and as many external ones. Each export holds a page in memory."""
+
+CSV_TYPE: Final = "text/csv"
+_FORMATS: Final = {JSON_TYPE: "json", CSV_TYPE: "csv", NDJSON_TYPE: "ndjson"}
+
+FORMAT: Final = one_of("format", list(_FORMATS.values()), "csv", "Overrides `Accept`, for links in a web page.")
+LIMIT: Final = whole(
+    "limit",
+    1,
+    1_000_000_000,
+    None,
+    DEFAULT_ROWS,
+    f"Maximum number of items. A page of JSON has {DEFAULT_ROWS} by default and at most {MAX_ROWS}, and fewer if they "
+    "are large; `Link` has the next page.",
+)
+LIST_PARAMETERS: Final[tuple[Parameter[object], ...]] = (LIMIT, CONTINUE, FORMAT, STALE)
+
+_Row = TypeVar("_Row")
+_Item = TypeVar("_Item")
+
+
+def start_headers(start: HistoryStart) -> tuple[Header, ...]:
+    """The headers that say where the history begins."""
+    begins = (HISTORY_FROM.encode(), b"%d" % start.at)
+    return (begins, (HISTORY_PARTIAL.encode(), b"true")) if start.partial else (begins,)
+
+
+class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
+    """A filtered list at the path `/name`. Its filter excludes everything that ended before `from_ms`."""
+
+    name: str
+    query: Callable[[HistoryQueries, int, int | None], HistoryResult[list[_Row]]]
+    to_json: Callable[[_Row], _Item]
+    to_csv: Callable[[Sequence[_Item], bool], bytes]
+    from_ms: int
+
+    async def respond(self, surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+        """The list in the requested format. Raises BadRequest and HistoryError."""
+        cursor, limit, stale = arguments[CONTINUE], arguments[LIMIT], arguments[STALE]
+        if not re.fullmatch(r"[0-9]{0,18}", cursor):
+            raise bad_request("'continue' must be taken unchanged from the Link header of the previous page.")
+        before = int(cursor) if cursor else None
+        form = arguments[FORMAT] or _FORMATS[preferred(arguments.request.headers.get(b"accept"), list(_FORMATS))]
+        headers: tuple[Header, ...] = ((b"vary", b"Accept"),)
+        if form == "json":
+            if limit is not None and limit > MAX_ROWS:
+                raise bad_request(
+                    f"the parameter 'limit' must be from 1 to {MAX_ROWS} for JSON; CSV and NDJSON take more"
+                )
+            page = await self._page(surface, asked, limit or DEFAULT_ROWS, before, stale)
+            link = next_link(f"/{self.name}", arguments, None if page.next is None else str(page.next))
+            items = [self.to_json(row) for row in page.value]
+            return json_answer(200, items, page.index, (*headers, *start_headers(page.start), *link))
+        # The first page decides the status and the headers.
+        pages = self._pages(surface, asked, 1 if arguments.request.method == "HEAD" else limit, before, stale)
+        first = await anext(pages)
+        headers += (*start_headers(first.start), NO_SNIFFING)
+        if form == "csv":
+            headers += ((b"content-disposition", b'attachment; filename="%b.csv"' % self.name.encode()),)
+        pieces = self._encode(first, pages, asked, as_csv=form == "csv")
+        return StreamedAnswer(pieces, b"text/csv; charset=utf-8" if form == "csv" else NDJSON, headers, first.index)
+
+    async def _page(
+        self, surface: Surface, asked: Asked, limit: int, before: int | None, stale: bool
+    ) -> HistoryResult[list[_Row]]:
+        return await surface.service.history.read(
+            lambda history: self.query(history, limit, before), internal=asked.caller.internal, stale=stale
+        )
+
+    async def _pages(
+        self, surface: Surface, asked: Asked, left: int | None, before: int | None, stale: bool
+    ) -> AsyncGenerator[HistoryResult[list[_Row]], None]:
+        """All pages, with at most `left` rows together. Raises HistoryError."""
+        internal = asked.caller.internal
+        if surface.exports[internal] >= EXPORTS_AT_ONCE:
+            raise HistoryUnavailable(f"{EXPORTS_AT_ONCE} exports are already running, which is the limit. Try again.")
+        surface.exports[internal] += 1
+        try:
+            promised_from = None
+            while True:
+                page = await self._page(surface, asked, min(left or EXPORT_PAGE_ROWS, EXPORT_PAGE_ROWS), before, stale)
+                if promised_from is None:
+                    promised_from = max(page.start.at, self.from_ms)
+                yield page
+                left = None if left is None else left - len(page.value)
+                if page.next is None and page.start.at > promised_from:
+                    raise HistoryUnavailable("Its oldest part was dropped meanwhile. Repeat it with a later 'from'.")
+                if page.next is None or left == 0:
+                    return
+                before, stale = page.next, True  # all further rows are older than the first page
+        finally:
+            surface.exports[internal] -= 1
+
+    async def _encode(
+        self,
+        page: HistoryResult[list[_Row]] | None,
+        rest: AsyncGenerator[HistoryResult[list[_Row]], None],
+        asked: Asked,
+        *,
+        as_csv: bool,
+    ) -> AsyncGenerator[bytes, None]:
+        encoder, is_first = msgspec.json.Encoder(), True
+        try:
+            async with aclosing(rest):
+                while page is not None:
+                    items = [self.to_json(row) for row in page.value]
+                    yield self.to_csv(items, is_first) if as_csv else encoder.encode_lines(items)
+                    page, is_first = await anext(rest, None), False
+        except HistoryError as error:
+            # The last line marks a saved file as incomplete. The exception makes the server omit the last chunk.
+            detail = f"This export is incomplete. {error}"
+            yield csv_rows([[f"ERROR: {detail}"]]) if as_csv else plain_problem(503, detail, asked.path).body + b"\n"
+            raise OutputUnavailable(detail) from None

@@ -181,6 +181,10 @@ def test_everything_that_is_wrong_is_told_at_once() -> None:
     assert set(problems_of(wrong)) == {"/Imge", "/Args/0", "/Args/2", "/BackoffLimit", "/Resources/Limits/cpu"}
 
 
+def test_pointer_counts_invalid_items():
+    assert set(problems_of({"DependsOn": [1, "ok", "Not_A_Name"]})) == {"/DependsOn/0", "/DependsOn/2"}
+
+
 def test_a_body_of_nothing_but_mistakes_gets_an_answer_in_proportion() -> None:
     problems = problems_of({f"Argz{at}": 1 for at in range(20_000)})
     assert len(problems) == 101

@@ -8,8 +8,8 @@ Reading order, along the path of a request:
 - bytes: `server`, `connection`, `http1`, `exchange`;
 - the caller, its limits and what it can read: `application`, `callers`, `tracing`, `room`, `accepting`;
 - the route: `framework`, `routes/`, `keys`;
-- the body: `bodies`, `overrides`, `fields`, `strict_json`;
-- the answer: `answers`, `problems`, `rendering`.
+- the body: `schemas/requests`;
+- the answer: `answers`, `problems`, `schemas/responses`.
 
 `meters` counts all of it, `metrics/` shows the counters, and `openapi/` describes every route.
 """

@@ -154,3 +154,9 @@ def test_everything_that_is_wrong_with_its_schedules_is_told() -> None:
         assert problem in said
     assert "$.Schedules[3]: the id aaaaaaaaaaaaaaaa is given twice" in said
     assert "$.Schedules[3].Image" in said
+
+
+def test_duplicate_key_names_its_schedule():
+    raw = [msgspec.Raw(b'{"Id":"aaaaaaaaaaaaaaaa","Job":"web","Job":"web","Schedule":"@daily"}')]
+    with pytest.raises(UnusableBackup, match=r"^\$\.Schedules\[0\]\.Job: the key is given twice"):
+        read(Head(1, "c1", 1, 1, checksum(raw), raw))

@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.core.configuration.json_tree import JsonNumber, Unreadable, to_builtins
+from slimjobs.core.configuration.json_tree import JsonNumber, UnreadableJson, to_builtins
 from slimjobs.core.configuration.readers import read_array
 from slimjobs.core.configuration.relaxed_json import MAX_CHARACTERS, MAX_DEPTH, MAX_PROBLEMS, RelaxedDocument
 
@@ -18,7 +18,7 @@ from slimjobs.core.configuration.relaxed_json import MAX_CHARACTERS, MAX_DEPTH, 
 def read(text: str | bytes) -> Any:  # Any: whatever JSON holds, compared with literals
     document = RelaxedDocument(text)
     assert document.problems == []
-    assert not isinstance(document.root.value, Unreadable)
+    assert not isinstance(document.root.value, UnreadableJson)
     return to_builtins(document.root.value)
 
 
@@ -114,7 +114,7 @@ def test_all_mistakes_are_found_in_one_reading() -> None:
 
 def test_what_could_be_read_is_in_the_tree_beside_what_could_not() -> None:
     document = RelaxedDocument('{"good": 1, "bad": oops, "also good": [2]}')
-    assert not isinstance(document.root.value, Unreadable)
+    assert not isinstance(document.root.value, UnreadableJson)
     assert to_builtins(document.root.value) == {"good": 1, "bad": None, "also good": [2]}
 
 
@@ -191,7 +191,7 @@ def test_comments_between_any_two_tokens_change_nothing(value: object, drawn: st
 @given(st.text() | st.text(alphabet='{}[]",:\\/*#1e.-tn \n') | st.binary())
 def test_any_text_is_answered_with_a_tree_or_with_problems(text: str | bytes) -> None:
     document = RelaxedDocument(text)
-    assert not isinstance(document.root.value, Unreadable) or document.problems
+    assert not isinstance(document.root.value, UnreadableJson) or document.problems
 
 
 @given(st.text(alphabet='{}[]",:1tn \n', max_size=60))
@@ -203,5 +203,5 @@ def test_what_strict_json_takes_this_takes_and_what_this_refuses_strict_json_ref
     document = RelaxedDocument(text)
     duplicates = [problem for problem in document.problems if "given twice" in problem.text]
     assert document.problems == duplicates
-    assert not isinstance(document.root.value, Unreadable)
+    assert not isinstance(document.root.value, UnreadableJson)
     assert duplicates or to_builtins(document.root.value) == strict

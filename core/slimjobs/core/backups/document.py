@@ -1,7 +1,7 @@
 """The document of a backup: readable JSON with one schedule per line, and the keys of the configuration.
 
-Its checksum covers the schedules as written. The head alone says whose backup it is and whether it is intact. The
-schedules are read, and checked, by the reader of the configuration.
+Its checksum covers the schedules as written. The header identifies the cluster and shows whether the backup is
+intact. The schedules are parsed and validated like those of the configuration.
 """
 
 from __future__ import annotations
@@ -26,12 +26,13 @@ from slimjobs.core.configuration.readers import (
 from slimjobs.core.configuration.relaxed_json import RelaxedDocument
 from slimjobs.core.configuration.rendering import render_overrides
 from slimjobs.core.configuration.schedules import KEYS, read_schedule
+from slimjobs.eventlog.events.levels import FIRST_LEVEL, blocking
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
 from slimjobs.projections.backups import BackedSchedule, Backup
 
 FORMAT: Final = 2
-"""The newest format, which adds `Author`. All formats are read, and the oldest that can hold a backup is written."""
+"""The newest format, with the additions of event level 2. The oldest format that can hold a backup is written."""
 
 NEVER: Final = -1
 LATEST_MS: Final = 2**53 - 1
@@ -77,10 +78,10 @@ class _Encoded(Sequence[msgspec.Raw]):
 
 
 def head_of(backup: Backup) -> Head:
-    """A backup in the form of its document. Times that are -1, and what a schedule does not override, are left out."""
+    """A backup in the form of its document. Times that are -1 and absent overrides are left out."""
     schedules = _Encoded(backup.schedules)
-    needed = 2 if any(each.author is not None for each in backup.schedules) else 1
-    return Head(needed, backup.cluster, backup.index, backup.at, checksum(schedules), schedules)
+    has_additions = any(each.author is not None or blocking(each.plan, FIRST_LEVEL) for each in backup.schedules)
+    return Head(2 if has_additions else 1, backup.cluster, backup.index, backup.at, checksum(schedules), schedules)
 
 
 def document(head: Head) -> bytes:
@@ -127,7 +128,7 @@ def read_head(content: bytes, *, edited: bool = False) -> Head:
 
 
 def read(head: Head) -> Backup:
-    """The backup with all its schedules. Raises `UnusableBackup`, with everything that is wrong with them."""
+    """The backup with all its schedules. Raises `UnusableBackup`, which lists their errors."""
     problems: list[str] = []
     schedules: dict[ScheduleId, BackedSchedule] = {}
     for number, raw in enumerate(head.schedules):

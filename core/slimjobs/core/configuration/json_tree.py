@@ -30,11 +30,11 @@ class JsonMembers(tuple[tuple[str, "JsonValue"], ...]):
     __slots__ = ()
 
 
-class Unreadable:
+class UnreadableJson:
     """Stands for a value with a syntax error, which the parser has already reported."""
 
 
-JsonValue = None | bool | str | JsonNumber | list["JsonValue"] | JsonMembers | Unreadable
+JsonValue = None | bool | str | JsonNumber | list["JsonValue"] | JsonMembers | UnreadableJson
 
 
 class JsonDocument(ABC):
@@ -97,4 +97,4 @@ def to_builtins(value: JsonValue) -> object:
         return [to_builtins(item) for item in value]
     if isinstance(value, JsonNumber):
         return int(value) if value.is_integer else float(value)
-    return None if isinstance(value, Unreadable) else value
+    return None if isinstance(value, UnreadableJson) else value

@@ -20,7 +20,7 @@ from slimjobs.core.configuration.json_tree import (
     JsonMembers,
     JsonNumber,
     JsonValue,
-    Unreadable,
+    UnreadableJson,
 )
 
 MAX_CHARACTERS: Final = 4 * 1024 * 1024  # a ConfigMap holds 1 MiB
@@ -41,7 +41,7 @@ _FOUR_HEX: Final = re.compile(r"[0-9a-fA-F]{4}")
 
 _WORDS: Final = {"true": True, "false": False, "null": None}
 _ESCAPES: Final = {'"': '"', "\\": "\\", "/": "/", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
-_UNREADABLE: Final = Unreadable()
+_UNREADABLE: Final = UnreadableJson()
 _IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
@@ -87,7 +87,7 @@ class RelaxedDocument(JsonDocument):
 
     @property
     def root(self) -> JsonLocation:
-        """The top-level value. It is `Unreadable` if the parser had to stop."""
+        """The top-level value. It is `UnreadableJson` if the parser had to stop."""
         return JsonLocation(self, self._value)
 
     def report(self, location: JsonLocation, message: str, *, at_key: bool = False) -> None:
@@ -97,7 +97,7 @@ class RelaxedDocument(JsonDocument):
 
     def report_mismatch(self, location: JsonLocation, expected: str) -> None:
         match location.value:
-            case Unreadable():
+            case UnreadableJson():
                 return
             case JsonNumber() as number:
                 found = f"the number {number}"

@@ -68,7 +68,7 @@ Quantity = Annotated[
 ResourceName = Annotated[str, Meta(extra_json_schema={"format": "resource-name"})]
 
 
-class Asked(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
+class RequestBody(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
     """Common to all request bodies."""
 
 
@@ -87,14 +87,14 @@ REFERENCE: Final = {
         _object_of(
             {
                 kind: _object_of(
-                    {key: {**_TEXT, "type": "string"} for key in needed}
-                    | {key: _OTHER_THAN_TEXT.get(key, _TEXT) for key in allowed},
-                    needed,
+                    {key: {**_TEXT, "type": "string"} for key in required}
+                    | {key: _OTHER_THAN_TEXT.get(key, _TEXT) for key in optional},
+                    required,
                 )
             },
             [kind],
         )
-        for kind, (needed, allowed) in REFERENCES.items()
+        for kind, (required, optional) in REFERENCES.items()
     ],
 }
 NOT_BOTH: Final = {
@@ -105,7 +105,7 @@ NOT_BOTH: Final = {
 }
 
 
-class VariableAsked(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
+class VariableRequest(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_fields=True):
     """A variable with either a value (empty by default) or a reference."""
 
     name: VariableName
@@ -113,7 +113,7 @@ class VariableAsked(msgspec.Struct, frozen=True, rename="camel", forbid_unknown_
     value_from: Annotated[msgspec.Raw, Meta(extra_json_schema=REFERENCE)] | None = None
 
 
-Variable = Annotated[VariableAsked, Meta(extra_json_schema=NOT_BOTH)]
+Variable = Annotated[VariableRequest, Meta(extra_json_schema=NOT_BOTH)]
 Variables = Annotated[
     Sequence[Variable],
     Meta(
@@ -124,7 +124,7 @@ Variables = Annotated[
 ]
 
 
-class ResourcesAsked(Asked, frozen=True):
+class ResourcesRequest(RequestBody, frozen=True):
     """Quantities by resource name. None may exceed the job's definition."""
 
     requests: Mapping[ResourceName, Quantity] | None = None
@@ -135,7 +135,7 @@ _REQUEST_TYPES: Final[Mapping[object, object]] = {
     read_string: Text,
     read_arguments: Texts,
     read_image: Image,
-    read_resources: ResourcesAsked,
+    read_resources: ResourcesRequest,
     read_environments: Variables,
     read_dependencies: Annotated[Sequence[Dependency], Meta(max_length=MAX_BODY_ITEMS)],
 }
@@ -149,17 +149,17 @@ def _request_type(field: JobField) -> Any:
 
 
 @with_fields((field.name, _request_type(field) | None, None) for field in OVERRIDE_FIELDS)
-class TriggerAsked(Asked, frozen=True):
+class TriggerRequest(RequestBody, frozen=True):
     """Overrides of the job's definition for one run."""
 
 
-class LineAsked(TriggerAsked, frozen=True, kw_only=True):
+class BatchItemRequest(TriggerRequest, frozen=True, kw_only=True):
     """One trigger of a batch."""
 
     name: JobName
 
 
-class ScheduleAsked(TriggerAsked, frozen=True, kw_only=True):
+class ScheduleRequest(TriggerRequest, frozen=True, kw_only=True):
     """When to trigger the job, and overrides of its definition for these runs."""
 
     schedule: Cron
@@ -169,7 +169,7 @@ class ScheduleAsked(TriggerAsked, frozen=True, kw_only=True):
     paused: bool | None = False
 
 
-class TransferAsked(Asked, frozen=True):
+class TransferRequest(RequestBody, frozen=True):
     """The node that shall lead. By default, the one with the most up-to-date log."""
 
     to: NodeName | None = None

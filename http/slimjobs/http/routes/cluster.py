@@ -27,7 +27,7 @@ from slimjobs.core.machine.queries import ClusterView, ShowCluster
 from slimjobs.core.node.service import Reply
 from slimjobs.http.answers import Answer, json_answer
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import ClockResetJson, MemberRemoved, SchedulesRestored, TransferAsked, TransferTold
+from slimjobs.http.openapi.wire import ClockResetJson, MemberRemoved, SchedulesRestored, TransferRequest, TransferTold
 from slimjobs.http.problems import KINDS, problem
 from slimjobs.http.routes.declaration import (
     JSON_TYPE,
@@ -74,7 +74,7 @@ async def show_cluster(surface: Surface, asked: Asked, arguments: RouteArguments
     "Transfer leadership to another node",
     json_response(202, "The node was asked to take over.", TransferTold("b")),
     refusals=(*WRITE, NotPossible),
-    body=Body({JSON_TYPE: (TransferAsked, {"To": "b"})}),
+    body=Body({JSON_TYPE: (TransferRequest, {"To": "b"})}),
 )
 async def transfer(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
     try:

@@ -33,7 +33,7 @@ from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 from slimjobs.http.answers import JSON, Answer, json_answer
 from slimjobs.http.keys import idempotency_key, key_problems, replayed
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import ID, Fires, Made, Paused, ScheduleAsked
+from slimjobs.http.openapi.wire import ID, Fires, Made, Paused, ScheduleRequest
 from slimjobs.http.problems import KINDS, Member, problem, refused, run_location
 from slimjobs.http.routes.declaration import (
     ENQUEUE,
@@ -83,7 +83,7 @@ group: Final = RouteGroup("schedules")
     ),
     refusals=(*WRITE, KeyReused, QueueFull, TooManyKeys),
     parameters=(JOB, KEY),
-    body=Body({JSON_TYPE: (ScheduleAsked, {"Schedule": "0 0 * * *", "Args": ["42"]})}, required=True),
+    body=Body({JSON_TYPE: (ScheduleRequest, {"Schedule": "0 0 * * *", "Args": ["42"]})}, required=True),
     ignores_query=True,
 )
 async def add(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:

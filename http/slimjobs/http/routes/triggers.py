@@ -21,7 +21,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.answers import JSON, NDJSON, Answer, json_answer
 from slimjobs.http.keys import idempotency_key, key_problems, replayed
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import LineAsked, Made, MadeOfBatch, TriggerAsked
+from slimjobs.http.openapi.wire import BatchItemRequest, Made, MadeOfBatch, TriggerRequest
 from slimjobs.http.problems import refused, run_location, unknown_outcome, unknown_outcomes
 from slimjobs.http.room import READ_AT_ONCE
 from slimjobs.http.routes.declaration import (
@@ -65,7 +65,7 @@ ENQUEUED: Final = Shown(
     ("showRun", "showOutput", "deleteRun"),
 )
 OVERRIDES: Final = Body(
-    {JSON_TYPE: (TriggerAsked, {"Args": ["42"], "Environments": [{"name": "LEVEL", "value": "info"}]})}
+    {JSON_TYPE: (TriggerRequest, {"Args": ["42"], "Environments": [{"name": "LEVEL", "value": "info"}]})}
 )
 
 
@@ -162,7 +162,7 @@ async def trigger(surface: Surface, asked: Asked, arguments: RouteArguments) -> 
     body=Body(
         {
             JSON_TYPE: (
-                Annotated[Sequence[LineAsked], msgspec.Meta(min_length=1, max_length=MAX_BATCH)],
+                Annotated[Sequence[BatchItemRequest], msgspec.Meta(min_length=1, max_length=MAX_BATCH)],
                 [{"Name": "fibonacci", "Args": ["42"]}],
             ),
             NDJSON_TYPE: ({"type": "string", "format": "ndjson"}, '{"Name":"fibonacci"}\n{"Name":"fibonacci"}\n'),

@@ -1,0 +1,141 @@
+"""The table of a job's fields covers the structs, and everything derived from it handles every field."""
+
+import json
+
+import msgspec
+import pytest
+
+from slimjobs.core.backups.document import document, head_of, read, read_head
+from slimjobs.core.configuration.definitions import read_definition
+from slimjobs.core.configuration.job_fields import (
+    DEFINITION_FIELDS,
+    JOB_FIELDS,
+    OVERRIDE_FIELDS,
+    OVERRIDE_KEYS,
+    read_overrides,
+)
+from slimjobs.core.configuration.json_tree import JsonLocation
+from slimjobs.core.configuration.readers import JsonObject
+from slimjobs.core.configuration.relaxed_json import RelaxedDocument
+from slimjobs.core.configuration.rendering import render_definition, render_overrides
+from slimjobs.core.configuration.strict_json import BodyDocument, parse_body
+from slimjobs.eventlog.events.definitions import Definition, Overrides
+from slimjobs.eventlog.events.levels import FIRST_LEVEL, addition_of
+from slimjobs.eventlog.events.schedules import Plan, ScheduleId
+from slimjobs.projections.backups import BackedSchedule, Backup
+from slimjobs.projections.effective import effective
+
+# For each field a value in canonical form that is not its default.
+SAMPLES = {
+    "Image": "a:1",
+    "ImagesWhitelist": ["a:*"],
+    "Command": ["run"],
+    "Args": ["confidential"],
+    "Resources": {"Requests": {"cpu": "100m"}, "Limits": {"cpu": "1"}},
+    "DependsOn": ["db"],
+    "Environments": [
+        {"name": "A", "value": "confidential"},
+        {"name": "B", "valueFrom": {"secretKeyRef": {"key": "k", "name": "confidential"}}},
+    ],
+    "BackoffLimit": 0,
+    "Visibility": "Public",
+    "NumberParallelJob": 2,
+    "TtlSecondsAfterFinished": 0,
+    "RestartPolicy": "OnFailure",
+    "MaxQueuedJobs": 3,
+    "ActiveDeadlineSeconds": 4,
+    "ImagePullDeadlineSeconds": 5,
+    "AllowReferenceOverrides": True,
+    "PodTemplate": {"spec": {"serviceAccountName": "confidential"}},
+    "AllowedOverrides": ["Args"],
+    "KeepFailedOutputBytes": 0,
+}
+
+
+def samples(fields):
+    return {field.key: SAMPLES[field.key] for field in fields}
+
+
+def as_json(rendered):
+    return json.loads(msgspec.json.encode(rendered))
+
+
+def full_definition():
+    parsed = RelaxedDocument(json.dumps(samples(DEFINITION_FIELDS)))
+    definition = read_definition(parsed.root)
+    assert parsed.problems == []
+    return definition
+
+
+def from_body(text):
+    """The overrides in this request body; None if it is invalid."""
+    body = BodyDocument()
+    overrides = read_overrides(JsonObject(JsonLocation(body, parse_body(text.encode())), OVERRIDE_KEYS))
+    return None if body.errors else overrides
+
+
+def from_configuration(text):
+    """The overrides in this part of a configuration; None if it is invalid."""
+    parsed = RelaxedDocument(text)
+    overrides = read_overrides(JsonObject(parsed.root, OVERRIDE_KEYS))
+    return None if parsed.problems else overrides
+
+
+def test_table_has_every_struct_field_once():
+    assert sorted(field.name for field in JOB_FIELDS) == sorted(
+        {*Definition.__struct_fields__, *Overrides.__struct_fields__}
+    )
+
+
+def test_keys_match_the_names_in_events_and_responses():
+    assert [field.key for field in JOB_FIELDS] == [field.name.title().replace("_", "") for field in JOB_FIELDS]
+
+
+def test_definition_round_trips():
+    definition = full_definition()
+    assert as_json(render_definition(definition, internal=True)) == samples(DEFINITION_FIELDS)
+    assert all(getattr(definition, name) != getattr(Definition(), name) for name in Definition.__struct_fields__)
+
+
+def test_definition_is_redacted_for_external_callers():
+    hidden = {"Args": [], "PodTemplate": None, "Environments": [{"name": "A"}, {"name": "B"}]}
+    rendered = as_json(render_definition(full_definition(), internal=False))
+    assert rendered == samples(DEFINITION_FIELDS) | hidden
+    assert "confidential" not in json.dumps(rendered)
+
+
+@pytest.mark.parametrize("field", OVERRIDE_FIELDS, ids=lambda field: field.key)
+def test_override_is_read_merged_and_backed_up(field):
+    text = json.dumps(samples([field]))
+    overrides = from_body(text)
+    assert overrides == from_configuration(text)
+    assert as_json(render_overrides(overrides, internal=True)) == samples([field])
+
+    changes = {field.name: getattr(overrides, field.name)} if field in DEFINITION_FIELDS else {}
+    assert effective(Definition(), overrides) == Definition(**changes)
+
+    backup = Backup(
+        "c1", 1, 2, (BackedSchedule(ScheduleId(b"schedule-1"), "job", Plan("@daily", "UTC", overrides), 3),)
+    )
+    head = read_head(document(head_of(backup)))
+    assert read(head) == backup
+    assert (head.format == FIRST_LEVEL) == (addition_of(Overrides, field.name) is None)
+
+
+DIVISOR = {"name": "A", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu", "divisor": 1}}}
+
+
+@pytest.mark.parametrize(
+    ("text", "valid_in_body"),
+    [
+        ('{"BackoffLimit": 1.0}', True),
+        ('{"BackoffLimit": 1e3}', True),
+        ('{"Resources": {"Limits": {"gpu": "1"}}}', True),
+        ('{"Resources": {"Requests": {"cpu": "2"}, "Limits": {"cpu": "1"}}}', True),
+        (json.dumps({"Args": [""] * 1001}), False),
+        (json.dumps({"Environments": [DIVISOR]}), False),
+    ],
+    ids=lambda value: str(value)[:50],
+)
+def test_bodies_and_configuration_differ(text, valid_in_body):
+    assert (from_body(text) is not None, from_configuration(text) is None) == (valid_in_body, valid_in_body)

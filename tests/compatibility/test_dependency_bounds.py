@@ -32,7 +32,7 @@ def imported_modules(file):
 
 
 def lower_bound(requirement):
-    return next((Version(each.version) for each in requirement.specifier if each.operator == ">="), None)
+    return next((Version(each.version) for each in requirement.specifier if each.operator in (">=", "==")), None)
 
 
 def uv(*arguments):

@@ -36,11 +36,11 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.http.framework import BODY_SECONDS
 from slimjobs.http.problems import KINDS
-from slimjobs.http.room import ROOM_BYTES
 from slimjobs.http.routes.parameters import MAX_UNKNOWN
 from slimjobs.http.routes.runs import SILENT_SECONDS
 from slimjobs.http.schemas.requests import MAX_BATCH
 from slimjobs.http.server import ConnectionLimits
+from slimjobs.http.server.budgets import ROOM_BYTES
 from slimjobs.http.surface import VIEWS_AT_ONCE, SurfaceSettings, surface_settings
 from slimjobs.projections.views import RunStatus
 from tests.http.client import Client, Response, exchange, running, until_closed

@@ -19,21 +19,21 @@ import trio
 import trio.testing
 from hypercorn.typing import ASGIFramework, ASGIReceiveCallable, ASGISendCallable, Scope
 
-from slimjobs.http.connection import HALF_CLOSED_SECONDS, IDLE_SECONDS, WRITE_SECONDS
-from slimjobs.http.room import STALLED_SECONDS, UNSENT_BYTES, UnsentAnswers
 from slimjobs.http.server import (
-    GRACE_SECONDS,
-    SPARED_SECONDS,
     AddressUnavailable,
     ConnectionLimits,
     listen,
     port_of,
     serve,
 )
+from slimjobs.http.server.budgets import STALLED_SECONDS, UNSENT_BYTES, ResponseBudget
+from slimjobs.http.server.client_stream import HALF_CLOSED_SECONDS, WRITE_SECONDS
+from slimjobs.http.server.listener import GRACE_SECONDS, SPARED_SECONDS
 from tests.http.client import Client, exchange, until_closed
 
 HELLO = b"hello"
 MANY = ConnectionLimits()
+IDLE_SECONDS = MANY.keep_alive_seconds
 PATIENCE_SECONDS = 300.0  # more than any limit that a test waits for; most tests take milliseconds
 
 
@@ -428,7 +428,7 @@ async def test_of_long_answers_the_one_that_nobody_takes_gives_way(clock: trio.a
 
 def test_who_goes_on_taking_its_answer_gets_all_of_it() -> None:
     cut: list[str] = []
-    unsent = UnsentAnswers(100, lambda: cut.append("somebody"))
+    unsent = ResponseBudget(100, lambda: cut.append("somebody"))
     slow, stalled, late = (partial(cut.append, name) for name in ("slow", "stalled", "late"))
     unsent.hold(slow, 90, 0.0)
     unsent.hold(stalled, 60, 0.1)

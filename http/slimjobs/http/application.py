@@ -22,11 +22,11 @@ from slimjobs.http.callers import Judge
 from slimjobs.http.framework import ASKED, BODY_SECONDS, DETAILS, Framework
 from slimjobs.http.meters import EXTERNAL_REQUESTS, LONG_BODIES, Meters
 from slimjobs.http.problems import plain_problem, too_large
-from slimjobs.http.room import ROOM_BYTES, Body, BodyRoom
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.declaration import Route
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import route_of
+from slimjobs.http.server.budgets import ROOM_BYTES, Body, BodyBudget
 from slimjobs.http.surface import Asked, Surface, SurfaceSettings
 from slimjobs.http.tracing import REQUEST_ID, trace_of
 
@@ -71,7 +71,7 @@ class Application:
             settings.user_header,
         )
         room = max(ROOM_BYTES, self._framework.longest_body)
-        self._inside, self._outside = surface.meters.bodies = BodyRoom(room), BodyRoom(room)
+        self._inside, self._outside = surface.meters.bodies = BodyBudget(room), BodyBudget(room)
         per_second = settings.external_requests_per_second
         self._rate = RateOfEach(per_second, max(1.0, per_second)) if per_second else None
 

@@ -11,18 +11,24 @@ UNUSED_BY_SERVER: Final = (
     "h2",
     "h2.events",
     "hypercorn.asyncio",
-    "hypercorn.config",
-    "hypercorn.trio",
+    "hypercorn.protocol.h2",
+    "hypercorn.protocol.ws_stream",
+    "hypercorn.trio.run",
     "http.server",
+    "logging.config",
     "multiprocessing.synchronize",
     "quart.testing",
     "quart_trio.testing",
     "socketserver",
+    "tomllib",
     "werkzeug.serving",
     "werkzeug.test",
     "wsgiref.simple_server",
 )
-"""What Quart and the Prometheus client import for templates and for their own servers and clients: 7 MiB."""
+"""Imported for templates, WebSockets, configuration files, and servers and clients that a node does not use: 7 MiB.
+
+HTTP/2 is loaded by its first connection.
+"""
 
 _FRAMEWORK: Final = frozenset({"flask", "hypercorn", "prometheus_client", "quart", "quart_trio", "werkzeug"})
 
@@ -42,11 +48,12 @@ class _Placeholder(ModuleType):
 
 
 def import_web_framework() -> None:
-    """Import Quart and the Prometheus client with placeholders for unused modules. Later imports get the real ones."""
+    """Import Quart, Hypercorn and the Prometheus client with placeholders. Later imports get the real modules."""
     hidden = [name for name in UNUSED_BY_SERVER if name not in sys.modules]
     before = {*sys.modules, *hidden}
     sys.modules.update({name: _Placeholder(name) for name in hidden})
     try:
+        import hypercorn.protocol  # noqa: F401
         import prometheus_client  # noqa: F401
         import quart_trio  # noqa: F401
     except Exception:  # noqa: BLE001 - another version needs one of them; the next import is then a usual one

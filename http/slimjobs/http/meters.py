@@ -8,14 +8,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.decide.refusals import NoRoom, QueueFull, Refusal, TooManyKeys
 from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.eventlog.histogram import Histogram, histogram
 from slimjobs.eventlog.storage.files import Volume
-from slimjobs.http.room import BodyRoom, UnsentAnswers
+
+if TYPE_CHECKING:
+    from slimjobs.http.server.budgets import BodyBudget, ResponseBudget
 
 BOUNDS_US: Final = (1_000, 2_500, 5_000, 10_000, 25_000, 100_000, 250_000, 1_000_000, 5_000_000, 30_000_000)
 METHODS: Final = frozenset({"GET", "HEAD", "POST", "DELETE", "OPTIONS"})
@@ -62,8 +64,8 @@ class Meters:
         self.durations: dict[str, Histogram] = {}
         self.refusals: Counter[str] = Counter()
         self.connections: Counter[str] = Counter()
-        self.bodies: tuple[BodyRoom, ...] = ()
-        self.unsent: UnsentAnswers | None = None
+        self.bodies: tuple[BodyBudget, ...] = ()
+        self.unsent: ResponseBudget | None = None
 
     def answered(self, route: str, method: str, status: int, seconds: float) -> None:
         """Count an answered request. A status of 0 means that its client left before."""

@@ -65,7 +65,9 @@ def surface_settings(settings: Settings, local_token: str | None = None) -> Surf
         max_batch_bytes=settings.max_batch_bytes,
         external_requests_per_second=settings.external_requests_per_second,
         default_time_zone=settings.job_default_time_zone,
-        connections=ConnectionLimits(settings.max_connections, settings.max_connections_per_address),
+        connections=ConnectionLimits(
+            settings.max_connections, settings.max_connections_per_address, settings.http_keep_alive_seconds
+        ),
         local_token=local_token,
         user_header=settings.trusted_proxy_user_header,
     )

@@ -10,7 +10,7 @@ import structlog.testing
 import trio.testing
 
 from slimjobs.eventlog.events.definitions import Definition, Visibility
-from slimjobs.http.http1 import HEAD_BYTES, HEAD_LINES
+from slimjobs.http.server.strict_h11 import HEAD_BYTES, HEAD_LINES
 from slimjobs.http.surface import SurfaceSettings
 from tests.http.client import Client, running
 from tests.http.conftest import LOOPBACK

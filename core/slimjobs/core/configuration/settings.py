@@ -130,6 +130,19 @@ class Settings:
         "address on which HTTP listens",
     )
     http_port: int = setting("SlimFaas__HttpPort", kinds.port(), "5000", "port for HTTP; 0: any free port")
+    http_tls_certificate: Path | None = setting(
+        "SlimFaas__HttpTlsCertificate",
+        kinds.optional(kinds.PATH),
+        "",
+        "PEM certificate chain; the HTTP port then serves only HTTPS, with HTTP/2; reloaded when it changes",
+    )
+    http_tls_key: Path | None = setting("SlimFaas__HttpTlsKey", kinds.optional(kinds.PATH), "", "its PEM key")
+    http_keep_alive_seconds: int = setting(
+        "SlimFaas__HttpKeepAliveSeconds",
+        kinds.whole(1, 86_400, unit="seconds"),
+        "75",
+        "idle time after which an HTTP connection is closed; must exceed that of a proxy in front",
+    )
     log_level: LogLevel = setting("SlimFaas__LogLevel", kinds.one_of(LogLevel), "info", "minimum level of log messages")
     log_format: LogFormat = setting(
         "SlimFaas__LogFormat",
@@ -435,6 +448,8 @@ def contradictions(settings: Settings) -> Iterator[str]:
     """Settings that are valid alone but not together."""
     if settings.jobs_configuration.strip() and settings.jobs_configuration_file is not None:
         yield "SlimFaas__JobsConfiguration and SlimFaas__JobsConfigurationFile are both set; set only one"
+    if (settings.http_tls_certificate is None) != (settings.http_tls_key is None):
+        yield "SlimFaas__HttpTlsCertificate and SlimFaas__HttpTlsKey belong together; set both or neither"
     tls: Sequence[Path | None] = (settings.tls_certificate, settings.tls_key, settings.tls_authority)
     if any(tls) and not all(tls):
         yield "SlimData__TlsCertificate, SlimData__TlsKey and SlimData__TlsAuthority belong together; set all or none"

@@ -45,7 +45,7 @@ from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.http.application import create_app
 from slimjobs.http.meters import Meters
-from slimjobs.http.server import listen, port_of, serve
+from slimjobs.http.server import ServerCertificate, listen, port_of, serve
 from slimjobs.http.surface import SurfaceSettings, surface_settings
 
 if TYPE_CHECKING:
@@ -94,6 +94,9 @@ async def run_node(
     start, and `DiskFailed` if it cannot go on.
     """
     sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
+    certificate = None
+    if settings.http_tls_certificate is not None and settings.http_tls_key is not None:
+        certificate = ServerCertificate(settings.http_tls_certificate, settings.http_tls_key)
     listeners = await listen(settings.http_host, settings.http_port)
     running = Running(_url(settings, port_of(listeners)), trio.Event(), trio.Event())
     peer_listeners = await listen_for_peers(settings) if is_one_of_several(settings) or pod is not None else []
@@ -134,7 +137,7 @@ async def run_node(
         volume = None if settings.max_bytes is None else opened.volume
         meters = Meters(for_machine.limits, opened.syncs, world.calls, settings.directory, volume, memory)
         app = create_app(node, surface, closing, meters, world.insiders)
-        await serve(app, listeners, surface.connections, closing, meters)
+        await serve(app, listeners, surface.connections, closing, meters, certificate)
         nursery.cancel_scope.cancel()
     running.ended.set()
 
@@ -175,7 +178,8 @@ async def _say_ready(node: Node, running: Running) -> None:
 
 def _url(settings: Settings, port: int) -> str:
     host = settings.http_host or "127.0.0.1"
-    return f"http://{f'[{host}]' if ':' in host else host}:{port}"
+    scheme = "http" if settings.http_tls_certificate is None else "https"
+    return f"{scheme}://{f'[{host}]' if ':' in host else host}:{port}"
 
 
 class World(NamedTuple):

@@ -28,7 +28,7 @@ from slimjobs.deploy.server.peering import PortUnavailable
 from slimjobs.deploy.server.process import failures_as_exit_codes, stop_on_signal
 from slimjobs.eventlog.storage.errors import DirectoryTaken, NewerFormat, StorageError
 from slimjobs.eventlog.transport.tls import TlsUnusable
-from slimjobs.http.server import AddressUnavailable
+from slimjobs.http.server import AddressUnavailable, CertificateUnusable
 from slimjobs.projections.fold import BrokenLog
 from slimjobs.projections.snapshot import UnreadableSnapshot
 
@@ -93,6 +93,7 @@ EXITS: Final[Mapping[type[BaseException], Exit]] = {
     AddressTaken: Exit.TAKEN,
     PortUnavailable: Exit.TAKEN,
     TlsUnusable: Exit.USAGE,
+    CertificateUnusable: Exit.USAGE,
     StateDiffers: Exit.DIFFERS,
     TooOld: Exit.USAGE,
     DirectoryUnusable: Exit.USAGE,

@@ -23,7 +23,6 @@ from slimjobs.http.keys import idempotency_key, key_problems, replayed
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import BatchItemRequest, Made, MadeOfBatch, TriggerRequest
 from slimjobs.http.problems import refused, run_location, unknown_outcome, unknown_outcomes
-from slimjobs.http.room import READ_AT_ONCE
 from slimjobs.http.routes.declaration import (
     ENQUEUE,
     JSON_TYPE,
@@ -41,6 +40,7 @@ from slimjobs.http.routes.parameters import (
     in_path,
 )
 from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, Batch, NamedTrigger, ParsedBody, read_batch, read_trigger
+from slimjobs.http.server.budgets import READ_AT_ONCE
 from slimjobs.http.surface import Asked, Surface, in_turn, mint
 from slimjobs.http.tracing import affordable, traced
 

@@ -5,13 +5,13 @@ from __future__ import annotations
 import trio
 from hypercorn.typing import ASGIReceiveEvent
 
-from slimjobs.http.room import READ_AT_ONCE, Body, BodyRoom
+from slimjobs.http.server.budgets import READ_AT_ONCE, Body, BodyBudget
 
 
 # Two dozen batches that were complete at the same time once kept a leader from sending heartbeats for so long that it
 # was deposed.
 async def test_of_long_bodies_that_are_whole_at_once_one_is_read_and_then_all_others_have_their_turn() -> None:
-    room, happened = BodyRoom(10 * READ_AT_ONCE), list[str]()
+    room, happened = BodyBudget(10 * READ_AT_ONCE), list[str]()
 
     async def rest() -> ASGIReceiveEvent:
         return {"type": "http.request", "body": b" " * READ_AT_ONCE, "more_body": False}

@@ -18,7 +18,7 @@ UNSENT_BYTES: Final = 8 * 1024 * 1024
 STALLED_SECONDS: Final = 5.0  # a client that takes 64 KiB within this time is still reading
 
 
-class BodyRoom:
+class BodyBudget:
     """Room for bodies. A request takes it as its body grows, and gives it back after the answer.
 
     Complete bodies are parsed in turn.
@@ -64,7 +64,7 @@ class Body:
     nobody reads the body, and it is dropped.
     """
 
-    def __init__(self, receive: ASGIReceiveCallable, room: BodyRoom | None) -> None:
+    def __init__(self, receive: ASGIReceiveCallable, room: BodyBudget | None) -> None:
         self._receive = receive
         self._room = room
         self._size = 0
@@ -94,7 +94,7 @@ class Body:
             self._room.give_back(self._taken)
 
 
-class UnsentAnswers:
+class ResponseBudget:
     """Long answers being sent. `taken` is how many of their bytes clients have not read yet.
 
     Above `size`, the client that has read nothing for longest is cut off if it has stalled; above twice `size`, in any

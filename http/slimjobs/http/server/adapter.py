@@ -1,0 +1,280 @@
+"""Runs Hypercorn's HTTP/1 protocol on a `ClientStream`, and the application on each request of either protocol.
+
+Hypercorn's own `TCPServer` writes under a shield without a time limit, and drops a request when its client half-closes.
+So its protocol classes are driven from here. They are not public API: pyproject.toml pins the version, and
+tests/http/test_hypercorn_internals.py lists what is relied on.
+
+An idle HTTP/1 connection has no Hypercorn objects. Each request gets a new `H11Protocol`, and runs in the connection's
+task: the body is read from the socket only when the application asks for it.
+"""
+
+from __future__ import annotations
+
+import sys
+from abc import ABC, abstractmethod
+from collections.abc import Awaitable, Callable
+from typing import Final, NamedTuple
+
+import h11
+import structlog
+import trio
+from hypercorn.app_wrappers import ASGIWrapper
+from hypercorn.config import Config
+from hypercorn.events import Event, RawData, Updated
+from hypercorn.protocol.h11 import H11Protocol
+from hypercorn.trio.task_group import TaskGroup
+from hypercorn.trio.worker_context import WorkerContext
+from hypercorn.typing import (
+    AppWrapper,
+    ASGIFramework,
+    ASGIReceiveEvent,
+    ASGISendEvent,
+    ConnectionState,
+    HTTPResponseStartEvent,
+    Scope,
+)
+
+from slimjobs.core.orchestrators.ports import OutputMissing
+from slimjobs.http.server.budgets import ResponseBudget
+from slimjobs.http.server.client_stream import WRITE_BYTES, ClientStream
+from slimjobs.http.server.strict_h11 import HEAD_BYTES, StrictParser, closing_response, head_length
+
+HEAD_SECONDS: Final = 75.0  # from the first byte of a head to its last, however long the keep-alive timeout is
+CHUNKED_BYTES: Final = 1024  # of a chunked body are parsed before other tasks run: 170 chunks at most
+SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS"})
+
+CONFIG: Final = Config.from_mapping(
+    errorlog=None,
+    include_server_header=False,
+    keep_alive_max_requests=sys.maxsize,
+    h2_max_concurrent_streams=100,
+    h2_max_header_list_size=HEAD_BYTES,
+)
+WORKER: Final = WorkerContext(max_requests=None)
+
+log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
+
+
+class ServerContext(NamedTuple):
+    """What all connections share. Each HTTP/2 stream but a connection's first takes one of the `extra_streams`."""
+
+    app: ASGIFramework
+    responses: ResponseBudget
+    extra_streams: trio.Semaphore
+
+
+class AsgiRequest(TaskGroup, ABC):
+    """One request, between Hypercorn and the application.
+
+    Hypercorn takes it for the task group that starts the application. In place of Hypercorn's queue, which blocks for
+    ever once the application stops reading, the body collects here until `receive` takes it.
+    """
+
+    def __init__(self, context: ServerContext, client: ClientStream) -> None:
+        super().__init__()
+        self._context, self._client = context, client
+        self._cancel_scope = trio.CancelScope()
+        self._body = bytearray()
+        self._is_reading = self._has_whole_body = self._body_delivered = self._is_disconnected = False
+        self._is_last_part = self.is_responding = self.is_complete = False
+
+    async def spawn_app(
+        self, app: AppWrapper, config: Config, scope: Scope, send: Callable[[ASGISendEvent | None], Awaitable[None]]
+    ) -> Callable[[ASGIReceiveEvent], Awaitable[None]]:
+        """Hypercorn has parsed the head. Returns the function to which it passes the body."""
+        assert scope["type"] == "http"
+        self._scope, self._send = scope, send
+        self._client.add_request(self)
+        return self._put
+
+    @property
+    def is_safe_to_drop(self) -> bool:
+        """True for methods that only read, and for a POST whose handler still waits for the body."""
+        waits_for_body = self._is_reading and not self._has_whole_body and not self.is_responding
+        return self._scope["method"] in SAFE_METHODS or (self._scope["method"] == "POST" and waits_for_body)
+
+    async def run_app(self) -> None:
+        """Run the application and log its errors. `is_complete` then tells whether the response was sent whole."""
+        try:
+            with self._cancel_scope:
+                if not self._is_disconnected:
+                    await self._context.app(self._scope, self.receive, self.send)
+        except* OutputMissing as group:
+            error: BaseException = group
+            while isinstance(error, BaseExceptionGroup):
+                error = error.exceptions[0]
+            log.info("an output was cut off", path=self._scope["path"], reason=str(error))
+        except* Exception:
+            log.exception("a request failed", path=self._scope["path"])
+        finally:
+            self._context.responses.let_go(self._cut_off)
+            del self._send  # breaks a reference cycle
+
+    async def receive(self) -> ASGIReceiveEvent:
+        """The body that has arrived since the last call. After all of it, waits for the client to disconnect."""
+        self._is_reading = True
+        while not self._is_disconnected:
+            if self._body or self._has_whole_body != self._body_delivered:
+                body, self._body_delivered = bytes(self._body), self._has_whole_body
+                self._body.clear()
+                return {"type": "http.request", "body": body, "more_body": not self._has_whole_body}
+            await self._wait_for_input()
+        return {"type": "http.disconnect"}
+
+    async def send(self, event: ASGISendEvent) -> None:
+        """Send a part of the response, and wait until the client has accepted it."""
+        if self._is_disconnected:
+            self._cancel_scope.cancel()
+            await trio.lowlevel.checkpoint()
+        elif event["type"] == "http.response.start":
+            await self._start_response(event)
+            self.is_responding = True
+        elif event["type"] == "http.response.body":
+            body, responses = event["body"], self._context.responses
+            for start in range(0, len(body) or 1, WRITE_BYTES):
+                if len(body) > WRITE_BYTES:
+                    responses.hold(self._cut_off, len(body) - start, trio.current_time())
+                self._is_last_part = not event["more_body"] and start + WRITE_BYTES >= len(body)
+                part = body[start : start + WRITE_BYTES]
+                await self._send({"type": "http.response.body", "body": part, "more_body": not self._is_last_part})
+                await self._flush()
+                await trio.lowlevel.checkpoint_if_cancelled()
+            responses.let_go(self._cut_off)
+            self.is_complete = self._is_last_part
+
+    # Hypercorn also reports a disconnect after the last part. Quart would then cancel the task that writes it.
+    async def _put(self, event: ASGIReceiveEvent) -> None:
+        if event["type"] == "http.request":
+            self._body += event["body"]
+            self._has_whole_body = not event["more_body"]
+        elif not self._is_last_part:
+            self._is_disconnected = True
+
+    def _cut_off(self) -> None:
+        log.info("cut off a response that its client does not read, to free memory", address=self._client.peer[0])
+        self._cancel_scope.cancel()
+
+    async def _start_response(self, event: HTTPResponseStartEvent) -> None:
+        await self._send(event)
+
+    @abstractmethod
+    async def _wait_for_input(self) -> None:
+        """Wait until `_put` may have been called."""
+
+    @abstractmethod
+    async def _flush(self) -> None:
+        """Wait until everything that Hypercorn was given is written, or cancel the request."""
+
+
+async def serve_http1(context: ServerContext, client: ClientStream) -> None:
+    """Serve one request after another, until the connection is to be closed."""
+    while not client.closing.is_set():
+        try:
+            while not (length := head_length(client.buffer)):
+                if client.buffer:
+                    client.scope.deadline = min(client.scope.deadline, trio.current_time() + HEAD_SECONDS)
+                if not await client.fill():
+                    return
+        except h11.RemoteProtocolError as error:
+            log.info("received an invalid request", status=error.error_status_hint, address=client.peer[0])
+            await client.write(closing_response(error.error_status_hint))
+            return
+        await trio.lowlevel.checkpoint_if_cancelled()  # an evicted client could not be told the outcome
+        if not await _Http1Request(context, client).serve(length):
+            return
+
+
+class _Http1Protocol(H11Protocol):
+    error_status = 0
+
+    async def _send_error_response(self, status_code: int) -> None:
+        self.error_status = status_code
+
+
+class _Http1Request(AsgiRequest):
+    def __init__(self, context: ServerContext, client: ClientStream) -> None:
+        super().__init__(context, client)
+        self._protocol = _Http1Protocol(
+            ASGIWrapper(context.app),
+            CONFIG,
+            WORKER,
+            self,
+            ConnectionState({}),
+            client.is_secure,
+            client.peer,
+            client.local,
+            self._on_event,
+        )
+        self._parser = self._protocol.connection = StrictParser()
+        self._output: list[bytes] = []
+        self._keeps_alive = False
+
+    async def serve(self, head_bytes: int) -> bool:
+        """Serve the request whose head is in the client's buffer. Returns whether another may follow."""
+        client, protocol = self._client, self._protocol
+        try:
+            await protocol.handle(RawData(client.take(head_bytes)))
+            if client.requests:
+                await self._flush()  # 100 Continue
+                if client.buffer and not self._has_whole_body:
+                    await self._parse_body()  # so that the connection survives a response that ignores a short body
+                await self.run_app()
+            if self.is_complete and self._scope["http_version"] == "1.0":
+                client.reset_on_close(False)
+            if protocol.error_status and not self.is_responding:
+                log.info("received an invalid request", status=protocol.error_status, address=client.peer[0])
+                await client.write(closing_response(protocol.error_status))
+            elif not (self.is_responding or self._is_disconnected):
+                await client.write(closing_response(500, "Internal error; the log of this node has the cause."))
+            elif not self.is_complete and self._scope["http_version"] == "1.0":
+                client.abort()
+            return self.is_complete and self._keeps_alive
+        finally:
+            if client.requests:
+                client.remove_request(self)
+            del self._protocol  # breaks a reference cycle
+
+    async def _on_event(self, event: Event) -> None:
+        if isinstance(event, RawData):
+            self._output.append(event.data)
+        elif isinstance(event, Updated):
+            self._keeps_alive = event.idle
+
+    async def _wait_for_input(self) -> None:
+        if self._has_whole_body:
+            await self._client.wait_disconnected()
+            self._is_disconnected = True
+            return
+        if self._client.buffer:
+            await trio.lowlevel.checkpoint()
+        else:
+            await self._client.fill()
+        await self._parse_body()
+
+    # Hypercorn gets only this request's bytes. From an empty buffer it gets b"", which means the end of the input.
+    async def _parse_body(self) -> None:
+        left = self._parser.body_length
+        data = self._client.take(CHUNKED_BYTES if left is None else left)
+        if left is not None:
+            self._parser.body_length = left - len(data)
+        await self._protocol.handle(RawData(data))
+        self._is_disconnected = bool(self._protocol.error_status)
+
+    # No request may follow a chunked one, since proxies disagree on where it ends; nor a streamed response, since it
+    # would hide that the client has left. In HTTP/1.0 closing ends a stream, so only a reset marks it as incomplete.
+    async def _start_response(self, event: HTTPResponseStartEvent) -> None:
+        headers = list(event["headers"])
+        is_stream = event["status"] not in (204, 304) and all(name.lower() != b"content-length" for name, _ in headers)
+        if is_stream or self._parser.body_length is None or not self._has_whole_body or self._client.closing.is_set():
+            self._client.closing.set()
+            headers.append((b"connection", b"close"))
+        await self._send({**event, "headers": headers})
+        if is_stream:  # its first part may take long; other heads are written together with their body
+            self._client.reset_on_close(self._scope["http_version"] == "1.0")
+            await self._flush()
+
+    async def _flush(self) -> None:
+        data = b"".join(self._output)
+        self._output.clear()
+        if data:
+            await self._client.write(data)

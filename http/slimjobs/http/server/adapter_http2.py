@@ -1,0 +1,199 @@
+"""Runs Hypercorn's HTTP/2 protocol on a `ClientStream`. Imported with the first HTTP/2 connection, to save memory.
+
+It adds what Hypercorn 0.18 lacks: backpressure on responses, a reset for one that fails midway, and limits on streams,
+resets and header blocks. See `adapter` about the use of its internals.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from typing import Final
+
+import h2.events
+import trio
+from h2.connection import H2Connection
+from h2.errors import ErrorCodes
+from h2.exceptions import ProtocolError
+from hypercorn.app_wrappers import ASGIWrapper
+from hypercorn.events import Closed, Event, RawData
+from hypercorn.protocol.h2 import H2Protocol
+from hypercorn.trio.task_group import TaskGroup
+from hypercorn.typing import ASGIReceiveEvent, ConnectionState
+
+from slimjobs.http.server.adapter import CONFIG, WORKER, AsgiRequest, ServerContext
+from slimjobs.http.server.client_stream import READ_BYTES, WRITE_SECONDS, ClientStream
+from slimjobs.http.server.strict_h11 import HEAD_BYTES
+
+RESETS: Final = 200  # streams that may be reset or refused in a row; each complete response allows one more
+PARSED_BYTES: Final = 4096  # are parsed before other tasks run
+UNPARSED_BYTES: Final = 2 * READ_BYTES  # h2 would collect 1 MiB of CONTINUATION frames before it checks their size
+GOAWAY_SECONDS: Final = 0.25
+
+_REQUEST_LINE: Final = re.compile(rb"(?!(?i:CONNECT) )[A-Za-z-]+ [/*][!-~]*")
+
+
+class _BoundedH2Connection(H2Connection):
+    DEFAULT_MAX_HEADER_LIST_SIZE = HEAD_BYTES  # h2 enforces this one, whatever Hypercorn announces
+    MAX_CLOSED_STREAMS = RESETS  # by default it remembers 65,536, in several MiB
+
+
+class Http2Connection(H2Protocol):
+    """One task reads frames, Hypercorn's `send_task` writes response bodies, and each request has its own task."""
+
+    def __init__(self, context: ServerContext, client: ClientStream) -> None:
+        self._tasks = TaskGroup()
+        super().__init__(
+            ASGIWrapper(context.app),
+            CONFIG,
+            WORKER,
+            self._tasks,
+            ConnectionState({}),
+            True,
+            client.peer,
+            client.local,
+            self._on_event,
+        )
+        settings = self.connection.local_settings
+        self.connection = _BoundedH2Connection(self.connection.config)
+        self.connection.local_settings = settings
+        self._server, self._client = context, client
+        self._requests: dict[int, _Http2Request] = {}
+        self._write_lock = trio.StrictFIFOLock()
+        self._resets_left = RESETS
+        self._unparsed = 0
+
+    async def serve(self) -> None:
+        """Serve until the connection ends, for whatever reason; then send GOAWAY and close the socket."""
+        client, code = self._client, ErrorCodes.NO_ERROR
+        async with self._tasks:
+            try:
+                await self.initiate()
+                while client.buffer or await client.fill():
+                    data = client.take(PARSED_BYTES)
+                    self._unparsed += len(data)
+                    await self.handle(RawData(data))
+                    if self._resets_left < 0 or self._unparsed > UNPARSED_BYTES:
+                        code = ErrorCodes.ENHANCE_YOUR_CALM
+                        break
+                    await trio.lowlevel.checkpoint()
+            finally:
+                client.abort()
+                with trio.move_on_after(GOAWAY_SECONDS, shield=True):
+                    async with self._write_lock:
+                        if not self.closed:
+                            self.connection.close_connection(code)
+                            await client.write(self.connection.data_to_send())
+                        await client.linger()
+                client.socket.close()  # wakes shielded writers
+
+    # Shielded: cancelling one request must not leave half a frame. `serve` ends the write by closing the socket.
+    async def _on_event(self, event: Event) -> None:
+        if isinstance(event, RawData):
+            with trio.CancelScope(shield=True):
+                async with self._write_lock:
+                    await self._client.write(event.data)
+        elif isinstance(event, Closed):
+            self.closed = True
+            self._client.abort()
+
+    async def _handle_events(self, events: list[h2.events.Event]) -> None:
+        for event in events:
+            self._unparsed = 0
+            if isinstance(event, h2.events.RequestReceived):
+                await self._accept(event)
+            elif isinstance(event, h2.events.DataReceived) and event.stream_id not in self.streams:
+                self.connection.acknowledge_received_data(event.flow_controlled_length, event.stream_id)
+            elif not isinstance(event, h2.events.PriorityUpdated):  # deprecated (RFC 9113 §5.3), and costly to follow
+                self._resets_left -= isinstance(event, h2.events.StreamReset)
+                await super()._handle_events([event])
+        await self._flush()
+
+    # A request counts until its task has ended, also if the client has reset its stream (CVE-2023-44487).
+    async def _accept(self, event: h2.events.RequestReceived) -> None:
+        headers = dict(event.headers)
+        lengths = [value for name, value in event.headers if name == b"content-length"]
+        line = headers[b":method"] + b" " + headers.get(b":path", b"")
+        is_extra = bool(self._requests)
+        if not _REQUEST_LINE.fullmatch(line) or (lengths and not b",".join(lengths).isdigit()):
+            self._reset(event.stream_id, ErrorCodes.PROTOCOL_ERROR)
+        elif (
+            self._client.closing.is_set()
+            or self._client.scope.cancel_called
+            or len(self._requests) >= CONFIG.h2_max_concurrent_streams
+            or (is_extra and not self._server.extra_streams.value)
+        ):
+            self._reset(event.stream_id, ErrorCodes.REFUSED_STREAM)
+        else:
+            if is_extra:
+                self._server.extra_streams.acquire_nowait()
+            request = _Http2Request(self._server, self._client, self, event.stream_id)
+            self.task_group = self._requests[event.stream_id] = request
+            await self._create_stream(event)
+            self._tasks.spawn(self._run, request, event.stream_id)
+
+    async def _run(self, request: _Http2Request, stream_id: int) -> None:
+        try:
+            await request.run_app()
+        finally:
+            del self._requests[stream_id]
+            self._client.remove_request(request)
+            if self._requests:
+                self._server.extra_streams.release()
+        request.release()
+        if request.is_complete:
+            self._resets_left = min(RESETS, self._resets_left + 1)
+        elif (buffer := self.stream_buffers.get(stream_id)) is not None:
+            self._reset(stream_id, ErrorCodes.INTERNAL_ERROR)
+            await buffer.close()
+            await self._close_stream(stream_id)
+            await self._window_updated(stream_id)  # `send_task` then finds the stream closed, and forgets it
+            await self._flush()
+        if self._client.closing.is_set():
+            self._client.close_when_idle()
+
+    def _reset(self, stream_id: int, code: ErrorCodes) -> None:
+        with suppress(ProtocolError):  # the client has reset it already
+            self.connection.reset_stream(stream_id, code)
+            self._resets_left -= 1
+
+    async def _send_data(self, stream_id: int) -> None:
+        await super()._send_data(stream_id)
+        if (request := self._requests.get(stream_id)) is not None:
+            request.changed.unpark_all()
+
+
+class _Http2Request(AsgiRequest):
+    def __init__(self, context: ServerContext, client: ClientStream, protocol: H2Protocol, stream_id: int) -> None:
+        super().__init__(context, client)
+        self._buffers, self._stream_id = protocol.stream_buffers, stream_id
+        self.changed = trio.lowlevel.ParkingLot()
+
+    def release(self) -> None:
+        """The application has ended: the connection must not wait for it to read."""
+        self._is_disconnected = True
+        self.changed.unpark_all()
+
+    async def receive(self) -> ASGIReceiveEvent:
+        """See `AsgiRequest`."""
+        event = await super().receive()
+        self.changed.unpark_all()
+        return event
+
+    # Hypercorn returns flow-control credit as soon as this returns, so waiting here is what bounds the body in memory.
+    async def _put(self, event: ASGIReceiveEvent) -> None:
+        await super()._put(event)
+        self.changed.unpark_all()
+        while event["type"] == "http.request" and len(self._body) > READ_BYTES and not self._is_disconnected:
+            await self.changed.park()
+
+    async def _wait_for_input(self) -> None:
+        await self.changed.park()
+
+    async def _flush(self) -> None:
+        self._cancel_scope.relative_deadline = WRITE_SECONDS
+        while (buffer := self._buffers.get(self._stream_id)) is not None and (buffer.buffer or buffer.complete):
+            if self._is_disconnected:
+                self._cancel_scope.cancel()
+            await self.changed.park()
+        self._cancel_scope.relative_deadline = float("inf")

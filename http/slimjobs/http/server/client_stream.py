@@ -1,0 +1,166 @@
+"""A client's socket, plain or TLS, with a time limit on every wait and the state by which the listener evicts it.
+
+One cancel scope covers the connection. Its deadline runs while no request is in progress, so it bounds the handshake,
+idle time and the arrival of a request's head. Writes have their own timeout; that of a body belongs to the application.
+"""
+
+from __future__ import annotations
+
+import math
+import socket
+import ssl
+import struct
+from contextlib import suppress
+from typing import Final, Protocol
+
+import trio
+
+from slimjobs.core.orchestrators.addresses import host_of
+
+READ_BYTES: Final = 16 * 1024  # the most input of a connection that is buffered here; the rest waits in the kernel
+WRITE_BYTES: Final = 16 * 1024  # responses are sent in parts of this size, so a stalled one holds only one copied part
+WRITE_SECONDS: Final = 20.0  # for each part
+HANDSHAKE_SECONDS: Final = 10.0
+LINGER_SECONDS: Final = 1.0
+HALF_CLOSED_SECONDS: Final = 6.0  # for a response after the client closed its sending side; the node takes at most 5
+
+
+class RequestProgress(Protocol):
+    """What eviction needs to know about a request."""
+
+    @property
+    def is_safe_to_drop(self) -> bool:
+        """Whether nothing half done is lost if the request ends now."""
+
+    @property
+    def is_responding(self) -> bool:
+        """Whether the response has begun."""
+
+
+class ClientStream:
+    """An accepted connection. `buffer` has the bytes that were received and not parsed yet."""
+
+    def __init__(self, stream: trio.SocketStream, keep_alive_seconds: float) -> None:
+        self.peer: tuple[str, int] = stream.socket.getpeername()[:2]
+        self.local: tuple[str, int] = stream.socket.getsockname()[:2]
+        self.host = host_of(self.peer[0])
+        self.socket = stream.socket
+        self.buffer = bytearray()
+        self.requests: list[RequestProgress] = []
+        self.unchanged_since = trio.current_time()
+        self.scope = trio.CancelScope(deadline=self.unchanged_since + keep_alive_seconds)
+        self.closing = trio.Event()
+        """Set when no further request will be accepted."""
+        self._stream: trio.SocketStream | trio.SSLStream[trio.SocketStream] = stream
+        self._keep_alive_seconds = keep_alive_seconds
+
+    @property
+    def is_secure(self) -> bool:
+        """Whether it uses TLS."""
+        return isinstance(self._stream, trio.SSLStream)
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether it is waiting for a request. `unchanged_since` is when the last one began or ended."""
+        return not self.requests
+
+    @property
+    def is_evictable(self) -> bool:
+        """Whether nothing half done is lost if the connection ends now."""
+        return all(each.is_safe_to_drop for each in self.requests) and not self.scope.cancel_called
+
+    @property
+    def is_responding(self) -> bool:
+        """Whether the client has received a part of a response, but not all of it."""
+        return any(each.is_responding for each in self.requests)
+
+    def add_request(self, request: RequestProgress) -> None:
+        """Register a request whose head has arrived, and stop the idle timeout."""
+        self.requests.append(request)
+        self.unchanged_since, self.scope.deadline = trio.current_time(), math.inf
+
+    def remove_request(self, request: RequestProgress) -> None:
+        """Forget a request. After the last one the idle timeout starts again."""
+        self.requests.remove(request)
+        self.unchanged_since = trio.current_time()
+        if self.is_idle:
+            self.scope.deadline = self.unchanged_since + self._keep_alive_seconds
+
+    def close_when_idle(self) -> None:
+        """End the connection now if it is idle, otherwise after its responses."""
+        self.closing.set()
+        if self.is_idle:
+            self.abort()
+
+    def abort(self) -> None:
+        """End the connection now, whatever it is doing."""
+        self.scope.cancel()
+
+    def reset_on_close(self, enabled: bool) -> None:
+        """Make closing the socket reset the connection, which a client cannot take for the end of a response."""
+        self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", enabled, 0))
+
+    async def start_tls(self, context: ssl.SSLContext) -> str | None:
+        """Complete the handshake and return the protocol that ALPN chose. Raises `trio.BrokenResourceError`."""
+        assert isinstance(self._stream, trio.SocketStream)
+        self._stream = trio.SSLStream(self._stream, context, server_side=True, https_compatible=True)
+        with trio.move_on_after(HANDSHAKE_SECONDS):
+            await self._stream.do_handshake()
+            protocol: str | None = self._stream.selected_alpn_protocol()
+            return protocol
+        raise trio.BrokenResourceError("timed out")
+
+    async def fill(self) -> bool:
+        """Wait for more bytes in `buffer`. False once the client has closed."""
+        try:
+            received = await self._stream.receive_some(READ_BYTES - len(self.buffer))
+        except trio.BrokenResourceError:
+            return False
+        self.buffer += received
+        await trio.lowlevel.checkpoint_if_cancelled()  # if it was evicted meanwhile, act on nothing that arrived
+        return bool(received)
+
+    def take(self, most: int) -> bytes:
+        """Remove up to this many bytes from `buffer`."""
+        taken = bytes(self.buffer[:most])
+        del self.buffer[:most]
+        return taken
+
+    async def wait_disconnected(self) -> None:
+        """Wait until an HTTP/1 client has gone.
+
+        A client that only closed its sending side looks the same, so it gets time for its response. Pipelined requests
+        are kept. Once no further request is accepted they are dropped, since the end of the input may be behind them.
+        """
+        while True:
+            if len(self.buffer) >= READ_BYTES:
+                await self.closing.wait()
+                self.buffer.clear()
+            if not await self.fill():
+                break
+        if not self.closing.is_set():
+            await trio.sleep(HALF_CLOSED_SECONDS)
+
+    async def write(self, data: bytes) -> None:
+        """Send these bytes. If that fails, times out or is cancelled, the connection ends: nothing can follow."""
+        is_sent = False
+        try:
+            with trio.move_on_after(WRITE_SECONDS), suppress(trio.BrokenResourceError, trio.ClosedResourceError):
+                await self._stream.send_all(data)
+                is_sent = True
+        finally:
+            if not is_sent:
+                self.abort()
+
+    async def linger(self) -> None:
+        """Close the sending side, then read for a moment until the client has closed too.
+
+        Closing a socket with unread input resets it, and the client may lose the last response (RFC 9112 §9.6).
+        """
+        with trio.move_on_after(LINGER_SECONDS), suppress(OSError):
+            if isinstance(self._stream, trio.SSLStream):
+                with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
+                    await self._stream.unwrap()  # sends close_notify
+            self.socket.shutdown(socket.SHUT_WR)
+            while await self.socket.recv(READ_BYTES):
+                pass

@@ -1,0 +1,227 @@
+"""The accept loop: limits, evicts and shuts down connections, and contains their failures.
+
+Hypercorn's own (`hypercorn.trio.serve`) has no connection limit, and an error in one connection ends all of them.
+"""
+
+from __future__ import annotations
+
+import errno
+import socket
+from collections.abc import Callable, Sequence
+from typing import Final
+
+import msgspec
+import structlog
+import trio
+from hypercorn.typing import ASGIFramework
+
+from slimjobs.eventlog.transport import sockets
+from slimjobs.http.meters import CONNECTIONS, CONNECTIONS_PER_ADDRESS, LONG_ANSWERS, Meters
+from slimjobs.http.server.adapter import ServerContext, serve_http1
+from slimjobs.http.server.budgets import UNSENT_BYTES, ResponseBudget
+from slimjobs.http.server.client_stream import ClientStream
+from slimjobs.http.server.strict_h11 import closing_response
+from slimjobs.http.server.tls import ServerCertificate
+
+BACKLOG: Final = 1024
+GRACE_SECONDS: Final = 2.0  # the whole node has five, and its jobs need two of them
+REFUSALS_AT_ONCE: Final = 64  # connections above a limit that get a 503; others are closed without a response
+SPARED_SECONDS: Final = 1.0  # a connection that was active this recently is not evicted for another of its host
+TLS_HANDSHAKE: Final = b"\x16"  # the first byte of every TLS connection
+OUT_OF_FILES_SECONDS: Final = 0.1
+OUT_OF_FILES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS})
+
+log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
+
+
+class AddressUnavailable(Exception):
+    """The server cannot listen on an address. The message is for the operator who configured it."""
+
+    def __init__(self, host: str | None, port: int, reason: str) -> None:
+        super().__init__(
+            f"cannot listen on {host or '*'} port {port}: {reason} (SlimFaas__HttpHost, SlimFaas__HttpPort)"
+        )
+        self.host = host
+        self.port = port
+
+
+class ConnectionLimits(msgspec.Struct, frozen=True):
+    """How many connections may be open at once, and for how long without a request."""
+
+    total: int = 1000
+    per_address: int = 200
+    keep_alive_seconds: float = 75.0
+
+
+async def listen(host: str | None, port: int) -> list[trio.SocketListener]:
+    """Listeners for clients, as `sockets.listen` makes them. Raises `AddressUnavailable`."""
+    try:
+        return await sockets.listen(host, port, BACKLOG)
+    except OSError as error:
+        raise AddressUnavailable(host, port, error.strerror or str(error)) from error
+
+
+def port_of(listeners: Sequence[trio.SocketListener]) -> int:
+    """The port of the listeners."""
+    port: int = listeners[0].socket.getsockname()[1]
+    return port
+
+
+async def serve(
+    app: ASGIFramework,
+    listeners: Sequence[trio.SocketListener],
+    limits: ConnectionLimits,
+    stop: trio.Event,
+    meters: Meters | None = None,
+    certificate: ServerCertificate | None = None,
+) -> None:
+    """Serve until `stop` is set. Then accept nothing more, finish what is in flight, and end within GRACE_SECONDS.
+
+    `meters` count the open connections and those refused. With a `certificate` it serves HTTPS only.
+    """
+    server = Server(app, limits, meters or Meters(), certificate)
+    async with trio.open_nursery() as connections:
+        async with trio.open_nursery() as acceptors:
+            for listener in listeners:
+                acceptors.start_soon(server.accept, listener, connections)
+            await stop.wait()
+            acceptors.cancel_scope.cancel()
+        await server.finish()
+
+
+class Server:
+    """The open connections of one node, and their limits."""
+
+    def __init__(
+        self, app: ASGIFramework, limits: ConnectionLimits, meters: Meters, certificate: ServerCertificate | None
+    ) -> None:
+        meters.unsent = ResponseBudget(UNSENT_BYTES, lambda: meters.refusals.update([LONG_ANSWERS]))
+        self._context = ServerContext(app, meters.unsent, trio.Semaphore(limits.total))
+        self._limits = limits
+        self._certificate = certificate
+        self._connections: set[ClientStream] = set()
+        self._by_host = meters.connections
+        self._refusals = meters.refusals
+        self._refusing = 0
+        self._none_left = trio.Event()
+
+    async def accept(self, listener: trio.SocketListener, nursery: trio.Nursery) -> None:
+        """Accept connections into the nursery until cancelled. If file descriptors run out, wait and try again."""
+        async with listener:
+            while True:
+                try:
+                    stream = await listener.accept()
+                except OSError as error:
+                    if error.errno not in OUT_OF_FILES:
+                        raise
+                    log.error("cannot accept connections", cause=error.strerror)
+                    await trio.sleep(OUT_OF_FILES_SECONDS)
+                else:
+                    self._start(stream, nursery)
+
+    async def finish(self) -> None:
+        """End every connection: idle ones at once, others after their responses, and all after the grace period."""
+        for connection in self._connections:
+            connection.close_when_idle()
+        self._none_left = trio.Event()
+        with trio.move_on_after(GRACE_SECONDS):
+            if self._connections:
+                await self._none_left.wait()
+        for connection in self._connections:
+            connection.abort()
+
+    def _start(self, stream: trio.SocketStream, nursery: trio.Nursery) -> None:
+        try:
+            client = ClientStream(stream, self._limits.keep_alive_seconds)
+            # TCP keepalive notices a client that vanished while it waits for a slow response (tcp(7)).
+            for option, value in ((socket.TCP_KEEPIDLE, 60), (socket.TCP_KEEPINTVL, 15), (socket.TCP_KEEPCNT, 4)):
+                stream.setsockopt(socket.IPPROTO_TCP, option, value)
+            stream.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        except OSError:  # the client has already gone
+            stream.socket.close()
+            return
+        if self._admit(client.host):
+            self._connections.add(client)
+            self._by_host[client.host] += 1
+            nursery.start_soon(self._serve, client, name="connection")
+        elif self._refusing < REFUSALS_AT_ONCE and self._certificate is None:  # a 503 is not worth a handshake
+            self._refusing += 1
+            nursery.start_soon(self._refuse, client)
+        else:
+            stream.socket.close()
+
+    # Clients that send nothing, send half a request, or wait for a slow response must not shut out others, such as
+    # health probes: behind a NAT, those may have the same address.
+    def _admit(self, host: str) -> bool:
+        """Whether a new connection from this host may stay. At a limit it may if another one can be evicted."""
+        long_ago, own = trio.current_time() - SPARED_SECONDS, self._by_host.get(host, 0)
+        if own >= self._limits.per_address:
+            # Recently active ones stay, or the clients behind one proxy would keep cutting off each other.
+            limit = CONNECTIONS_PER_ADDRESS
+            evicted = self._evict(
+                lambda each: each.host == host and each.unchanged_since <= long_ago and not each.is_responding
+            )
+        elif len(self._connections) >= self._limits.total:
+            limit = CONNECTIONS
+            evicted = self._evict(
+                lambda each: (each.is_idle and each.unchanged_since <= long_ago) or self._by_host[each.host] > own + 1
+            )
+        else:
+            return True
+        if not evicted:
+            self._refusals[limit] += 1
+        return evicted
+
+    def _evict(self, is_candidate: Callable[[ClientStream], bool]) -> bool:
+        """End one candidate, of the host that has most connections; never one whose request may change something."""
+        found = [each for each in self._connections if is_candidate(each) and each.is_evictable]
+        if found:
+            min(found, key=lambda each: (-self._by_host[each.host], not each.is_idle, each.unchanged_since)).abort()
+        return bool(found)
+
+    async def _serve(self, client: ClientStream) -> None:
+        try:
+            with client.scope:
+                if self._certificate is None:
+                    await serve_http1(self._context, client)
+                else:
+                    await self._serve_https(client, self._certificate)
+                await client.linger()
+        except* Exception:
+            log.exception("a connection failed", client=client.peer[0])
+        finally:
+            client.socket.close()
+            self._connections.remove(client)
+            self._by_host[client.host] -= 1
+            if not self._by_host[client.host]:
+                del self._by_host[client.host]
+            if not self._connections:
+                self._none_left.set()
+
+    async def _serve_https(self, client: ClientStream, certificate: ServerCertificate) -> None:
+        try:
+            # Until its first byte, a connection takes none of OpenSSL's memory. TCP probes send none.
+            if (first := await client.socket.recv(1, socket.MSG_PEEK)) != TLS_HANDSHAKE:
+                if first:
+                    await client.write(closing_response(400, "This port serves HTTPS; use an https:// URL."))
+                return
+            protocol = await client.start_tls(certificate.context())
+        except (OSError, trio.BrokenResourceError) as error:
+            log.info("a TLS handshake failed", address=client.peer[0], reason=str(error.__cause__ or error))
+            client.abort()
+            return
+        if protocol == "h2":
+            from slimjobs.http.server.adapter_http2 import Http2Connection
+
+            await Http2Connection(self._context, client).serve()
+        else:
+            await serve_http1(self._context, client)
+
+    async def _refuse(self, client: ClientStream) -> None:
+        try:
+            detail = "Too many connections are open (SlimFaas__MaxConnections). Try again later."
+            await client.write(closing_response(503, detail))
+            await client.linger()
+        finally:
+            client.socket.close()
+            self._refusing -= 1

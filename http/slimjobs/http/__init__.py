@@ -5,8 +5,8 @@ The only package that knows the web framework and its server. It may not know Ku
 
 Reading order, along the path of a request:
 
-- bytes: `server`, `connection`, `http1`, `exchange`;
-- the caller, its limits and what it can read: `application`, `callers`, `tracing`, `room`, `accepting`;
+- bytes: `server/`;
+- the caller, its limits and what it can read: `application`, `callers`, `tracing`, `accepting`;
 - the route: `framework`, `routes/`, `keys`;
 - the body: `schemas/requests`;
 - the answer: `answers`, `problems`, `schemas/responses`.

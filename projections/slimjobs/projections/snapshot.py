@@ -25,7 +25,7 @@ import msgspec
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, added, canonical, may_hold_additions
-from slimjobs.eventlog.events.runs import KeyUsed, RunId
+from slimjobs.eventlog.events.runs import KeyUsed, RunEnqueued, RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.keys import ChunkRow, Key
@@ -35,6 +35,7 @@ from slimjobs.projections.state import (
     Clock,
     DeletedRun,
     Dependency,
+    HistoryEvent,
     Queue,
     Run,
     State,
@@ -279,6 +280,23 @@ def restore(frames: Iterable[bytes], *, with_runs: bool = True) -> State:
         job.admitted = dict(sorted(job.admitted.items()))
     state.restored_from = state.index, hashed.digest
     return state
+
+
+def run_histories(frames: Iterable[bytes]) -> Iterator[list[HistoryEvent]]:
+    """The events of each run in the lists of a snapshot, in constant memory. Raises `UnreadableSnapshot`."""
+    try:
+        for table, encoded in _split(frames):
+            if table not in (_Table.QUEUED, _Table.ACTIVE, _Table.FINISHED):
+                continue
+            for row in _RESTORES[table].decoder.decode(encoded):
+                if table == _Table.QUEUED:
+                    numbers, queued = queued_numbers(row[1]), unpack_queued(row[1])
+                    enqueued = RunEnqueued(row[0], queued.job, numbers.definition, queued.overrides, queued.path)
+                    yield [HistoryEvent(numbers.index, numbers.at, enqueued)]
+                else:
+                    yield (row if table == _Table.ACTIVE else decode_run(row)).history
+    except (msgspec.MsgspecError, ValueError, struct.error) as error:
+        raise UnreadableSnapshot(f"{type(error).__name__}: {error}") from error
 
 
 def _split(frames: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:

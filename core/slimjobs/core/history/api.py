@@ -30,6 +30,10 @@ class HistoryUnavailable(HistoryError):
     """The store is being rebuilt, is behind the log, or has failed. The query may succeed later."""
 
 
+class HistoryDamaged(HistoryUnavailable):
+    """A query found the store's file missing or damaged."""
+
+
 class HistoryTimeout(HistoryError):
     """The query took too long and was cancelled."""
 
@@ -47,7 +51,7 @@ class HistoryRefused(HistoryError):
 
 
 class HistoryQueries(Protocol):
-    """Blocking queries, for one caller. What the caller may not see does not exist.
+    """Blocking queries, for one caller. Each is one read transaction. Rows that the caller may not see are left out.
 
     Lists are in reverse order of the log. `before` is the `next` of the previous page. A page of large rows may have
     fewer than `limit`, so only `next` says whether more follow.
@@ -63,7 +67,7 @@ class HistoryQueries(Protocol):
         """The kept output of a failed attempt, by default of the last one that has any."""
 
     def last_ended(self) -> HistoryResult[dict[str, HistoryRun]]:
-        """For each definition in force, its run that succeeded or failed last."""
+        """For each definition, its run that succeeded or failed last."""
 
     def stats(self, where: StatsFilter) -> HistoryResult[list[StepStats]]:
         """The steps in which runs ended, by time and job. Raises `HistoryTooLarge`."""
@@ -78,7 +82,7 @@ class HistoryService(Protocol):
     async def read(
         self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
     ) -> _T:
-        """Run `query` in a thread, in one read transaction, for a limited time. Raises `HistoryError`.
+        """Run `query` in a thread, for a limited time. Raises `HistoryError`.
 
         It sees all that was acknowledged before; with `stale`, all that this node has. Without `wait`, a store that
         is being rebuilt raises `HistoryUnavailable` at once. Cancellation interrupts the query.

@@ -1,0 +1,154 @@
+"""The history of a data directory for commands, whether a node runs on it or not.
+
+The node's own file is used if it is up to date. Otherwise a copy of it is brought up to date in a temporary directory,
+or built there from the log. Like the other offline commands, this reads the whole log, committed or not.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing, contextmanager, suppress
+from pathlib import Path
+from typing import Final, TypeVar
+
+from slimjobs.core.history.api import HistoryDamaged, HistoryError, HistoryQueries, HistoryUnavailable
+from slimjobs.core.history.reader import HistoryReader
+from slimjobs.core.history.schema import STORE_NAME, is_damage, open_for_reading, remove_store, wal_of
+from slimjobs.core.history.tables import Meta, Tables
+from slimjobs.core.history.writer import HistoryWriter, LogSource, StoreOutdated, check_belongs
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.eventlog.storage.files import DirectoryOnDisk, Files
+from slimjobs.eventlog.storage.identity import read_identity
+from slimjobs.eventlog.storage.log_reader import read_log
+from slimjobs.eventlog.storage.pages import PageReader
+from slimjobs.eventlog.storage.segments import SegmentScan, segment_names
+from slimjobs.eventlog.storage.snapshots import snapshot_indices
+
+WAIT_SECONDS: Final = 3.0
+STALL_SECONDS: Final = 0.6
+"""How long to wait for a running node's store, and how long it may stand still before the node counts as stopped."""
+
+REBUILDS: Final = 5
+"""A running node may remove the part of the log that a rebuild is reading."""
+
+OnProgress = Callable[[int, int], None]
+
+_T = TypeVar("_T")
+
+
+@contextmanager
+def open_history(directory: Path, progress: OnProgress | None = None) -> Iterator[HistoryQueries]:
+    """The queries of an internal caller, on all that the log has now. `progress` gets the entries read, and their total.
+
+    Raises `HistoryUnavailable`, the errors of `read_log`, `Damage`, `UnreadableRecord` and `UnreadableSnapshot`.
+    """
+    read_log(directory)
+    files = DirectoryOnDisk(directory)
+    identity = read_identity(files)
+    pages = PageReader(files, identity.key, Index(1))
+    log = LogSource(files, identity.incarnation, pages, _last_index(files, identity.key))
+    with ExitStack() as stack:
+
+        def private_store(original: sqlite3.Connection | None) -> sqlite3.Connection:
+            try:
+                path = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="slimjobs-history-"))) / STORE_NAME
+                return stack.enter_context(closing(_build(path, log, original, progress)))
+            except (OSError, sqlite3.Error) as error:
+                raise HistoryUnavailable(
+                    f"The history of {directory} cannot be built in a temporary directory: {error}. "
+                    "Set TMPDIR to a directory with free space, or ask a running node with --url."
+                ) from error
+
+        connection, index = _open_own(directory / STORE_NAME, log, identity.key, stack)
+        if connection is None or index < log.last_index:
+            connection = private_store(connection)
+        yield _RebuildingReader(connection, lambda: private_store(None))
+
+
+class _RebuildingReader(HistoryReader):
+    """Repeats a query on a new store if it finds the first one damaged."""
+
+    def __init__(self, connection: sqlite3.Connection, rebuild: Callable[[], sqlite3.Connection]) -> None:
+        super().__init__(connection)
+        self._rebuild = rebuild
+
+    def transact(self, query: Callable[[], _T]) -> _T:
+        with suppress(HistoryDamaged):
+            return super().transact(query)
+        self.tables = Tables(self._rebuild())
+        return super().transact(query)
+
+
+def _open_own(path: Path, log: LogSource, key: bytes, stack: ExitStack) -> tuple[sqlite3.Connection | None, int]:
+    """The node's store and its index, after a running node has had time to update it. None if it is unusable."""
+    may_be_written = wal_of(path).exists()
+    try:
+        connection = stack.enter_context(closing(open_for_reading(path, immutable=not may_be_written)))
+        meta = _meta_of(connection)
+        began = moved = time.monotonic()
+        while may_be_written and meta.progress.index < log.last_index:
+            if (now := time.monotonic()) > min(began + WAIT_SECONDS, moved + STALL_SECONDS):
+                break
+            time.sleep(0.02)
+            before, meta = meta, _meta_of(connection)
+            moved = now if meta.progress.index > before.progress.index else moved
+        if meta.progress.index > log.last_index:
+            log = log._replace(last_index=_last_index(log.files, key))
+        check_belongs(meta, log)
+    except Exception as error:
+        if isinstance(error, sqlite3.Error | StoreOutdated | HistoryError) or is_damage(error):
+            return None, -1
+        raise
+    return connection, meta.progress.index
+
+
+def _meta_of(connection: sqlite3.Connection) -> Meta:
+    meta = Tables(connection).meta()
+    if meta is None:
+        raise StoreOutdated("it has another schema version, or is being rebuilt")
+    return meta
+
+
+def _build(
+    path: Path, log: LogSource, original: sqlite3.Connection | None, progress: OnProgress | None
+) -> sqlite3.Connection:
+    """Make an up-to-date store at `path`, starting from a copy of `original` if that can be continued."""
+    first_index, failure = 1, None
+    for _ in range(REBUILDS):
+        try:
+            if original is not None:
+                with closing(sqlite3.connect(path)) as copy:
+                    original.backup(copy)
+            with closing(HistoryWriter(path, log, first_index)) as writer:
+                writer.tables.connection.executescript("PRAGMA synchronous = OFF; PRAGMA wal_autocheckpoint = 2000")
+                while writer.index < 0:
+                    writer.advance(log.last_index)
+                start = writer.index
+                while writer.index < log.last_index:
+                    writer.advance(log.last_index)
+                    if progress is not None:
+                        progress(writer.index - start, log.last_index - start)
+            return open_for_reading(path, immutable=True)
+        except Exception as error:
+            if isinstance(error, StoreOutdated):
+                first_index = max(first_index, error.first_index)
+            elif not is_damage(error):
+                raise
+            original, failure = None, error
+            remove_store(path)
+    raise HistoryUnavailable(f"The history cannot be built from the log: {failure}.")
+
+
+def _last_index(files: Files, key: bytes) -> int:
+    """The index of the log's last entry. Unlike `LogReader.stat`, this reads only the newest segment."""
+    last = 0
+    for name in reversed(segment_names(files)):
+        with suppress(FileNotFoundError):
+            ends = [found.header.first + found.header.entries - 1 for found in SegmentScan(files, name, key)]
+            if ends:
+                last = ends[-1]
+                break
+    return max([last, *snapshot_indices(files)])

@@ -1,0 +1,365 @@
+"""Maps events to rows. `RowMapper` collects new and changed rows; its owner stores them from time to time.
+
+Unlike the fold of the state, this never fails: events of unknown runs, and types of events without rows, are skipped.
+The history may begin in the middle of the log, and its oldest rows may have been dropped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from typing import Final, Protocol
+
+import msgspec
+
+from slimjobs.eventlog.events.cluster import (
+    ClockReset,
+    ClusterFounded,
+    DefinitionDeclared,
+    DefinitionRemoved,
+    DependencyChanged,
+    LeaderTransferRequested,
+    LevelRaised,
+    MemberDropped,
+    MemberNamed,
+)
+from slimjobs.eventlog.events.definitions import Overrides, Visibility
+from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.runs import (
+    AttemptEnded,
+    AttemptStarted,
+    ImageGivenUp,
+    ImageNotPulled,
+    ImageWaitEnded,
+    OutputKept,
+    RunAdmitted,
+    RunBound,
+    RunDeleted,
+    RunEnqueued,
+    RunFailed,
+    RunGone,
+    RunId,
+    RunsExpired,
+    RunSucceeded,
+)
+from slimjobs.eventlog.events.schedules import (
+    BackupRestored,
+    ScheduleAdded,
+    ScheduleFired,
+    SchedulePaused,
+    ScheduleRemoved,
+    ScheduleResumed,
+    schedule_id_text,
+)
+from slimjobs.projections.history.rows import (
+    COMMON_CAUSES,
+    NO_RUN,
+    POSITION_BITS,
+    Progress,
+    QueueLoad,
+    StoredChange,
+    StoredDependency,
+    StoredEvent,
+    StoredRun,
+    StoredTrigger,
+    Subject,
+    subject_key,
+)
+from slimjobs.projections.history.statistics import HOUR_MS, Sums
+from slimjobs.projections.history.views import ChangeKind, HistoryOutput, HistoryStatus
+from slimjobs.projections.state import DEFAULT_DEFINITION
+
+SLICE_EVENTS: Final = 1000
+"""The most events that are mapped before the rows are stored. A record may have a hundred times as many."""
+
+CHANGE_WEIGHT: Final = 50
+"""A change counts as this many events, since its row has the previous value too, however large that is."""
+
+EVENTS_HEAD, EVENTS_TAIL = 8, 248
+"""A run with more events keeps its first and its last ones."""
+
+Located = tuple[int, int, Record, Event]
+"""An event with the index of its record, its position in it, and the record."""
+
+_NO_OVERRIDES: Final = Overrides()
+_EXPIRED: Final = RunsExpired(())
+_CAUSES: Final[Mapping[str, int]] = {cause: number for number, cause in enumerate(COMMON_CAUSES)}
+_CLUSTER_ACTIONS: Final[Mapping[type, str]] = {
+    ClusterFounded: "Founded",
+    BackupRestored: "Restored",
+    LevelRaised: "LevelRaised",
+    ClockReset: "ClockReset",
+    LeaderTransferRequested: "LeaderTransferred",
+}
+_CHANGES: Final = frozenset(
+    {DefinitionDeclared, DefinitionRemoved, MemberNamed, MemberDropped, *_CLUSTER_ACTIONS}
+    | {ScheduleAdded, ScheduleRemoved, SchedulePaused, ScheduleResumed}
+)
+_OF_A_RUN: Final = frozenset(
+    {RunAdmitted, RunBound, AttemptStarted, AttemptEnded, ImageNotPulled, ImageWaitEnded, ImageGivenUp}
+    | {RunSucceeded, RunFailed, RunDeleted, RunGone}
+)
+
+
+class RowSource(Protocol):
+    """The rows that were stored earlier."""
+
+    def runs(self, ids: Collection[RunId]) -> Iterable[StoredRun]:
+        """Those of these runs that have a row."""
+
+    def definition(self, number: int) -> DefinitionDeclared | None:
+        """A version of a definition, if it is known."""
+
+    def subject(self, key: str) -> Subject | None:
+        """The present value of a definition, schedule or member, if it is known."""
+
+
+class NewRows(msgspec.Struct):
+    """Rows to insert or replace. A subject that is None is to be deleted. `outputs` has the `seq` of each run."""
+
+    runs: dict[RunId, StoredRun] = {}
+    triggers: list[StoredTrigger] = []
+    outputs: list[tuple[int, HistoryOutput]] = []
+    definitions: dict[int, DefinitionDeclared] = {}
+    subjects: dict[str, Subject | None] = {}
+    changes: list[StoredChange] = []
+    dependencies: list[StoredDependency] = []
+
+
+def slices(records: Iterable[tuple[int, Record]]) -> Iterator[list[Located]]:
+    """The events of records with their indices, in slices whose rows take little memory."""
+    events: list[Located] = []
+    weight = 0
+    for index, record in records:
+        for position, event in enumerate(record.events):
+            if type(event) is RunsExpired:
+                for run in event.runs:
+                    events.append((index, position, record, RunsExpired((run,))))
+                    if len(events) + weight >= SLICE_EVENTS:
+                        yield events
+                        events, weight = [], 0
+                continue
+            events.append((index, position, record, event))
+            if type(event) in _CHANGES:
+                weight += CHANGE_WEIGHT
+            if len(events) + weight >= SLICE_EVENTS:
+                yield events
+                events, weight = [], 0
+    if events:
+        yield events
+
+
+class RowMapper:
+    """Maps slices of events, in the order of the log, and updates `progress`. `sums` are to be added to the stored ones."""
+
+    def __init__(self, stored: RowSource, progress: Progress) -> None:
+        self._stored, self._progress = stored, progress
+        self._rows = NewRows()
+        self._versions: dict[int, tuple[str, bool] | None] = {}
+        self.sums: dict[tuple[int, str, bool], Sums] = {}
+
+    def map(self, events: Sequence[Located]) -> NewRows:
+        """The rows that these events add or change. Store them before the next call."""
+        rows = self._rows = NewRows()
+        runs = rows.runs = {row.id: row for row in self._stored.runs(_earlier_runs(events))}
+        for index, position, record, event in events:
+            if type(event) is RunEnqueued:
+                self._enqueue(index << POSITION_BITS | position, record, event, position)
+            elif type(event) is RunsExpired:
+                if (row := runs.get(event.runs[0])) is not None:
+                    row.listed = False
+                    _remember(row, index, position, record, _EXPIRED)
+            elif (row := runs.get(getattr(event, "run", NO_RUN))) is not None:
+                if type(event) in _OF_A_RUN:
+                    self._advance(row, event, record.at)
+                    _remember(row, index, position, record, msgspec.structs.replace(event, run=NO_RUN))
+                elif type(event) is ScheduleFired:
+                    row.schedule, row.instant = event.schedule, event.instant
+                elif type(event) is OutputKept:
+                    output = HistoryOutput(event.attempt, event.output, event.truncated, event.error)
+                    rows.outputs.append((row.seq, output))
+            elif type(event) is DependencyChanged:
+                rows.dependencies.append(StoredDependency(index << POSITION_BITS | position, record.at, event))
+            elif type(event) in _CHANGES:
+                self._change(index, position, record, event)
+        return rows
+
+    def count(self, row: StoredRun, runs: int = 1) -> None:
+        """Add an ended run to the sums of its hour; with `runs` = -1, take it back."""
+        key = row.ended_at // HOUR_MS, row.job, row.private
+        sums = self.sums.get(key)
+        if sums is None:
+            sums = self.sums[key] = Sums(HOUR_MS, key[0] * HOUR_MS, row.job, row.private)
+        sums.count(row.status, row.admitted_at - row.enqueued_at, row.ended_at - row.admitted_at, runs)
+
+    def forget(self, row: StoredRun) -> None:
+        """Take back what a dropped run counts for."""
+        if row.ended_at >= 0:
+            self.count(row, -1)
+        if self._progress.last_ended.get(row.queue or row.job) == row.id:
+            del self._progress.last_ended[row.queue or row.job]
+        self._load(row, queued=-(row.status is HistoryStatus.QUEUED), taken=-row.holds_slot)
+
+    # Runs -----------------------------------------------------------------------------------------------------------
+
+    def _enqueue(self, seq: int, record: Record, event: RunEnqueued, position: int) -> None:
+        if event.definition not in self._versions:
+            declared = self._rows.definitions.get(event.definition) or self._stored.definition(event.definition)
+            self._versions[event.definition] = None if declared is None else (declared.name, _is_private(declared))
+        version = self._versions[event.definition]
+        queue, private = version or (event.job, True)
+        load = self._progress.loads.get(queue)
+        if load is None:
+            load = self._progress.loads[queue] = QueueLoad()
+        index, actor = seq >> POSITION_BITS, record.actor_at(position)
+        is_seeded = index < self._progress.start.index
+        row = self._rows.runs[event.run] = StoredRun(
+            seq,
+            event.run,
+            event.job,
+            "" if queue == event.job else queue,
+            event.definition,
+            private,
+            version is None or is_seeded,
+            record.at,
+            record.cause,
+            actor,
+            -1 if is_seeded else load.queued,
+            -1 if is_seeded else load.taken,
+            record.at,
+        )
+        load.queued += 1
+        if actor is not None:
+            row.schedule = actor.schedule
+        if event.path or event.overrides != _NO_OVERRIDES:
+            self._rows.triggers.append(StoredTrigger(seq, event.overrides, event.path))
+
+    # Status and reason follow the fold of the state. A time that lies after a later event is from before a clock reset.
+    def _advance(self, row: StoredRun, event: Event, at: int) -> None:
+        if type(event) is RunAdmitted:
+            row.status, row.holds_slot = HistoryStatus.PENDING, True
+            row.enqueued_at, row.admitted_at = min(row.enqueued_at, at), at
+            self._load(row, queued=-1, taken=1)
+        elif type(event) is RunBound:
+            row.bound = True
+        elif type(event) is AttemptStarted:
+            row.status, row.reason = HistoryStatus.RUNNING, ""
+            row.attempts, row.in_attempt, row.exit_code = event.attempt, True, None
+        elif type(event) is AttemptEnded:
+            row.status, row.reason = HistoryStatus.PENDING, event.reason
+            row.attempts, row.in_attempt, row.exit_code = event.attempt, False, event.exit_code
+        elif type(event) is RunSucceeded:
+            self._end(row, HistoryStatus.SUCCEEDED, "", at)
+        elif type(event) is RunFailed:
+            self._end(row, HistoryStatus.FAILED, event.reason, at)
+        elif type(event) is RunDeleted:
+            row.listed = False
+            if row.ended_at < 0:
+                self._end(row, HistoryStatus.DELETED, "", at)
+        elif type(event) is RunGone:
+            self._load(row, queued=0, taken=-row.holds_slot)
+            row.holds_slot = False
+        elif type(event) is ImageNotPulled:
+            row.status, row.reason = HistoryStatus.IMAGE_PULL_BACK_OFF, "ImagePullBackOff"
+        elif type(event) is ImageWaitEnded:
+            row.status, row.reason = HistoryStatus.RUNNING if row.in_attempt else HistoryStatus.PENDING, ""
+
+    def _end(self, row: StoredRun, status: HistoryStatus, reason: str, at: int) -> None:
+        keeps_slot = status is HistoryStatus.DELETED and row.bound  # until its object is gone
+        self._load(row, queued=-(row.status is HistoryStatus.QUEUED), taken=keeps_slot - row.holds_slot)
+        row.status, row.reason, row.holds_slot, row.ended_at = status, reason, keeps_slot, at
+        if row.admitted_at > at or row.enqueued_at > at:
+            row.enqueued_at, row.admitted_at = min(row.enqueued_at, at), min(row.admitted_at, at)
+        self.count(row)
+        if status is not HistoryStatus.DELETED:
+            self._progress.last_ended[row.queue or row.job] = row.id
+
+    def _load(self, row: StoredRun, *, queued: int, taken: int) -> None:
+        if queued or taken:
+            load = self._progress.loads[row.queue or row.job]
+            load.queued += queued
+            load.taken += taken
+            if not load.queued and not load.taken:
+                del self._progress.loads[row.queue or row.job]
+
+    # Changes --------------------------------------------------------------------------------------------------------
+
+    def _change(self, index: int, position: int, record: Record, event: Event) -> None:
+        kind, name, job = _subject_of(event)
+        key = subject_key(kind, name)
+        known = self._subject(key)
+        is_unknown = index <= self._progress.snapshot_index and (known is None or known.index > index)
+        before = None if known is None or is_unknown else known.event
+        after: Event | None = event
+        job = job or getattr(before, "job", "")
+        if kind is ChangeKind.CLUSTER:
+            action, before, is_unknown = _CLUSTER_ACTIONS[type(event)], None, False
+        elif isinstance(event, SchedulePaused | ScheduleResumed):
+            action, is_unknown = "Paused" if isinstance(event, SchedulePaused) else "Resumed", False
+            before = after = None
+        elif isinstance(event, DefinitionRemoved | ScheduleRemoved | MemberDropped):
+            action, after = "Removed", None
+            self._rows.subjects[key] = None
+        else:
+            action = "Added" if before is None else "Changed"
+            self._rows.subjects[key] = Subject(index, event)
+        if isinstance(event, DefinitionDeclared):
+            self._rows.definitions[event.number] = event
+        elif isinstance(event, DefinitionRemoved):
+            self._progress.last_ended.pop(name, None)
+        elif isinstance(event, ClockReset):
+            start, dropped = self._progress.start, self._progress.dropped
+            self._progress.start = msgspec.structs.replace(start, at=min(start.at, event.to_ms))
+            self._progress.dropped = msgspec.structs.replace(dropped, at=min(dropped.at, event.to_ms))
+        if kind is ChangeKind.DEFINITION:
+            private = is_unknown or any(map(_is_private, filter(None, (before, after))))
+        else:
+            private = not job or self._is_job_private(job, index)
+        seq, actor = index << POSITION_BITS | position, record.actor_at(position)
+        self._rows.changes.append(
+            StoredChange(seq, record.at, kind, name, job, action, record.cause, actor, before, after, private, is_unknown)
+        )
+
+    def _subject(self, key: str) -> Subject | None:
+        return self._rows.subjects[key] if key in self._rows.subjects else self._stored.subject(key)
+
+    def _is_job_private(self, job: str, index: int) -> bool:
+        own = self._subject(subject_key(ChangeKind.DEFINITION, job))
+        if own is None and index > self._progress.snapshot_index:
+            own = self._subject(subject_key(ChangeKind.DEFINITION, DEFAULT_DEFINITION))
+        return own is None or own.index > index or _is_private(own.event)
+
+
+def _earlier_runs(events: Sequence[Located]) -> set[RunId]:
+    """The runs that these events name, but do not enqueue."""
+    named = {each.runs[0] if type(each) is RunsExpired else getattr(each, "run", NO_RUN) for _, _, _, each in events}
+    named.difference_update([each.run for _, _, _, each in events if type(each) is RunEnqueued])
+    named.discard(NO_RUN)
+    return named
+
+
+def _remember(row: StoredRun, index: int, position: int, record: Record, event: Event) -> None:
+    actor = record.actor_at(position) if type(event) is RunDeleted else None
+    cause = _CAUSES.get(record.cause, record.cause)
+    events = row.events
+    events.append(
+        StoredEvent(index - (row.seq >> POSITION_BITS), position, record.at - row.recorded_at, cause, event, actor)
+    )
+    if len(events) > EVENTS_HEAD + EVENTS_TAIL:
+        del events[EVENTS_HEAD]
+
+
+def _subject_of(event: Event) -> tuple[ChangeKind, str, str]:
+    """The kind, name and job of what an event changes."""
+    match event:
+        case DefinitionDeclared() | DefinitionRemoved():
+            return ChangeKind.DEFINITION, event.name, event.name
+        case ScheduleAdded() | ScheduleRemoved() | SchedulePaused() | ScheduleResumed():
+            return ChangeKind.SCHEDULE, schedule_id_text(event.schedule), event.job
+        case MemberNamed() | MemberDropped():
+            return ChangeKind.MEMBER, event.name, ""
+        case _:
+            return ChangeKind.CLUSTER, event.cluster if isinstance(event, ClusterFounded) else "", ""
+
+
+def _is_private(event: Event) -> bool:
+    return not isinstance(event, DefinitionDeclared) or event.definition.visibility is not Visibility.PUBLIC

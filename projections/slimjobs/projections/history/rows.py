@@ -1,0 +1,169 @@
+"""The rows of the history, as they are stored. Changing any of them needs a new `SCHEMA_VERSION` of the store.
+
+Rows are ordered by `seq`, the place of an event in the log as one number. Times cannot order them, since the clock can
+be reset.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.cluster import DefinitionDeclared, DependencyChanged
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.history.views import ChangeKind, HistoryRunEvent, HistoryStart, HistoryStatus
+
+POSITION_BITS: Final = 22
+"""`seq` is `index << POSITION_BITS | position`."""
+
+UNKNOWN_POSITIONS: Final = 1 << POSITION_BITS - 1
+"""Positions from here on are for runs from a snapshot, which does not say where in its record a run was enqueued."""
+
+COMMON_CAUSES: Final = ("", "internal", "external", "orchestrator", "leader", "time", "surroundings")
+"""A stored event has the position of its cause in this tuple, if it is here."""
+
+NO_RUN: Final = RunId(b"")
+
+
+class StoredEvent(msgspec.Struct, array_like=True, omit_defaults=True, gc=False):
+    """An event of a run, without the run's id. `index` and `at` are relative to its `RunEnqueued`, to save bytes."""
+
+    index: int
+    position: int
+    at: int
+    cause: int | str
+    event: Event
+    actor: Actor | None = None
+
+
+class StoredRun(msgspec.Struct, array_like=True, gc=False):
+    """A run. `events` follow its `RunEnqueued`, whose record had the time `recorded_at`, `cause` and `actor`.
+
+    - `queue`: the name of its definition, if that is not `job`
+    - `private`: its definition was private, or is unknown
+    - `ahead`, `taken`: the queued runs and the held slots of its definition when it was enqueued; -1 if unknown
+    """
+
+    seq: int
+    id: RunId
+    job: str
+    queue: str
+    definition: int
+    private: bool
+    partial: bool
+    recorded_at: int
+    cause: str
+    actor: Actor | None
+    ahead: int
+    taken: int
+    enqueued_at: int
+    admitted_at: int = -1
+    ended_at: int = -1
+    status: HistoryStatus = HistoryStatus.QUEUED
+    reason: str = ""
+    attempts: int = 0
+    in_attempt: bool = False
+    exit_code: int | None = None
+    bound: bool = False
+    holds_slot: bool = False
+    listed: bool = True
+    schedule: ScheduleId | None = None
+    instant: int = -1
+    events: list[StoredEvent] = []
+
+    @property
+    def index(self) -> int:
+        """The index of the record that enqueued it."""
+        return self.seq >> POSITION_BITS
+
+    @property
+    def end_index(self) -> int:
+        """The index of the record with which it ended; that of its last event if it has not."""
+        ending = (each for each in self.events if self.recorded_at + each.at == self.ended_at)
+        return self.index + max((each.index for each in ending), default=self.events[-1].index if self.events else 0)
+
+    def later_events(self) -> Iterator[HistoryRunEvent]:
+        """`events` in full."""
+        for each in self.events:
+            if hasattr(each.event, "run"):
+                event = msgspec.structs.replace(each.event, run=self.id)
+            else:
+                event = msgspec.structs.replace(each.event, runs=(self.id,))
+            cause = COMMON_CAUSES[each.cause] if isinstance(each.cause, int) else each.cause
+            at = self.recorded_at + each.at
+            yield HistoryRunEvent(self.index + each.index, each.position, at, cause, event, each.actor)
+
+
+class StoredTrigger(msgspec.Struct, array_like=True, gc=False):
+    """What the caller chose for a run, if anything. It may be large and never changes, so it has its own row."""
+
+    seq: int
+    overrides: Overrides
+    path: str
+
+
+class StoredDependency(msgspec.Struct, array_like=True, gc=False):
+    """A dependency became ready or unready."""
+
+    seq: int
+    at: int
+    event: DependencyChanged
+
+
+class Subject(msgspec.Struct, array_like=True, gc=False):
+    """The event that made a definition, schedule or member what it was at `index`. Its next change is relative to it."""
+
+    index: int
+    event: Event
+
+
+class StoredChange(msgspec.Struct, array_like=True, gc=False):
+    """A change, as the events that describe its subject before and after. `private`: for internal callers only."""
+
+    seq: int
+    at: int
+    kind: ChangeKind
+    name: str
+    job: str
+    action: str
+    cause: str
+    actor: Actor | None
+    before: Event | None
+    after: Event | None
+    private: bool
+    partial: bool
+
+
+class QueueLoad(msgspec.Struct, array_like=True, gc=False):
+    """The number of queued runs and of held slots of a definition."""
+
+    queued: int = 0
+    taken: int = 0
+
+
+class Progress(msgspec.Struct):
+    """The rows reflect the log up to `index`, whose last record had the time `at`.
+
+    Up to `snapshot_index`, records precede the snapshot that the rows began with, so what they change may be unknown.
+    `dropped` is where the history could begin at the earliest, after what was trimmed. `loads` and `last_ended` are by
+    definition.
+    """
+
+    index: int = 0
+    at: int = 0
+    start: HistoryStart = HistoryStart()
+    snapshot_index: int = 0
+    dropped: HistoryStart = HistoryStart()
+    loads: dict[str, QueueLoad] = {}
+    last_ended: dict[str, RunId] = {}
+
+
+def subject_key(kind: ChangeKind, name: str) -> str:
+    """The key of a `Subject`."""
+    return f"{kind}/{name}"

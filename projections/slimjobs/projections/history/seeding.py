@@ -1,0 +1,60 @@
+"""Maps a snapshot to the rows with which a history begins when the log no longer starts at index 1.
+
+The log may start before the snapshot, as release 0.1.0 leaves it. So each run of the snapshot is taken as it was at the
+start of the log, from its own events up to there, and the log supplies the rest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from slimjobs.eventlog.events.cluster import DefinitionDeclared, DependencyChanged, MemberNamed
+from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.schedules import ScheduleAdded, schedule_id_text
+from slimjobs.projections.history.mapping import SLICE_EVENTS, Located, NewRows
+from slimjobs.projections.history.rows import POSITION_BITS, UNKNOWN_POSITIONS, StoredDependency, Subject, subject_key
+from slimjobs.projections.history.views import ChangeKind
+from slimjobs.projections.state import HistoryEvent, State, chosen_bytes
+
+SLICE_BYTES = 256 * 1024
+
+
+def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
+    """The definitions, schedules, members and dependencies of a snapshot, which may be restored without its runs."""
+    for version in state.versions.values():
+        declared = DefinitionDeclared(version.number, version.name, version.source, version.definition)
+        rows = NewRows(definitions={version.number: declared})
+        if state.current.get(version.name) == version.number:
+            rows.subjects[subject_key(ChangeKind.DEFINITION, version.name)] = Subject(state.index, declared)
+        yield rows
+    for each in state.schedules.by_id.values():
+        added = ScheduleAdded(each.schedule, each.job, each.source, each.plan, each.next_due, author=each.author)
+        key = subject_key(ChangeKind.SCHEDULE, schedule_id_text(each.schedule))
+        yield NewRows(subjects={key: Subject(state.index, added)})
+    rows = NewRows()
+    for name, node in state.members.items():
+        rows.subjects[subject_key(ChangeKind.MEMBER, name)] = Subject(state.index, MemberNamed(name, node))
+    if first_index == state.index + 1:
+        for position, (name, known) in enumerate(sorted(state.dependencies.items()), UNKNOWN_POSITIONS):
+            event = DependencyChanged(name, known.ready, known.reason)
+            rows.dependencies.append(StoredDependency(state.index << POSITION_BITS | position, known.since, event))
+    yield rows
+
+
+def slices_before(runs: Iterable[list[HistoryEvent]], first_index: int) -> Iterator[list[Located]]:
+    """The events that the runs of a snapshot had before the log's first index, in slices for `RowMapper`."""
+    events: list[Located] = []
+    size = 0
+    for number, history in enumerate(runs):
+        position = UNKNOWN_POSITIONS + number % UNKNOWN_POSITIONS
+        for each in history:
+            if each.index < first_index:
+                events.append((each.index, position, Record(each.at, "", ()), each.event))
+                position = 0
+        if (overrides := getattr(history[0].event, "overrides", None)) is not None:
+            size += chosen_bytes(overrides, "")
+        if len(events) >= SLICE_EVENTS or size >= SLICE_BYTES:
+            yield events
+            events, size = [], 0
+    if events:
+        yield events

@@ -1,0 +1,88 @@
+"""Sums of ended runs per job and time step. They can be added and subtracted, and still give percentiles.
+
+Durations are counted by their first two digits. That is at most 5 % off, and takes at most 90 counters per decade.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Mapping
+from itertools import accumulate
+from typing import Final
+
+import msgspec
+
+from slimjobs.projections.history.views import HistoryStatus, Percentiles, StepStats
+
+HOUR_MS: Final = 3_600_000
+DAY_MS: Final = 24 * HOUR_MS
+
+
+class Sums(msgspec.Struct, array_like=True, gc=False):
+    """The runs of a job that ended in the `step` ms from `start` on, with a private definition or with a public one."""
+
+    step: int
+    start: int
+    job: str
+    private: bool
+    succeeded: int = 0
+    failed: int = 0
+    deleted: int = 0
+    waited: dict[int, int] = {}
+    ran: dict[int, int] = {}
+
+    @property
+    def key(self) -> str:
+        """Identifies the row. Keys of one step sort by time."""
+        return f"{sums_prefix(self.step, self.start)}{self.job}/{self.private:d}"
+
+    def count(self, status: str, waited_ms: int, ran_ms: int, runs: int = 1) -> None:
+        """Count an ended run; with `runs` = -1, take it back."""
+        if status == HistoryStatus.DELETED:
+            self.deleted += runs
+            return
+        if status == HistoryStatus.SUCCEEDED:
+            self.succeeded += runs
+        else:
+            self.failed += runs
+        waited_ms, ran_ms = rounded(waited_ms), rounded(ran_ms)
+        self.waited[waited_ms] = self.waited.get(waited_ms, 0) + runs
+        self.ran[ran_ms] = self.ran.get(ran_ms, 0) + runs
+
+    def add(self, other: Sums) -> None:
+        """Add the runs of other sums."""
+        self.succeeded += other.succeeded
+        self.failed += other.failed
+        self.deleted += other.deleted
+        for mine, theirs in ((self.waited, other.waited), (self.ran, other.ran)):
+            for duration, runs in theirs.items():
+                if total := mine.get(duration, 0) + runs:
+                    mine[duration] = total
+                else:
+                    mine.pop(duration, None)
+
+    def stats(self) -> StepStats:
+        """The sums as readers get them."""
+        outcomes = self.succeeded, self.failed, self.deleted
+        end = self.start + self.step
+        return StepStats(self.job, self.start, end, *outcomes, _percentiles(self.waited), _percentiles(self.ran))
+
+
+def sums_prefix(step: int, start: int) -> str:
+    """The beginning of the keys of sums with this step and start."""
+    return f"{step // HOUR_MS:02}/{start // HOUR_MS:012}/"
+
+
+def rounded(duration_ms: int) -> int:
+    """A duration rounded to two significant digits."""
+    return duration_ms if duration_ms < 100 else round(duration_ms, 2 - len(str(duration_ms)))
+
+
+def _percentiles(counts: Mapping[int, int]) -> Percentiles | None:
+    """By the nearest-rank method, so each is the duration of some run."""
+    if not counts:
+        return None
+    durations = sorted(counts)
+    ranks = list(accumulate(map(counts.__getitem__, durations)))
+    p50, p90, p99 = (durations[bisect_left(ranks, ranks[-1] * percent / 100)] for percent in (50, 90, 99))
+    return Percentiles(p50, p90, p99, durations[-1])

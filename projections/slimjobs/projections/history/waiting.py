@@ -1,0 +1,90 @@
+"""What a run waited for in its queue, and its attempts, from its row and the changes of its dependencies."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+
+import msgspec
+
+from slimjobs.eventlog.events.runs import AttemptEnded, AttemptStarted
+from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
+from slimjobs.projections.history.views import HistoryAttempt, HistoryRunEvent, HistoryWait
+from slimjobs.projections.views import WhyKind
+
+Holders = Callable[[int, int], tuple[str, ...]]
+"""The ids of some runs that held the slots of the same definition during a wait from one time to another."""
+
+
+def queue_exit(row: StoredRun) -> tuple[int, int] | None:
+    """The index and time at which a run left its queue, with its first event after `RunEnqueued`."""
+    first = next(row.later_events(), None)
+    return None if first is None else (first.index, first.at)
+
+
+def waits_of(
+    row: StoredRun,
+    slots: int,
+    dependencies: Mapping[str, Sequence[StoredDependency]],
+    holders: Holders,
+) -> list[HistoryWait]:
+    """The waits of a run, earliest first.
+
+    `dependencies` has for each of the run's dependencies its last change before the run was enqueued, if there is one,
+    and those until it left the queue. While all are ready, a run waits only for a slot.
+    """
+    left_index, left_at = queue_exit(row) or (None, -1)
+    if left_index == row.index:
+        return []
+    waits = [wait for name, changes in dependencies.items() for wait in _unready(row, name, changes, left_at)]
+    waits.sort(key=lambda wait: wait.index)
+    queue = row.queue or row.job
+    if not waits and row.ahead >= 0:
+        if row.ahead + row.taken < slots:
+            return []
+        if row.ahead:
+            ahead = "1 run is" if row.ahead == 1 else f"{row.ahead} runs are"
+            waits.append(
+                HistoryWait(WhyKind.AHEAD, f"{ahead} ahead in the queue.", (), row.enqueued_at, left_at, row.index)
+            )
+        held = f"{max(row.taken, slots)} of {slots} slots of '{queue}' are held."
+        ids = holders(row.enqueued_at, left_at)
+        return [*waits, HistoryWait(WhyKind.CAP, held, ids, row.enqueued_at, left_at, row.index)]
+    if any(wait.until < 0 for wait in waits):
+        return waits
+    ready_at = max((wait.until for wait in waits), default=row.enqueued_at)
+    if ready_at != left_at and (ids := holders(ready_at, left_at)):
+        index = max((each.seq >> POSITION_BITS for changes in dependencies.values() for each in changes), default=0)
+        held = f"All slots of '{queue}' are held."
+        waits.append(HistoryWait(WhyKind.CAP, held, ids, ready_at, left_at, max(index, row.index)))
+    return waits
+
+
+def _unready(row: StoredRun, name: str, changes: Sequence[StoredDependency], left_at: int) -> Iterator[HistoryWait]:
+    wait = None
+    if not row.partial and (not changes or changes[0].seq >> POSITION_BITS > row.index):
+        wait = HistoryWait(WhyKind.DEPENDENCY, f"'{name}' does not exist.", (), row.enqueued_at, index=row.index)
+    for change in changes:
+        index = max(row.index, change.seq >> POSITION_BITS)
+        at = row.enqueued_at if index == row.index else change.at
+        if wait is not None and index > wait.index:
+            yield msgspec.structs.replace(wait, since=min(wait.since, at), until=at)
+        detail = f"'{name}' is not ready: {change.event.reason}"
+        wait = None if change.event.ready else HistoryWait(WhyKind.DEPENDENCY, detail, (), at, index=index)
+    if wait is not None:
+        yield wait if left_at < 0 else msgspec.structs.replace(wait, since=min(wait.since, left_at), until=left_at)
+
+
+def attempts_of(events: Iterable[HistoryRunEvent], with_output: Collection[int]) -> tuple[HistoryAttempt, ...]:
+    """The attempts that the events of a run mention."""
+    attempts: dict[int, HistoryAttempt] = {}
+    for event in (each.event for each in events):
+        if isinstance(event, AttemptStarted | AttemptEnded):
+            known = attempts.get(event.attempt, HistoryAttempt(event.attempt, has_output=event.attempt in with_output))
+            if isinstance(event, AttemptStarted):
+                known = msgspec.structs.replace(known, started_at=event.started_at_ms)
+            else:
+                known = msgspec.structs.replace(
+                    known, ended_at=event.ended_at_ms, exit_code=event.exit_code, reason=event.reason
+                )
+            attempts[event.attempt] = known
+    return tuple(attempts.values())

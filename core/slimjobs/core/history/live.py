@@ -82,12 +82,14 @@ class LiveHistory:
         self, query: Callable[[HistoryQueries], _T], *, internal: bool, stale: bool = False, wait: bool = True
     ) -> _T:
         """See `HistoryService`."""
+        with suppress(HistoryDamaged):  # a short log is read again within the time that a query waits
+            return await self._read(query, internal, stale, wait)
         return await self._read(query, internal, stale, wait)
 
     async def _read(self, query: Callable[[HistoryReader], _T], internal: bool, stale: bool, wait: bool) -> _T:
         if not wait and self._is_rebuilding:
             raise HistoryUnavailable(self._why_behind(self._machine.settled))
-        index: int = self._machine.settled
+        index: int = max(self._machine.settled, 1)
         if not stale:
             reply = await self._node.query(ListRuns("", internal=True, limit=1))  # for its index: no job has this name
             if isinstance(reply.value, Refusal):
@@ -95,13 +97,13 @@ class LiveHistory:
             index = reply.index
         public = None
         with trio.move_on_after(CATCH_UP_SECONDS if wait else BATCH_SECONDS) as waiting:
-            if not internal:
-                public = await self._committed_public_jobs()
             while self._index < index:
                 if self._failure:
                     raise HistoryUnavailable(self._why_behind(index))
                 self._wanted.set()
                 await self._advanced.park()
+            if not internal:
+                public = await self._committed_public_jobs()
         if waiting.cancelled_caught:
             raise HistoryUnavailable(self._why_behind(index))
         generation, is_over = self._generation, [False]
@@ -229,7 +231,7 @@ class LiveHistory:
         self._index, self._is_rebuilding = -1, True
         self._generation += 1
         is_full = getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_FULL
-        is_unusable = isinstance(error, StoreOutdated) or is_damage(error)
+        is_unusable = isinstance(error, StoreOutdated | LookupError) or is_damage(error)
         if is_unusable and not is_repeated:
             _log.warning("rebuilding the history from the log", reason=str(error))
         else:
@@ -260,9 +262,9 @@ class LiveHistory:
     def _step(self, through: int, first_index: int) -> tuple[int, bool]:
         """Write one transaction. Returns the store's index, and whether more work is waiting."""
         try:
+            self._source = self._source._replace(last_index=max(self._source.last_index, through))
             if self._writer is None:
-                source = self._source._replace(last_index=max(self._source.last_index, through))
-                self._writer = BoundedWriter(self._path, source, self._retention, first_index)
+                self._writer = BoundedWriter(self._path, self._source, self._retention, first_index)
             has_more = self._writer.step(through, time.time_ns() // 1_000_000)
         except BaseException:
             self._close()

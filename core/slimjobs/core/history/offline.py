@@ -41,7 +41,7 @@ _T = TypeVar("_T")
 
 @contextmanager
 def open_history(directory: Path, progress: OnProgress | None = None) -> Iterator[HistoryQueries]:
-    """The queries of an internal caller, on all that the log has now. `progress` gets the entries read, and their total.
+    """The queries of an internal caller, on all that the log has now. `progress` gets entries read and their total.
 
     Raises `HistoryUnavailable`, the errors of `read_log`, `Damage`, `UnreadableRecord` and `UnreadableSnapshot`.
     """

@@ -12,6 +12,7 @@ from slimjobs.core.history.api import HistoryDamaged, HistoryTimeout, HistoryToo
 from slimjobs.core.history.differences import changed_fields
 from slimjobs.core.history.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES, is_damage
 from slimjobs.core.history.tables import EACH, LAST_SEQ, Tables, Value, json_array, within
+from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.runs import RunBound, RunEnqueued, RunId, run_id_text
 from slimjobs.projections.effective import effective
@@ -26,6 +27,7 @@ from slimjobs.projections.history.rows import (
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS, Sums, sums_prefix
 from slimjobs.projections.history.views import (
     ChangeFilter,
+    ChangeKind,
     HistoryChange,
     HistoryOutput,
     HistoryResult,
@@ -38,7 +40,7 @@ from slimjobs.projections.history.views import (
     StatsFilter,
     StepStats,
 )
-from slimjobs.projections.history.waiting import attempts_of, queue_exit, waits_of
+from slimjobs.projections.history.waiting import attempts_of, queue_exit, rebased, waits_of
 from slimjobs.projections.why import IDS_SHOWN
 
 PAGE_BYTES: Final = 512 * 1024
@@ -286,7 +288,10 @@ class HistoryReader:
             HistoryRunEvent(row.index, position, row.recorded_at, row.cause, enqueued, row.actor),
             *row.later_events(),
         )
-        if self._public is not None:
+        resets = self._clock_resets(row)
+        if self._public is None:
+            events = tuple(sorted((*events, *resets), key=lambda each: each.index))
+        else:
             events = tuple(
                 HistoryRunEvent(each.index, each.position, each.at, OUTSIDE * (each.cause == OUTSIDE), each.event)
                 for each in events
@@ -298,10 +303,20 @@ class HistoryReader:
             tuple[int], "attempt", "SELECT attempt FROM outputs WHERE seq = ? AND NOT failed", (row.seq,)
         )
         attempts = attempts_of(events, {attempt for (attempt,) in outputs})
-        waits = () if definition is None else self._waits(row, definition)
+        waits = () if definition is None else self._waits(row, definition, resets)
         return self._result(HistoryRunDetail(shown, uid, definition, events, attempts, waits))
 
-    def _waits(self, row: StoredRun, definition: Definition) -> tuple[HistoryWait, ...]:
+    def _clock_resets(self, row: StoredRun) -> list[HistoryRunEvent]:
+        """The resets while a run was in the lists. They explain why its times go backwards."""
+        end = LAST_SEQ if row.listed else row.index + row.events[-1].index << POSITION_BITS
+        select = "SELECT body FROM changes WHERE seq BETWEEN ? AND ? AND kind = ?"
+        return [
+            HistoryRunEvent(each.seq >> POSITION_BITS, 0, each.at, each.cause, each.after, each.actor)
+            for each in self.tables.bodies(StoredChange, select, (row.seq, end, ChangeKind.CLUSTER.value))
+            if isinstance(each.after, ClockReset)
+        ]
+
+    def _waits(self, row: StoredRun, definition: Definition, resets: list[HistoryRunEvent]) -> tuple[HistoryWait, ...]:
         left = queue_exit(row)
         first, end = row.index + 1 << POSITION_BITS, LAST_SEQ if left is None else left[0] + 1 << POSITION_BITS
         select = """SELECT body FROM dependencies WHERE name = ?1 AND seq < ?3
@@ -314,7 +329,8 @@ class HistoryReader:
             )
             for name in definition.depends_on
         }
-        return tuple(waits_of(row, definition.number_parallel_job, dependencies, partial(self._holders, row)))
+        waits = waits_of(row, definition.number_parallel_job, dependencies, partial(self._holders, row))
+        return tuple(rebased(wait, resets) for wait in waits)
 
     def _holders(self, row: StoredRun, since: int, until: int) -> tuple[str, ...]:
         holders: list[StoredRun] = []

@@ -53,14 +53,15 @@ CREATE TABLE outputs (seq, attempt, failed, body, UNIQUE (seq, attempt));
 CREATE TABLE callers (name, caller, PRIMARY KEY (name, caller)) WITHOUT ROWID;
 CREATE TABLE periods (period INTEGER PRIMARY KEY, first_ended, last_enqueued);
 CREATE TABLE sums (key UNIQUE, job, private, body);
-CREATE TABLE definitions (number INTEGER PRIMARY KEY, name, has_template, args, body);
+CREATE TABLE definitions (number INTEGER PRIMARY KEY, name, has_template, args, replaced, body);
 CREATE TABLE subjects (key UNIQUE, body);
 CREATE TABLE changes (seq INTEGER PRIMARY KEY, at, kind, job, caller, private, body);
 CREATE TABLE dependencies (seq INTEGER PRIMARY KEY, at, name, body);
 CREATE INDEX dependencies_by_name ON dependencies (name);
 """
 
-_DAMAGE_CODES: Final = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR})
+_DAMAGE_CODES: Final = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
+_DAMAGE_TEXTS: Final = ("no such table", "no such column", "no such index", "unsupported file format", "JSON cannot")
 
 
 def open_for_writing(path: Path) -> sqlite3.Connection:
@@ -106,7 +107,7 @@ def _connect(path: Path, option: str) -> sqlite3.Connection:
 def is_damage(error: BaseException) -> bool:
     """Whether an error shows that the file's contents are unusable, as opposed to a failing or full disk."""
     if isinstance(error, sqlite3.Error):
-        return getattr(error, "sqlite_errorcode", sqlite3.SQLITE_ERROR) & 0xFF in _DAMAGE_CODES
+        return getattr(error, "sqlite_errorcode", 0) & 0xFF in _DAMAGE_CODES or str(error).startswith(_DAMAGE_TEXTS)
     return isinstance(error, msgspec.DecodeError | UnicodeDecodeError)
 
 

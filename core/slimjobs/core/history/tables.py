@@ -40,7 +40,7 @@ _IDS_PER_STATEMENT: Final = 128
 
 _RUN_UPDATE: Final = "ON CONFLICT (seq) DO UPDATE SET " + ", ".join(
     f"{column} = excluded.{column}"
-    for column in ("status", "reason", "enqueued_at", "admitted_at", "ended_at", "listed", "body")
+    for column in ("schedule", "status", "reason", "enqueued_at", "admitted_at", "ended_at", "listed", "body")
 )
 _PERIOD_UPDATE: Final = """ON CONFLICT (period) DO UPDATE SET
     first_ended = min(first_ended, excluded.first_ended), last_enqueued = max(last_enqueued, excluded.last_enqueued)"""
@@ -123,7 +123,7 @@ class Tables:
         self._insert("REPLACE INTO meta", [(1, _encode(meta))])
 
     def save(self, rows: NewRows) -> None:
-        """Insert or update rows. Of a run that exists, `caller` and `schedule` stay as they are."""
+        """Insert or update rows."""
         callers: set[tuple[str, int]] = set()
 
         def caller_of(actor: Actor | None) -> int | None:
@@ -159,10 +159,18 @@ class Tables:
         outputs = [(seq, each.attempt, bool(each.error), _encode(each)) for seq, each in rows.outputs]
         self._insert("INSERT INTO outputs", outputs, _OUTPUT_UPDATE)
         definitions = [
-            (number, each.name, each.definition.pod_template is not None, _searchable(each.definition.args), _encode(each))
+            (
+                number,
+                each.name,
+                each.definition.pod_template is not None,
+                _searchable(each.definition.args),
+                _encode(each),
+            )
             for number, each in rows.definitions.items()
         ]
-        self._insert("REPLACE INTO definitions", definitions)
+        self._insert("REPLACE INTO definitions (number, name, has_template, args, body)", definitions)
+        for number, seq in rows.replaced.items():
+            self.connection.execute("UPDATE definitions SET replaced = ? WHERE number = ?", (seq, number))
         self._insert("REPLACE INTO subjects", [(key, _encode(each)) for key, each in rows.subjects.items() if each])
         if removed := [key for key, each in rows.subjects.items() if each is None]:
             self.connection.execute(f"DELETE FROM subjects WHERE key IN {EACH}", (json_array(removed),))

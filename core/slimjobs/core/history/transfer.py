@@ -142,7 +142,12 @@ def _merged_runs(tables: Tables, mapper: RowMapper, chunk: _Chunk) -> NewRows:
             row, theirs.holds_slot = theirs, False
             mapper.count(row)
         else:
-            row.cause, row.actor, row.schedule, row.instant = theirs.cause, theirs.actor, theirs.schedule, theirs.instant
+            row.cause, row.actor, row.schedule, row.instant = (
+                theirs.cause,
+                theirs.actor,
+                theirs.schedule,
+                theirs.instant,
+            )
             row.ahead, row.taken, row.partial = theirs.ahead, theirs.taken, theirs.partial
             earlier = [each for each in theirs.events if row.index + each.index < chunk.request.start]
             row.events = earlier + [each for each in row.events if row.index + each.index >= chunk.request.start]

@@ -6,18 +6,21 @@ The store yields to the log: it takes a share of the space only, and gives that 
 from __future__ import annotations
 
 from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
 import msgspec
 
-from slimjobs.core.history.schema import PAGE_BYTES, PERIOD_MS
+from slimjobs.core.history.schema import PAGE_BYTES, PERIOD_MS, store_bytes, wal_of
 from slimjobs.core.history.tables import EACH, LAST_SEQ, RUN_BYTES, Tables, json_array, within
-from slimjobs.core.history.writer import HistoryWriter
+from slimjobs.core.history.writer import BATCH_BYTES, HistoryWriter, LogSource, StoreOutdated
 from slimjobs.eventlog.storage.files import Files
+from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
 from slimjobs.projections.history.mapping import RowMapper
 from slimjobs.projections.history.rows import POSITION_BITS, Progress, StoredRun
+from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.history.views import HistoryStart
 
 MIN_STORE_BYTES: Final = 384 * 1024
@@ -30,7 +33,9 @@ VOLUME_SHARE: Final = 4
 RESERVE_SHARE: Final = 5
 """The log keeps eight segments free while it has history to drop. With less than four free, the store shrinks."""
 
+MIN_WAL_BYTES, MAX_WAL_BYTES = 192 * 1024, 8 * 1024 * 1024
 ROWS_PER_ROUND: Final = 500
+AGE_CHECK_MS: Final = 10_000
 
 
 def size_limit(files: Files, own_bytes: int, retention_bytes: int) -> int:
@@ -46,6 +51,56 @@ def size_limit(files: Files, own_bytes: int, retention_bytes: int) -> int:
     return max(MIN_STORE_BYTES, min(by_retention, (available + log_bytes) // VOLUME_SHARE, available - reserve))
 
 
+class BoundedWriter(HistoryWriter):
+    """The writer of a node's store, which keeps within the node's limits."""
+
+    def __init__(self, path: Path, log: LogSource, retention: Retention, first_index: int = 1) -> None:
+        super().__init__(path, log, first_index)
+        self._path, self._retention = path, retention
+        self._aged_at = 0
+        self._limit = MIN_STORE_BYTES
+
+    def step(self, through: int, now_ms: int) -> bool:
+        """Do a bounded amount of work, as in `advance`. Returns whether more can be done at once."""
+        if not self._path.exists():
+            raise StoreOutdated("its file was removed")
+        if self.make_space():
+            return True
+        if self._wal_bytes() > self._limit // 2:
+            return False  # until the queries have ended that prevent a checkpoint
+        self.advance(through, min(BATCH_BYTES, self._limit // 32))
+        if self.index < through:
+            return True
+        if abs(now_ms - self._aged_at) >= AGE_CHECK_MS:
+            if trim_by_age(self, now_ms - int(self._retention.days * DAY_MS), self.log_first_index()):
+                return True
+            self._aged_at = now_ms
+        return self.make_space()
+
+    def make_space(self) -> bool:
+        """Take one step towards the size limit. Returns whether one was needed and possible."""
+        self._limit = size_limit(self._log.files, store_bytes(self._path), self._retention.bytes)
+        tables, file_limit = self.tables, self._limit - min(self._limit // 4, 4 * MAX_WAL_BYTES)
+        pages = tables.number("PRAGMA page_count")
+        # A checkpoint syncs twice, so they get rarer as the file grows.
+        if self._wal_bytes() > min(max(MIN_WAL_BYTES, pages * PAGE_BYTES // 8), MAX_WAL_BYTES, self._limit // 8):
+            tables.value("PRAGMA wal_checkpoint(TRUNCATE)")
+        excess = pages - file_limit // PAGE_BYTES
+        if excess <= 0 or self._wal_bytes() > self._limit // 2:
+            return False
+        if free := tables.number("PRAGMA freelist_count"):
+            released = min(excess, free, max(16, min(1024, file_limit // PAGE_BYTES // 16)))
+            tables.connection.executescript(f"PRAGMA incremental_vacuum({released})")
+            return True
+        return trim_by_size(self, excess * PAGE_BYTES + file_limit // 50)
+
+    def _wal_bytes(self) -> int:
+        try:
+            return wal_of(self._path).stat().st_size
+        except FileNotFoundError:
+            return 0
+
+
 def trim_by_age(writer: HistoryWriter, before_ms: int, log_first_index: int) -> bool:
     """Drop some rows from before a time that the log no longer has either. Returns whether there were any."""
     tables, before_seq = writer.tables, log_first_index << POSITION_BITS
@@ -57,7 +112,7 @@ def trim_by_age(writer: HistoryWriter, before_ms: int, log_first_index: int) -> 
         return False
     with writer.transaction() as mapper:
         _drop_runs(writer, mapper, runs)
-        if changes and len(runs) < ROWS_PER_ROUND // 2:
+        if changes and not runs:
             _move_start(writer.progress, changes[-1][0] >> POSITION_BITS, max(at for _, at, _ in changes))
         _drop_leftovers(writer)
     return True
@@ -82,20 +137,12 @@ def trim_by_size(writer: HistoryWriter, excess_bytes: int) -> bool:
         _drop_runs(writer, mapper, tables.at(StoredRun, "runs", seqs))
         if changes:
             count = len(within(((seq, size) for seq, _, size in changes), excess_bytes))
-            _move_start(writer.progress, changes[count - 1][0] >> POSITION_BITS, max(at for _, at, _ in changes[:count]))
+            _move_start(
+                writer.progress, changes[count - 1][0] >> POSITION_BITS, max(at for _, at, _ in changes[:count])
+            )
             tables.connection.execute("DELETE FROM dependencies WHERE seq <= ?", (changes[count - 1][0],))
         _drop_leftovers(writer)
     return True
-
-
-def release_pages(writer: HistoryWriter, max_bytes: int) -> bool:
-    """Cut some free pages from a file above `max_bytes`. Returns whether there were any. New rows reuse the others."""
-    tables = writer.tables
-    excess = tables.number("PRAGMA page_count") - max_bytes // PAGE_BYTES
-    pages = min(excess, tables.number("PRAGMA freelist_count"), max(16, min(1024, max_bytes // PAGE_BYTES // 16)))
-    if pages > 0:
-        tables.connection.executescript(f"PRAGMA incremental_vacuum({pages})")
-    return pages > 0
 
 
 def _oldest(
@@ -144,7 +191,7 @@ def _drop_leftovers(writer: HistoryWriter) -> None:
         (needed_from,),
     )
     execute(
-        "DELETE FROM periods WHERE period < ? AND last_enqueued < ? AND (first_ended < ?2 OR first_ended = ?)",
+        "DELETE FROM periods WHERE period < ?1 AND last_enqueued < ?2 AND (first_ended < ?2 OR first_ended = ?3)",
         (progress.dropped.at // PERIOD_MS, LAST_SEQ if oldest is None else oldest.seq, LAST_SEQ),
     )
     if progress.start.partial and not progress.dropped_unfinished and progress.start.index > progress.snapshot_index:

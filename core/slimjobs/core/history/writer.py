@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.history.schema import PAGE_BYTES, SCHEMA_VERSION, open_for_writing
+from slimjobs.core.history.schema import SCHEMA_VERSION, open_for_writing
 from slimjobs.core.history.tables import Meta, Tables
 from slimjobs.eventlog.events.record import Record, decode_record
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Index
@@ -99,15 +99,6 @@ class HistoryWriter:
             self.tables.save_meta(self._meta)
         self.tables.connection.execute("COMMIT")
 
-    def checkpoint(self, wal_bytes: int, max_wal_bytes: int) -> None:
-        """Move the write-ahead log into the file if it is too large. Queries that are running may prevent that."""
-        if wal_bytes > max_wal_bytes:
-            self.tables.value("PRAGMA wal_checkpoint(TRUNCATE)")
-
-    def used_bytes(self) -> int:
-        """The size of the file without its free pages."""
-        return PAGE_BYTES * (self.tables.number("PRAGMA page_count") - self.tables.number("PRAGMA freelist_count"))
-
     def advance(self, through: int, max_bytes: int = BATCH_BYTES) -> None:
         """Add about `max_bytes` of the log, but nothing after `through`, which must be committed and durable.
 
@@ -138,6 +129,14 @@ class HistoryWriter:
             self.progress.index, self._meta.entry = page.entries[-1].index, _digest(page.entries[-1])
         self._near = page.near
 
+    def log_first_index(self) -> int:
+        """The index of the log's oldest entry."""
+        with suppress(Damage):  # `advance` deals with it
+            newest = max(snapshot_indices(self._log.files), default=Index(1))
+            if isinstance(oldest := self._log.pages.read(Index(1), None, newest, 0), Gone):
+                return oldest.oldest
+        return 1
+
     def _records(self, entries: Sequence[Entry]) -> Iterator[tuple[int, Record]]:
         progress = self.progress
         for entry in entries:
@@ -154,8 +153,7 @@ class HistoryWriter:
         snapshots = sorted(snapshot_indices(files))
         if not snapshots:
             return
-        oldest = self._log.pages.read(Index(first_index), None, Index(max(first_index, snapshots[-1])), 0)
-        first = oldest.oldest if isinstance(oldest, Gone) else first_index
+        first = first_index if first_index - 1 in snapshots else self.log_first_index()
         if first == 1:
             return
         index = next((each for each in snapshots if each + 1 >= first), None)
@@ -187,7 +185,7 @@ class HistoryWriter:
 
 
 def check_belongs(meta: Meta, log: LogSource) -> None:
-    """Raise `StoreOutdated` unless the store was made from this log. A copy of a directory may have gone its own way."""
+    """Raise `StoreOutdated` unless the store was made from this log. Copies of a directory can diverge."""
     index = Index(meta.progress.index)
     if meta.incarnation != log.incarnation:
         raise StoreOutdated("it belongs to another data directory")

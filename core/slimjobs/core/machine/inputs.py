@@ -99,6 +99,12 @@ class MemoryMeasured(msgspec.Struct, frozen=True, gc=False):
     refuses_requests: bool = False
 
 
+class HistoryProblem(msgspec.Struct, frozen=True):
+    """What is wrong with the history store of this node; empty if nothing is."""
+
+    problem: str
+
+
 class PeersExpected(msgspec.Struct, frozen=True):
     """The nodes that there should be from now on, including this one: their addresses by name."""
 
@@ -125,6 +131,7 @@ Input = (
     | EffectEnded
     | ConfigurationRefused
     | BackupTold
+    | HistoryProblem
     | MemoryMeasured
     | PeersExpected
     | HandOver

@@ -33,7 +33,7 @@ class KnownProblems:
         self._why_no_leader = why_no_leader
         self._of_memory = of_memory
         self.of_configuration: tuple[str, ...] = ()
-        self.of_backups = ""
+        self.of_backups = self.of_history = ""
         self.of_disks: tuple[str, ...] = ()
         self._unknown_authors = UnknownAuthors()
         self.of_foreign_jobs: tuple[ForeignCluster, ...] = ()  # what the leader cannot record at event level 1
@@ -56,8 +56,7 @@ class KnownProblems:
         yield from self.of_disks
         yield from self._of_memory()
         yield from self.stalled.problems(state)
-        if self.of_backups:
-            yield self.of_backups
+        yield from filter(None, (self.of_backups, self.of_history))
         if (ahead := time_ahead(state, self.wall_ms)) is not None:
             yield (
                 f"The log's time is ahead of this node's clock: {_instant(ahead)}. Until then no schedule is due and "

@@ -27,6 +27,7 @@ from slimjobs.core.machine.inputs import (
     ConfigurationRefused,
     EffectEnded,
     HandOver,
+    HistoryProblem,
     Input,
     MemoryMeasured,
     Now,
@@ -394,6 +395,9 @@ class Machine:
     def _backup_told(self, told: BackupTold) -> None:
         self._callers.problems.of_backups = told.problem
 
+    def _history_problem(self, report: HistoryProblem) -> None:
+        self._callers.problems.of_history = report.problem
+
     def _memory_measured(self, measured: MemoryMeasured) -> None:
         self._memory.measured(measured)
 
@@ -628,6 +632,7 @@ _TAKES: Final[Mapping[type, Callable[[Machine, Any], None]]] = {
     EffectEnded: Machine._effect_ended,
     ConfigurationRefused: Machine._configuration_refused,
     BackupTold: Machine._backup_told,
+    HistoryProblem: Machine._history_problem,
     MemoryMeasured: Machine._memory_measured,
     Tick: Machine._nothing,
     Persisted: Machine._persisted,

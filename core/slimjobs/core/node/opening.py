@@ -12,6 +12,7 @@ import msgspec
 import structlog
 import trio
 
+from slimjobs.core.history.writer import LogSource
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.locking import once_free
@@ -61,6 +62,10 @@ class Opened:
     def incarnation(self) -> str:
         """The identity of the directory, which its copies share."""
         return self._storage.incarnation
+
+    def log_source(self, files: Files) -> LogSource:
+        """The log of the directory, which is `files`, for the history store. Call it before `start_disk`."""
+        return LogSource(files, self.incarnation, self._storage.pages(), self._storage.last_index)
 
     def volume(self) -> Volume:
         """The space of the directory, within its limit. May block, and may be called from any thread."""

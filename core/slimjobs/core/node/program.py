@@ -30,6 +30,7 @@ from slimjobs.core.machine.inputs import (
     Called,
     ConfigurationRefused,
     HandOver,
+    HistoryProblem,
     Input,
     MemoryMeasured,
     PeersExpected,
@@ -207,6 +208,10 @@ class Node:
         """Report what is wrong with this node's backups (empty: nothing any more). Queries show it."""
         self._post(BackupTold(problem))
 
+    def report_history_problem(self, problem: str) -> None:
+        """Report what is wrong with this node's history store (empty: nothing any more). Queries show it."""
+        self._post(HistoryProblem(problem))
+
     async def _ask(self, said: Callable[[Token], Called | Asked]) -> Reply:
         self._last_token += 1
         token = Token(self._last_token)
@@ -267,7 +272,7 @@ class Node:
                 token.run_sync_soon(self._disk_said, result)
 
         disk = self._start_disk(from_disk_thread, from_disk_thread)
-        self._feed = EventFeed(self._machine, disk.read_page, self._next_turn_made)
+        self._feed = EventFeed(self._machine, disk.read_page, self.next_turn)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._wake_in_time)
             if self._memory is not None:
@@ -290,7 +295,8 @@ class Node:
         while self.not_ready:
             await self._turned.park()
 
-    async def _next_turn_made(self) -> None:
+    async def next_turn(self) -> None:
+        """Wait until the machine has run once more."""
         await self._turned.park()
 
     # A node spends most of its time on turns, so no event and no cancel scope is created for each. This task parks

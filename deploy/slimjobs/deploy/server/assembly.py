@@ -20,6 +20,7 @@ from slimjobs.core.backups.folder import BackupFolder
 from slimjobs.core.configuration.settings import Orchestrator, Settings
 from slimjobs.core.configuration.source import ConfigurationSource
 from slimjobs.core.decide.decision import Limits
+from slimjobs.core.history.live import LiveHistory
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backing_up import back_up_forever, mark_in
 from slimjobs.core.node.clock import SystemClock
@@ -117,6 +118,9 @@ async def run_node(
     ):
         memory = memory_budget(settings.max_memory_bytes)
         node = Node(opened.machine, opened.start_disk, world.orchestrator, SystemClock(), world.surroundings, memory)
+        node.history = history = LiveHistory(
+            node, opened.machine, opened.log_source(files), storage_options(settings).retention
+        )
         siblings = _siblings(pod, settings, world.api)
         if peer_listeners:
             watches_peers = pod is not None and pod.of.namespace == settings.namespace
@@ -125,6 +129,7 @@ async def run_node(
             if siblings is not None:
                 nursery.start_soon(siblings.follow, partial(expect_peers, node, way))
         await nursery.start(node.run)
+        await nursery.start(history.run)
         nursery.start_soon(propose_forever, node, source, declaration, settings.job_default_time_zone)
         if folder is not None:
             nursery.start_soon(back_up_forever, node, folder, settings.node_name, settings.backup_interval_seconds)

@@ -114,12 +114,16 @@ class RowSource(Protocol):
 
 
 class NewRows(msgspec.Struct):
-    """Rows to insert or replace. A subject that is None is to be deleted. `outputs` has the `seq` of each run."""
+    """Rows to insert or replace. A subject that is None is to be deleted.
+
+    `outputs` has the `seq` of each run, and `replaced` the `seq` from which a definition is no longer in force.
+    """
 
     runs: dict[RunId, StoredRun] = {}
     triggers: list[StoredTrigger] = []
     outputs: list[tuple[int, HistoryOutput]] = []
     definitions: dict[int, DefinitionDeclared] = {}
+    replaced: dict[int, int] = {}
     subjects: dict[str, Subject | None] = {}
     changes: list[StoredChange] = []
     dependencies: list[StoredDependency] = []
@@ -149,7 +153,7 @@ def slices(records: Iterable[tuple[int, Record]]) -> Iterator[list[Located]]:
 
 
 class RowMapper:
-    """Maps slices of events, in the order of the log, and updates `progress`. `sums` are to be added to the stored ones."""
+    """Maps slices of events in the log's order, and updates `progress`. `sums` are to be added to the stored ones."""
 
     def __init__(self, stored: RowSource, progress: Progress) -> None:
         self._stored, self._progress = stored, progress
@@ -311,12 +315,16 @@ class RowMapper:
             self._progress.start = msgspec.structs.replace(start, at=min(start.at, event.to_ms))
             self._progress.dropped = msgspec.structs.replace(dropped, at=min(dropped.at, event.to_ms))
         if kind is ChangeKind.DEFINITION:
-            private = is_unknown or any(map(_is_private, filter(None, (before, after))))
+            private = is_unknown or any(_is_private(each) for each in (before, after) if each is not None)
         else:
             private = not job or self._is_job_private(job, index)
         seq, actor = index << POSITION_BITS | position, record.actor_at(position)
+        if isinstance(before, DefinitionDeclared):
+            self._rows.replaced[before.number] = seq
         self._rows.changes.append(
-            StoredChange(seq, record.at, kind, name, job, action, record.cause, actor, before, after, private, is_unknown)
+            StoredChange(
+                seq, record.at, kind, name, job, action, record.cause, actor, before, after, private, is_unknown
+            )
         )
 
     def _subject(self, key: str) -> Subject | None:

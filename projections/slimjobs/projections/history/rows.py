@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.eventlog.events.actors import Actor
-from slimjobs.eventlog.events.cluster import DefinitionDeclared, DependencyChanged
+from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
@@ -117,7 +117,7 @@ class StoredDependency(msgspec.Struct, array_like=True, gc=False):
 
 
 class Subject(msgspec.Struct, array_like=True, gc=False):
-    """The event that made a definition, schedule or member what it was at `index`. Its next change is relative to it."""
+    """The event that made a definition, schedule or member what it was at `index`. A change is relative to it."""
 
     index: int
     event: Event
@@ -151,8 +151,8 @@ class Progress(msgspec.Struct):
     """The rows reflect the log up to `index`, whose last record had the time `at`.
 
     Up to `snapshot_index`, records precede the snapshot that the rows began with, so what they change may be unknown.
-    `dropped` is where the history could begin at the earliest, after what was trimmed. `loads` and `last_ended` are by
-    definition.
+    `dropped` is where the history could begin at the earliest, after what was trimmed; with
+    `dropped_unfinished`, that included runs which had not ended. `loads` and `last_ended` are by definition.
     """
 
     index: int = 0
@@ -160,6 +160,7 @@ class Progress(msgspec.Struct):
     start: HistoryStart = HistoryStart()
     snapshot_index: int = 0
     dropped: HistoryStart = HistoryStart()
+    dropped_unfinished: bool = False
     loads: dict[str, QueueLoad] = {}
     last_ended: dict[str, RunId] = {}
 

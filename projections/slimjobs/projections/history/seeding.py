@@ -26,6 +26,8 @@ def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
         rows = NewRows(definitions={version.number: declared})
         if state.current.get(version.name) == version.number:
             rows.subjects[subject_key(ChangeKind.DEFINITION, version.name)] = Subject(state.index, declared)
+        else:
+            rows.replaced[version.number] = state.index << POSITION_BITS
         yield rows
     for each in state.schedules.by_id.values():
         added = ScheduleAdded(each.schedule, each.job, each.source, each.plan, each.next_due, author=each.author)

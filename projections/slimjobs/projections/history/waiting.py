@@ -74,6 +74,12 @@ def _unready(row: StoredRun, name: str, changes: Sequence[StoredDependency], lef
         yield wait if left_at < 0 else msgspec.structs.replace(wait, since=min(wait.since, left_at), until=left_at)
 
 
+def rebased(wait: HistoryWait, resets: Iterable[HistoryRunEvent]) -> HistoryWait:
+    """The wait with no time after that of a later clock reset, as in the state."""
+    earliest = min((each.at for each in resets if each.index > wait.index), default=wait.since)
+    return msgspec.structs.replace(wait, since=min(wait.since, earliest, wait.since if wait.until < 0 else wait.until))
+
+
 def attempts_of(events: Iterable[HistoryRunEvent], with_output: Collection[int]) -> tuple[HistoryAttempt, ...]:
     """The attempts that the events of a run mention."""
     attempts: dict[int, HistoryAttempt] = {}

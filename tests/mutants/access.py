@@ -148,8 +148,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "outsiders-see-values-of-variables-in-events",
         "core/event_feed/rendering.py",
-        '"value": text if internal else None',
-        '"value": text',
+        "_add_fields(words, visible, internal)",
+        "_add_fields(words, value, internal)",
         (f"{WORDS}::test_outsiders_see_no_value_no_template_and_no_cause_but_their_own",),
     ),
     Mutant(

@@ -29,6 +29,7 @@ from slimjobs.eventlog.events.cluster import (
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.record import Event, Record, extend_chain
+from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
@@ -163,8 +164,13 @@ def _dropped(state: State, event: MemberDropped) -> None:
 
 def _leave(state: State, name: str) -> None:
     state.former_members[state.members.pop(name)] = None
+    state.history_dropped.pop(name, None)
     if len(state.former_members) > FORMER_MEMBERS_KEPT:
         del state.former_members[next(iter(state.former_members))]
+
+
+def _history_dropped(state: State, event: HistoryDropped) -> None:
+    state.history_dropped[event.name] = event.through
 
 
 def _agreed(state: State, event: CheckpointAgreed) -> None:
@@ -428,6 +434,7 @@ def _of_schedules(fold: Callable[[Schedules, Any, int], None]) -> Callable[[Stat
 _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     ClusterFounded: _founded,
     Checkpoint: _checkpoint,
+    HistoryDropped: _history_dropped,
     MemberNamed: _named,
     MemberDropped: _dropped,
     LeaderTransferRequested: _history_only,

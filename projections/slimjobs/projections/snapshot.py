@@ -83,6 +83,7 @@ class _Table(enum.IntEnum):
     HELD_SLOTS = 76
     KEY_CHUNK = 65
     CLOCK = 66
+    HISTORY_DROPPED = 90
 
 
 @added(2, "checks_peer_addresses")
@@ -201,6 +202,7 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
     yield from _cut(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)
     yield from _cut(_Table.FOREIGN_CLUSTER, state.foreign_clusters)
     yield from _cut(_Table.HELD_SLOTS, sorted(state.held_slots().items()))
+    yield from _cut(_Table.HISTORY_DROPPED, sorted(state.history_dropped.items()))
 
 
 # The table's own order is the log's, and so also that of each queue. Looking runs up queue by queue misses the cache.
@@ -410,6 +412,10 @@ def _held_slots(state: State, row: tuple[str, int]) -> None:
     state.queues[row[0]].predecessors = row[1]
 
 
+def _history_dropped(state: State, row: tuple[str, int]) -> None:
+    state.history_dropped[row[0]] = row[1]
+
+
 class _Restore(NamedTuple):
     """How to decode the rows of a table, and how to enter them."""
 
@@ -436,6 +442,7 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.KEY: _rows_of(tuple[bytes, Key], _key),
     _Table.KEY_CHUNK: _rows_of(ChunkRow, _key_chunk),
     _Table.CLOCK: _rows_of(Clock, _clock),
+    _Table.HISTORY_DROPPED: _rows_of(tuple[str, int], _history_dropped),
     _Table.REFUSED: _rows_of(tuple[str, tuple[str, ...]], _refused),
     _Table.TROUBLE: _rows_of(tuple[str, Trouble], _trouble),
     _Table.SCHEDULE: _rows_of(Schedule, _schedule),

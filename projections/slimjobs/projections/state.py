@@ -272,6 +272,7 @@ class State:
     - `members`, `former_members`: the node that a name belongs to, and the nodes that lost theirs
     - `refused`: the problems of CronJobs; `troubles`: what cannot be observed, and why `EFFECTS` fail
     - `foreign_clusters`: the Jobs of other clusters that the leader reports
+    - `history_dropped`: for each member that has dropped history, the last index that it has dropped
     - `needed`: for each dependency, the number of lanes and of active runs that need it
     - `named`: for each dependency, the number of definitions in force that name it
     - `without_image`: since when runs wait for their images, except those that were given up
@@ -297,6 +298,7 @@ class State:
         self.refused: dict[str, tuple[str, ...]] = {}
         self.troubles: dict[str, Trouble] = {}
         self.foreign_clusters: tuple[ForeignCluster, ...] = ()
+        self.history_dropped: dict[str, int] = {}
         self.needed: dict[str, int] = {}
         self.named: dict[str, int] = {}
         self.queues: dict[str, Queue] = {}

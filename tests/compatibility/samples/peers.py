@@ -57,6 +57,7 @@ from slimjobs.core.machine.queries import (
     ShowStatus,
 )
 from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored
 from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.raft.membership import encode_membership
@@ -442,6 +443,21 @@ MESSAGES = {
         version="0.1.0",
         is_full=True,
     ),
+    **{
+        f"38/dropped-{reason}": Report(
+            **HEAD,
+            wall_ms=AT,
+            last_index=12,
+            commit=9,
+            checkpoint=5,
+            digest=b"",
+            level=2,
+            version="0.2.0",
+            dropped=5,
+            drop_reason=reason,
+        )
+        for reason in DropReason
+    },
     "38/memory": Report(
         **HEAD,
         wall_ms=AT,

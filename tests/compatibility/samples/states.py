@@ -21,6 +21,7 @@ from slimjobs.eventlog.events.cluster import (
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged, HeldSlots
 from slimjobs.eventlog.events.record import Record, encode_record
+from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
@@ -178,6 +179,7 @@ FOREIGN_JOBS = [*FOUNDING, [ForeignJobsChanged((ForeignCluster("c0", True, 12, 1
 
 SMALL_LOGS = {
     "foreign-jobs": FOREIGN_JOBS,
+    "history-dropped": [*FOUNDING, [HistoryDropped("node-1", 1, DropReason.AGE)]],
     "empty": [],
     "founded": FOUNDING,
     "every-table": EVERY_TABLE,

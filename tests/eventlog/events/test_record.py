@@ -47,6 +47,7 @@ from slimjobs.eventlog.events.record import (
     founded_by,
     runs_of,
 )
+from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
@@ -139,6 +140,7 @@ EVENTS: tuple[Event, ...] = (
     SightLost("Jobs", ""),
     EffectsFailing("403: forbidden"),
     ForeignJobsChanged((ForeignCluster("c0", True, 12, 1),), (HeldSlots("fib", 1),)),
+    *(HistoryDropped("node-1", Index(50_000), reason) for reason in DropReason),
     RunEnqueued(RUN, "fib", 7),
     RunEnqueued(RUN, "fib", 7, OVERRIDES, "a/path"),
     RunEnqueued(RUN, "fib", 7, Overrides(depends_on=())),

@@ -27,6 +27,7 @@ from slimjobs.eventlog.storage.requests import (
     Loaded,
     LoadPiece,
     LoadState,
+    LogStart,
     Persist,
     Persisted,
     PieceLoaded,
@@ -98,7 +99,7 @@ class Node:
     def deliver(self, answers: Sequence[DiskAnswer]) -> None:
         self.wakes += 1
         for answer in answers:
-            if not isinstance(answer, Space):  # see test_space.py
+            if not isinstance(answer, Space | LogStart):  # see test_space.py and test_retention.py
                 self.told.put(answer)
 
     def answer(self) -> DiskAnswer:

@@ -166,7 +166,7 @@ def with_history(files: SimulatedFiles, retention: Retention = KEPT) -> Storage:
 
 @pytest.mark.parametrize(
     ("retention", "age_days", "kept"),
-    [(Retention(days=30, bytes=10_000), 29, 5), (Retention(30, 10_000), 31, 2), (Retention(30, 1000), 29, 3)],
+    [(Retention(days=30, bytes=10_000), 29, 5), (Retention(30, 10_000), 31, 2), (Retention(30, 1000), 29, 2)],
 )
 def test_history_goes_by_age_and_by_size(retention: Retention, age_days: float, kept: int) -> None:
     files = SimulatedFiles()

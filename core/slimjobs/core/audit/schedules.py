@@ -17,7 +17,7 @@ from slimjobs.core.configuration.cron import Timetable
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from slimjobs.eventlog.events.schedules import (
     Plan,
     ScheduleAdded,
@@ -50,7 +50,10 @@ class Verdict(enum.StrEnum):
 
 
 class Line(msgspec.Struct, frozen=True):
-    """One instant, or `count` instants up to `until` that were skipped together. `run` is empty unless it fired."""
+    """One instant, or `count` instants up to `until` that were skipped together. `run` is empty unless it fired.
+
+    `partial`: it is from a record without a state, so it was not compared with the calendar.
+    """
 
     schedule: ScheduleId
     job: str
@@ -62,6 +65,7 @@ class Line(msgspec.Struct, frozen=True):
     reason: str = ""
     detail: str = ""
     run: RunId = RunId(b"")
+    partial: bool = False
 
 
 class _Span(msgspec.Struct, frozen=True):
@@ -105,12 +109,12 @@ class Audit:
     """
 
     def __init__(self, begun: Schedules, part: Collection[int] | None = None, limit: int = FIRES_AT_ONCE) -> None:
-        self.at = 0
+        self.at = max(begun.snapshot_at, 0)
         self._part, self._limit, self._weight = part, limit, 0
         self._lives: dict[ScheduleId, _Life] = {}
         self._over: list[_Life] = []
         for each in begun.by_id.values():
-            began = each.next_due if each.next_due != NEVER else each.added_at
+            began = each.next_due if each.next_due != NEVER else max(each.added_at, self.at)
             self._begin(each.schedule, each.job, each.plan, began - 1, each.paused_since)
 
     def _begin(self, schedule: ScheduleId, job: str, plan: Plan, begin: int, paused_since: int) -> None:
@@ -183,6 +187,39 @@ class Audit:
             if life.fired is not None:
                 first, last = max(from_ms, life.begin + 1), min(to_ms, self.at)
                 yield from _lines(life, life.fired, first, last, calendar(life.plan))
+
+    def first_due_after_log(
+        self, from_ms: int, to_ms: int, job: str | None, calendar: Callable[[Plan], Timetable]
+    ) -> int | None:
+        """The first instant of this period after the last record, which so has no outcome; None if there is none."""
+        lives = (life for life in self._lives.values() if life.paused_since == NEVER and job in (None, life.job))
+        firsts = (next(iter(calendar(life.plan).upto(max(from_ms - 1, self.at), to_ms)), None) for life in lives)
+        return min((first for first in firsts if first is not None), default=None)
+
+
+def partial_lines(record: Record) -> Iterator[Line]:
+    """The fires and skips in a record for which the schedules in force are unknown."""
+    jobs = {event.run: event.job for event in record.events if isinstance(event, RunEnqueued)}
+    for event in record.events:
+        if isinstance(event, ScheduleFired):
+            late_ms = max(record.at - event.instant, 0)
+            verdict = Verdict.LATE if late_ms > LATE_MS else Verdict.FIRED
+            yield Line(
+                event.schedule,
+                event.job,
+                event.instant,
+                event.instant,
+                1,
+                verdict,
+                late_ms,
+                run=event.run,
+                partial=True,
+            )
+        elif isinstance(event, ScheduleSkipped):
+            span = event.first, event.last, event.count
+            yield Line(
+                event.schedule, event.job, *span, Verdict.SKIPPED, 0, str(event.reason), event.detail, partial=True
+            )
 
 
 def _lines(life: _Life, fired: Fires, from_ms: int, to_ms: int, timetable: Timetable) -> Iterator[Line]:

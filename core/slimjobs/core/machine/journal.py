@@ -20,6 +20,7 @@ from slimjobs.core.machine.disk_gauge import DiskGauge
 from slimjobs.eventlog.events.actors import Actor, RecordActors
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
+    CheckpointAgreed,
     ClockReset,
     ClusterFounded,
     LevelRaised,
@@ -28,6 +29,7 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.levels import blocking, needs_level, without_optional
 from slimjobs.eventlog.events.record import Event, Record, decode_record, encode_record
+from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import KeyUsed, RunEnqueued
 from slimjobs.eventlog.raft import Raft
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Index, Term
@@ -42,6 +44,9 @@ SHARED_BYTES = 64 << 10
 
 ONLY_QUEUES = frozenset[type[Event]]({RunEnqueued, KeyUsed})
 """With these events a run only joins a queue, and nothing else follows."""
+
+TIMED_CHECKPOINTS = 3
+"""After this many checkpoints, `retention` can remove the segment of a record."""
 
 
 class Written(msgspec.Struct, frozen=True, gc=False):
@@ -62,7 +67,8 @@ class Journal:
 
     `named_at`: the last record by which this node gave a member a name or took it away. `others_are_full`: new work
     would take the last room on disks that a majority needs. `committed_level`: the highest event level that is known to
-    be committed; `state.level` may be ahead of it.
+    be committed; `state.level` may be ahead of it. `checkpoints_owed`: how many more are needed before the last record
+    can age out; the next one is due a step after `step_began_ms`.
     """
 
     def __init__(self, state: State, raft: Raft, disk: DiskGauge) -> None:
@@ -81,6 +87,7 @@ class Journal:
         self.others_are_full = False
         self.entries_since_checkpoint = 0
         self.bytes_since_checkpoint = 0
+        self._owe_checkpoints_after_snapshot()
 
     @property
     def committed(self) -> Index:
@@ -145,6 +152,12 @@ class Journal:
         self._state_is_away = False
         self.disk.state_replaced()
         self.entries_since_checkpoint = self.bytes_since_checkpoint = 0
+        self._owe_checkpoints_after_snapshot()
+
+    def _owe_checkpoints_after_snapshot(self) -> None:
+        """The snapshot that the state comes from may be the first one after a record."""
+        self.checkpoints_owed = TIMED_CHECKPOINTS - 1 if self.state.index else 0
+        self.step_began_ms = self.state.at
 
     # Records --------------------------------------------------------------------------------------------------------
 
@@ -242,10 +255,18 @@ class Journal:
         return None if _only_queues(applied.record.events) else applied
 
     def _count(self, record: Record, payload: bytes) -> None:
+        kind = type(record.events[0])
+        if kind is HistoryDropped:
+            return
         self.entries_since_checkpoint += 1
         self.bytes_since_checkpoint += len(payload)
-        if type(record.events[0]) is Checkpoint:
+        if kind is Checkpoint:
             self.entries_since_checkpoint = self.bytes_since_checkpoint = 0
+            self.checkpoints_owed, self.step_began_ms = max(0, self.checkpoints_owed - 1), record.at
+        elif kind is not CheckpointAgreed:
+            if not self.checkpoints_owed:
+                self.step_began_ms = record.at
+            self.checkpoints_owed = TIMED_CHECKPOINTS
 
 
 def _merged(decisions: Sequence[Record]) -> Record:

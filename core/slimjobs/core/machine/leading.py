@@ -24,6 +24,7 @@ from slimjobs.core.machine.members import NOBODY, Members
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import Observe, Tell
 from slimjobs.core.machine.reports import Reports
+from slimjobs.core.machine.retention import RetentionTimer
 from slimjobs.core.machine.scheduling import Scheduling
 from slimjobs.core.machine.services import Services
 from slimjobs.core.machine.settings import MachineSettings
@@ -69,6 +70,7 @@ class Leading:
         callers: Callers,
         checkpoints: Checkpoints,
         compaction: Compaction,
+        retention: RetentionTimer,
         timetables: Timetables,
         outbox: Outbox,
         founding_id: str,
@@ -86,6 +88,7 @@ class Leading:
         self.discovery = Discovery(journal, timetables, settings)
         self._checkpoints = checkpoints
         self._compaction = compaction
+        self._retention = retention
         self._outbox = outbox
         self._founding_id = founding_id
         self._settings = settings
@@ -190,8 +193,10 @@ class Leading:
             self._journal.others_are_full = self._members.are_short_of_room
             self._let_another_write()
             self._tend_members(now)
+            self._retention.record_drops(now)
         if is_full_turn or self._journal.disk.is_making_room:
             self._compaction.lead(now)
+            self._retention.write_checkpoint_if_due(now)
         self._checkpoints.write_if_due(now)
         self._callers.look_after(touched, self.services.observed, now)
         self._journal.propose()

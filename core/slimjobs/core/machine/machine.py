@@ -56,6 +56,7 @@ from slimjobs.core.machine.peer_messages import (
     Withdrawn,
 )
 from slimjobs.core.machine.reports import Reports
+from slimjobs.core.machine.retention import RetentionTimer
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.standing import Standing
 from slimjobs.core.machine.ticking import TICKS, Ticking
@@ -69,6 +70,7 @@ from slimjobs.eventlog.storage.requests import (
     Load,
     Loaded,
     LoadState,
+    LogStart,
     Persist,
     Persisted,
     PieceLoaded,
@@ -144,6 +146,9 @@ class Machine:
         self._compaction = Compaction(
             self._raft, self._journal, self._checkpoints, self._members, self._reports, self._outbox
         )
+        self._retention = RetentionTimer(
+            self._journal, self._checkpoints, self._reports, self._outbox, settings.retention_days
+        )
         self._leading = Leading(
             self._raft,
             self._journal,
@@ -154,6 +159,7 @@ class Machine:
             self._callers,
             self._checkpoints,
             self._compaction,
+            self._retention,
             timetables,
             self._outbox,
             founding_id,
@@ -279,6 +285,7 @@ class Machine:
         if self._is_full_turn or self._disk.is_making_room:
             self._is_full_turn = True
             self._compaction.watch(now)
+            self._retention.watch(now)
             self._callers.problems.of_disks = self._compaction.problems
         self._checkpoints.publish()
         self._watch_disk()
@@ -412,6 +419,9 @@ class Machine:
 
     def _space(self, space: Space) -> None:
         self._disk.measured(space)
+
+    def _log_start(self, start: LogStart) -> None:
+        self._retention.on_log_start(start)
 
     def _loaded(self, loaded: Loaded) -> None:
         self._raft.loaded(loaded.entries)
@@ -593,7 +603,7 @@ class Machine:
 
     def _next_wake_ns(self) -> int | None:
         wakes = [self._callers.next_deadline_ns(), *self._forwarding.deadlines(), self._ticking.next_due_ns()]
-        wakes.append(self._compaction.next_wake_ns)
+        wakes += self._compaction.next_wake_ns, self._retention.next_wake_ns
         if self.leads:
             wakes.append(self._leading.next_wake_ns(self._now))
         return min((wake for wake in wakes if wake is not None), default=None)
@@ -638,6 +648,7 @@ _TAKES: Final[Mapping[type, Callable[[Machine, Any], None]]] = {
     Persisted: Machine._persisted,
     Room: Machine._room,
     Space: Machine._space,
+    LogStart: Machine._log_start,
     Loaded: Machine._loaded,
     SnapshotPublished: Machine._snapshot_published,
     SnapshotRefused: Machine._snapshot_refused,

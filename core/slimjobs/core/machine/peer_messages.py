@@ -31,6 +31,7 @@ from slimjobs.eventlog.events.actors import Actor, is_valid_actor
 from slimjobs.eventlog.events.definitions import Overrides, Resources
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.names import is_job_name
+from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.raft.messages import Append, Message
@@ -102,9 +103,12 @@ class Piece(msgspec.Struct, frozen=True, array_like=True, tag=37, gc=False):
     content: bytes
 
 
-@added(2, "is_short_of_memory", optional=True)
+@added(2, "is_short_of_memory", "dropped", "drop_reason", optional=True)
 class Report(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=False):
-    """A member's condition, for its leader (see `reports`). `digest` is the hash of its state at `checkpoint`."""
+    """A member's condition, for its leader (see `reports`). `digest` is the hash of its state at `checkpoint`.
+
+    `dropped` and `drop_reason`: the last index that it has dropped from its log, and why.
+    """
 
     sender: NodeId
     to: NodeId
@@ -118,6 +122,8 @@ class Report(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=False):
     term: Term
     is_full: bool = False
     is_short_of_memory: bool = False
+    dropped: Index = Index(0)
+    drop_reason: DropReason | None = None
 
 
 PeerMessage = Message | Forwarded | Answered | NotLeading | Withdrawn | PieceWanted | Piece | Report

@@ -19,6 +19,7 @@ from slimjobs.core.machine.peer_messages import Report
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.cluster import CheckpointAgreed
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role, Term
+from slimjobs.eventlog.storage.requests import LogStart
 
 MEMORY_REPORT_ELECTIONS: Final = 3
 """A report of short memory counts for so many election timeouts. A member that has died must not stop new work."""
@@ -42,6 +43,9 @@ class CheckpointHash(NamedTuple):
 class Reports:
     """The latest report of every member. `own`: this node's last checkpoint, as of `now_ns`.
 
+    `log_start`: how much of its log this node has dropped.
+
+
     `short_of_memory`: the members that have lately reported so to this leader.
     """
 
@@ -55,6 +59,7 @@ class Reports:
         self._agreed = Index(0)
         self._clock_ms = 0
         self.own = CheckpointHash()
+        self.log_start = LogStart()
         self.now_ns = 0
         self.short_of_memory: list[NodeId] = []
 
@@ -87,9 +92,9 @@ class Reports:
         self._tell_again_ns = now.monotonic_ns + self._settings.election_milliseconds * 100_000
         version = self._settings.version
         me, to, last_index, commit = raft.id, raft.leader, raft.last_index, raft.commit
-        lacks = is_full, is_short_of_memory
+        condition = is_full, is_short_of_memory, self.log_start.dropped, self.log_start.reason
         self._outbox.messages.append(
-            Report(me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, *lacks)
+            Report(me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, *condition)
         )
 
     @property
@@ -139,6 +144,13 @@ class Reports:
     def is_full(self, node: NodeId) -> bool:
         """Whether that node has reported a full disk."""
         return self.is_heard(node) and self.heard[node].report.is_full
+
+    def log_start_of(self, node: NodeId) -> LogStart:
+        """How much of its log that node has dropped, as far as this one knows."""
+        if node == self._raft.id:
+            return self.log_start
+        heard = self.heard.get(node)
+        return LogStart() if heard is None else LogStart(heard.report.dropped, heard.report.drop_reason)
 
     def agreement(self, own: CheckpointHash) -> CheckpointAgreed | None:
         """A new checkpoint at which a majority of the voters had the same state; None if there is none."""

@@ -16,7 +16,7 @@ class MachineSettings(msgspec.Struct, frozen=True):
     understands. `hold_event_level`: it does not let the cluster's level rise.
 
     `installation`: the label of this installation's Jobs, which may be empty. None if the orchestrator has no labels;
-    objects of other clusters are then ignored.
+    objects of other clusters are then ignored. `retention_days`: None if history does not age out by a timer.
     """
 
     limits: Limits = Limits()
@@ -24,6 +24,7 @@ class MachineSettings(msgspec.Struct, frozen=True):
     election_milliseconds: int = 1000
     snapshot_interval_entries: int = 50_000
     snapshot_interval_bytes: int = 32 << 20
+    retention_days: float | None = None
     image_required: bool = False
     name: str = "node"
     peers: dict[str, str] = {}

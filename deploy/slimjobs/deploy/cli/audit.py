@@ -3,23 +3,26 @@
 from __future__ import annotations
 
 import json
+import time
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable
 from datetime import UTC, datetime
 from itertools import filterfalse
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.audit.schedules import FIRES_AT_ONCE, Audit, Line, Verdict
+from slimjobs.core.audit.schedules import FIRES_AT_ONCE, Audit, Line, Verdict, partial_lines
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.machine.timetables import Timetables
-from slimjobs.deploy.cli.log import UNUSABLE, Overtaken, folding, starting_over
+from slimjobs.deploy.cli.log import UNUSABLE, Folding, Overtaken, folding, starting_over
+from slimjobs.deploy.cli.options import MAX_MS
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import Ended, Exit
 from slimjobs.deploy.streams import tell
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft import Index
+from slimjobs.projections.schedules import LATE_MS
 
 WRONG: Final = frozenset({Verdict.UNACCOUNTED, Verdict.TWICE})
 
@@ -27,47 +30,52 @@ WRONG: Final = frozenset({Verdict.UNACCOUNTED, Verdict.TWICE})
 def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: bool) -> None:
     """Print a line for each instant; instants that were skipped together share one.
 
-    Raises `Ended`: 1 if an instant is unaccounted for or fired twice, 4 if the log cannot be read.
+    Raises `Ended`: 1 if an instant is unaccounted for or fired twice, or if the log does not cover the period; 4 if the
+    log cannot be read. The defaults, 0 and `MAX_MS`, stand for the beginning and the end of the log.
     """
     counts: Counter[Verdict] = Counter()
-    ends_at = 0
+
+    def show(lines: Iterable[Line]) -> None:
+        for line in lines:
+            if job in (None, line.job) and from_ms <= line.until and line.instant <= to_ms:
+                counts[line.verdict] += line.count
+                print_line(_json(line) if as_json else _text(line))
+
     try:
-        for found in _audits(directory, job):
-            ends_at = found.at
-            for line in found.lines(from_ms, to_ms, Timetables()):
-                if job is None or line.job == job:
-                    counts[line.verdict] += line.count
-                    print_line(_json(line) if as_json else _text(line))
-            del found
+        log, whole, indices = starting_over(lambda: _read(directory))
+        if unknown := sorted(filterfalse(is_time_zone, whole.time_zones())):
+            text = f"this machine does not know the time zone '{unknown[0]}'; run the audit on a machine that does"
+            raise Ended(Exit.USAGE, text)
+        if from_ms <= log.start_ms:
+            show(line for _, record in log.partial() for line in partial_lines(record))
+        show(whole.lines(from_ms, to_ms, Timetables()))
+        gaps = [log.describe_start()] if 0 < from_ms < log.start_ms or to_ms < log.start_ms else []
+        if to_ms != MAX_MS or from_ms > whole.at:
+            past_ms = min(to_ms, time.time_ns() // 1_000_000 - LATE_MS)
+            if (due := whole.first_due_after_log(from_ms, past_ms, job, Timetables())) is not None:
+                gaps.append(f"the log in {directory} ends before {_time(due)}, when a schedule was due")
+        parts, ends_at = whole.parts(job), whole.at
+        del whole  # a long log is read again for each part, and only one audit fits in memory
+        for part in parts:
+            show(_read_part(directory, part, indices).lines(from_ms, to_ms, Timetables()))
     except UNUSABLE as error:
         raise Ended(Exit.DAMAGE, str(error)) from None
-    said = ", ".join(f"{counts[verdict]} {verdict.lower()}" for verdict in Verdict if counts[verdict])
-    tell(f"slimjobs: {said or 'nothing was due'} in this period; the log ends at {_time(ends_at)}")
+    summary = ", ".join(f"{counts[verdict]} {verdict.lower()}" for verdict in Verdict if counts[verdict])
+    if gaps:
+        raise Ended(Exit.NO, f"this period cannot be audited in full ({summary or 'no instant is known'})", *gaps)
+    begins = f"can be audited from {_time(log.start_ms)} and " if log.start_ms else ""
+    tell(f"slimjobs: {summary or 'nothing was due'} in this period; the log {begins}ends at {_time(ends_at)}")
     if any(counts[verdict] for verdict in WRONG):
         raise Ended(Exit.NO)
 
 
-def _audits(directory: Path, job: str | None) -> Iterator[Audit]:
-    """The audit of the log, and those of its parts if it is long. All are of the same records."""
-    whole, indices = starting_over(lambda: _read(directory))
-    if unknown := sorted(filterfalse(is_time_zone, whole.time_zones())):
-        raise Ended(
-            Exit.USAGE, f"this machine does not know the time zone '{unknown[0]}'; run the audit on a machine that does"
-        )
-    parts = whole.parts(job)
-    yield whole
-    del whole
-    for part in parts:
-        yield _read_part(directory, part, indices)
-
-
-def _read(directory: Path) -> tuple[Audit, tuple[Index, Index]]:
-    """The first audit, and the indices of the states at which it begins and ends."""
+def _read(directory: Path) -> tuple[Folding, Audit, tuple[Index, Index]]:
+    """The log, its first audit, and the indices of the states at which that begins and ends."""
     log = folding(directory, with_runs=False)
     found, begin = Audit(log.state.schedules, limit=FIRES_AT_ONCE), log.state.index
     for record in log:
         found.read(record)
-    return found, (begin, log.state.index)
+    return log, found, (begin, log.state.index)
 
 
 def _read_part(directory: Path, part: set[int], indices: tuple[Index, Index]) -> Audit:
@@ -94,6 +102,7 @@ def _json(line: Line) -> str:
         "Reason": line.reason,
         "Detail": line.detail,
         "Id": run_id_text(line.run) if line.run else "",
+        "Partial": line.partial,
     }
     return json.dumps(said)
 
@@ -103,7 +112,7 @@ def _text(line: Line) -> str:
     when = _time(line.instant) if line.count == 1 else f"{_time(line.instant)} to {_time(line.until)} ({line.count})"
     more = f" run {run_id_text(line.run)}, {line.late_ms} ms late" if line.run else ""
     more = f", {line.detail}" if line.detail else more
-    return f"{when} {name} {line.verdict}{f': {line.reason}' if line.reason else ''}{more}"
+    return f"{when} {name} {line.verdict}{f': {line.reason}' if line.reason else ''}{more}{' (partial)' if line.partial else ''}"
 
 
 def _time(milliseconds: int) -> str:

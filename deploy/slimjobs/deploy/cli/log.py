@@ -6,6 +6,8 @@ import json
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from datetime import UTC, datetime
+from itertools import chain, takewhile
 from pathlib import Path
 from typing import Final, TypeVar
 
@@ -33,6 +35,8 @@ FIRST_TIME: Final = 100_000_000_000
 """Smaller numbers are log indices. As Unix ms, this is a moment in 1973."""
 
 UNUSABLE: Final = (StorageError, UnreadableRecord, UnreadableSnapshot, BrokenLog)
+
+WHY_PARTIAL: Final = "no snapshot is left from which they could be replayed"
 
 _T = TypeVar("_T")
 
@@ -68,22 +72,31 @@ def log_group() -> None:
 @click.option("--job", help="Only events of this job's runs.")
 @takes_directory
 def cat(directory: Path, first: str | None, job: str | None, as_json: bool) -> None:
-    """Print every event of the log, one per line."""
+    """Print every event of the log, one per line.
+
+    Exits with 1 if the event at --from is no longer kept.
+    """
     begin = OLDEST if first is None else parse_place(first)
     if begin is None:
         raise Ended(Exit.USAGE, f"--from must be an index such as 17 or 17.2, not '{first}'")
     heard = ByReading()
     whose = EventFilter(heard, Wanted(job, internal=True))
     try:
-        for entry, record in _records(_reader(directory)):
+        reader = _reader(directory)
+        first_index, replayable = reader.start()
+        for entry, record in _records(reader):
             for position, event in enumerate(record.events):
                 heard.hear(event)
                 place = Place(entry.index, position)
                 if place.of_event >= begin.of_event and (told := whose.told(event)) is not None:
                     words = in_words(place, record, told.event, told.job)
+                    if entry.index < replayable:
+                        words["Partial"] = True
                     print_line(text_of(words, as_json=as_json))
     except (StorageError, UnreadableRecord) as error:
         raise Ended(Exit.DAMAGE, str(error)) from None
+    if 1 < begin.index < first_index:
+        raise Ended(Exit.NO, f"the log in {directory} begins later, at index {first_index}")
 
 
 @log_group.command("verify")
@@ -96,18 +109,23 @@ def verify(directory: Path, as_json: bool) -> None:
     reader = _reader(directory)
     verdict = reader.verify()
     problems = [str(damage) for damage in verdict.damage]
-    records = 0
+    first_index, records, partial = 1, 0, 0
     if not problems:
         try:
-            records = starting_over(lambda: sum(1 for _ in Folding(DirectoryOnDisk(directory), reader)))
+            first_index, records, partial = starting_over(lambda: _replayed(directory))
         except UNUSABLE as error:
             problems.append(str(error))
     torn = verdict.torn
     if as_json:
         said = {"Usable": not problems, "LastIndex": verdict.last_index, "Records": records, "Problems": problems}
-        click.echo(json.dumps(said | {"TornBytes": torn.dropped_bytes if torn is not None else 0}))
+        said |= {"TornBytes": torn.dropped_bytes if torn is not None else 0}
+        click.echo(json.dumps(said | {"FirstIndex": first_index, "PartialRecords": partial}))
     elif not problems:
         click.echo(f"usable: {records} records up to index {verdict.last_index}, all checked")
+        if partial:
+            click.echo(f"{partial} earlier records are partial: they are intact, but {WHY_PARTIAL}")
+        if first_index > 1:
+            click.echo(f"the history before index {first_index} was dropped")
         if torn is not None:
             click.echo(
                 f"{torn.file} ends in an incomplete write of {torn.dropped_bytes} bytes, which the next start removes"
@@ -116,6 +134,13 @@ def verify(directory: Path, as_json: bool) -> None:
         click.echo(f"not usable; the log can be read up to index {verdict.last_index}")
     if problems:
         raise Ended(Exit.DAMAGE, *(() if as_json else problems))
+
+
+def _replayed(directory: Path) -> tuple[Index, int, int]:
+    """The first index of the log, the number of records that were replayed, and that of the partial ones."""
+    log = folding(directory)
+    partial = sum(1 for _ in log.partial())
+    return log.first_index, sum(1 for _ in log), partial
 
 
 @log_group.command("stat")
@@ -155,7 +180,8 @@ def _counted(directory: Path) -> tuple[LogStat, State, Counter[str]]:
     """The extent of the log, the state that it leads to, and its events by type."""
     reader = _reader(directory)
     found, log = reader.stat(), Folding(DirectoryOnDisk(directory), reader)
-    events = Counter(type_name(event) for record in log for event in record.events)
+    records = chain((record for _, record in log.partial()), log)
+    events = Counter(type_name(event) for record in records for event in record.events)
     return found, log.state, events
 
 
@@ -184,8 +210,7 @@ def _state_at(directory: Path, wanted: int) -> State:
     if state is None and reader.stat().snapshots != found.snapshots:
         raise Overtaken
     if state is None:
-        oldest = min(_usable_snapshots(found), default=found.first_index)
-        raise Ended(Exit.NO, f"the log in {directory} begins later, at index {oldest}")
+        raise Ended(Exit.NO, folding(directory, with_runs=False).describe_start())
     last = wanted
     if wanted >= FIRST_TIME:  # a clock reset may follow a record that is later than this, so all of them count
         earlier = (entry.index for entry, record in _records(reader, state.index + 1) if record.at <= wanted)
@@ -232,14 +257,16 @@ def _records(reader: LogReader, first: int | None = None) -> Iterator[tuple[Entr
     """The records from this index on, or all that there are. Raises `Overtaken` where one of them is gone."""
     following = first
     try:
-        for entry in reader.entries():
+        for entry in reader.entries(None if first is None else Index(first)):
             if following is not None and entry.index > following:
                 raise Overtaken
             following = max(following or 0, entry.index + 1)
-            if entry.kind is EntryKind.RECORD and entry.index >= (first or 0):
+            if entry.kind is EntryKind.RECORD:
                 yield entry, decode_record(entry.payload)
     except FileNotFoundError:
         raise Overtaken from None
+    if first is not None and following == first and reader.start().first_index > first:
+        raise Overtaken
 
 
 class Folding:
@@ -247,7 +274,7 @@ class Folding:
 
     Starts from the empty state, or from the oldest snapshot if retention has removed the beginning of the log. At every
     further snapshot, compares its state with the fold: they must be the same. Without runs, the state is much smaller,
-    and cannot be compared.
+    and cannot be compared. `first_index`: the first retained one. `start_ms`: the time of the state at the start.
     """
 
     def __init__(self, files: DirectoryOnDisk, reader: LogReader, *, with_runs: bool = True) -> None:
@@ -256,6 +283,23 @@ class Folding:
         self._snapshots = _usable_snapshots(found)
         self.records = 0
         self.state = State() if found.first_index <= 1 else self._oldest(found)
+        self.first_index = found.first_index
+        self._start_index, self.start_ms = self.state.index, self.state.at
+
+    def partial(self) -> Iterator[tuple[Index, Record]]:
+        """The records before the oldest snapshot, which release 0.1.0 has left. There is no state for them."""
+        if self.first_index <= self._start_index:
+            records = ((entry.index, record) for entry, record in _records(self._reader, self.first_index))
+            yield from takewhile(lambda each: each[0] <= self._start_index, records)
+
+    def describe_start(self) -> str:
+        """Says where the replayable log begins, for a user who has asked about an earlier period."""
+        when = datetime.fromtimestamp(self.start_ms / 1000, UTC).isoformat(timespec="milliseconds")
+        text = f"the log in {self._files.location} begins later, at index {self._start_index + 1}, after {when}"
+        if self.first_index > self._start_index:
+            return f"{text}; earlier history was dropped"
+        partial = f"records {self.first_index} to {self._start_index} are partial"
+        return f"{text}; {partial}: 'slimjobs log cat' shows them, but {WHY_PARTIAL}"
 
     def __iter__(self) -> Iterator[Record]:
         for entry, record in _records(self._reader, self.state.index + 1):

@@ -152,7 +152,8 @@ def schedule_remove(schedule: str, url: str, as_json: bool) -> None:
 def schedule_audit(first: int, last: int, job: str | None, directory: Path, as_json: bool) -> None:
     """List every time at which a schedule was due, and the outcome.
 
-    Exits with 1 if one is unaccounted for. Reads only the event log of a data directory; its node may be running.
+    Exits with 1 if one is unaccounted for, or if the log does not cover the period. Reads only the event log of a data
+    directory; its node may be running.
     """
     from slimjobs.deploy.cli.audit import audit
 

@@ -266,6 +266,7 @@ def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize) -> Mac
             schedules_per_job=settings.max_schedules_per_job,
         ),
         election_milliseconds=settings.election_milliseconds,
+        retention_days=settings.retention_days,
         snapshot_interval_entries=settings.snapshot_interval_entries,
         snapshot_interval_bytes=settings.snapshot_interval_bytes,
         image_required=settings.orchestrator is Orchestrator.KUBERNETES,

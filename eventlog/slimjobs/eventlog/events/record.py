@@ -32,6 +32,7 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import added, encode
+from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
@@ -78,6 +79,7 @@ Event = (
     | SightLost
     | EffectsFailing
     | ForeignJobsChanged
+    | HistoryDropped
     | RunEnqueued
     | RunAdmitted
     | RunBound

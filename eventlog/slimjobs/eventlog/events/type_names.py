@@ -27,6 +27,7 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
@@ -72,6 +73,7 @@ TYPE_NAMES: Final[Mapping[type[Event], str]] = {
     SightLost: "SightLost",
     EffectsFailing: "EffectsFailing",
     ForeignJobsChanged: "ForeignJobsChanged",
+    HistoryDropped: "HistoryDropped",
     RunEnqueued: "RunEnqueued",
     RunAdmitted: "RunAdmitted",
     RunBound: "RunBound",

@@ -15,6 +15,7 @@ from typing import Final
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import LOCK, Files
 from slimjobs.eventlog.storage.identity import IDENTITY, TEMPORARY, Identity, write_identity
+from slimjobs.eventlog.storage.log_start import log_start_names
 from slimjobs.eventlog.storage.recovery import cut
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, HardStateFile, MarkerFile, create_slots
@@ -43,6 +44,8 @@ def create_if_missing(files: Files, new_incarnation: str) -> bool:
     if segment_names(files) or snapshot_indices(files):
         at = f"{files.location}/{IDENTITY}"
         raise Damage(at, 0, "no file, although there is a log", "the line that names format and incarnation")
+    for name in log_start_names(files):
+        files.remove(name)
     identity = Identity(new_incarnation)
     create_slots(files, HARD_STATE, identity.key)
     create_slots(files, MARKER, identity.key)

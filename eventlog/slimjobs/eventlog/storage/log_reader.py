@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -18,8 +18,9 @@ from slimjobs.eventlog.raft.types import Entry, HardState, Index, NodeId, Term
 from slimjobs.eventlog.storage.errors import Damage, NotALog
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Files
 from slimjobs.eventlog.storage.identity import IDENTITY, read_identity
+from slimjobs.eventlog.storage.log_start import read_log_start
 from slimjobs.eventlog.storage.recovery import ScannedLog, TornTail, scan_log
-from slimjobs.eventlog.storage.segments import read_entries
+from slimjobs.eventlog.storage.segments import SegmentScan, read_entries, segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, read_slots
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 from slimjobs.eventlog.storage.start import find_start
@@ -39,6 +40,13 @@ class LogStat(msgspec.Struct, frozen=True):
     segments: int
     log_bytes: int
     snapshots: tuple[Index, ...]
+
+
+class RetainedRange(NamedTuple):
+    """The first retained index, and the first one with a state before it. The entries between them are *partial*."""
+
+    first_index: Index
+    first_replayable: Index
 
 
 class Verdict(msgspec.Struct, frozen=True):
@@ -72,7 +80,7 @@ class LogReader:
         return LogStat(
             incarnation=self._identity.incarnation,
             hard_state=HardState(Term(state.one), NodeId(state.two)),
-            first_index=Index(scanned.segments.first_index or scanned.chain.next_index),
+            first_index=self._first_index(scanned),
             last_index=Index(scanned.chain.next_index - 1),
             batches=scanned.chain.number,
             segments=len(list(scanned.segments)),
@@ -80,12 +88,21 @@ class LogReader:
             snapshots=tuple(snapshot_indices(self._files)),
         )
 
+    def start(self) -> RetainedRange:
+        """Where the retained log begins. This reads only the first batch of the oldest segment."""
+        first_index = Index(self._dropped() + 1)
+        for name in segment_names(self._files):
+            with suppress(FileNotFoundError):
+                batch = next(iter(SegmentScan(self._files, name, self._identity.key)), None)
+                first_index = Index(max(first_index, batch.header.first if batch else 1))
+                break
+        following = [index + 1 for index in snapshot_indices(self._files) if index + 1 >= first_index > 1]
+        return RetainedRange(first_index, Index(min(following, default=first_index)))
+
     def entries(self, low: Index | None = None) -> Iterator[Entry]:
         """Yields the readable entries from `low` (by default the oldest) on, then raises `Damage` if there is any."""
         scanned = self._scan()
-        yield from read_entries(
-            self._files, self._identity.key, scanned.segments, low or scanned.segments.first_index or 1
-        )
+        yield from read_entries(self._files, self._identity.key, scanned.segments, low or self._first_index(scanned))
         if scanned.damage is not None:
             raise scanned.damage
 
@@ -100,6 +117,13 @@ class LogReader:
             damage.append(found)
         return Verdict(tuple(damage), scanned.torn, Index(scanned.chain.next_index - 1))
 
+    def _first_index(self, scanned: ScannedLog) -> Index:
+        return Index(max(scanned.segments.first_index or scanned.chain.next_index, self._dropped() + 1))
+
+    # If the only snapshot was damaged, the node has started from the dropped entries that its first segment still had.
+    def _dropped(self) -> int:
+        return read_log_start(self._files).dropped if snapshot_indices(self._files) else 0
+
     def _scan(self) -> ScannedLog:
         scanned = self._look()
         for _ in range(LOOKS - 1):
@@ -113,8 +137,8 @@ class LogReader:
     def _look(self) -> ScannedLog:
         for _ in range(LOOKS - 1):
             with suppress(FileNotFoundError):  # retention removed a segment between listing and reading
-                return scan_log(self._files, self._identity.key, 0, self._proven())
-        return scan_log(self._files, self._identity.key, 0, self._proven())
+                return scan_log(self._files, self._identity.key, self._dropped() + 1, self._proven())
+        return scan_log(self._files, self._identity.key, self._dropped() + 1, self._proven())
 
     def _proven(self) -> int:
         """The number in the marker. Read before the log, which therefore reaches at least as far."""

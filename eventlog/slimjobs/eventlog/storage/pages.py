@@ -11,10 +11,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final, NamedTuple
 
+from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.raft.types import Entry, Index
 from slimjobs.eventlog.storage.batch import HEADER_BYTES
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import Files
+from slimjobs.eventlog.storage.log_start import read_log_start
 from slimjobs.eventlog.storage.segments import (
     Segment,
     Segments,
@@ -69,6 +71,11 @@ class PageReader:
         """
         if index < self._first:
             return Gone(self._first, True)
+        # A reader that is under way gets dropped entries while their segment exists: a snapshot should not overtake it.
+        if index == 1 and (start := read_log_start(self._files)).dropped:
+            self._look_around()
+            oldest = max(start.dropped + 1, self._segments.first_index or 1)
+            return Gone(Index(oldest), start.reason is DropReason.REPLACED)
         for _ in range(LOOKS - 1):
             with suppress(FileNotFoundError):
                 return self._read(index, near, through, max_bytes)

@@ -11,6 +11,7 @@ from typing import NewType
 
 import msgspec
 
+from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.raft.types import Entry, HardState, Index, Membership, Term
 
 Ticket = NewType("Ticket", int)
@@ -85,8 +86,26 @@ class Reserve(msgspec.Struct, frozen=True):
     size: int
 
 
+class ApplyRetention(msgspec.Struct, frozen=True):
+    """Drops the history that the retention settings no longer keep. It is answered only if that changes the log."""
+
+
+def retention_step_seconds(days: float) -> float:
+    """History ages out in steps of this length: a thirtieth of the retention period, and at least a second."""
+    return max(1.0, days * 86_400 / 30)
+
+
 DiskRequest = (
-    Persist | Load | PublishSnapshot | DiscardSnapshot | LoadState | LoadPiece | SavePiece | InstallSnapshot | Reserve
+    ApplyRetention
+    | Persist
+    | Load
+    | PublishSnapshot
+    | DiscardSnapshot
+    | LoadState
+    | LoadPiece
+    | SavePiece
+    | InstallSnapshot
+    | Reserve
 )
 
 
@@ -183,8 +202,16 @@ class SnapshotInstalled(msgspec.Struct, frozen=True):
     header: SnapshotHeader
 
 
+class LogStart(msgspec.Struct, frozen=True):
+    """The log up to the index `dropped` is no longer retained, and why its last part was dropped."""
+
+    dropped: Index = Index(0)
+    reason: DropReason | None = None
+
+
 DiskAnswer = (
-    Persisted
+    LogStart
+    | Persisted
     | Room
     | Space
     | Loaded

@@ -1,17 +1,37 @@
-"""Removes history that is kept only for audits, by age and by size: whole segments, the oldest first."""
+"""Drops the oldest history, by age, by size or for space, so that a snapshot stays at the start of the log.
+
+    snapshot ... snapshot ... snapshot ... snapshot ... snapshot ...
+    ^ start      one for each segment      the newest two: the settings never drop the log after the first of them
+
+History is dropped up to a snapshot: `log_start` is moved there, then the segments and snapshots before it are removed.
+The removals are not synced. If a crash undoes some, the next call repeats them.
+
+Release 0.1.0 kept only two snapshots. The segments that it left before them are dropped one by one, since waiting for
+the snapshot would keep them for twice as long, and then drop them all at once.
+"""
 
 from __future__ import annotations
 
+import contextlib
 from typing import Final
 
 import msgspec
 
-from slimjobs.eventlog.storage.files import Files
+from slimjobs.eventlog.events.retention import DropReason
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.eventlog.storage.files import OUT_OF_DESCRIPTORS, OUT_OF_SPACE, Files
+from slimjobs.eventlog.storage.identity import IDENTITY
+from slimjobs.eventlog.storage.log_start import log_start_names, read_log_start, write_log_start
+from slimjobs.eventlog.storage.requests import LogStart, retention_step_seconds
 from slimjobs.eventlog.storage.segments import Segments
-from slimjobs.eventlog.storage.snapshots import remove_older_snapshots, snapshot_indices
+from slimjobs.eventlog.storage.snapshots import remove_damaged_snapshots, snapshot_indices, snapshot_name
+from slimjobs.eventlog.storage.writer import LogWriter
 
 SNAPSHOTS_KEPT: Final = 2
 """If the newest snapshot is unreadable, the one before it and the log after that one replace it."""
+
+HISTORY_STORE_PREFIX: Final = "history.sqlite"
+"""The files of the history store. They count for up to half of the size limit; above that, the store trims itself."""
 
 _DAY_SECONDS: Final = 86_400
 
@@ -24,35 +44,144 @@ class Retention(msgspec.Struct, frozen=True):
 
 
 def first_index_for_replication(files: Files, segments: Segments) -> int:
-    """The first index that retention never removes: the one after the oldest snapshot kept, if there are enough."""
+    """The first index that the settings never drop: the one after the second newest snapshot, if there is one."""
     indices = snapshot_indices(files)
     if len(indices) < SNAPSHOTS_KEPT:
         return segments.first_index or 1
     return indices[SNAPSHOTS_KEPT - 1] + 1
 
 
-def remove_oldest_history(files: Files, segments: Segments) -> bool:
-    """Removes the oldest segment that is only kept for audits. Returns whether there was one."""
-    oldest = next(iter(segments.behind(first_index_for_replication(files, segments))), None)
-    if oldest is not None:
-        files.remove(oldest.name)
-        segments.forget(oldest)
-    return oldest is not None
+class RetainedLog:
+    """`base`: the index of the snapshot from which the node's state can be rebuilt; 0 if there is none.
 
-
-def remove_history(files: Files, segments: Segments, retention: Retention) -> None:
-    """Removes older snapshots, and the segments before those kept that are too old or take too much space.
-
-    The removals are not synced. If a crash undoes some, the next call repeats them.
+    A newer one may be on the disk: a fetched snapshot only becomes the base when the log is restarted after it.
     """
-    remove_older_snapshots(files, SNAPSHOTS_KEPT)
-    history = segments.behind(first_index_for_replication(files, segments))
-    size = sum(segment.size for segment in history)
-    for position, segment in enumerate(history):
-        # A file dated in the future has the age 0, but is at least as old as the segments after it.
-        age = next(filter(None, (files.age_seconds(each.name) for each in history[position:])), 0)
-        if size <= retention.bytes and age <= retention.days * _DAY_SECONDS:
+
+    def __init__(self, files: Files, writer: LogWriter, retention: Retention, base: Index) -> None:
+        self._files, self._writer, self._segments, self._retention = files, writer, writer.segments, retention
+        self.base = base
+        self.start = read_log_start(files)
+        self._is_marked = bool(log_start_names(files))
+        self._has_published = False
+
+    def published(self, index: Index) -> None:
+        """Takes in a new snapshot of this node, and applies the settings."""
+        self.base, self._has_published = max(self.base, index), True
+        if not self._is_marked and self._segments.first_index == 1 and snapshot_indices(self._files) == [index]:
+            self._move_start(LogStart())
+        remove_damaged_snapshots(self._files)
+        self._close_old_segment()
+        self.apply_settings()
+
+    def apply_settings(self) -> None:
+        """Drops what is too old or takes too much space, and removes the snapshots that are no use as a start."""
+        first = self._segments.holding(self._segments.first_index or 0)
+        if first is not None and first[0].restarts and first[0].first - 1 > self.start.dropped:
+            self._move_start(LogStart(Index(first[0].first - 1), DropReason.REPLACED))
+        self._remove_dropped()
+        self._thin_snapshots()
+        # Release 0.1.0 applied the settings only at a snapshot, and may have kept much more than they say. Its history
+        # stays until the next one, so that an upgrade does not remove it at once.
+        if not (self._is_marked or self._has_published):
             return
-        files.remove(segment.name)
-        segments.forget(segment)
-        size -= segment.size
+        cuts = self._cuts(self.droppable)
+        if old := [cut for cut, name in cuts if self._files.age_seconds(name) > self._retention.days * _DAY_SECONDS]:
+            self._drop(old[-1], DropReason.AGE)
+        while self._history_bytes() > self._retention.bytes and self.drop_oldest(self.droppable, DropReason.SIZE):
+            pass
+
+    @property
+    def droppable(self) -> Index:
+        """The index up to which the log is kept only for audits."""
+        return Index(min(first_index_for_replication(self._files, self._segments) - 1, self.base))
+
+    def drop_oldest(self, limit: Index, reason: DropReason) -> bool:
+        """Drops the least history, up to the index `limit` at most, that removes a file. Returns whether it could."""
+        if self._remove_dropped():
+            return True
+        oldest = min(snapshot_indices(self._files), default=limit)
+        for cut, _ in self._cuts(limit):
+            if cut > oldest or self._segments.behind(cut + 1):
+                self._drop(cut, reason)
+                return True
+        return False
+
+    @property
+    def _dropped(self) -> Index:
+        return Index(max(self.start.dropped, (self._segments.first_index or 1) - 1))
+
+    def _starts_with_state(self, snapshots: list[Index]) -> bool:
+        """Whether the log starts at a snapshot, or from the beginning with a snapshot in every step since."""
+        return self._dropped in snapshots or (self._is_marked and self._dropped == 0)
+
+    def _cuts(self, limit: Index) -> list[tuple[Index, str]]:
+        """The indices up to which history may be dropped, ascending, each with a file that is newer than that."""
+        snapshots = sorted(index for index in snapshot_indices(self._files) if index >= self._dropped)
+        cuts = [(index, snapshot_name(index)) for index in snapshots]
+        if snapshots and not self._starts_with_state(snapshots):
+            for segment in self._segments.behind(snapshots[0] + 1):
+                holding = self._segments.holding(segment.first)
+                if holding is not None and holding[0] is segment and holding[1] is not None:
+                    cuts.append((Index(holding[1] - 1), segment.name))
+        return sorted(cut for cut in cuts if self._dropped < cut[0] <= limit)
+
+    def _drop(self, through: Index, reason: DropReason) -> None:
+        start = LogStart(through, reason)
+        is_durable = self._move_start(start)
+        self._remove_dropped()
+        if not is_durable:
+            self._move_start(start)
+
+    # Without the file, the rest of the oldest segment is read like the records that release 0.1.0 left.
+    def _move_start(self, start: LogStart) -> bool:
+        """Returns whether the new start is on the disk. A full disk must not keep history from being removed."""
+        self._writer.sync()  # a segment may count as history only because of a successor that is not durable yet
+        self.start, self._is_marked = start, True
+        try:
+            write_log_start(self._files, start)
+        except OSError as error:
+            if error.errno not in OUT_OF_SPACE | OUT_OF_DESCRIPTORS:
+                raise
+            return False
+        return True
+
+    def _remove_dropped(self) -> bool:
+        """Removes the files before the start. Returns whether there were any."""
+        dropped = min(self._dropped, self.base)
+        segments = self._segments.behind(dropped + 1)
+        snapshots = [index for index in snapshot_indices(self._files) if index < dropped]
+        if segments:
+            self._writer.sync()
+        for segment in segments:
+            self._files.remove(segment.name)
+            self._segments.forget(segment)
+        for index in snapshots:
+            self._files.remove(snapshot_name(index))
+        return bool(segments or snapshots)
+
+    def _thin_snapshots(self) -> None:
+        """Keeps only the first snapshot of each segment, besides the newest two: a later one frees no more."""
+        snapshots = sorted(snapshot_indices(self._files))
+        previous = self._segments.holding(self._dropped + 1) if self._starts_with_state(snapshots) else None
+        for index in snapshots[:-SNAPSHOTS_KEPT]:
+            holding = self._segments.holding(index + 1)
+            if holding is not None and holding == previous and self._dropped < index < self.base:
+                self._files.remove(snapshot_name(index))
+            previous = holding
+
+    def _history_bytes(self) -> int:
+        droppable, store = self.droppable, 0
+        for name in self._files.names():
+            if name.startswith(HISTORY_STORE_PREFIX):
+                with contextlib.suppress(FileNotFoundError):
+                    store += self._files.size_of(name)
+        snapshots = (snapshot_name(index) for index in snapshot_indices(self._files) if index < droppable)
+        log = sum(segment.size for segment in self._segments.behind(droppable + 1))
+        return log + sum(map(self._files.size_of, snapshots)) + min(store, self._retention.bytes // 2)
+
+    def _close_old_segment(self) -> None:
+        """Ends the current segment after a step of the retention period: on a quiet node, it would never fill."""
+        earlier = list(self._segments)[:-1]
+        age = self._files.age_seconds(earlier[-1].name if earlier else IDENTITY)
+        if age >= retention_step_seconds(self._retention.days) / 2 and self._writer.can_close_segment:
+            self._writer.close_segment()

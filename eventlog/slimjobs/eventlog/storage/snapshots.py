@@ -287,11 +287,11 @@ def mark_damaged(files: Files, index: Index) -> None:
     files.rename(snapshot_name(index), snapshot_name(index) + _DAMAGED)
 
 
-def remove_older_snapshots(files: Files, keep: int) -> None:
-    """Removes all published snapshots except the newest `keep`, and all damaged ones."""
-    old = [snapshot_name(index) for index in snapshot_indices(files)[keep:]]
-    for name in old + [name for name in files.names() if name.endswith(_DAMAGED)]:
-        files.remove(name)
+def remove_damaged_snapshots(files: Files) -> None:
+    """Removes the snapshots that `mark_damaged` has renamed."""
+    for name in files.names():
+        if name.endswith(_DAMAGED):
+            files.remove(name)
 
 
 def _chained(before: bytes, block: Buffer) -> bytes:

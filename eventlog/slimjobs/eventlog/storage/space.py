@@ -1,8 +1,8 @@
 """Fits the log to its volume: sizes the segments, removes history when space is low, and reports what is left.
 
-Only the base snapshot and the log after it are needed. Everything older is history, and is given up in this order:
-segments kept for audits, the previous snapshot, and the log between the two snapshots. Making the needed part smaller
-takes a new snapshot, which the machine decides on from the `Space` reported here.
+Only the base snapshot and the log after it are needed. Everything older is history, and `retention` gives it up
+from snapshot to snapshot, the oldest first. Making the needed part smaller takes a new snapshot, which the machine
+decides on from the `Space` reported here.
 """
 
 from __future__ import annotations
@@ -13,10 +13,11 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.files import OUT_OF_DESCRIPTORS, Files, Volume
 from slimjobs.eventlog.storage.requests import Space
-from slimjobs.eventlog.storage.retention import first_index_for_replication
+from slimjobs.eventlog.storage.retention import RetainedLog
 from slimjobs.eventlog.storage.segments import Segment
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.eventlog.storage.writer import LogWriter
@@ -36,14 +37,10 @@ MAX_HEADROOM_BYTES: Final = 1024 * 1024
 
 
 class SpaceManager:
-    """`base`: the index of the snapshot from which the node's state can be rebuilt; 0 if there is none.
+    """Measures the volume, and frees space on it."""
 
-    A newer one may be on the disk: a fetched snapshot only becomes the base when the log is restarted after it.
-    """
-
-    def __init__(self, files: Files, writer: LogWriter, base: Index, max_segment_bytes: int) -> None:
-        self._files, self._writer, self._max_segment_bytes = files, writer, max_segment_bytes
-        self.base = base
+    def __init__(self, files: Files, writer: LogWriter, log: RetainedLog, max_segment_bytes: int) -> None:
+        self._files, self._writer, self._log, self._max_segment_bytes = files, writer, log, max_segment_bytes
         self._last: Space | None = None
         self._choose_segment_size(files.volume(), self._snapshot_sizes())
 
@@ -52,14 +49,12 @@ class SpaceManager:
 
         Returns whether history was removed.
         """
-        removed = False
-        with _unless_out_of_descriptors():
-            for _ in self._remove_history(extra_bytes):
-                removed = True
-        return removed
+        before = self._log.start
+        with unless_out_of_descriptors():
+            self._remove_history(extra_bytes)
+        return self._log.start != before
 
-    def _remove_history(self, extra_bytes: int) -> Iterator[Segment | Index]:
-        """Yields each segment or snapshot after its removal."""
+    def _remove_history(self, extra_bytes: int) -> None:
         writer, snapshots = self._writer, self._snapshot_sizes()
         volume = self._files.volume()
         limit = self._segment_limit(volume, snapshots)
@@ -69,20 +64,14 @@ class SpaceManager:
             volume = self._files.volume()
         # A run's overrides are once in the log and twice in a snapshot, and runs may be admitted at any time.
         log_bytes = sum(segment.size for segment in self._needed_segments()) + extra_bytes
-        wanted = 2 * snapshots.get(self.base, 0) + 3 * log_bytes + 8 * limit + volume.allowance
+        wanted = 2 * snapshots.get(self._log.base, 0) + 3 * log_bytes + 8 * limit + volume.allowance
         free = volume.free
-        for history in list(self._history(snapshots)) if free < wanted else ():
-            writer.sync()  # a segment may count as history only because of a successor that is not durable yet
-            if isinstance(history, Segment):
-                self._files.remove(history.name)
-                writer.segments.forget(history)
-                free += history.size
-            else:
-                self._files.remove(snapshot_name(history))
-                free += snapshots.pop(history)
-            yield history
-            if free >= wanted:
+        while free < wanted:
+            before = self._written_bytes(snapshots)
+            if not self._log.drop_oldest(self._log.base, DropReason.SPACE):
                 break
+            snapshots = self._snapshot_sizes()
+            free += before - self._written_bytes(snapshots)
         self._choose_segment_size(Volume(volume.total, free), snapshots)
 
     def measure(self, reserved: int | None) -> Space:
@@ -90,16 +79,16 @@ class SpaceManager:
         if self._last is None:
             self._last = self._measure()
         else:
-            with _unless_out_of_descriptors():
+            with unless_out_of_descriptors():
                 self._last = self._measure()
         return msgspec.structs.replace(self._last, room=self._writer.room, reserved=reserved)
 
     def _measure(self) -> Space:
         writer, snapshots, volume = self._writer, self._snapshot_sizes(), self._files.volume()
         needed = self._needed_segments()
-        stored = snapshots.get(self.base, 0) + sum(segment.size for segment in needed)
-        written = sum(snapshots.values()) + sum(segment.size for segment in writer.segments)
-        newer = sum(size for index, size in snapshots.items() if index > self.base)
+        stored = snapshots.get(self._log.base, 0) + sum(segment.size for segment in needed)
+        written = self._written_bytes(snapshots)
+        newer = sum(size for index, size in snapshots.items() if index > self._log.base)
         return Space(
             total=volume.total,
             free=volume.free + written - stored - newer,
@@ -112,21 +101,15 @@ class SpaceManager:
             reserved=None,
         )
 
-    def _history(self, snapshots: dict[Index, int]) -> Iterator[Segment | Index]:
-        """The segments and snapshots that are not needed, in the order in which they are given up."""
-        segments = self._writer.segments
-        for_audits = segments.behind(min(first_index_for_replication(self._files, segments), self.base + 1))
-        yield from for_audits
-        yield from sorted(index for index in snapshots if index < self.base)
-        yield from segments.behind(self.base + 1)[len(for_audits) :]
+    def _written_bytes(self, snapshots: dict[Index, int]) -> int:
+        return sum(snapshots.values()) + sum(segment.size for segment in self._writer.segments)
 
     def _needed_segments(self) -> list[Segment]:
         segments = self._writer.segments
-        return list(segments)[len(segments.behind(self.base + 1)) :]
+        return list(segments)[len(segments.behind(self._log.base + 1)) :]
 
     def _segment_limit(self, volume: Volume, snapshots: dict[Index, int]) -> int:
-        writer = self._writer
-        own = writer.unused_bytes + sum(snapshots.values()) + sum(segment.size for segment in writer.segments)
+        own = self._writer.unused_bytes + self._written_bytes(snapshots)
         usable = max(volume.free + own, min(volume.total, SMALL_VOLUME_BYTES))
         return min(self._max_segment_bytes, usable // SEGMENTS_PER_VOLUME)
 
@@ -144,7 +127,8 @@ class SpaceManager:
 
 # Listing a directory takes a descriptor. An append takes none, and must not end the node while there is none.
 @contextmanager
-def _unless_out_of_descriptors() -> Iterator[None]:
+def unless_out_of_descriptors() -> Iterator[None]:
+    """Gives up the block if the process has no free file descriptor."""
     try:
         yield
     except OSError as error:

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.histogram import histogram
 from slimjobs.eventlog.raft.types import Entry, HardState, Index
 from slimjobs.eventlog.storage.batch import footprint_of
@@ -23,6 +24,7 @@ from slimjobs.eventlog.storage.identity import read_identity
 from slimjobs.eventlog.storage.pages import PageReader
 from slimjobs.eventlog.storage.recovery import TornTail, remove_superseded
 from slimjobs.eventlog.storage.requests import (
+    LogStart,
     PieceLoaded,
     PieceSaved,
     SnapshotHeader,
@@ -33,10 +35,9 @@ from slimjobs.eventlog.storage.requests import (
     StateLoaded,
 )
 from slimjobs.eventlog.storage.retention import (
+    RetainedLog,
     Retention,
     first_index_for_replication,
-    remove_history,
-    remove_oldest_history,
 )
 from slimjobs.eventlog.storage.segments import load, read_entries
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, HardStateFile, MarkerFile, open_slots
@@ -49,7 +50,7 @@ from slimjobs.eventlog.storage.snapshots import (
     publish_snapshot,
     snapshot_indices,
 )
-from slimjobs.eventlog.storage.space import SpaceManager
+from slimjobs.eventlog.storage.space import SpaceManager, unless_out_of_descriptors
 from slimjobs.eventlog.storage.start import Start, check_terms, find_start
 from slimjobs.eventlog.storage.writer import RESTART_BYTES, SEGMENT_BYTES, LogWriter
 
@@ -97,7 +98,7 @@ class Storage:
     ) -> None:
         self._files, self._key, self._hard_state, self._marker = files, key, hard_state, marker
         self._snapshot = start.snapshot
-        self._lock, self._retention = origin.lock, origin.options.retention
+        self._lock = origin.lock
         self._fetched = FetchedSnapshot(files)
         self.incarnation = key.hex()
         self.syncs = histogram(SYNC_BOUNDS_US)
@@ -106,7 +107,8 @@ class Storage:
         self._superseded_before = self.first_index if start.restarts else Index(1)
         if start.restarts:
             self._writer.restart_after(self.first_index - 1)
-        self._space = SpaceManager(files, self._writer, Index(self.first_index - 1), origin.options.segment_bytes)
+        self._retained = RetainedLog(files, self._writer, origin.options.retention, Index(self.first_index - 1))
+        self._space = SpaceManager(files, self._writer, self._retained, origin.options.segment_bytes)
         damaged = tuple(str(damage) for _, damage in start.damaged)
         self.report = RecoveryReport(origin.created, start.scanned.torn, damaged, origin.set_aside, origin.damage)
 
@@ -173,6 +175,11 @@ class Storage:
     @property
     def last_index(self) -> Index:
         return Index(self._writer.next_index - 1)
+
+    @property
+    def log_start(self) -> LogStart:
+        """How much of the log was dropped, and why."""
+        return self._retained.start
 
     @property
     def blank(self) -> bool:
@@ -245,7 +252,7 @@ class Storage:
             try:
                 self._writer.preallocate()
             except NoRoom:
-                if not remove_oldest_history(self._files, self._writer.segments):
+                if not self._retained.drop_oldest(self._retained.droppable, DropReason.SPACE):
                     raise
 
     def reserve(self, size: int) -> None:
@@ -257,11 +264,20 @@ class Storage:
 
         Returns where the log begins now, if that may have changed. This may reduce `room`.
         """
-        if not self._space.reclaim(extra_bytes) or not self._space.base:
-            return None
-        return SnapshotPublished(
-            self._space.base, Index(first_index_for_replication(self._files, self._writer.segments))
-        )
+        return self._compacted() if self._space.reclaim(extra_bytes) else None
+
+    def apply_retention(self) -> SnapshotPublished | None:
+        """Drops the history that the settings no longer keep. Returns where the log begins now, if that has changed."""
+        before = self.log_start
+        with unless_out_of_descriptors():
+            self._retained.apply_settings()
+            return self._compacted() if self.log_start != before else None
+        return None
+
+    def _compacted(self) -> SnapshotPublished | None:
+        base = self._retained.base
+        first = Index(first_index_for_replication(self._files, self._writer.segments))
+        return SnapshotPublished(base, min(first, Index(base + 1))) if base else None
 
     def volume(self) -> Volume:
         """The size of the volume and its free space. Like `pages`, another thread may use this."""
@@ -294,9 +310,8 @@ class Storage:
         refused = publish_snapshot(self._files, index)
         if refused is not None:
             return refused
-        self._space.base = max(self._space.base, index)
         self._fetched.drop_up_to(index)
-        remove_history(self._files, self._writer.segments, self._retention)
+        self._retained.published(index)
         self._space.reclaim(0)
         first = first_index_for_replication(self._files, self._writer.segments)
         return SnapshotPublished(index, Index(first))
@@ -351,9 +366,9 @@ class Storage:
         self._writer.restart_after(index)
         self._writer.append(entries)
         self.sync()
-        self._space.base = index
+        self._retained.base = index
         remove_superseded(self._files, self._writer.segments)
-        remove_history(self._files, self._writer.segments, self._retention)
+        self._retained.apply_settings()
 
     # After a crash between this and the restart, the next start needs to know whether the log agrees with the snapshot
     # at `index`, and where the chain of batches ends. So what remains must be durable first.

@@ -22,6 +22,7 @@ from slimjobs.eventlog.storage.batch import footprint_of
 from slimjobs.eventlog.storage.coalesce import coalesce
 from slimjobs.eventlog.storage.errors import NoRoom
 from slimjobs.eventlog.storage.requests import (
+    ApplyRetention,
     DiscardSnapshot,
     DiskAnswer,
     DiskRequest,
@@ -30,6 +31,7 @@ from slimjobs.eventlog.storage.requests import (
     Loaded,
     LoadPiece,
     LoadState,
+    LogStart,
     Persist,
     Persisted,
     PublishSnapshot,
@@ -69,6 +71,7 @@ class DiskWork:
         self._persisted = 0
         self._retry_at = self._marked_at = self._due_at = self._measure_at = clock()
         self._bytes_to_measure = 0
+        self._reported_start = LogStart()
 
     def serve(self, requests: Sequence[DiskRequest]) -> None:
         """Does what is due of `rest`, then these requests, which waited together."""
@@ -129,6 +132,9 @@ class DiskWork:
                 with contextlib.suppress(NoRoom):  # the answer shows how much room there is
                     self._storage.reserve(size)
                 self._report_space(size)
+            case ApplyRetention():
+                if (compacted := self._storage.apply_retention()) is not None:
+                    self._answers.append(compacted)
             case InstallSnapshot(index):
                 self._persist()
                 self._answers.append(self._storage.install(index))
@@ -213,6 +219,9 @@ class DiskWork:
         self._tell()
 
     def _tell(self) -> None:
+        if (start := self._storage.log_start).dropped != self._reported_start.dropped:
+            self._reported_start = start
+            self._answers.insert(0, start)
         if self._answers:
             answers, self._answers = self._answers, []
             self._deliver(answers)

@@ -70,6 +70,11 @@ class LogWriter:
         """Whether the next segment is preallocated."""
         return self._spare is not None
 
+    @property
+    def can_close_segment(self) -> bool:
+        """Whether `close_segment` would leave `room` as it is."""
+        return self._spare is not None and self._spare.capacity >= self._left
+
     def reserve(self, size: int, anew: bool) -> None:
         """Reserves space for this many bytes, with `anew` in a new segment. Raises `NoRoom`."""
         if self._restarting:

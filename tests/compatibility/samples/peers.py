@@ -42,7 +42,17 @@ from slimjobs.core.decide.refusals import (
     UnknownRun,
     UnknownSchedule,
 )
-from slimjobs.core.machine.peer_messages import Answered, Forwarded, NotLeading, Piece, PieceWanted, Report, Withdrawn
+from slimjobs.core.machine.peer_messages import (
+    Answered,
+    BackfillRequest,
+    BackfillResponse,
+    Forwarded,
+    NotLeading,
+    Piece,
+    PieceWanted,
+    Report,
+    Withdrawn,
+)
 from slimjobs.core.machine.queries import (
     ClusterView,
     ListFires,
@@ -458,6 +468,9 @@ MESSAGES = {
         )
         for reason in DropReason
     },
+    "91": BackfillRequest(HEAD["sender"], HEAD["to"], 7, b"request"),
+    "92": BackfillResponse(HEAD["sender"], HEAD["to"], 7, b"chunk"),
+    "92/error": BackfillResponse(HEAD["sender"], HEAD["to"], 7, b"", "the history is being rebuilt"),
     "38/memory": Report(
         **HEAD,
         wall_ms=AT,

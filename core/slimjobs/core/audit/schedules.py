@@ -204,17 +204,8 @@ def partial_lines(record: Record) -> Iterator[Line]:
         if isinstance(event, ScheduleFired):
             late_ms = max(record.at - event.instant, 0)
             verdict = Verdict.LATE if late_ms > LATE_MS else Verdict.FIRED
-            yield Line(
-                event.schedule,
-                event.job,
-                event.instant,
-                event.instant,
-                1,
-                verdict,
-                late_ms,
-                run=event.run,
-                partial=True,
-            )
+            job, span = jobs.get(event.run, ""), (event.instant, event.instant, 1)
+            yield Line(event.schedule, job, *span, verdict, late_ms, run=event.run, partial=True)
         elif isinstance(event, ScheduleSkipped):
             span = event.first, event.last, event.count
             yield Line(

@@ -47,6 +47,9 @@ from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import Output, Stop, StopReason, Tell, WakeAt
 from slimjobs.core.machine.peer_messages import (
     Answered,
+    BackfillMessage,
+    BackfillRequest,
+    BackfillResponse,
     Forwarded,
     NotLeading,
     PeerMessage,
@@ -62,6 +65,7 @@ from slimjobs.core.machine.standing import Standing
 from slimjobs.core.machine.ticking import TICKS, Ticking
 from slimjobs.core.machine.timetables import Timetables
 from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import UnreadableRecord, runs_of
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, NodeId, Raft, Ready, Role, Start, Term
@@ -245,6 +249,15 @@ class Machine:
         """Whether plaintext peers must connect from their own addresses, unless a setting decides that."""
         return self._members.checks_peer_addresses
 
+    @property
+    def backfill_peers(self) -> list[NodeId]:
+        """The connected members that can be asked for their history, the leader last. None at event level 1."""
+        raft = self._raft
+        if self._journal.committed_level == FIRST_LEVEL:
+            return []
+        peers = filter(self._members.reaches, self._members.everybody - {raft.id})
+        return sorted(peers, key=lambda node: (node == raft.leader, node))
+
     def objection(self, greeting: Greeting, wall_ms: int) -> str:
         """Why this node refuses to talk to that one; empty if it accepts. `wall_ms` is this node's clock."""
         return self._members.objection(greeting, wall_ms)
@@ -364,6 +377,10 @@ class Machine:
     def _report(self, message: Report) -> None:
         self._reports.take(message, self._now)
         self._gate.on_report(message)
+
+    def _backfill(self, message: BackfillMessage) -> None:
+        """The history store is outside the machine, so this is passed on."""
+        self._outbox.outputs.append(message)
 
     def _peers_expected(self, expected: PeersExpected) -> None:
         self._members.expect(expected.peers)
@@ -622,6 +639,8 @@ _READS: Final[Mapping[type[PeerMessage], Callable[[Machine, Any], None]]] = {
     PieceWanted: Machine._piece_wanted,
     Piece: Machine._piece,
     Report: Machine._report,
+    BackfillRequest: Machine._backfill,
+    BackfillResponse: Machine._backfill,
 }
 """Messages besides those of consensus, which `Raft.step` handles."""
 

@@ -10,7 +10,7 @@ import msgspec
 from slimjobs.core.decide.commands import Result
 from slimjobs.core.decide.refusals import Refusal
 from slimjobs.core.machine.inputs import Token
-from slimjobs.core.machine.peer_messages import PeerMessage
+from slimjobs.core.machine.peer_messages import BackfillMessage, PeerMessage
 from slimjobs.core.machine.queries import View
 from slimjobs.core.orchestrators.ports import Effect, Scale
 from slimjobs.eventlog.raft.types import Index
@@ -89,4 +89,16 @@ class WakeAt(msgspec.Struct, frozen=True):
     monotonic_ns: int | None
 
 
-Output = Answer | StartEffect | StartScaling | Observe | SaveSnapshot | Send | Stop | Tell | WakeAt | DiskRequest
+Output = (
+    BackfillMessage
+    | Answer
+    | StartEffect
+    | StartScaling
+    | Observe
+    | SaveSnapshot
+    | Send
+    | Stop
+    | Tell
+    | WakeAt
+    | DiskRequest
+)

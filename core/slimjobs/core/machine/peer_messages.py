@@ -1,4 +1,4 @@
-"""The messages between nodes besides those of consensus: forwarded requests, snapshots and reports.
+"""The messages between nodes besides those of consensus: forwarded requests, snapshots, reports and history.
 
 They have the same addressing and transport as those of consensus. They may be lost, but never forged.
 """
@@ -126,7 +126,30 @@ class Report(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=False):
     drop_reason: DropReason | None = None
 
 
-PeerMessage = Message | Forwarded | Answered | NotLeading | Withdrawn | PieceWanted | Piece | Report
+@added(2)
+class BackfillRequest(msgspec.Struct, frozen=True, array_like=True, tag=91, gc=False):
+    """A request for a chunk of the receiver's history store. Only the stores know what `content` means."""
+
+    sender: NodeId
+    to: NodeId
+    number: Natural
+    content: bytes
+
+
+@added(2)
+class BackfillResponse(msgspec.Struct, frozen=True, array_like=True, tag=92, gc=False):
+    """The chunk for the `BackfillRequest` of this number, or why there is none."""
+
+    sender: NodeId
+    to: NodeId
+    number: Natural
+    content: bytes
+    error: str = ""
+
+
+BackfillMessage = BackfillRequest | BackfillResponse
+
+PeerMessage = BackfillMessage | Message | Forwarded | Answered | NotLeading | Withdrawn | PieceWanted | Piece | Report
 
 LONGEST_WAIT_SECONDS: Final = 60.0
 CAUSE_CHARACTERS: Final = 100

@@ -92,10 +92,11 @@ class Reports:
         self._tell_again_ns = now.monotonic_ns + self._settings.election_milliseconds * 100_000
         version = self._settings.version
         me, to, last_index, commit = raft.id, raft.leader, raft.last_index, raft.commit
-        condition = is_full, is_short_of_memory, self.log_start.dropped, self.log_start.reason
-        self._outbox.messages.append(
-            Report(me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, *condition)
+        report = Report(
+            me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, is_full, is_short_of_memory
         )
+        dropped, reason = self.log_start.dropped, self.log_start.reason
+        self._outbox.messages.append(msgspec.structs.replace(report, dropped=dropped, drop_reason=reason))
 
     @property
     def _others(self) -> Sequence[Heard]:

@@ -52,7 +52,7 @@ from slimjobs.core.machine.outputs import (
     Tell,
     WakeAt,
 )
-from slimjobs.core.machine.peer_messages import PeerMessage
+from slimjobs.core.machine.peer_messages import BackfillMessage, BackfillRequest, BackfillResponse, PeerMessage
 from slimjobs.core.machine.queries import Query
 from slimjobs.core.machine.standing import Standing
 from slimjobs.core.node.clock import Clock
@@ -124,7 +124,8 @@ def _no_peers(_: Sequence[PeerMessage]) -> None:
 class Node:
     """A running node: the service that REST and the command line use (see `service.Service`).
 
-    `post` sends messages to peers; set it before `run`. Messages from peers go to `deliver`.
+    `post` sends messages to peers; set it before `run`. Messages from peers go to `deliver`, and those
+    for the history store from there to `on_backfill`.
     """
 
     def __init__(
@@ -152,6 +153,7 @@ class Node:
         self._failure: BaseException | None = None
         self._feed: EventFeed | None = None
         self.post: Callable[[Sequence[PeerMessage]], None] = _no_peers
+        self.on_backfill: Callable[[BackfillMessage], None] = lambda _: None
         self.history: HistoryService = NoHistory()
 
     # Service --------------------------------------------------------------------------------------------------------
@@ -360,6 +362,8 @@ class Node:
                 self._world.watch(watch, nursery)
             case SaveSnapshot():
                 self._save_snapshot(output, disk)
+            case BackfillRequest() | BackfillResponse():
+                self.on_backfill(output)
             case Tell(text, facts, warning):
                 (_log.warning if warning else _log.info)(text, **facts)
             case Stop(reason, detail):

@@ -112,7 +112,8 @@ def _text(line: Line) -> str:
     when = _time(line.instant) if line.count == 1 else f"{_time(line.instant)} to {_time(line.until)} ({line.count})"
     more = f" run {run_id_text(line.run)}, {line.late_ms} ms late" if line.run else ""
     more = f", {line.detail}" if line.detail else more
-    return f"{when} {name} {line.verdict}{f': {line.reason}' if line.reason else ''}{more}{' (partial)' if line.partial else ''}"
+    more += " (partial)" if line.partial else ""
+    return f"{when} {name} {line.verdict}{f': {line.reason}' if line.reason else ''}{more}"
 
 
 def _time(milliseconds: int) -> str:

@@ -101,6 +101,7 @@ async def test_an_answer_has_every_event_up_to_its_index(client: Client, tmp_pat
         "Id": run,
         "Definition": 2,
         "Overrides": {"Args": ["7"]},
+        "Actor": {"Kind": "Internal", "Address": "127.0.0.1", "RequestId": enqueued["Actor"]["RequestId"]},
     }
 
 

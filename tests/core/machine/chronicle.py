@@ -19,6 +19,7 @@ from slimjobs.projections.listing import status_of
 from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.state import State
 from slimjobs.projections.views import RunStatus
+from tests.core.machine.audit_checker import AuditChecker
 from tests.core.machine.cluster_disk import ClusterDisk, Snapshot
 from tests.core.machine.cluster_log_checker import ClusterLogChecker
 from tests.core.machine.invariants import Checked, Invariant
@@ -42,6 +43,7 @@ class Chronicle:
         self.state = State()
         self.log_checker = ClusterLogChecker(self.checked)
         self.schedule_checker = ScheduleChecker(self.checked)
+        self.audit_checker = AuditChecker(self.checked)
         self.memberships: list[Membership] = [Membership()]
         self.corrupt: set[NodeId] = set()
         self.enqueued: dict[RunId, Index] = {}
@@ -103,6 +105,7 @@ class Chronicle:
         assert record.at >= self.state.at or type(record.events[0]) is ClockReset, "the log's time goes back"
         self.log_checker.read(record, ())
         self.schedule_checker.read(record)
+        self.audit_checker.read(record)
         self.on_read(record)
         apply(self.state, entry.index, entry.payload, record)
         self._chains[entry.index] = self.state.chain

@@ -50,6 +50,7 @@ from slimjobs.core.machine.peer_messages import PeerMessage
 from slimjobs.core.machine.queries import Query, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Changed, Effect, Outcome, Rejected, Scale, Unavailable
+from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
@@ -373,11 +374,14 @@ class ClusterWorld:
                 pass  # the promises check it after the chronicle has read the log
             case Tell(text, facts):
                 self.say(host.name, "tells:", text, dict(facts))
+                self.chronicle.audit_checker.note_message(text)
             case Send(messages):
                 for message in messages:
                     self.network.send(host.name, message)
             case StartEffect(effect_id, effect):
                 self._start_effect(host, effect_id, effect)
+            case ReadOutput():
+                self._start_read(host, output)
             case StartScaling(number, scale):
                 self._start_scaling(host, number, scale)
             case Observe(watch):
@@ -464,6 +468,18 @@ class ClusterWorld:
                 self.random.randint(0, delay_ns), partial(self._reply, host, host.life, effect_id, outcome)
             )
         self.timeline.after(delay_ns, partial(self._arrive, host, host.life, effect_id, effect, told=not lost))
+
+    def _start_read(self, host: Host, request: ReadOutput) -> None:
+        """Read an attempt's output. A read that is refused, lost or late ends with an error, within 10 s."""
+        life, fails = host.life, self.random.random() < self.effects_refused + self.effects_lost + self.effects_late
+
+        def end() -> None:
+            self.under_way -= 1
+            failure = OutputRead(request, error="no answer", may_retry=True)
+            self._hear(host, life, failure if fails else self.orchestrator.read_output(request))
+
+        self.under_way += 1
+        self.timeline.after(self.random.randint(*((0, 10 * SECOND) if fails else self.effect_delay_ns)), end)
 
     def _hold(self, host: Host, effect_id: int, effect: Effect) -> None:
         """Hold a request back. Its sender gets no answer, and gives up on it."""
@@ -605,7 +621,8 @@ class ClusterWorld:
         """Send a command to a node. Returns the caller's token."""
         host = self.hosts[name]
         token = self._token(host, command)
-        self._hear(host, host.life, Called(Token(host.last_token), command, "test"))
+        actor = self.chronicle.audit_checker.actor_for(command)
+        self._hear(host, host.life, Called(Token(host.last_token), command, "test", actor))
         return token
 
     def ask(self, name: str, query: Query, *, stale: bool = False) -> Token:

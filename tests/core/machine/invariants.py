@@ -27,6 +27,8 @@ class Invariant(enum.Enum):
     EVENTS = "who follows the events is told each that is committed, once and in order, whichever nodes tell them"
     GIVEN_UP = "only what waits for its image is given up"
     SPACE = "on small volumes, new work is accepted again once the queue has drained"
+    ACTOR = "each trigger, deletion and fire names its own actor"
+    OUTPUT = "the output of a failed attempt is committed before its object may expire"
     BOUNDS = "nothing grows without bound"
 
 

@@ -7,7 +7,7 @@ a run is ever released, none after its deletion was promised, and a job never ha
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 
 import msgspec
 
@@ -33,10 +33,16 @@ from slimjobs.core.orchestrators.ports import (
     Unobserved,
     Vanished,
 )
+from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
 from slimjobs.eventlog.events.runs import RunId, job_object_name
 from tests.core.machine.invariants import Checked, Invariant
 
 FINAL = frozenset({Phase.SUCCEEDED, Phase.FAILED})
+
+
+def output_of(run: RunId, attempt: int) -> bytes:
+    """What a simulated attempt writes."""
+    return f"attempt {attempt} of {run.hex()}\n".encode()
 
 
 class Watch:
@@ -87,6 +93,7 @@ class SimulatedOrchestrator:
         self.strangers: set[str] = set()
         self.checked = Checked()
         self.watch: Watch | None = None
+        self.on_removal: Callable[[ObservedJob], None] = lambda job: None
         self._caps = caps
         self._jobs: dict[str, str] = {}
         self._uids = 0
@@ -106,6 +113,8 @@ class SimulatedOrchestrator:
         job = self.objects.get(effect.name)
         if job is None or job.uid != effect.uid:
             return Missing()
+        if isinstance(effect, Expire | Delete):
+            self.on_removal(job)
         match effect:
             case Release():
                 self._release(job)
@@ -116,6 +125,16 @@ class SimulatedOrchestrator:
             case Delete():
                 self._change(msgspec.structs.replace(job, ending=True))
         return Accepted()
+
+    def output(self, name: str, uid: str, attempt: int) -> bytes | None:
+        """The output of an attempt; None if its object is gone."""
+        job = self.objects.get(name)
+        return None if job is None or job.uid != uid else output_of(job.run, attempt)
+
+    def read_output(self, request: ReadOutput) -> OutputRead:
+        """Carry out a machine's read."""
+        output = self.output(request.name, request.uid, request.attempt)
+        return OutputRead(request, error="it is gone") if output is None else OutputRead(request, output)
 
     def _create(self, asked: Job) -> Outcome:
         if (there := self.objects.get(asked.name)) is not None:

@@ -93,6 +93,7 @@ class Promises:
         self._checked = chronicle.checked
         self._orchestrator = orchestrator
         chronicle.on_record = self._recorded
+        orchestrator.on_removal = chronicle.audit_checker.check_removal
 
     # Asking ---------------------------------------------------------------------------------------------------------
 

@@ -41,6 +41,7 @@ from slimjobs.core.machine.outputs import (
 from slimjobs.core.machine.queries import ListRuns, Query, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Effect, ObservedService, Outcome, ServicesListed, Unavailable
+from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId, run_id_text
@@ -88,6 +89,7 @@ class World:
         self.now = Now(1_700_000_000_000, 0)
         self.wake_at: int | None = None
         self.in_flight: list[InFlight] = []
+        self.output_reads: list[ReadOutput] = []
         self.asked: dict[Token, Command | Query] = {}
         self.answers: dict[Token, Answer] = {}
         self.acknowledged: dict[RunId, str] = {}
@@ -117,6 +119,7 @@ class World:
         """
         self.disk.lose_power(kept)
         self.asked.clear()
+        self.output_reads.clear()
         self._expected.clear()
         self.orchestrator.watch = None
         self.boot()
@@ -129,6 +132,8 @@ class World:
                     self._answered(output)
                 case StartEffect(effect_id, effect):
                     self.in_flight.append(InFlight(self.life, effect_id, effect))
+                case ReadOutput():
+                    self.output_reads.append(output)
                 case StartScaling():
                     self.scalings.append(output)
                 case Observe(watch):
@@ -221,6 +226,7 @@ class World:
             things.append(self.write)
         things += [partial(self.arrive, sent) for sent in self.in_flight if sent.outcome is None]
         things += [partial(self.reply, sent) for sent in self.in_flight if sent.outcome is not None]
+        things += [partial(self.read_output, request) for request in self.output_reads]
         if self.orchestrator.watch is not None and self.orchestrator.watch.ahead:
             things.append(self.watch)
         things += [partial(self.orchestrator.move, name) for name in self.orchestrator.moving()]
@@ -243,6 +249,11 @@ class World:
         self.in_flight.remove(sent)
         if sent.life == self.life:
             self.turn(EffectEnded(sent.effect_id, outcome or sent.outcome or Unavailable("no answer")))
+
+    def read_output(self, request: ReadOutput) -> None:
+        """Answer a read of an attempt's output."""
+        self.output_reads.remove(request)
+        self.turn(self.orchestrator.read_output(request))
 
     def watch(self) -> None:
         """Pass the next observation of the orchestrator's objects to the node."""

@@ -211,7 +211,9 @@ class Cluster:
         """A node's reply. None if the node died, or if the caller gave up."""
 
         async def call(node: Node) -> Reply:
-            return await (node.command(said) if isinstance(said, Command) else node.query(said, stale))
+            if isinstance(said, Command):
+                return await node.command(said, self.chronicle.audit_checker.actor_for(said))
+            return await node.query(said, stale)
 
         reply = await life.ask(call, seconds)
         self.tale.say(life.name, "is asked", type(said).__name__, "and", "says nothing" if reply is None else "answers")

@@ -11,7 +11,7 @@ import msgspec
 
 from slimjobs.core.machine.inputs import Abandoned, Asked, Called, Input, Now, Token
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.outputs import Answer, Output, SaveSnapshot, Send, Stop, WakeAt
+from slimjobs.core.machine.outputs import Answer, Output, SaveSnapshot, Send, Stop, Tell, WakeAt
 from slimjobs.core.machine.peer_messages import PeerMessage
 from slimjobs.core.machine.queries import ShowRun
 from slimjobs.core.machine.settings import MachineSettings
@@ -126,6 +126,8 @@ class JudgedMachine(Machine):
             case Send(messages):
                 for message in messages:
                     self._judge_vote(message)
+            case Tell(text):
+                self._life.cluster.chronicle.audit_checker.note_message(text)
             case Stop():
                 raise AssertionError(f"{self._life.name} stops: {output}")
         return output

@@ -19,6 +19,7 @@ from slimjobs.core.orchestrators.ports import (
     Observation,
     Outcome,
     OutputMissing,
+    OutputUnavailable,
     Unavailable,
     Unobserved,
 )
@@ -74,6 +75,15 @@ class Server:
             await request.answered.wait()
         return request.outcome
 
+    async def output(self, name: str, uid: str, attempt: int) -> bytes:
+        """The output of an attempt. It is late and unavailable like any other request."""
+        await trio.sleep(self._random.uniform(0.001, 20 if self._random.random() < self.late else self.slowest_seconds))
+        if self.down:
+            raise OutputUnavailable("503")
+        if (output := self.objects.output(name, uid, attempt)) is None:
+            raise OutputMissing("it is gone")
+        return output
+
     async def _serve(self, request: Request) -> None:
         late = self._random.random() < self.late
         await trio.sleep(self._random.uniform(0.001, 20 if late else self.slowest_seconds))
@@ -126,10 +136,10 @@ class Client:
     def observe(self) -> AsyncIterator[Observation]:
         return Feed(self._server, self._life.name)
 
-    def output(
+    async def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
-        raise OutputMissing("simulated attempts write nothing")
+        yield await self._server.output(name, uid, attempt)
 
 
 class Feed(AsyncIterator[Observation]):

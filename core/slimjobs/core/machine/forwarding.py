@@ -111,7 +111,7 @@ class Forwarding:
                 yield request
             elif isinstance(request.wish, _READ_HERE):
                 here.append(request)
-            elif self._gate.must_wait(request.wish):
+            elif self._gate.must_wait(request.wish, request.actor):
                 yield request
             elif (refusal := self._gate.refusal(request.wish, self._journal.committed_level)) is not None:
                 self._outbox.answer(request.token, self._journal.committed, refusal)
@@ -164,7 +164,7 @@ class Forwarding:
         self._send(self._last_number, request, leader)
 
     def _send(self, number: int, request: Request, leader: NodeId) -> None:
-        cause, actor = ("", None) if isinstance(request.said, Asked) else (request.said.cause, request.said.actor)
+        cause, actor = "" if isinstance(request.said, Asked) else request.said.cause, request.actor
         self._outbox.messages.append(
             Forwarded(self._outbox.node, leader, number, request.wish, cause, self._raft.term, self._session, actor)
         )

@@ -10,6 +10,7 @@ from slimjobs.core.decide.commands import Command
 from slimjobs.core.machine.peer_messages import PeerMessage
 from slimjobs.core.machine.queries import Query
 from slimjobs.core.orchestrators.ports import Observation, Outcome, SurroundingsObservation
+from slimjobs.core.supervisor.output_reads import OutputRead
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.storage.requests import DiskAnswer
 from slimjobs.eventlog.transport.greeting import PeerConnected, PeerDisconnected
@@ -129,6 +130,7 @@ Input = (
     | SurroundingsObserved
     | ScalingEnded
     | EffectEnded
+    | OutputRead
     | ConfigurationRefused
     | BackupTold
     | HistoryProblem

@@ -14,6 +14,7 @@ from slimjobs.core.machine.members import Members
 from slimjobs.core.machine.peer_messages import Report
 from slimjobs.core.machine.queries import Query
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, additions, blocking, needs_level
 from slimjobs.eventlog.raft import NodeId, Raft
 
@@ -53,10 +54,13 @@ class LevelGate:
         return min(self.accepted_level, self._members.supported_level, *accepted)
 
     # A node starts from its snapshot, or from an empty state, which may be older than the last rise of the level.
-    def must_wait(self, request: Command | Query) -> bool:
-        """Whether this follower must first catch up to know if the cluster's level allows the request."""
+    def must_wait(self, request: Command | Query, actor: Actor | None = None) -> bool:
+        """Whether this follower must first catch up to know if the cluster's level allows the request and its actor."""
         level = self._journal.committed_level
-        if self._has_caught_up or level >= EVENT_LEVEL or not any(additions(request, level)):
+        if self._has_caught_up or level >= EVENT_LEVEL:
+            return False
+        may_lose_actor = any(each.level <= self._members.supported_level for each in additions(actor, level))
+        if not may_lose_actor and not any(additions(request, level)):
             return False
         self._has_caught_up = self._raft.is_caught_up and self._journal.applied_index >= self._raft.commit
         return not self._has_caught_up

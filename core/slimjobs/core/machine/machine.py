@@ -64,6 +64,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.machine.standing import Standing
 from slimjobs.core.machine.ticking import TICKS, Ticking
 from slimjobs.core.machine.timetables import Timetables
+from slimjobs.core.supervisor.output_reads import OutputRead
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import UnreadableRecord, runs_of
@@ -405,6 +406,9 @@ class Machine:
     def _effect_ended(self, ended: EffectEnded) -> None:
         self._supervisor.ended(ended.effect, ended.outcome, self._now.monotonic_ns, self._now.wall_ms)
 
+    def _output_read(self, result: OutputRead) -> None:
+        self._supervisor.output_reads.ended(result, self._now.monotonic_ns)
+
     def _sighted(self, sighted: SurroundingsObserved) -> None:
         if sighted.watch == self._leading.watch:
             self._leading.services.take(sighted.sight)
@@ -659,6 +663,7 @@ _TAKES: Final[Mapping[type, Callable[[Machine, Any], None]]] = {
     SurroundingsObserved: Machine._sighted,
     ScalingEnded: Machine._scaling_ended,
     EffectEnded: Machine._effect_ended,
+    OutputRead: Machine._output_read,
     ConfigurationRefused: Machine._configuration_refused,
     BackupTold: Machine._backup_told,
     HistoryProblem: Machine._history_problem,

@@ -13,6 +13,7 @@ from slimjobs.core.machine.inputs import Token
 from slimjobs.core.machine.peer_messages import BackfillMessage, PeerMessage
 from slimjobs.core.machine.queries import View
 from slimjobs.core.orchestrators.ports import Effect, Scale
+from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.requests import DiskRequest, SnapshotHeader
 
@@ -93,6 +94,7 @@ Output = (
     BackfillMessage
     | Answer
     | StartEffect
+    | ReadOutput
     | StartScaling
     | Observe
     | SaveSnapshot

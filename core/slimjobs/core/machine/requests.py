@@ -20,6 +20,7 @@ from slimjobs.core.decide.commands import (
 from slimjobs.core.decide.refusals import NoLeader, OutcomeUnknown, Refusal
 from slimjobs.core.machine.inputs import Asked, Called, Token
 from slimjobs.core.machine.queries import Query, ShowRun, View
+from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.runs import RunId
 
 Value = Result | View | Refusal
@@ -46,6 +47,11 @@ class Request(msgspec.Struct, frozen=True, gc=False):
     def wish(self) -> Command | Query:
         """The command or the query."""
         return self.said.command if isinstance(self.said, Called) else self.said.query
+
+    @property
+    def actor(self) -> Actor | None:
+        """The actor of a command."""
+        return self.said.actor if isinstance(self.said, Called) else None
 
 
 def asked_again(request: Request) -> Request:

@@ -12,6 +12,7 @@ from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.known_problems import KnownProblems
 from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.output_keeping import OutputKeeper
 from slimjobs.core.machine.outputs import StartEffect
 from slimjobs.core.machine.predecessors import Predecessors
 from slimjobs.core.orchestrators.ports import Job
@@ -43,14 +44,17 @@ class Supervising:
         self._memory = memory
         self._lookup = lookup_in(journal)
         self._predecessors = Predecessors(journal, supervisor, problems, outbox)
+        self._outputs = OutputKeeper(journal, supervisor, outbox)
         self._orphans: dict[RunId, int] = {}
 
     def look(self, dependencies_seen: Collection[str], now: Now) -> None:
         """Look at every run that needs it."""
         self._predecessors.reconcile(dependencies_seen, now)
+        self._outputs.record_results(now)
         self._check_orphans(now)
         for run in self._supervisor.due(now.monotonic_ns):
             self._record(run, dependencies_seen, now)
+            self._outputs.reconcile(run, now)
             step = self._supervisor.step(run, now.monotonic_ns)
             if step is Step.CHECK_ORPHAN:
                 self._orphans.pop(run, None)  # so that it goes to the end, as barriers rise
@@ -60,6 +64,7 @@ class Supervising:
                 self._supervisor.expire_later(run, self._lookup, now.monotonic_ns)
             elif step is not Step.NOTHING:
                 self._start(run, step, now)
+        self._outputs.start_reads(now)
         self._expire(now)
 
     @property

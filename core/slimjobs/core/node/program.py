@@ -60,6 +60,7 @@ from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.core.node.service import Reply
 from slimjobs.core.node.world_tasks import WorldTasks
 from slimjobs.core.orchestrators.ports import Orchestrator, Surroundings
+from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
@@ -356,6 +357,8 @@ class Node:
                 disk.submit(output)
             case StartEffect():
                 nursery.start_soon(self._world.carry_out, output)
+            case ReadOutput():
+                nursery.start_soon(self._world.read_output, output)
             case StartScaling():
                 nursery.start_soon(self._world.scale, output)
             case Observe(watch):

@@ -11,7 +11,9 @@ import trio
 
 from slimjobs.core.machine.inputs import EffectEnded, Input, Observed, ScalingEnded, SurroundingsObserved
 from slimjobs.core.machine.outputs import StartEffect, StartScaling
+from slimjobs.core.node.output_tail import read_output_tail
 from slimjobs.core.orchestrators.ports import Changed, Orchestrator, ServicesListed, Surroundings
+from slimjobs.core.supervisor.output_reads import ReadOutput
 
 
 class WorldTasks:
@@ -33,6 +35,10 @@ class WorldTasks:
     async def carry_out(self, started: StartEffect) -> None:
         """Request an effect from the orchestrator, and report the outcome."""
         self._tell(EffectEnded(started.effect_id, await self._orchestrator.carry_out(started.effect)))
+
+    async def read_output(self, request: ReadOutput) -> None:
+        """Read the end of an attempt's output, and report the result."""
+        self._tell(await read_output_tail(self._orchestrator, request))
 
     async def scale(self, started: StartScaling) -> None:
         """Request this many replicas of a service, and report the outcome."""

@@ -37,9 +37,10 @@ from slimjobs.core.orchestrators.ports import (
 from slimjobs.core.supervisor.expiries import Expiries
 from slimjobs.core.supervisor.foreign_jobs import ForeignJobs
 from slimjobs.core.supervisor.mirror import Mirror
+from slimjobs.core.supervisor.output_reads import OutputReads
 from slimjobs.core.supervisor.plan import Step, is_stranger, plan
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import OutputKept, RunId
 from slimjobs.eventlog.raft.entropy import Entropy
 from slimjobs.projections.desired import Desired, DesiredRun, Wanted
 from slimjobs.projections.views import Why
@@ -102,6 +103,7 @@ class Supervisor:
         self.desired = desired
         self.mirror = Mirror()
         self.foreign = ForeignJobs(installation)
+        self.output_reads = OutputReads()
         self.held_back: Mapping[RunId, Why] = {}
         self._foreign_expiry: tuple[int, Expire] | None = None
         self._progress: dict[RunId, Progress] = {}
@@ -123,6 +125,9 @@ class Supervisor:
             if (progress := self._progress.get(run)) is not None:
                 progress.failures, progress.retry_at_ns = 0, 0
                 self._failing.pop(run, None)
+        if type(kept := record.events[0]) is OutputKept:  # always alone in its record
+            self.output_reads.finish(kept.run, kept.attempt)
+            self._to_look_at[kept.run] = None
 
     def observe(self, cluster: str, observation: Observation) -> None:
         """Take in an observation."""
@@ -224,11 +229,14 @@ class Supervisor:
         self._expiries = Expiries()
         self.foreign = ForeignJobs(self.foreign.installation)
         self.held_back = {}
+        self.output_reads.clear()
 
     def begin_anew(self, desired: Desired) -> None:
         """The state was rebuilt, and with it what is wanted. Changes went unseen, so look at all runs in progress."""
         self.desired = desired
-        self._to_look_at.update(dict.fromkeys([*self._progress, *self._expiring, *self._expiries]))
+        self._to_look_at.update(
+            dict.fromkeys([*self._progress, *self._expiring, *self._expiries, *self.output_reads.done])
+        )
 
     def follow(self) -> None:
         """Forget what is over, on a follower. A new leader looks at everything anyway."""
@@ -289,6 +297,8 @@ class Supervisor:
         if not self.mirror.listed:
             return None
         due = [self._retries[0][0]] if self._retries else []
+        if self.output_reads.next_due_ns is not None:
+            due.append(self.output_reads.next_due_ns)
         if self._expiries.due_ns is not None and self._has_room_for_expiry:
             due.append(self._expiries.due_ns)
         if self.foreign.next_scan_ns is not None and self._may_expire_foreign:
@@ -338,6 +348,8 @@ class Supervisor:
         step = plan(desired, seen, self._accepted(run, _uid_in_question(desired, seen)))
         if step is Step.CREATE and run in self.held_back:
             step = Step.NOTHING
+        if step in (Step.EXPIRE, Step.CHECK_ORPHAN) and self.output_reads.is_pending(run):
+            step = Step.NOTHING
         if step is Step.NOTHING:
             self._failing.pop(run, None)  # a try that seemed to fail has worked after all
         return step
@@ -356,6 +368,7 @@ class Supervisor:
         self._progress.pop(run, None)
         self._expiring.pop(run, None)
         self._failing.pop(run, None)
+        self.output_reads.done.pop(run, None)
         self.mirror.forget(run)
         return True
 

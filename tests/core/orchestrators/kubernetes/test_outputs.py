@@ -56,6 +56,12 @@ def test_an_attempt_has_a_place(pods: tuple[PodObject, ...], lost: int, attempt:
     assert place_of(NAME, pods, lost, attempt) == place
 
 
+def test_failed_init_container_has_the_output() -> None:
+    inits = [container(ended(), name="first"), container(ended(3), name="dump")]
+    pod = pod_object("Failed", container(waiting("PodInitializing")), initContainerStatuses=inits)
+    assert place_of(NAME, (pod,), 0, None) == place_of(NAME, (pod,), 0, 1) == Place("pod-1", "dump", False)
+
+
 @pytest.mark.parametrize(
     ("pods", "lost", "attempt", "why"),
     [

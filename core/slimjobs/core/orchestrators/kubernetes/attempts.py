@@ -128,11 +128,11 @@ def _cause(pod: PodObject, own: ContainerStatus) -> str:
     ended = own.state.terminated
     if ended is not None and ended.reason == "StartError":
         return next((reason for reason in _NOT_EXECUTED if reason in ended.message), "")
-    name, failure = _failed_init_container(pod)
+    name, failure = failed_init_container(pod)
     return pod.status.message.strip() or (f"its init container '{name}' failed" if failure is not None else "")
 
 
-def _failed_init_container(pod: PodObject) -> tuple[str, Terminated | None]:
+def failed_init_container(pod: PodObject) -> tuple[str, Terminated | None]:
     """The name and the end of the init container that has failed the pod, if one has. Sidecars never do."""
     sidecars = pod.spec.sidecars
     for status in pod.status.init_container_statuses:
@@ -217,7 +217,7 @@ def _ended(number: int, times: Terminated, teller: Terminated) -> ObservedAttemp
 # The pod was rejected by its node, evicted before its image was there, or failed by an init container. It still counts
 # against `backoffLimit`.
 def _never_begun(pod: PodObject, created: int) -> ObservedAttempt:
-    started, (_, failure) = ms(pod.status.start_time) or created, _failed_init_container(pod)
+    started, (_, failure) = ms(pod.status.start_time) or created, failed_init_container(pod)
     if failure is not None and not why_over(pod):
         reason = sys.intern(f"Init:{failure.reason or 'Error'}")
         return ObservedAttempt(0, started, _over_at(pod, started), failure.exit_code, reason)

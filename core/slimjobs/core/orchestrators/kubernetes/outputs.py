@@ -13,7 +13,13 @@ import msgspec
 import trio
 
 from slimjobs.core.orchestrators.kubernetes.api import Answer, Api, NoAnswer, Refused, refusal
-from slimjobs.core.orchestrators.kubernetes.attempts import OVER, attempts_of, own_name, pod_counts
+from slimjobs.core.orchestrators.kubernetes.attempts import (
+    OVER,
+    attempts_of,
+    failed_init_container,
+    own_name,
+    pod_counts,
+)
 from slimjobs.core.orchestrators.kubernetes.objects import (
     OWNER_UID,
     JobObject,
@@ -140,14 +146,17 @@ def log_path(namespace: str, place: Place, wanted: Wanted) -> str:
 
 
 def place_of(name: str, pods: Sequence[PodObject], lost: int, attempt: int | None) -> Place:
-    """Where the output of this attempt is (None: the latest), numbered as everywhere. Raises `OutputMissing`."""
+    """Where the output of this attempt is (None: the latest), numbered as everywhere. Raises `OutputMissing`.
+
+    If an init container failed the pod, the job's own container never ran, and the output is the init container's.
+    """
     places: dict[int, Place] = {}
     before = lost + 1
     for pod in sorted(pods, key=lambda pod: pod.metadata.creation_timestamp):
-        told, own = attempts_of(pod), own_name(pod)
+        told, container = attempts_of(pod), failed_init_container(pod)[0] or own_name(pod)
         restarts = told.count - 1
         for each in told.told:
-            places[before + each.number] = Place(pod.metadata.name, own, each.number < restarts)
+            places[before + each.number] = Place(pod.metadata.name, container, each.number < restarts)
         before += told.count
     if not places and lost == 0:
         raise OutputMissing(f"no attempt of {name} has started yet")

@@ -1,0 +1,51 @@
+"""Reads the last bytes of an attempt's output through the orchestrator's port, in bounded time and memory.
+
+The port, like Kubernetes and every released runner, counts a tail in lines. So this asks for as many lines as usually
+fill the limit, and once more if they were too short.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from typing import Final
+
+import trio
+
+from slimjobs.core.orchestrators.ports import Orchestrator, OutputMissing, OutputUnavailable
+from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
+
+READ_SECONDS: Final = 10.0
+SHORT_LINE_BYTES: Final = 32
+ERROR_CHARACTERS: Final = 500
+
+
+async def read_output_tail(orchestrator: Orchestrator, request: ReadOutput) -> OutputRead:
+    """Carry out a `ReadOutput`. Failures are part of the result."""
+    limit, tail = request.max_bytes, b""
+    try:
+        with trio.fail_after(READ_SECONDS):
+            for lines in (limit // SHORT_LINE_BYTES + 2, limit + 1):
+                pieces = orchestrator.output(request.name, request.uid, request.attempt, lines, False)
+                tail = await _last_bytes(pieces, limit + 1)
+                if len(tail) > limit or tail.count(b"\n") + 1 < lines:
+                    break
+    except trio.TooSlowError:
+        return OutputRead(request, error=f"it could not be read within {READ_SECONDS:g} s", may_retry=True)
+    except OutputMissing as missing:
+        error = str(missing)[:ERROR_CHARACTERS].encode(errors="replace").decode() or "it does not exist"
+        return OutputRead(request, error=error, may_retry=isinstance(missing, OutputUnavailable))
+    if len(tail) <= limit:
+        return OutputRead(request, tail)
+    return OutputRead(request, _from_next_character(tail[-limit:]), truncated=True)
+
+
+async def _last_bytes(pieces: AsyncIterator[bytes], count: int) -> bytes:
+    tail = b""
+    async for piece in pieces:
+        tail = (tail + piece[-count:])[-count:]
+    return tail
+
+
+def _from_next_character(tail: bytes) -> bytes:
+    """Drop the rest of a UTF-8 character that was cut: up to three continuation bytes."""
+    return tail[:3].lstrip(bytes(range(0x80, 0xC0))) + tail[3:]

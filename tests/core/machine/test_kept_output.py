@@ -1,0 +1,162 @@
+"""The output of failed attempts in the log, on one machine."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from slimjobs.core.decide.commands import DeleteRun, Requested, Trigger
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.supervisor.output_reads import QUEUE_SECONDS, READ_TRIES, READS_AT_ONCE, RETRY_SECONDS, OutputRead
+from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.events.runs import OutputKept, RunFailed, RunId
+from slimjobs.eventlog.raft import EntryKind
+from slimjobs.eventlog.storage.requests import Room
+from slimjobs.projections.snapshot import snapshot_frames
+from tests.core.machine.orchestrator import output_of
+from tests.core.machine.world import KEPT, World, definition
+
+SECOND = 10**9
+
+
+def run_id(number):
+    return RunId(number.to_bytes(10))
+
+
+def work(world):
+    """Do all that needs neither time nor a read of output. Every attempt fails."""
+    while True:
+        moving = world.orchestrator.moving()
+        if world.disk.pending:
+            world.write()
+        elif world.in_flight:
+            world.arrive(world.in_flight[0])
+            world.reply(world.in_flight[0])
+        elif world.orchestrator.watch is not None and world.orchestrator.watch.ahead:
+            world.watch()
+        elif moving:
+            world.orchestrator.move(moving[0], well=False)
+        else:
+            return
+
+
+def wait(world, seconds):
+    for _ in range(seconds):
+        world.pass_time(SECOND)
+        work(world)
+
+
+def failed(runs=1, ttl=KEPT, settings=None, **fields):
+    world = World({"job": msgspec.structs.replace(definition(1, ttl), **fields)}, settings)
+    work(world)
+    wait(world, 1)
+    world.call(Trigger(tuple(Requested(run_id(number), "job") for number in range(runs)), True))
+    work(world)
+    return world
+
+
+def logged(world, kind):
+    records = [decode_record(each.payload) for each in world.disk.history.values() if each.kind is EntryKind.RECORD]
+    return [event for record in records for event in record.events if type(event) is kind]
+
+
+def finish_reads(world):
+    while world.output_reads:
+        world.read_output(world.output_reads[0])
+        work(world)
+
+
+def test_output_is_in_log_but_not_in_state():
+    world = failed()
+    finish_reads(world)
+    wait(world, 10)
+    assert logged(world, OutputKept) == [OutputKept(run_id(0), "job", 1, output_of(run_id(0), 1))]
+    assert output_of(run_id(0), 1) not in b"".join(snapshot_frames(world.machine.state))
+    assert not world.output_reads
+    assert not world.orchestrator.objects
+
+
+def test_slow_reads_hold_no_slot_and_are_bounded():
+    world = failed(runs=10)
+    assert len(logged(world, RunFailed)) == 10
+    assert len(world.output_reads) == READS_AT_ONCE
+    finish_reads(world)
+    assert [event.run for event in logged(world, OutputKept)] == list(map(run_id, range(10)))
+
+
+@pytest.mark.parametrize("ttl", [0, KEPT])
+def test_object_stays_until_output_is_committed(ttl):
+    world = failed(ttl=ttl)
+    wait(world, 8)
+    world.read_output(world.output_reads[0])
+    world.pass_time(SECOND)
+    [job] = world.orchestrator.objects.values()
+    assert (job.phase, job.ttl_seconds, job.ending, world.in_flight) == (Phase.FAILED, None, False, [])
+    wait(world, 8)
+    assert not world.orchestrator.objects
+
+
+@pytest.mark.parametrize("ttl", [0, KEPT])
+def test_read_is_repeated_after_crash(ttl):
+    world = failed(ttl=ttl)
+    wait(world, 2)
+    world.crash()
+    wait(world, 8)
+    finish_reads(world)
+    assert [event.output for event in logged(world, OutputKept)] == [output_of(run_id(0), 1)]
+
+
+def test_committed_output_is_not_read_after_crash():
+    world = failed()
+    finish_reads(world)
+    assert world.orchestrator.objects
+    world.crash()
+    wait(world, 8)
+    assert (world.output_reads, len(logged(world, OutputKept))) == ([], 1)
+
+
+def test_unreachable_output_is_retried_then_recorded():
+    world = failed()
+    for _ in range(READ_TRIES):
+        assert not logged(world, OutputKept)
+        request = world.output_reads.pop()
+        world.turn(OutputRead(request, error="no answer", may_retry=True))
+        assert not world.output_reads
+        wait(world, RETRY_SECONDS)
+    wait(world, 8)
+    assert logged(world, OutputKept) == [OutputKept(run_id(0), "job", 1, b"", error="no answer")]
+    assert not world.orchestrator.objects
+
+
+def test_read_without_turn_is_given_up():
+    world = failed(runs=READS_AT_ONCE + 2)
+    wait(world, QUEUE_SECONDS)
+    assert ["too many attempts" in event.error for event in logged(world, OutputKept)] == [True, True]
+
+
+def test_deletion_does_not_wait_for_read():
+    world = failed()
+    world.call(DeleteRun("job", run_id(0), True))
+    work(world)
+    assert world.output_reads
+    assert not world.orchestrator.objects
+
+
+@pytest.mark.parametrize("case", [{"keep_failed_output_bytes": 0}, {"settings": MachineSettings(event_level=1)}])
+def test_nothing_is_read_when_off_or_at_level_1(case):
+    world = failed(**case)
+    wait(world, 8)
+    assert len(logged(world, RunFailed)) == 1
+    assert (world.output_reads, world.orchestrator.objects) == ([], {})
+
+
+def test_short_disk_skips_output():
+    world = failed(runs=2)
+    world.disk.room = 1 << 19
+    world.turn(Room(world.disk.room))
+    finish_reads(world)
+    wait(world, 8)
+    assert not logged(world, OutputKept)
+    assert not world.orchestrator.objects
+    assert sum("output of failed attempts" in text for text in world.messages) == 1

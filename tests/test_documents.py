@@ -192,15 +192,8 @@ def headings(page: Path) -> set[str]:
 
 
 def test_every_decision_is_in_the_index() -> None:
-    pages = {path.name for path in (HOUSE / "docs/decisions").glob("0*.md")}
+    pages = {path.name for path in (HOUSE / "docs/decisions").glob("*.md")} - {"README.md"}
     assert {link["target"] for link in LINK.finditer(read("docs/decisions/README.md"))} == pages
-
-
-@pytest.mark.parametrize("page", sorted((HOUSE / "docs/decisions").glob("0*.md")), ids=lambda page: page.stem)
-def test_a_decision_says_what_why_what_was_measured_and_what_would_change_it(page: Path) -> None:
-    text = page.read_text(encoding="utf-8")
-    assert text.startswith(f"# {page.name[:4]} ")
-    assert [text.count(f"**{part}.**") for part in ("What", "Why", "Measured", "What would change it")] == [1, 1, 1, 1]
 
 
 # Commands and configurations ----------------------------------------------------------------------------------------

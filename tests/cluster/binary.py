@@ -4,7 +4,8 @@ One is the control plane, with all foreign parts in a single binary (go/). The o
 
     python -m tests.cluster.binary      compile what is missing (6 minutes on 2 cores), and print the paths
 
-The compiler comes from the lock file. It fetches the modules of go.sum, which contains their hashes, as this machine's
+The compiler is a wheel from the lock file, since the Go of a distribution may be years too old.
+It fetches the modules of go.sum, which contains their hashes, as this machine's
 Go is configured to, and needs no C compiler.
 """
 

@@ -1,4 +1,8 @@
-"""The Helm chart: a release equals the base of the manifests, except for its names and what its values choose."""
+"""The Helm chart: a release equals the base of the manifests, except for its names and what its values choose.
+
+The chart is written by hand, since a generated one would need a build step before installing. This comparison keeps
+the two from drifting apart. The renderer's go.mod should keep the control plane's versions, to share its build cache.
+"""
 
 from __future__ import annotations
 

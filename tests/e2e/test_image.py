@@ -1,4 +1,7 @@
-"""The image of a node, built and run. It works with only the rights and resources that the manifests give it."""
+"""The image of a node, built and run. It works with only the rights and resources that the manifests give it.
+
+Its base image is made from this machine's Debian packages, so that the test needs no registry.
+"""
 
 from __future__ import annotations
 

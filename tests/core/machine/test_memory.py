@@ -1,4 +1,4 @@
-"""The memory that a leader needs for ended runs: ten thousand of them must fit into its pod (decision 0046)."""
+"""The memory that a leader needs for ended runs: ten thousand of them must fit into its pod."""
 
 from __future__ import annotations
 

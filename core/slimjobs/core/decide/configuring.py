@@ -23,6 +23,7 @@ def decide_configuration(
     state: State, command: Configure, observed: Collection[str], calendar: Calendar, wall_ms: int
 ) -> Decision:
     """Declare what is new or changed, remove what is gone, and admit runs where a cap rose. No events if unchanged."""
+    # A node that was started without a configuration must not remove the jobs of the whole cluster.
     if command.only_first and state.configured:
         return Decision(Configured(False))
     events: list[Event] = []

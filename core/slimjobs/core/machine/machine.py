@@ -633,7 +633,10 @@ class Machine:
 ROUTINE: Final = frozenset[type[Input | PeerMessage]](
     {Called, Asked, Forwarded, Answered, Append, AppendAnswer, CommitNotice, Persisted, Room, MemoryMeasured}
 )
-"""There are thousands of these per second. If a call brings nothing else and no tick is due, the rest has to wait."""
+"""There are thousands of these per second. If a call brings nothing else and no tick is due, the rest has to wait.
+
+Such a call skips clocks, deadlines and members, which would take most of its time. It asks to be woken at the next
+tick, so nothing is more than a tick late."""
 
 _READS: Final[Mapping[type[PeerMessage], Callable[[Machine, Any], None]]] = {
     Forwarded: Machine._forwarded,

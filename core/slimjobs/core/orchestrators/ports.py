@@ -64,7 +64,7 @@ class Expire(msgspec.Struct, frozen=True, tag="Expire"):
 class Delete(msgspec.Struct, frozen=True, tag="Delete"):
     """Delete the object, after everything that still runs of it has ended (Kubernetes' foreground deletion).
 
-    Once this is accepted, the object starts nothing more (decision 0063). It may fail before it is gone.
+    Once this is accepted, the object starts nothing more. It may fail before it is gone.
     """
 
     run: RunId

@@ -18,7 +18,9 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.levels import added
 
 RunId = NewType("RunId", bytes)
-"""10 bytes, minted by the node that receives the trigger. Users see them as 16 lower-case base32 characters."""
+"""10 bytes, minted by the node that receives the trigger. Users see them as 16 lower-case base32 characters.
+
+Not an integer: MessagePack has none above 64 bits, and Python salts the hashes of bytes against chosen collisions."""
 
 
 RUN_ID_BYTES: Final = 10

@@ -1,6 +1,6 @@
 """One connection to the API server: HTTP by h11, in the node's only thread. `client.py` keeps them.
 
-The official client, which uses urllib3 in threads, took twice the processor time for a request (docs/decisions/0046).
+The official client, which uses urllib3 in threads, takes twice the processor time for a request.
 """
 
 from __future__ import annotations

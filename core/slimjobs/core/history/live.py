@@ -36,6 +36,7 @@ from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.queries import ListRuns
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.storage.retention import Retention
+from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.state import State
 
 BATCH_SECONDS: Final = 0.2
@@ -71,6 +72,7 @@ class LiveHistory:
         self._is_rebuilding = True
         self._generation = 0
         self._damage = self._failure = ""
+        self._max_age_ms = int(retention.days * DAY_MS)
         self._request: bytes | None = None
         self._wanted = trio.Event()
         self._advanced = trio.lowlevel.ParkingLot()
@@ -175,7 +177,7 @@ class LiveHistory:
             except Exception as error:
                 self._close()
                 raise HistoryUnavailable(f"The peer's history cannot be stored: {error}.") from error
-            self._request = transfer.first_request(self._writer.progress)
+            self._request = transfer.first_request(self._writer.progress, self._max_age_ms)
             return following
 
         return await self._in_writer(in_thread)
@@ -269,7 +271,7 @@ class LiveHistory:
         except BaseException:
             self._close()
             raise
-        self._request = transfer.first_request(self._writer.progress)
+        self._request = transfer.first_request(self._writer.progress, self._max_age_ms)
         return self._writer.index, has_more
 
     def _finish(self, through: int) -> None:

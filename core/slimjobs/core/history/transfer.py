@@ -1,7 +1,8 @@
 """Copies older history from the store of a peer, in chunks. `backfill` carries the requests and chunks between nodes.
 
 A request names the index at which the receiver's history begins, and how far the copy has come. The receiver's start
-moves only with the last chunk, and a chunk may be imported twice.
+moves only with the last chunk, and a chunk may be imported twice. The position is stored with each chunk, so the copy
+continues after a restart, or with another peer.
 """
 
 from __future__ import annotations
@@ -29,20 +30,30 @@ from slimjobs.projections.history.views import HistoryOutput, HistoryStart
 CHUNK_BYTES: Final = 96 * 1024
 """A chunk ends with the row that reaches this size."""
 
+SCAN_ROWS: Final = 20_000
+"""How many rows the search for one chunk passes at most, when runs are older than the receiver keeps them."""
+
+NO_LIMIT: Final = 1 << 62
+
 _TABLES: Final = ("definitions", "runs", "changes", "dependencies")
 
 
 class ChunkCursor(msgspec.Struct, frozen=True):
     """Asks for rows from before the index `start`: those of the `table`th table that are before `before`.
 
-    The peer must have reached `snapshot_index`, where the receiver's own knowledge of runs begins.
+    The peer must have reached `snapshot_index`, where the receiver's own knowledge of runs begins. It leaves out runs
+    that ended before `dropped_at` or longer than `max_age_ms` ago. `complete_from` is the latest start of the histories
+    from which the earlier chunks came.
     """
 
     schema: int
     start: int
     snapshot_index: int
     table: int = 0
-    before: int = 1 << 62
+    before: int = NO_LIMIT
+    complete_from: HistoryStart = HistoryStart()
+    dropped_at: int = 0
+    max_age_ms: int = NO_LIMIT
 
 
 class _Chunk(msgspec.Struct):
@@ -59,11 +70,15 @@ class _Chunk(msgspec.Struct):
     dependencies: list[StoredDependency] = []
 
 
-def first_request(progress: Progress) -> bytes | None:
+def first_request(progress: Progress, max_age_ms: int = NO_LIMIT) -> bytes | None:
     """The request for what precedes this history; None if there is nothing, or the store has dropped it itself."""
     if progress.start.index <= progress.dropped.index:
         return None
-    return msgspec.msgpack.encode(ChunkCursor(SCHEMA_VERSION, progress.start.index, progress.snapshot_index))
+    cursor = msgspec.msgpack.decode(progress.backfill, type=ChunkCursor) if progress.backfill else None
+    if cursor is None or cursor.start != progress.start.index:
+        cursor = ChunkCursor(SCHEMA_VERSION, progress.start.index, progress.snapshot_index)
+    limits = {"dropped_at": progress.dropped.at, "max_age_ms": min(max_age_ms, NO_LIMIT)}
+    return msgspec.msgpack.encode(msgspec.structs.replace(cursor, **limits))
 
 
 def export_chunk(tables: Tables, progress: Progress, encoded: bytes) -> bytes:
@@ -72,21 +87,31 @@ def export_chunk(tables: Tables, progress: Progress, encoded: bytes) -> bytes:
         request = msgspec.msgpack.decode(encoded, type=ChunkCursor)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise HistoryUnavailable(f"The request for history cannot be decoded: {error}.") from None
-    if request.schema != SCHEMA_VERSION or not (0 <= request.table < len(_TABLES) and 0 <= request.before <= 1 << 62):
+    if request.schema != SCHEMA_VERSION or not (0 <= request.table < len(_TABLES) and 0 <= request.before <= NO_LIMIT):
         raise HistoryUnavailable("The history has another schema version than that of the requesting node.")
     if progress.index < max(request.snapshot_index, request.start - 1):
         raise HistoryUnavailable("The history has not yet reached the start of the requesting node.")
-    chunk = _Chunk(progress.start, request)
-    if progress.start.index >= request.start:
+    since = min(max(request.dropped_at, progress.at - request.max_age_ms, 0), NO_LIMIT)
+    starts = [progress.start, request.complete_from]
+    select = "SELECT body FROM runs WHERE ended_at >= 0 AND ended_at < ? ORDER BY ended_at DESC LIMIT 1"
+    starts += (HistoryStart(row.end_index + 1, row.ended_at + 1) for row in tables.bodies(StoredRun, select, (since,)))
+    index, at = max(each.index for each in starts), max(each.at for each in starts)
+    chunk = _Chunk(HistoryStart(index, at, any(each.partial for each in starts)), request)
+    if index >= request.start:
         return msgspec.msgpack.encode(chunk)
-    table, before = _TABLES[request.table], min(request.before, request.start << POSITION_BITS)
-    size = RUN_BYTES if table == "runs" else "length(body)"
-    select = f"SELECT rowid AS key, {size} AS size FROM {table} WHERE rowid < ? ORDER BY rowid DESC LIMIT 500"
-    seqs = within(sorted(tables.tuples(tuple[int, int], "key, size", select, (before,)), reverse=True), CHUNK_BYTES)
-    if seqs:
-        chunk.next = msgspec.structs.replace(request, before=seqs[-1])
+    table, before = _TABLES[request.table], min(request.before, max(request.start, 0) << POSITION_BITS)
+    size, wanted = (RUN_BYTES, f"(ended_at < 0 OR ended_at >= {since})") if table == "runs" else ("length(body)", "1")
+    select = f"SELECT rowid FROM {table} WHERE rowid < {before} ORDER BY rowid DESC LIMIT 1 OFFSET {SCAN_ROWS}"
+    low = tables.number(f"SELECT coalesce(({select}), 0)")
+    select = f"""SELECT rowid AS key, {size} AS size FROM {table}
+        WHERE rowid >= ? AND rowid < ? AND {wanted} ORDER BY rowid DESC LIMIT 500"""
+    seqs = within(sorted(tables.tuples(tuple[int, int], "key, size", select, (low, before)), reverse=True), CHUNK_BYTES)
+    if seqs or low:
+        chunk.next = msgspec.structs.replace(request, before=seqs[-1] if seqs else low, complete_from=chunk.start)
     elif request.table + 1 < len(_TABLES):
-        chunk.next = ChunkCursor(request.schema, request.start, request.snapshot_index, request.table + 1)
+        chunk.next = msgspec.structs.replace(
+            request, table=request.table + 1, before=NO_LIMIT, complete_from=chunk.start
+        )
     if table == "definitions":
         select = f"SELECT body, replaced FROM definitions WHERE number IN {EACH}"
         found = tables.connection.execute(select, (json_array(seqs),))
@@ -123,10 +148,11 @@ def import_chunk(writer: HistoryWriter, encoded: bytes) -> bytes | None:
         for row in rows.runs.values():
             if row.ended_at >= 0 and row.status != "Deleted":
                 progress.last_ended.setdefault(row.queue or row.job, row.id)
+        progress.backfill = b"" if chunk.next is None else msgspec.msgpack.encode(chunk.next)
         if chunk.next is None:
             index, at = max(chunk.start.index, progress.dropped.index), max(chunk.start.at, progress.dropped.at)
             progress.start = HistoryStart(index, at, chunk.start.partial or progress.dropped_unfinished)
-    return None if chunk.next is None else msgspec.msgpack.encode(chunk.next)
+    return None if chunk.next is None else first_request(progress, request.max_age_ms)
 
 
 def _merged_runs(tables: Tables, mapper: RowMapper, chunk: _Chunk) -> NewRows:

@@ -20,6 +20,7 @@ from slimjobs.core.backups.folder import BackupFolder
 from slimjobs.core.configuration.settings import Orchestrator, Settings
 from slimjobs.core.configuration.source import ConfigurationSource
 from slimjobs.core.decide.decision import Limits
+from slimjobs.core.history.backfill import Backfill
 from slimjobs.core.history.live import LiveHistory
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backing_up import back_up_forever, mark_in
@@ -126,6 +127,9 @@ async def run_node(
             watches_peers = pod is not None and pod.of.namespace == settings.namespace
             way = transport(node, settings, world.insiders if watches_peers else None)
             await nursery.start(way.run, peer_listeners)
+            backfill = Backfill(history, node.greeting.node, lambda: opened.machine.backfill_peers, way.send)
+            node.on_backfill = backfill.receive
+            nursery.start_soon(backfill.run)
             if siblings is not None:
                 nursery.start_soon(siblings.follow, partial(expect_peers, node, way))
         await nursery.start(node.run)

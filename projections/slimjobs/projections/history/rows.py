@@ -153,6 +153,7 @@ class Progress(msgspec.Struct):
     Up to `snapshot_index`, records precede the snapshot that the rows began with, so what they change may be unknown.
     `dropped` is where the history could begin at the earliest, after what was trimmed; with
     `dropped_unfinished`, that included runs which had not ended. `loads` and `last_ended` are by definition.
+    `backfill` is the position of an unfinished copy from a peer.
     """
 
     index: int = 0
@@ -163,6 +164,7 @@ class Progress(msgspec.Struct):
     dropped_unfinished: bool = False
     loads: dict[str, QueueLoad] = {}
     last_ended: dict[str, RunId] = {}
+    backfill: bytes = b""
 
 
 def subject_key(kind: ChangeKind, name: str) -> str:

@@ -1,0 +1,92 @@
+"""Three real nodes: one that was sent a snapshot fetches the older history, and ends up with the same as the others."""
+
+import shutil
+import sqlite3
+from contextlib import closing, suppress
+
+import pytest
+
+from slimjobs.core.history.api import HistoryError
+from slimjobs.core.history.reader import HistoryReader
+from slimjobs.core.history.schema import STORE_NAME, open_for_reading, remove_store
+from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.storage.log_reader import read_log
+from slimjobs.projections.history.views import ChangeFilter, RunFilter
+from tests.deploy.cluster.machines import cluster
+from tests.deploy.nodes import until
+
+pytestmark = pytest.mark.slow
+
+JOBS = {
+    "fail": {"Command": ["/bin/sh", "-c", "echo it broke; exit 3"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 0},
+    "held": {"Command": ["/bin/sleep", "1000"]},
+    "asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]},
+}
+
+
+def history_of(machine):
+    """The start, runs, outputs and changes in a node's store; None while it cannot be read."""
+    with suppress(sqlite3.Error, HistoryError), closing(open_for_reading(machine.directory / STORE_NAME)) as connection:
+        reader, runs, before = HistoryReader(connection), {}, None
+        while True:
+            page = reader.runs(RunFilter(), 100, before)
+            for row in page.value:
+                detail = reader.run(row.id).value
+                runs[run_id_text(row.id)] = detail.run, detail.events, reader.output(row.id, None).value
+            if (before := page.next) is None:
+                return page.start, runs, reader.changes(ChangeFilter(), 1000, None).value
+    return None
+
+
+def trigger(machine, job, *args):
+    status, body, _ = machine.ask("POST", f"/job/{job}", {"Args": list(args)})
+    assert status == 202, body
+    return body["Id"]
+
+
+def fill(machine, count):
+    """Triggers and deletes runs, so that only the history has them."""
+    for number in range(count):
+        run = trigger(machine, "asleep", str(number), "x" * 20_000)
+        assert machine.ask("DELETE", f"/job/asleep/{run}")[0] in (200, 204)
+
+
+def assert_catches_up(nodes, machine, runs):
+    def is_complete():
+        histories = [history_of(each) for each in nodes.machines]
+        return histories[0] is not None and histories.count(histories[0]) == 3
+
+    nodes.until_ready()
+    with suppress(AssertionError):
+        until(is_complete, "the histories are equal", 30)
+    start, found, changes = history_of(machine)
+    assert (start, found, changes) == history_of(nodes.leader())
+    assert (start.at, start.partial, len(found)) == (0, False, runs)
+    assert read_log(machine.directory).start().first_index > 1
+    return found
+
+
+def test_node_that_was_sent_a_snapshot_gets_the_whole_history(tmp_path):
+    with cluster(tmp_path, JOBS, SlimData__SnapshotIntervalEntries="20") as nodes:
+        leader = nodes.until_ready()
+        failed, in_flight = trigger(leader, "fail"), trigger(leader, "held")
+        fill(leader, 30)
+
+        replaced, lagging = nodes.followers()
+        replaced.kill()
+        shutil.rmtree(replaced.directory)
+        replaced.start()
+        found = assert_catches_up(nodes, replaced, 32)
+        assert found[failed][2].output == b"it broke\n"
+        assert found[in_flight][0].actor is not None
+
+        lagging.kill()  # a gap in the middle
+        fill(nodes.leader(), 30)
+        lagging.start()
+        assert nodes.leader().ask("DELETE", f"/job/held/{in_flight}")[0] in (200, 204)
+        assert_catches_up(nodes, lagging, 62)
+
+        replaced.kill()
+        remove_store(replaced.directory / STORE_NAME)
+        replaced.start()
+        assert_catches_up(nodes, replaced, 62)

@@ -112,6 +112,8 @@ class ClientStream:
 
     async def fill(self) -> bool:
         """Wait for more bytes in `buffer`. False once the client has closed."""
+        if not self.is_secure:  # waiting here, not inside the stream, saves an idle connection its coroutine frames
+            await trio.lowlevel.wait_readable(self.socket)
         try:
             received = await self._stream.receive_some(READ_BYTES - len(self.buffer))
         except trio.BrokenResourceError:

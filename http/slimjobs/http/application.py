@@ -22,6 +22,7 @@ from slimjobs.http.callers import Judge
 from slimjobs.http.framework import ASKED, BODY_SECONDS, DETAILS, Framework
 from slimjobs.http.meters import EXTERNAL_REQUESTS, LONG_BODIES, Meters
 from slimjobs.http.problems import plain_problem, too_large
+from slimjobs.http.request_log import RequestLog
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.declaration import Route
 from slimjobs.http.routes.parameters import RawRequest
@@ -61,6 +62,7 @@ class Application:
     def __init__(self, surface: Surface, insiders: Insiders) -> None:
         self._surface = surface
         self._framework = Framework(surface)
+        self._requests = RequestLog()
         settings = surface.settings
         self._judge = Judge(
             settings.trusted_networks,
@@ -90,7 +92,7 @@ class Application:
         finally:
             route, seconds = route_of(scope["method"], asked.path), trio.current_time() - started
             self._surface.meters.answered(route, scope["method"], reply.status, seconds)
-            _log(scope["method"], route, asked, reply, seconds)
+            self._requests.write(scope["method"], route, asked, reply.status, reply.index, seconds, reply.problem)
 
     async def _answer(
         self, scope: HTTPScope, headers: Headers, asked: Asked, receive: ASGIReceiveCallable, reply: _Reply
@@ -148,7 +150,7 @@ class Application:
 
 
 class _Reply:
-    """Sends the answer to a request, and remembers its status and the log index that it reflects."""
+    """Sends the answer to a request, and remembers its status, the log index that it reflects and a refusal's body."""
 
     def __init__(self, send: ASGISendCallable, surface: Surface, asked: Asked) -> None:
         self._send = send
@@ -156,11 +158,13 @@ class _Reply:
         self._name = REQUEST_ID, asked.trace.request.encode()
         self.status = 0
         self.index = 0
+        self.problem = b""
 
     async def give(self, answer: Answer) -> None:
         """Send a complete answer."""
         self.status, newest = answer.status, self._surface.newest_index
         self.index = newest if answer.index is None else answer.index
+        self.problem = answer.body if answer.status >= 400 else b""
         headers = [*answer.header_list(newest), self._name]
         await self._send({"type": "http.response.start", "status": answer.status, "headers": headers})
         await self._send({"type": "http.response.body", "body": answer.body, "more_body": False})
@@ -170,6 +174,8 @@ class _Reply:
         if event["type"] == "http.response.start":
             self.status, self.index = event["status"], self._surface.newest_index
             event = {**event, "headers": [*event["headers"], self._name]}
+        elif event["type"] == "http.response.body" and self.status >= 400 and not self.problem:
+            self.problem = event["body"]
         await self._send(event)
 
 
@@ -189,29 +195,3 @@ def _joined(scope: HTTPScope) -> Headers:
     for name, value in scope["headers"]:
         headers[name] = headers[name] + b", " + value if name in headers else value
     return headers
-
-
-def _log(method: str, route: str, asked: Asked, reply: _Reply, seconds: float) -> None:
-    """Log one line per request. A status of 0 is a client that left before its answer.
-
-    Successes are logged at debug level. `meters` counts them, and writing a line costs a tenth of answering a trigger.
-    """
-    if reply.status >= 500:
-        say = log.warning
-    elif reply.status >= 400 or not reply.status:
-        say = log.info
-    else:
-        say = log.debug
-    say(
-        "request",
-        request=asked.trace.request,
-        method=method,
-        route=route,
-        path=asked.path,
-        status=reply.status,
-        index=reply.index,
-        milliseconds=round(seconds * 1000, 3),
-        caller="internal" if asked.caller.internal else "external",
-        address=asked.caller.address,
-        **{each.name.lower(): each.value for each in asked.trace.variables},
-    )

@@ -18,7 +18,7 @@ import trio
 
 from slimjobs.core.decide.refusals import EventsGone
 from slimjobs.core.event_feed.filtering import ByState, EventFilter, known_from
-from slimjobs.core.event_feed.places import OLDEST, EventPage, Place, ShownEvent, Wanted
+from slimjobs.core.event_feed.places import END, OLDEST, EventPage, Place, ShownEvent, Wanted
 from slimjobs.core.event_feed.rendering import in_words
 from slimjobs.core.machine.machine import Machine
 from slimjobs.eventlog.events.record import Record, decode_record
@@ -40,6 +40,9 @@ memory."""
 SHARED_PAGES: Final = 4
 SHARED_SECONDS: Final = 1.0
 """How many pages are kept, and how long, for other clients that want the same."""
+
+SEARCHED_UNTIL_ENTRIES: Final = 64
+"""The search for a time ends when it is narrowed to so many entries."""
 
 FIRST: Final = Index(1)
 
@@ -108,6 +111,12 @@ class EventFeed:
         if isinstance(found, Gone) and place == OLDEST:
             begin = Place(found.oldest)
             found = await self._find(begin)
+        # Times never decrease in a log whose clock was never reset. Otherwise all of it is read.
+        is_ordered = not self._machine.state.clock.resets
+        if place == OLDEST and wanted.since is not None and is_ordered:
+            begin = await self._shortly_before(wanted.since, begin.index)
+            found = await self._find(begin)
+        begins_early = is_ordered and wanted.since is not None and _first_time(found) < wanted.since
         if isinstance(found, Gone):
             return EventsGone(found.oldest, ANEW if found.anew else RETENTION)
         if not found.records:
@@ -117,18 +126,31 @@ class EventFeed:
         if begin.index < (known_from := self._known_from(wanted)):
             if place != OLDEST:
                 return EventsGone(known_from, FORGOTTEN)
-            begin = Place(known_from)
-        told = _page(begin, found, EventFilter(ByState(self._machine.state), wanted), internal=wanted.internal)
-        told = msgspec.structs.replace(told, complete_from=_complete_from(place, begin))
+            begin, begins_early = Place(known_from), False
+        told = _page(begin, found, EventFilter(ByState(self._machine.state), wanted), wanted)
+        if is_ordered and wanted.until is not None and wanted.until <= _first_time(found) < math.inf:
+            told = EventPage((), END)
+        told = msgspec.structs.replace(told, complete_from=None if begins_early else _complete_from(place, begin))
         self._told.pop((place.of_event, wanted), None)
         if len(self._told) == SHARED_PAGES:
             del self._told[next(iter(self._told))]
         self._told[place.of_event, wanted] = trio.current_time(), self._machine.state, told
         return told
 
+    async def _shortly_before(self, since: int, low: Index) -> Place:
+        """A place from `low` on before which all records are older than this time, by binary search."""
+        high = self._machine.settled
+        while high - low > SEARCHED_UNTIL_ENTRIES:
+            middle = Index((low + high) // 2)
+            if _first_time(await self._find(Place(middle))) < since:
+                low = middle
+            else:
+                high = middle
+        return Place(low)
+
     def _known_from(self, wanted: Wanted) -> Index:
         """The first index from which this caller can get events, if the log has it."""
-        return FIRST if wanted.everything else known_from(self._machine.state)
+        return FIRST if wanted.all_jobs else known_from(self._machine.state)
 
     async def _find(self, place: Place) -> _Found | Gone:
         """The committed records from a place on; none if the log is not there yet."""
@@ -150,17 +172,23 @@ def _complete_from(wanted: Place, begin: Place) -> Index | None:
     return begin.index if wanted == OLDEST and begin.index > FIRST else None
 
 
-def _page(place: Place, found: _Found, whose: EventFilter, *, internal: bool) -> EventPage:
+def _first_time(found: _Found | Gone) -> float:
+    """The time of the first record; infinite if there is none."""
+    records = () if isinstance(found, Gone) else found.records
+    return next((record.at for _, record in records if record is not None), math.inf)
+
+
+def _page(place: Place, found: _Found, whose: EventFilter, wanted: Wanted) -> EventPage:
     events: list[ShownEvent] = []
     size = 0
     for index, record in found.records:
-        if record is None:
+        if record is None or not wanted.covers(record.at):
             continue
         for position, event in enumerate(record.events):
             if (index, position) < place.of_event or (told := whose.told(event)) is None:
                 continue
             at = Place(index, position, place.near)
-            words = in_words(at, record, told.event, told.job, internal=internal)
+            words = in_words(at, record, told.event, told.job, internal=wanted.internal)
             events.append(ShownEvent(at, msgspec.json.encode(words)))
             size += len(events[-1].json)
             if len(events) == PAGE_EVENTS or size >= PAGE_BYTES:

@@ -14,7 +14,8 @@ from slimjobs.core.event_feed.places import Wanted
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import RunBound, RunDeleted, RunEnqueued, RunGone, RunId, RunsExpired
+from slimjobs.eventlog.events.runs import OutputKept, RunBound, RunDeleted, RunEnqueued, RunGone, RunId, RunsExpired
+from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.listing import departure_of, oldest_departure
 from slimjobs.projections.packed_table import PackedTable
@@ -57,13 +58,22 @@ class EventFilter:
     def told(self, event: Event) -> Told | None:
         """The event, if this caller may see it and wants it."""
         wanted = self._wanted
-        if isinstance(event, RunsExpired) and not wanted.everything:
+        if wanted.types is not None and type_name(event) not in wanted.types:
+            return None
+        if wanted.run is not None:
+            if isinstance(event, RunsExpired) and wanted.run in event.runs:
+                event = RunsExpired((wanted.run,))
+            elif getattr(event, "run", None) != wanted.run:
+                return None
+        if isinstance(event, RunsExpired) and not wanted.all_jobs:
             # Runs of several jobs leave together. The caller sees only its own.
             runs = tuple(run for run in event.runs if self._wants(self._knowledge.owner_of(run)))
             return Told(RunsExpired(runs), wanted.job) if runs else None
         run = getattr(event, "run", None)
         owner = _named(event) if run is None else self._knowledge.owner_of(run)
-        if not wanted.everything and not self._wants(owner):
+        if owner is None and isinstance(event, OutputKept):  # it may come after its run has left
+            owner = Owner(event.job, private=True)
+        if not wanted.all_jobs and not self._wants(owner):
             return None
         if not wanted.internal and run is None and not self._knowledge.is_open(event):
             return None

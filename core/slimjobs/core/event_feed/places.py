@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.pages import BatchPosition
 
@@ -38,6 +39,9 @@ COMPLETE_FROM: Final = "X-SlimFaas-Complete-From"
 OLDEST: Final = Place(Index(0))
 """As far back as there are events."""
 
+END: Final = Place(Index(2**62))
+"""Where a client continues once no later event can match its filters."""
+
 
 def parse_place(text: str) -> Place | None:
     """Parse `INDEX` or `INDEX.POSITION`; None if the text is neither."""
@@ -60,14 +64,25 @@ def id_before(place: Place) -> str:
 
 
 class Wanted(NamedTuple):
-    """What a client wants: the events of one job, or all that it may see."""
+    """What a client wants of the events that it may see. All filters apply together.
+
+    `types` are public type names. `since` (inclusive) and `until` (exclusive) are times of records, in Unix ms.
+    """
 
     job: str | None
     internal: bool
+    types: frozenset[str] | None = None
+    run: RunId | None = None
+    since: int | None = None
+    until: int | None = None
+
+    def covers(self, at: int) -> bool:
+        """Whether the events of a record with this time are wanted."""
+        return (self.since is None or self.since <= at) and (self.until is None or at < self.until)
 
     @property
-    def everything(self) -> bool:
-        """Whether no event is left out."""
+    def all_jobs(self) -> bool:
+        """Whether no event is left out because of its job, which therefore need not be known."""
         return self.internal and self.job is None
 
 

@@ -15,7 +15,7 @@ import click
 from slimjobs.core.event_feed.places import COMPLETE_FROM
 from slimjobs.core.event_feed.rendering import text_of
 from slimjobs.deploy.cli.client import PAUSE_SECONDS, Client, Lost, Refused, Unreachable, pause_while_away
-from slimjobs.deploy.cli.options import takes_url
+from slimjobs.deploy.cli.options import TimeParameter, takes_url
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.streams import tell
 
@@ -26,16 +26,41 @@ SILENCE_SECONDS: Final = 40.0
 @click.command("events")
 @click.option("--follow", "-f", is_flag=True, help="Follow new events until interrupted.")
 @click.option("--job", help="Only events of this job.")
+@click.option("--type", "types", multiple=True, help="Only events of this type, such as RunFailed. May be repeated.")
+@click.option("--run", metavar="ID", help="Only events of this run, given as ID or JOB/ID.")
+@click.option("--since", type=TimeParameter(), help="Only events from this time on.")
+@click.option("--until", type=TimeParameter(), help="Only events before this time.")
 @click.option(
     "--from", "first", metavar="INDEX", help="First event to show [the oldest kept; with --follow the next new one]."
 )
 @takes_url
-def print_events(url: str, *, first: str | None, job: str | None, follow: bool, as_json: bool) -> None:
+def print_events(
+    url: str,
+    *,
+    first: str | None,
+    job: str | None,
+    types: tuple[str, ...],
+    run: str | None,
+    since: int | None,
+    until: int | None,
+    follow: bool,
+    as_json: bool,
+) -> None:
     """Print the events of the service, one per line.
 
     `slimjobs log cat` does the same for a data directory.
     """
-    given = {name: value for name, value in (("from", first), ("job", job)) if value is not None}
+    if follow and until is not None:
+        raise click.UsageError("--until cannot be used with --follow")
+    filters = {
+        "from": first,
+        "job": job,
+        "type": ",".join(types) if types else None,
+        "run": run and run.rpartition("/")[2],
+        "since": since,
+        "until": until,
+    }
+    given = {name: value for name, value in filters.items() if value is not None}
     path = f"/events?{urlencode(given)}"
     client = Client(url)
     events = _follow(client, path) if follow else map(json.loads, _lines(client.stream(path, on_headers=_warn_of_gap)))

@@ -28,11 +28,13 @@ from slimjobs.core.event_feed.places import (
 )
 from slimjobs.core.machine.queries import ListRuns
 from slimjobs.core.node.service import Reply
+from slimjobs.eventlog.events.runs import RunId, parse_run_id
+from slimjobs.eventlog.events.type_names import TYPE_NAMES
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.accepting import asks_for
 from slimjobs.http.answers import EVENT_STREAM, NDJSON, Answer, Header, StreamedAnswer
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import PLACE
+from slimjobs.http.openapi.wire import ID, PLACE
 from slimjobs.http.problems import plain_problem, refused
 from slimjobs.http.routes.declaration import (
     NDJSON_TYPE,
@@ -45,6 +47,7 @@ from slimjobs.http.routes.parameters import (
     Parameter,
     RouteArguments,
     bad_request,
+    instant,
     job_filter,
     whole,
 )
@@ -61,6 +64,15 @@ HEARTBEAT_SECONDS: Final = 15.0
 RETRY_MILLISECONDS: Final = 1000
 MAX_EVENTS: Final = 1_000_000_000
 
+_TYPES: Final = {name.lower(): name for name in sorted(TYPE_NAMES.values())}
+_TYPE_PATTERN: Final = f"({'|'.join(_TYPES.values())})"
+
+
+def _parse_types(text: str) -> frozenset[str] | None:
+    names = {name.strip().lower() for name in text.split(",")}
+    return frozenset(_TYPES[name] for name in names) if names <= _TYPES.keys() else None
+
+
 FROM: Final[Parameter[Place | None]] = Parameter(
     "from",
     "query",
@@ -73,6 +85,28 @@ FROM: Final[Parameter[Place | None]] = Parameter(
     "an index such as 7, or that of an event such as 7.0",
 )
 JOB_FILTER: Final = job_filter("Only events of this job.")
+TYPE_FILTER: Final[Parameter[frozenset[str] | None]] = Parameter(
+    "type",
+    "query",
+    {"type": "string", "pattern": f"^{_TYPE_PATTERN}(,{_TYPE_PATTERN})*$"},
+    "RunFailed,OutputKept",
+    "Only events of these types, separated by commas.",
+    _parse_types,
+    None,
+    f"one or more of {', '.join(_TYPES.values())}, separated by commas",
+)
+RUN_FILTER: Final[Parameter[RunId | None]] = Parameter(
+    "run",
+    "query",
+    {"type": "string", "pattern": ID},
+    examples.ID,
+    "Only events of the run with this id.",
+    parse_run_id,
+    None,
+    "the id of a run: 16 characters of a-z and 2-7",
+)
+SINCE: Final = instant("since", "Only events from this time on. A live stream begins there.")
+UNTIL: Final = instant("until", "Only events before this time. Not for a live stream.")
 LIMIT: Final = whole("limit", 1, MAX_EVENTS, None, 100, "Maximum number of events.")
 LAST_EVENT: Final[Parameter[str | None]] = Parameter(
     "Last-Event-ID",
@@ -187,8 +221,8 @@ class EventStream:
         (COMPLETE_FROM,),
     ),
     refusals=(*READ, EventsGone, 503),
-    parameters=(FROM, JOB_FILTER, LIMIT, LAST_EVENT, STALE),
-    description="External callers see only events of public jobs, without values of variables.",
+    parameters=(FROM, JOB_FILTER, TYPE_FILTER, RUN_FILTER, SINCE, UNTIL, LIMIT, LAST_EVENT, STALE),
+    description="External callers see only events of public jobs, without values of variables and without actors.",
 )
 async def read_events(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
     begin, job, stale = arguments[FROM], arguments[JOB_FILTER], arguments[STALE]
@@ -196,7 +230,12 @@ async def read_events(surface: Surface, asked: Asked, arguments: RouteArguments)
     live = asks_for(arguments.request.headers.get(b"accept"), EVENT_STREAM)
     if (last_id := arguments[LAST_EVENT]) is not None:
         begin = _after(last_id)
-    wanted = Wanted(job, asked.caller.internal)
+    since, until = arguments[SINCE], arguments[UNTIL]
+    if since is not None and until is not None and since > until:
+        raise bad_request("the parameter 'since' must not be after 'until'")
+    if live and until is not None:
+        raise bad_request("the parameter 'until' cannot be used with a live stream, which has no end")
+    wanted = Wanted(job, asked.caller.internal, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until)
     reply = await _look(surface, wanted, stale or live)
     if not isinstance(reply.value, RunPage):
         return surface.refusal(reply, asked)
@@ -205,7 +244,7 @@ async def read_events(surface: Surface, asked: Asked, arguments: RouteArguments)
     if surface.streams[wanted.internal] >= STREAMS_AT_ONCE:
         return _too_many(asked)
     if begin is None:
-        begin = Place(Index(reply.index + 1)) if live else OLDEST
+        begin = Place(Index(reply.index + 1)) if live and since is None else OLDEST
     first = None
     if max(begin.index, 1) <= end:
         # Only a read shows whether these events still exist, and the status and the headers depend on it.

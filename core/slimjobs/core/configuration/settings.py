@@ -337,7 +337,10 @@ class Settings:
         "SlimData__RetentionDays", kinds.number("days"), "30", "how long the event history is kept"
     )
     retention_bytes: int = setting(
-        "SlimData__RetentionBytes", kinds.byte_size(0), "1Gi", "the same by size; less if the disk is full"
+        "SlimData__RetentionBytes",
+        kinds.byte_size(0),
+        "1Gi",
+        "the same by size, with the history store; less if the disk is full",
     )
     tls_certificate: Path | None = setting(
         "SlimData__TlsCertificate", kinds.optional(kinds.PATH), "", "mutual TLS between nodes: this node's certificate"

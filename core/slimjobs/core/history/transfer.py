@@ -41,8 +41,8 @@ _TABLES: Final = ("definitions", "runs", "changes", "dependencies")
 class ChunkCursor(msgspec.Struct, frozen=True):
     """Asks for rows from before the index `start`: those of the `table`th table that are before `before`.
 
-    The peer must have reached `snapshot_index`, where the receiver's own knowledge of runs begins. It leaves out runs
-    that ended before `dropped_at` or longer than `max_age_ms` ago. `complete_from` is the latest start of the histories
+    The peer must have reached `snapshot_index`, where the receiver's own knowledge of runs begins. It leaves out expired
+    runs that ended before `dropped_at` or longer than `max_age_ms` ago. `complete_from` is the latest start of the histories
     from which the earlier chunks came.
     """
 
@@ -93,14 +93,16 @@ def export_chunk(tables: Tables, progress: Progress, encoded: bytes) -> bytes:
         raise HistoryUnavailable("The history has not yet reached the start of the requesting node.")
     since = min(max(request.dropped_at, progress.at - request.max_age_ms, 0), NO_LIMIT)
     starts = [progress.start, request.complete_from]
-    select = "SELECT body FROM runs WHERE ended_at >= 0 AND ended_at < ? ORDER BY ended_at DESC LIMIT 1"
+    select = "SELECT body FROM runs WHERE ended_at < ? AND NOT listed ORDER BY ended_at DESC LIMIT 1"
     starts += (HistoryStart(row.end_index + 1, row.ended_at + 1) for row in tables.bodies(StoredRun, select, (since,)))
     index, at = max(each.index for each in starts), max(each.at for each in starts)
     chunk = _Chunk(HistoryStart(index, at, any(each.partial for each in starts)), request)
     if index >= request.start:
         return msgspec.msgpack.encode(chunk)
     table, before = _TABLES[request.table], min(request.before, max(request.start, 0) << POSITION_BITS)
-    size, wanted = (RUN_BYTES, f"(ended_at < 0 OR ended_at >= {since})") if table == "runs" else ("length(body)", "1")
+    size, wanted = (
+        (RUN_BYTES, f"(listed OR coalesce(ended_at >= {since}, 1))") if table == "runs" else ("length(body)", "1")
+    )
     select = f"SELECT rowid FROM {table} WHERE rowid < {before} ORDER BY rowid DESC LIMIT 1 OFFSET {SCAN_ROWS}"
     low = tables.number(f"SELECT coalesce(({select}), 0)")
     select = f"""SELECT rowid AS key, {size} AS size FROM {table}

@@ -1,7 +1,7 @@
 """The guarded server: a hostile or unlucky connection harms no other, and the server stops when told to.
 
-hypercorn 0.18 on trio fails the first of these tests, up to the client that never reads: it ends, waits for ever, or
-breaks off its answer.
+Hypercorn's own `serve` fails the first of these tests, up to the client that never reads: it ends, waits for ever, or
+breaks off its response.
 """
 
 from __future__ import annotations
@@ -26,8 +26,9 @@ from slimjobs.http.server import (
     port_of,
     serve,
 )
+from slimjobs.http.server.adapter import HEAD_SECONDS
 from slimjobs.http.server.budgets import STALLED_SECONDS, UNSENT_BYTES, ResponseBudget
-from slimjobs.http.server.client_stream import HALF_CLOSED_SECONDS, WRITE_SECONDS
+from slimjobs.http.server.client_stream import HALF_CLOSED_SECONDS, READ_BYTES, WRITE_SECONDS, ClientStream
 from slimjobs.http.server.listener import GRACE_SECONDS, SPARED_SECONDS
 from tests.http.client import Client, exchange, until_closed
 
@@ -149,14 +150,35 @@ async def test_an_answer_before_the_body_was_read_reaches_a_client_that_is_still
 
 
 async def test_a_client_that_never_reads_does_not_keep_the_server_from_ending(clock: trio.abc.Clock) -> None:
-    async with serving(endless) as client:
-        stream = await client.connect()
+    parts, ended = 0, trio.Event()
+
+    async def flood(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
+        async def counted(event):
+            nonlocal parts
+            await send(event)
+            parts += 1
+
+        await endless(scope, receive, counted)
+
+    async def run_server(*arguments) -> None:
+        await serve(*arguments)
+        ended.set()
+
+    listeners = await listen("127.0.0.1", 0)
+    client = Client(port_of(listeners), trio.Event())
+    async with trio.open_nursery() as nursery, await client.connect() as stream:
+        nursery.start_soon(run_server, flood, listeners, MANY, client.stop)
         await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
-        await trio.testing.wait_all_tasks_blocked(0.05)
-        told = trio.current_time()
+        assert await stream.socket.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"
+        stalled_at = -1
+        while parts != stalled_at:  # until the kernel's buffers are full and a write blocks
+            stalled_at = parts
+            await trio.testing.wait_all_tasks_blocked(0.1)
         client.stop.set()
-    assert trio.current_time() - told <= GRACE_SECONDS + 0.1
-    await stream.aclose()
+        await trio.sleep(GRACE_SECONDS - 0.1)
+        assert (parts, ended.is_set()) == (stalled_at, False)
+        await trio.sleep(0.2)
+        assert ended.is_set()  # while the client is still connected: closing it would release any server
 
 
 async def test_a_client_that_never_reads_is_let_go_of_in_time(clock: trio.abc.Clock) -> None:
@@ -180,6 +202,73 @@ async def test_a_client_that_says_nothing_is_let_go_of_in_time(clock: trio.abc.C
                 connected = trio.current_time()
                 assert await until_closed(stream) == b""
                 assert trio.current_time() - connected == pytest.approx(IDLE_SECONDS, abs=0.5)
+
+
+async def test_keep_alive_timeout_is_configurable_but_does_not_extend_a_head(clock: trio.abc.Clock) -> None:
+    listeners, stop = await listen("127.0.0.1", 0), trio.Event()
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(serve, hello, listeners, ConnectionLimits(keep_alive_seconds=620), stop)
+        for begun, seconds in ((b"", 620), (b"GET / HT", HEAD_SECONDS)):
+            async with await Client(port_of(listeners), stop).connect() as stream:
+                await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n" + begun)
+                sent = trio.current_time()
+                assert (await until_closed(stream)).endswith(HELLO)
+                assert trio.current_time() - sent == pytest.approx(seconds, abs=0.5)
+        stop.set()
+
+
+async def fails_midway(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
+    """Stream one part. Then fail, unless the path is /whole."""
+    await send({"type": "http.response.start", "status": 200, "headers": []})
+    await send({"type": "http.response.body", "body": HELLO, "more_body": True})
+    if scope["path"] != "/whole":
+        raise RuntimeError("midway")
+    await send({"type": "http.response.body", "body": b"", "more_body": False})
+
+
+async def test_failed_stream_lacks_its_last_chunk() -> None:
+    async with serving(fails_midway) as client:
+        for path, end in ((b"/whole", b"hello\r\n0\r\n\r\n"), (b"/", b"hello\r\n")):
+            async with await client.connect() as stream:
+                await stream.send_all(b"GET %s HTTP/1.1\r\nhost: x\r\n\r\n" % path)
+                assert (await until_closed(stream)).endswith(end)
+
+
+async def test_failed_stream_resets_an_http_1_0_connection() -> None:
+    async def fetch(path: bytes) -> bytes:
+        async with await client.connect() as stream:
+            await stream.send_all(b"GET %s HTTP/1.0\r\n\r\n" % path)
+            return b"".join([part async for part in stream])
+
+    async with serving(fails_midway) as client:
+        assert (await fetch(b"/whole")).endswith(b"\r\n\r\nhello")
+        with pytest.raises(trio.BrokenResourceError):
+            await fetch(b"/")
+
+
+async def test_pipelined_input_is_not_buffered_without_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+    sizes = []
+    take = ClientStream.take
+
+    def measured(client, most):
+        sizes.append(len(client.buffer))
+        return take(client, most)
+
+    async def listening(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
+        await receive()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(receive)  # as Quart does, to notice a disconnect
+            await trio.testing.wait_all_tasks_blocked()
+            await answer(send, HELLO)
+            nursery.cancel_scope.cancel()
+
+    monkeypatch.setattr(ClientStream, "take", measured)
+    async with serving(listening) as client, await client.connect() as stream:
+        await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\nx: %s\r\n\r\n" % (b"y" * 1000) * 60)
+        received = b""
+        while received.count(HELLO) < 60:
+            received += await stream.receive_some()
+    assert max(sizes) <= READ_BYTES
 
 
 async def test_a_head_that_comes_in_drops_has_no_more_time_than_another(clock: trio.abc.Clock) -> None:

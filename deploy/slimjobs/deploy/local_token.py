@@ -29,12 +29,22 @@ def write_local_token(directory: Path) -> str:
     return token
 
 
+def node_setting(key: str) -> str:
+    """A setting of the node whose environment this command shares; empty if it is not set."""
+    return next((value for name, value in os.environ.items() if name.casefold() == key.casefold()), "")
+
+
+def is_local(connection: socket.socket) -> bool:
+    """Whether the connection stays inside this pod or machine."""
+    peer, own = parse_address(connection.getpeername()[0]), parse_address(connection.getsockname()[0])
+    return peer is not None and (peer == own or peer.is_loopback)
+
+
 def local_token_headers(connection: socket.socket) -> dict[str, str]:
     """The header with the token, if there is one and the connection does not leave this pod."""
-    peer, own = parse_address(connection.getpeername()[0]), parse_address(connection.getsockname()[0])
-    if peer is None or not (peer == own or peer.is_loopback):
+    if not is_local(connection):
         return {}
-    directory = next((value for key, value in os.environ.items() if key.casefold() == "slimdata__directory"), "")
+    directory = node_setting("SlimData__Directory")
     try:
         token = (Path(directory or "data") / FILE_NAME).read_text("ascii")
     except (OSError, UnicodeDecodeError):

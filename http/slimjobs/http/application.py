@@ -85,7 +85,7 @@ class Application:
         headers = _joined(scope)
         peer = scope["client"][0] if scope["client"] else ""
         local = scope["server"][0] if scope["server"] else ""
-        asked = Asked(await self._judge.judge(peer, headers, local), scope["path"], trace_of(headers))
+        asked = Asked(await self._judge.judge(peer, headers, local, scope["scheme"]), scope["path"], trace_of(headers))
         reply = _Reply(send, self._surface, asked)
         try:
             await self._answer(scope, headers, asked, receive, reply)

@@ -106,7 +106,7 @@ class Judge:
         self._by_network = lru_cache(maxsize=1024)(self._judge_by_network)
         self._may_be_sidecar = lru_cache(maxsize=1024)(may_be_sidecar)
 
-    async def judge(self, peer: str, headers: Headers, local: str = "") -> Caller:
+    async def judge(self, peer: str, headers: Headers, local: str = "", scheme: str = "http") -> Caller:
         """Decide on a request from this peer to this `local` address.
 
         Header names are lower case, and repeated headers joined by commas. Waits only for the review of a token, if
@@ -114,6 +114,8 @@ class Judge:
         """
         if self._local_token and hmac.compare_digest(headers.get(_LOCAL_TOKEN, b""), self._local_token):
             return Caller(self._by_network(peer).address, True)
+        if scheme == "https" and headers.get(b"origin", b"").lower().startswith(b"http:"):
+            headers = {**headers, b"origin": b"null"}  # port 80 of the same host is another origin, and easy to forge
         if self._in_pod and self._may_be_sidecar(peer, local):
             return await self._behind_sidecar(self._by_network(peer).address, headers)
         caller = await self._by_address(peer, headers)

@@ -1,4 +1,4 @@
-"""A client of a running service, for the command line. Uses plain HTTP from the standard library."""
+"""A client of a running service, for the command line. Uses HTTP/1.1 from the standard library."""
 
 from __future__ import annotations
 
@@ -6,12 +6,14 @@ import http
 import http.client
 import json
 import os
+import ssl
 import time
 import urllib.parse
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from typing import Any, Final, NamedTuple
 
+from slimjobs.deploy.cli.https import CA_FILE, start_tls
 from slimjobs.deploy.cli.json_stream import JsonReader, MalformedJson
 from slimjobs.deploy.exits import Ended, Exit
 from slimjobs.deploy.local_token import local_token_headers
@@ -41,7 +43,10 @@ class Unreachable(Ended):
 
     def __init__(self, silences: Sequence[_Silence]) -> None:
         where = ", nor at ".join(f"{each.url} ({each.reason})" for each in silences)
-        super().__init__(Exit.NO, f"no service answers at {where}; start one with 'slimjobs serve', or give --url")
+        message = f"no service answers at {where}; start one with 'slimjobs serve', or give --url"
+        if any(isinstance(each.cause, ssl.SSLCertVerificationError) for each in silences):
+            message = f"no trusted service answers at {where}; for a private CA, set {CA_FILE}"
+        super().__init__(Exit.NO, message)
 
 
 class Lost(Ended):
@@ -91,6 +96,8 @@ class _Silence(Exception):
         self.url = url
         self.cause = cause
         self.reason = (isinstance(cause, OSError) and cause.strerror) or str(cause)
+        if isinstance(cause, ssl.SSLCertVerificationError):
+            self.reason = cause.verify_message
         self.arrived = arrived
 
 
@@ -240,12 +247,17 @@ def _blocks(answer: _Answer) -> Iterator[bytes]:
 
 def _ask(node: _Node, request: _Request) -> _Answer:
     """Ask one node. Raises `Refused`, `Foreign`, `_Silence`."""
-    kind = http.client.HTTPSConnection if node.secure else http.client.HTTPConnection
+    default_port = http.client.HTTPS_PORT if node.secure else http.client.HTTP_PORT
     arrived = False
     with ExitStack() as stack:
-        connection = stack.enter_context(closing(kind(node.host, node.port, timeout=request.timeout)))
+        connection = stack.enter_context(
+            closing(http.client.HTTPConnection(node.host, node.port or default_port, request.timeout))
+        )
+        connection.default_port = default_port
         try:
             connection.connect()
+            if node.secure:
+                connection.sock = start_tls(connection.sock, node.host)
             arrived = True
             headers = {**request.headers, **local_token_headers(connection.sock)}
             connection.request(request.method, node.path + request.path, request.content, headers)

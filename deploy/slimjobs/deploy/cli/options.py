@@ -79,11 +79,14 @@ def takes_url(command: _F) -> _F:
 
 def takes_url_alone(command: _F) -> _F:
     """Add only the option for the service's URL."""
+    has_certificate = any(
+        key.casefold() == "slimfaas__httptlscertificate" and value for key, value in os.environ.items()
+    )
     return click.option(
         "--url",
         envvar="SLIMJOBS_URL",
         show_envvar=True,
-        default="http://127.0.0.1:5000",
+        default=f"{'https' if has_certificate else 'http'}://127.0.0.1:5000",
         show_default=True,
         help="URL of the service. Several, separated by commas, are tried in turn.",
     )(command)

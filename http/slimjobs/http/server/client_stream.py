@@ -159,6 +159,7 @@ class ClientStream:
 
         Closing a socket with unread input resets it, and the client may lose the last response (RFC 9112 §9.6).
         """
+        await trio.lowlevel.checkpoint_if_cancelled()  # an aborted connection must not end in an orderly way
         with trio.move_on_after(LINGER_SECONDS), suppress(OSError):
             if isinstance(self._stream, trio.SSLStream):
                 with suppress(trio.BrokenResourceError, trio.ClosedResourceError):

@@ -1,0 +1,38 @@
+"""Which certificates the command line trusts."""
+
+from __future__ import annotations
+
+import os
+import socket
+import ssl
+from pathlib import Path
+from typing import Final
+
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.local_token import is_local, node_setting
+
+CA_FILE: Final = "SLIMJOBS_CA_FILE"
+"""The environment variable with the PEM file of a private CA, which replaces the system's CAs."""
+
+OWN_CERTIFICATE: Final = "SlimFaas__HttpTlsCertificate"
+
+
+def start_tls(connection: socket.socket, host: str) -> ssl.SSLSocket:
+    """Complete the handshake. Raises `OSError`, or `Ended` if the file with the trusted certificate is unusable.
+
+    Beside a node, as in its pod, exactly that node's certificate is trusted: it is rarely issued for 127.0.0.1.
+    """
+    authority, own = os.environ.get(CA_FILE), node_setting(OWN_CERTIFICATE)
+    try:
+        if own and not authority and is_local(connection):
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname = False
+            context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+            first, end, _ = Path(own).read_text("ascii", "ignore").partition(ssl.PEM_FOOTER)
+            context.load_verify_locations(cadata=first + end)
+        else:
+            context = ssl.create_default_context(cafile=authority or None)
+    except (OSError, ValueError) as error:
+        cause = "no certificate in PEM format" if isinstance(error, ssl.SSLError | ValueError) else error.strerror
+        raise Ended(Exit.USAGE, f"{CA_FILE if authority else OWN_CERTIFICATE}: {authority or own}: {cause}") from error
+    return context.wrap_socket(connection, server_hostname=host)

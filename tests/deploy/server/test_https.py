@@ -1,0 +1,75 @@
+"""A real node that serves HTTPS, and the command line against it."""
+
+from __future__ import annotations
+
+import socket
+import ssl
+import time
+
+import pytest
+
+from slimjobs.deploy.exits import Exit
+from slimjobs.http.server.listener import GRACE_SECONDS
+from tests.deploy.nodes import node, slimjobs
+from tests.eventlog.transport.certificates import Authority
+
+pytestmark = pytest.mark.slow
+
+
+def test_commands_reach_a_node_with_a_private_ca(tmp_path):
+    authority = Authority(tmp_path)
+    files = authority.files("localhost")
+    own = {"SlimFaas__HttpTlsCertificate": str(files.certificate), "SlimFaas__HttpTlsKey": str(files.key)}
+    trusting = {"SLIMJOBS_CA_FILE": str(files.authority)}
+    with node(tmp_path / "data", {"greet": {"Command": ["echo"]}}, **own) as served:
+        named = served.url.replace("https://127.0.0.1", "https://localhost")
+        assert slimjobs("run", "greet", "hello", "--logs", "--url", named, **trusting).stdout == "hello\n"
+        assert "Succeeded" in slimjobs("list", "greet", "--url", served.url, **own).stdout  # as in the node's pod
+        for url, environment, code, message in (
+            (named, {}, Exit.NO, "for a private CA, set SLIMJOBS_CA_FILE"),
+            (served.url, trusting, Exit.NO, "not valid for '127.0.0.1'"),
+            (
+                served.url,
+                {"SlimFaas__HttpTlsCertificate": str(authority.files("other").certificate)},
+                Exit.NO,
+                "no trusted",
+            ),
+            (named, {"SLIMJOBS_CA_FILE": str(files.key)}, Exit.USAGE, "no certificate in PEM format"),
+            (named.replace("https", "http"), {}, Exit.USAGE, "This port serves HTTPS"),
+        ):
+            failed = slimjobs("list", "greet", "--url", url, **environment)
+            assert (failed.returncode, message in failed.stderr) == (code, True), failed.stderr
+        context = ssl.create_default_context(cafile=files.authority)
+        context.set_alpn_protocols(["h2"])
+        with context.wrap_socket(
+            socket.create_connection(("127.0.0.1", served.port)), server_hostname="localhost"
+        ) as tls:
+            assert tls.recv(9)[3] == 4  # SETTINGS: HTTP/2 loads although its modules were hidden at the start
+        assert served.stop() == 0
+    assert "https://127.0.0.1:5000" in slimjobs("list", "--help", **own).stdout
+
+
+def test_node_does_not_start_with_a_wrong_certificate(tmp_path):
+    missing = {"SlimFaas__HttpTlsCertificate": str(tmp_path / "tls.crt"), "SlimData__Directory": str(tmp_path)}
+    for settings, message in (
+        (missing, "set both or neither"),
+        ({**missing, "SlimFaas__HttpTlsKey": "k"}, "cannot read"),
+    ):
+        failed = slimjobs("serve", **settings)
+        assert (failed.returncode, message in failed.stderr) == (Exit.USAGE, True), failed.stderr
+
+
+def test_sigterm_ends_a_node_whose_client_never_reads(tmp_path):
+    with node(tmp_path) as served, socket.socket() as client:
+        client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+        client.connect(("127.0.0.1", served.port))
+        client.sendall(b"GET /openapi.json HTTP/1.1\r\nhost: x\r\n\r\n" * 500)
+        assert client.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"
+        counts = []
+        while len(counts) < 2 or counts[-1] != counts[-2]:  # until the node's write blocks
+            time.sleep(0.3)
+            lines = b"".join(served.client.stream("/metrics")).splitlines()
+            counts.append(b"".join(line for line in lines if b"/openapi.json" in line))
+        stopped = time.monotonic()
+        assert served.stop() == 0
+        assert GRACE_SECONDS <= time.monotonic() - stopped < 5

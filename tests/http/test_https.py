@@ -1,0 +1,375 @@
+"""HTTPS and HTTP/2: the certificate, the bounds on what a client can hold, and who counts as internal."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import ssl
+from contextlib import asynccontextmanager
+
+import pytest
+import structlog.testing
+import trio
+import trio.testing
+from h2.errors import ErrorCodes
+from hyperframe.frame import ContinuationFrame, HeadersFrame
+
+from slimjobs.core.decide.commands import Trigger
+from slimjobs.http.application import create_app
+from slimjobs.http.server import CertificateUnusable, ConnectionLimits, ServerCertificate, listen, port_of, serve
+from slimjobs.http.server.adapter_http2 import GOAWAY_SECONDS, RESETS
+from slimjobs.http.server.client_stream import HANDSHAKE_SECONDS, WRITE_SECONDS
+from slimjobs.http.server.listener import GRACE_SECONDS
+from slimjobs.http.server.strict_h11 import HEAD_BYTES
+from slimjobs.http.surface import SurfaceSettings
+from tests.eventlog.transport.certificates import Authority, openssl
+from tests.http.client import Client, exchange, until_closed
+from tests.http.conftest import LOOPBACK
+from tests.http.http2_client import Http2Client
+from tests.http.test_server import HELLO, MANY, answer, endless, fails_midway, hello
+
+
+@pytest.fixture(scope="module")
+def authority():
+    with Authority.temporary() as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def files(authority):
+    return authority.files("localhost")
+
+
+class HttpsClient(Client):
+    def __init__(self, port, stop, authority):
+        super().__init__(port, stop)
+        self._authority = authority
+
+    async def secure(self, protocol="http/1.1"):
+        context = ssl.create_default_context(cafile=self._authority)
+        context.set_alpn_protocols([protocol])
+        stream = trio.SSLStream(await self.connect(), context, server_hostname="localhost", https_compatible=True)
+        await stream.do_handshake()
+        assert stream.selected_alpn_protocol() == protocol
+        return stream
+
+    @asynccontextmanager
+    async def http2(self):
+        async with await self.secure("h2") as stream:
+            yield Http2Client(stream)
+
+
+@pytest.fixture
+def https(files):
+    """Serves an application. No connection may fail with an exception."""
+
+    @asynccontextmanager
+    async def serving(app, limits=MANY, certificate=None):
+        listeners, stop = await listen("127.0.0.1", 0), trio.Event()
+        certificate = certificate or ServerCertificate(files.certificate, files.key)
+        with structlog.testing.capture_logs() as logged:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(serve, app, listeners, limits, stop, None, certificate)
+                client = HttpsClient(port_of(listeners), stop, files.authority)
+                client.logged = logged
+                try:
+                    with trio.fail_after(300):
+                        yield client
+                finally:
+                    stop.set()
+        assert [line for line in logged if line["event"] == "a connection failed"] == []
+
+    return serving
+
+
+def routed(**apps):
+    """`/NAME` goes to the application of that name, and everything else to `hello`."""
+
+    async def app(scope, receive, send):
+        await apps.get(scope["path"][1:], hello)(scope, receive, send)
+
+    return app
+
+
+async def echo(scope, receive, send):
+    body = b""
+    while (event := await receive())["type"] == "http.request":
+        body += event["body"]
+        if not event["more_body"]:
+            await answer(send, body)
+            break
+
+
+async def until_disconnect(scope, receive, send):
+    while (await receive())["type"] != "http.disconnect":
+        pass
+
+
+async def never(scope, receive, send):
+    await trio.sleep_forever()
+
+
+async def test_http1_keeps_alive_and_ends_with_close_notify(https):
+    async with https(echo) as client, await client.secure() as stream:
+        for body in (b"short", bytes(range(256)) * 1000):
+            assert (await exchange(stream, "POST", "/", body)).body == body
+        stream._https_compatible = False  # so that an end without close_notify raises
+        await stream.send_all(b"GET / HTTP/1.1\nhost: x\n\n")
+        assert b"".join([part async for part in stream]).startswith(b"HTTP/1.1 400 ")
+
+
+async def test_plain_http_gets_a_problem(https):
+    async with https(hello) as client:
+        response = await client.get("/")
+    assert (response.status, response.json["detail"]) == (400, "This port serves HTTPS; use an https:// URL.")
+
+
+async def test_handshake_times_out(https, clock):
+    async with https(hello) as client, await client.connect() as stream:
+        await stream.send_all(b"\x16\x03\x01")
+        assert await until_closed(stream) == b""
+        assert trio.current_time() == pytest.approx(HANDSHAKE_SECONDS, abs=0.5)
+
+
+async def test_connection_above_the_limit_is_closed(https):
+    async with https(hello, ConnectionLimits(total=1)) as client, client.http2() as first:
+        async with await client.connect() as second:
+            assert await until_closed(second) == b""
+        assert (await first.request()).body == HELLO
+
+
+async def test_renewed_certificate_is_used_and_a_broken_one_is_not(https, authority, files, tmp_path):
+    async def served_name():
+        async with await client.secure() as stream:
+            return stream.getpeercert()["subject"][0][0][1]
+
+    renewed = authority.files("localhost", common_name="renewed", called="renewed")
+    certificate, key = shutil.copy(files.certificate, tmp_path / "crt"), shutil.copy(files.key, tmp_path / "key")
+    async with https(hello, certificate=ServerCertificate(certificate, key)) as client:
+        shutil.copy(renewed.certificate, certificate)
+        assert [await served_name(), await served_name()] == ["somebody", "somebody"]
+        shutil.copy(renewed.key, key)
+        assert await served_name() == "renewed"
+    assert [line["log_level"] for line in client.logged if "certificate" in line["event"]] == ["warning", "info"]
+
+
+def test_wrong_files_are_named(authority, files, tmp_path):
+    encrypted, other = tmp_path / "encrypted", authority.files("other").key
+    openssl("pkey", "-in", files.key, "-aes128", "-passout", "pass:secret", "-out", encrypted)
+    for certificate, key, message in (
+        (tmp_path / "none", files.key, "SlimFaas__HttpTlsCertificate: cannot read .*none: No such file"),
+        (files.certificate, tmp_path, "SlimFaas__HttpTlsKey: cannot read .*: Is a directory"),
+        (files.key, files.certificate, "SlimFaas__HttpTlsCertificate: .* contains no certificate"),
+        (files.certificate, files.certificate, "SlimFaas__HttpTlsKey: .* contains no private key"),
+        (files.certificate, encrypted, "SlimFaas__HttpTlsKey: .* is encrypted"),
+        (files.certificate, other, "do not belong together"),
+    ):
+        with pytest.raises(CertificateUnusable, match=message):
+            ServerCertificate(certificate, key)
+
+
+async def test_http2_multiplexes_and_follows_flow_control(https):
+    body = bytes(range(256)) * 2000
+    async with https(routed(never=never, echo=echo)) as client, client.http2() as http2:
+        waiting = http2.start(path="/never")
+        assert (await http2.request("POST", "/echo", body)).body == body
+        head = await http2.request("HEAD")
+        assert (head.status, head.headers["content-length"], head.body) == (200, "5", b"")
+        assert not http2.results[waiting].headers
+
+
+@pytest.mark.slow
+async def test_http2_connection_outlives_a_thousand_requests_and_resets(https):
+    """Hypercorn's priority tree fails at 1,000 streams, so none may stay in it."""
+    async with https(routed(wait=until_disconnect)) as client, client.http2() as http2:
+        for _ in range(21):
+            cancelled = [http2.start(path="/wait") for _ in range(50)]
+            for stream_id in [http2.start() for _ in range(50)]:
+                assert (await http2.result(stream_id)).body == HELLO
+            for stream_id in cancelled:
+                http2.h2.reset_stream(stream_id, ErrorCodes.CANCEL)
+            await http2.flush()
+            await trio.testing.wait_all_tasks_blocked(0.01)
+        assert (await http2.request()).body == HELLO
+
+
+async def test_http2_failed_stream_is_reset(https):
+    async with https(fails_midway) as client, client.http2() as http2:
+        failed = await http2.request()
+        assert (failed.body, failed.ended, failed.reset) == (HELLO, False, ErrorCodes.INTERNAL_ERROR)
+        assert (await http2.request(path="/whole")).ended
+
+
+async def test_http2_body_after_an_early_response_is_dropped(https):
+    async def early(scope, receive, send):
+        await trio.testing.wait_all_tasks_blocked()
+        await answer(send, HELLO)
+
+    async with https(early) as client, client.http2() as http2:
+        for _ in range(2):
+            assert (await http2.request("POST", "/", bytes(300_000))).body == HELLO
+
+
+async def test_http2_stream_that_is_not_read_blocks_its_writer_and_is_reset(https, clock):
+    sent = []
+
+    async def flood(scope, receive, send):
+        async def counted(event):
+            await send(event)
+            sent.append(len(event.get("body", b"")))
+
+        await endless(scope, receive, counted)
+
+    async with https(routed(flood=flood)) as client, client.http2() as http2:
+        http2.acknowledges = False
+        http2.h2.increment_flow_control_window(1 << 20)
+        assert (await http2.request(path="/flood")).reset == ErrorCodes.INTERNAL_ERROR
+        assert trio.current_time() == pytest.approx(WRITE_SECONDS, abs=0.5)
+        assert sum(sent) <= 65_535
+        assert (await http2.request()).body == HELLO
+
+
+async def test_http2_client_that_never_reads_does_not_delay_shutdown(https, clock):
+    async with https(endless) as client:
+        http2 = Http2Client(await client.secure("h2"))
+        http2.h2.increment_flow_control_window(1 << 30)
+        http2.h2.increment_flow_control_window(1 << 30, http2.start())
+        await http2.flush()
+        await trio.sleep(1)  # the clock jumps only once the write blocks
+        http2.start()  # its head waits behind that write
+        await http2.flush()
+        await trio.sleep(1)
+        stopped = trio.current_time()
+    assert trio.current_time() - stopped == pytest.approx(GRACE_SECONDS + GOAWAY_SECONDS, abs=0.1)
+    await trio.aclose_forcefully(http2.stream)
+
+
+async def test_http2_shutdown_finishes_requests_and_refuses_new_ones(https):
+    started, may_respond = trio.Event(), trio.Event()
+
+    async def slow(scope, receive, send):
+        started.set()
+        await may_respond.wait()
+        await answer(send, bytes(100_000))
+
+    async with https(slow) as client, client.http2() as http2:
+        first = http2.start()
+        await http2.flush()
+        await started.wait()
+        client.stop.set()
+        await trio.testing.wait_all_tasks_blocked()
+        assert (await http2.request()).reset == ErrorCodes.REFUSED_STREAM
+        may_respond.set()
+        result = await http2.result(first)
+        assert (len(result.body), result.ended) == (100_000, True)
+        with trio.fail_after(GRACE_SECONDS / 2):
+            assert await http2.until_goaway() == ErrorCodes.NO_ERROR
+
+
+async def test_http2_pings_do_not_extend_the_keep_alive_timeout(https, clock):
+    async with https(hello) as client, client.http2() as http2:
+        await http2.request()
+        await trio.sleep(MANY.keep_alive_seconds / 2)
+        http2.h2.ping(bytes(8))
+        assert await http2.until_goaway() == ErrorCodes.NO_ERROR
+        assert trio.current_time() == pytest.approx(MANY.keep_alive_seconds, abs=0.5)
+
+
+async def test_http2_streams_are_bounded_over_all_connections(https):
+    limits = ConnectionLimits(total=2)
+    async with https(routed(wait=until_disconnect), limits) as client, client.http2() as crowd, client.http2() as probe:
+        for _ in range(2):
+            held = [crowd.start(path="/wait") for _ in range(3)]
+            assert (await crowd.request()).reset == ErrorCodes.REFUSED_STREAM
+            assert (await probe.request()).body == HELLO
+            for stream_id in held:
+                crowd.h2.reset_stream(stream_id)
+            await crowd.flush()
+            await trio.testing.wait_all_tasks_blocked(0.02)
+        assert crowd.h2.remote_settings.max_concurrent_streams == 100
+
+
+async def test_http2_reset_requests_count_until_they_end(https):
+    running = []
+
+    async def stubborn(scope, receive, send):
+        running.append(scope)
+        await trio.sleep_forever()
+
+    async with https(stubborn) as client, client.http2() as http2:
+        held = [http2.start() for _ in range(100)]
+        await http2.flush()
+        await trio.testing.wait_all_tasks_blocked(0.02)
+        for stream_id in held:
+            http2.h2.reset_stream(stream_id)
+        assert (await http2.request()).reset == ErrorCodes.REFUSED_STREAM
+        assert len(running) == 100
+
+
+async def test_http2_rapid_resets_end_the_connection(https):
+    async with https(hello) as client, client.http2() as http2:
+        for _ in range(RESETS + 1):
+            http2.h2.reset_stream(http2.start())
+        assert await http2.until_goaway() == ErrorCodes.ENHANCE_YOUR_CALM
+
+
+async def test_http2_header_size_is_bounded(https):
+    async with https(hello) as client:
+        async with client.http2() as http2:
+            assert (await http2.request(headers=[("x", "y" * (HEAD_BYTES - 500))])).body == HELLO
+            http2.start(headers=[("x", "y" * HEAD_BYTES)])
+            assert await http2.until_goaway() == ErrorCodes.ENHANCE_YOUR_CALM
+        async with client.http2() as http2:
+            await http2.flush()
+            frames = [HeadersFrame(1, bytes(16_000)), *[ContinuationFrame(1, bytes(16_000))] * 2]
+            await http2.stream.send_all(b"".join(frame.serialize() for frame in frames))
+            assert await http2.until_goaway() == ErrorCodes.ENHANCE_YOUR_CALM
+
+
+@pytest.mark.parametrize(
+    ("method", "path", "headers"),
+    [
+        ("GET", "/caf\N{LATIN SMALL LETTER E WITH ACUTE}", ()),
+        ("GET", "/a b", ()),
+        ("GET", "https://elsewhere/", ()),
+        ("G\N{LATIN CAPITAL LETTER E WITH ACUTE}T", "/", ()),
+        ("connect", "/", ()),
+        ("POST", "/", [("content-length", "0"), ("content-length", "0")]),
+    ],
+)
+async def test_http2_malformed_request_ends_only_its_stream(https, method, path, headers):
+    async with https(hello) as client, client.http2() as http2:
+        assert (await http2.request(method, path, headers=headers)).reset == ErrorCodes.PROTOCOL_ERROR
+        assert (await http2.request()).body == HELLO
+
+
+async def test_http2_api_limits_a_body_without_a_length(https, service):
+    settings = SurfaceSettings(trusted_networks=LOOPBACK)
+    async with https(create_app(service, settings)) as client, client.http2() as http2:
+        for path in ("/job/fibonacci", "/job-schedules/fibonacci"):
+            refused = await http2.request("POST", path, b" " * settings.max_body_bytes + b"{}")
+            assert json.loads(refused.body)["status"] == refused.status == 413
+        assert service.commands == []
+        assert (await http2.request(path="/health")).status == 200
+
+
+@pytest.mark.parametrize(
+    ("host", "headers", "internal"),
+    [
+        ("localhost", {}, True),
+        ("localhost", {"origin": "https://localhost"}, True),
+        ("localhost", {"origin": "http://localhost"}, False),
+        ("localhost", {"origin": "https://example.com"}, False),
+        ("localhost", {"x-forwarded-for": "192.0.2.1"}, False),
+        ("rebound.example.com", {"origin": "https://rebound.example.com"}, False),
+    ],
+)
+async def test_callers_are_classified_alike_in_both_protocols(https, service, host, headers, internal):
+    lines = "".join(f"{name}: {value}\r\n" for name, value in {"host": host, **headers}.items())
+    async with https(create_app(service, SurfaceSettings(trusted_networks=LOOPBACK))) as client:
+        async with client.http2() as http2:
+            await http2.request("POST", "/job/fibonacci", b"{}", headers.items(), authority=host)
+        async with await client.secure() as stream:
+            await stream.send_all(f"POST /job/fibonacci HTTP/1.1\r\n{lines}\r\n".encode())
+            await stream.receive_some()
+    assert [each.internal for each in service.commands if isinstance(each, Trigger)] == [internal, internal]

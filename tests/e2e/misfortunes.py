@@ -36,6 +36,12 @@ DEFINITIONS: Final[Mapping[str, Mapping[str, Any]]] = {
         "NumberParallelJob": CAP,
         "Command": ["sh", "-c", "trap '' TERM; sleep 3600.125 & wait; wait"],
     },
+    "doomed": {
+        **USUAL,
+        "Command": ["sh", "-c", "seq 5000; echo no database; exit 3"],
+        "BackoffLimit": 0,
+        "TtlSecondsAfterFinished": 0,
+    },
     "fleeting": {**USUAL, "NumberParallelJob": CAP, "Command": ["sleep", "1"], "TtlSecondsAfterFinished": 1},
 }
 TEMPLATE: Final = {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": IMAGE}]}}

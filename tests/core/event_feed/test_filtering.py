@@ -9,7 +9,7 @@ from slimjobs.core.event_feed.places import Wanted
 from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import RunEnqueued, RunId, RunsExpired
+from slimjobs.eventlog.events.runs import OutputKept, RunEnqueued, RunId, RunsExpired
 from slimjobs.projections import run_tables
 from tests.core.decide.chronicle import DEFAULT, FIB, Chronicle
 
@@ -129,3 +129,13 @@ def test_who_reads_the_whole_log_knows_the_same_and_forgets_who_has_left(chronic
 def test_both_ways_to_know_are_ways_to_know() -> None:
     ways: list[Knowledge] = [ByReading(), ByState(Chronicle().state)]
     assert [way.owner_of(RunId(bytes(10))) for way in ways] == [None, None]
+
+
+def test_kept_output_is_hidden_like_its_run(chronicle: Chronicle) -> None:
+    kept = [OutputKept(live(chronicle, job), job, 1, b"why") for job in ("fib", "secret")]
+    by_state = ByState(chronicle.state)
+    outside = EventFilter(by_state, Wanted(None, internal=False))
+    assert [outside.told(event) for event in kept] == [(kept[0], "fib"), None]
+    forgotten = OutputKept(RunId(b"forgotten!"), "fib", 1, b"why")
+    assert outside.told(forgotten) is None
+    assert EventFilter(by_state, Wanted("fib", internal=True)).told(forgotten) == (forgotten, "fib")

@@ -1,0 +1,66 @@
+"""What real nodes record for audits: the source of their configuration, and the output of failed processes."""
+
+from __future__ import annotations
+
+import json
+import tempfile
+from contextlib import ExitStack
+
+import pytest
+
+from tests.compatibility.mixed_versions.builds import extract_release
+from tests.deploy.nodes import SLIMJOBS, Node, configuration, node, slimjobs, until
+
+FAILING = {
+    "Command": ["sh", "-c", "seq 100000; echo no database >&2; exit 3"],
+    "BackoffLimit": 1,
+    "TtlSecondsAfterFinished": 0,
+    "KeepFailedOutputBytes": 19,
+}
+QUICK = {"SlimFaas__BackoffSeconds": "0.01"}
+
+
+def events(served, query):
+    return [json.loads(line) for line in b"".join(served.client.stream(f"/events?{query}")).splitlines()]
+
+
+def released(directory):
+    build = extract_release(directory / "released")
+    return ["env", f"PYTHONPATH={build.environment({})['PYTHONPATH']}", *build.command(directory / "imports")]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("runner", ["own", "shared", "released"])
+def test_output_of_each_failed_attempt_is_kept(tmp_path, runner):
+    with ExitStack() as stack:
+        settings = dict(QUICK)
+        if runner != "own":
+            settings["SlimFaas__Runner"] = f"unix:{stack.enter_context(tempfile.TemporaryDirectory())}/runner.sock"
+            program = released(tmp_path) if runner == "released" else SLIMJOBS
+            shared = Node({"SlimData__Directory": str(tmp_path / "runner"), **settings}, "runner", program)
+            stack.callback(shared.kill)
+            shared.ready()
+        served = stack.enter_context(node(tmp_path / "data", {"failing": FAILING}, **settings))
+        run = served.trigger("failing")
+        until(lambda: len(events(served, f"run={run}&type=OutputKept")) == 2, "both outputs are kept")
+        printed = slimjobs("events", "--run", f"failing/{run}", "--type", "OutputKept", "--json", "--url", served.url)
+    kept = [json.loads(line) for line in printed.stdout.splitlines()]
+    assert [(each["Attempt"], each["Output"], each["Truncated"]) for each in kept] == [
+        (attempt, "100000\nno database\n", True) for attempt in (1, 2)
+    ]
+
+
+@pytest.mark.slow
+def test_configuration_and_recovery_name_their_source(tmp_path):
+    file, data = tmp_path / "jobs.json", tmp_path / "data"
+    file.write_text(configuration({"failing": FAILING}))
+    settings = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(file), "SlimData__Name": "a"}
+    with node(data, **settings) as served:
+        [declared] = events(served, "type=DefinitionDeclared&job=failing")
+        assert served.stop() == 0
+    assert declared["Actor"] == {"Kind": "Configuration", "Name": str(file), "Node": "a"}
+    recovered = slimjobs("cluster", "recover", "--yes", "--directory", str(data))
+    assert recovered.returncode == 0, recovered.stderr
+    with node(data, **settings) as served:
+        actor = events(served, "type=ClusterFounded")[-1]["Actor"]
+    assert (actor["Kind"], actor["Node"], bool(actor["User"])) == ("Offline", "a", True)

@@ -1,0 +1,43 @@
+"""The output of a failed pod outlives its Job and the node that read it."""
+
+from __future__ import annotations
+
+import json
+
+from tests.deploy.nodes import slimjobs, until
+from tests.e2e.misfortunes import SECONDS, world
+from tests.e2e.proxy import Hold
+
+NAMES = ["node-0", "node-1", "node-2"]
+
+
+def assert_logs_show_why(service, run):
+    for node in service.nodes.values():
+        shown = slimjobs("logs", f"doomed/{run}", "--url", node.url)
+        assert shown.returncode == 0, shown.stderr
+        assert shown.stdout.endswith("4999\n5000\nno database\n")
+        assert len(shown.stdout) == 4096
+
+
+def test_logs_survive_job_and_leader(plane, tmp_path):
+    with world(plane, tmp_path, NAMES) as service:
+        run = service.trigger("doomed")
+        until(lambda: ("RunsExpired", "") in service.log() and service.is_swept(run), "its Job is gone", SECONDS)
+        service.kill(service.leader())
+        service.leader()
+        assert service.row(run) is None
+        assert_logs_show_why(service, run)
+        events = slimjobs("events", "--run", run, "--type", "RunEnqueued", "--json", "--url", service.node.url).stdout
+        assert json.loads(events)["Actor"]["Address"] == "127.0.0.1"
+
+
+def test_next_leader_repeats_unfinished_read(plane, tmp_path):
+    with world(plane, tmp_path, NAMES) as service:
+        held = service.proxy.rule(Hold(), "GET", "/log")
+        run = service.trigger("doomed")
+        assert held.met.wait(SECONDS)
+        service.kill(service.leader())
+        assert service.job(run) is not None
+        until(lambda: service.is_swept(run), "its Job is gone", SECONDS)
+        held.let_go()
+        assert_logs_show_why(service, run)

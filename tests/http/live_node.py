@@ -11,6 +11,7 @@ import trio
 
 from slimjobs.core.decide.commands import Configure, Configured, Declared
 from slimjobs.core.decide.decision import Limits
+from slimjobs.core.history.live import LiveHistory
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.clock import Clock, SystemClock
@@ -49,6 +50,7 @@ from slimjobs.eventlog.storage.requests import (
     SnapshotHeader,
     SnapshotRefused,
 )
+from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.projections.state import State
 
@@ -102,11 +104,12 @@ class NoSnapshot:
 
 
 class Objects:
-    """An orchestrator in memory. Released objects run until the test ends them."""
+    """An orchestrator in memory. Released objects run until the test ends them. `written` replaces their output."""
 
     def __init__(self) -> None:
         self.jobs: dict[str, ObservedJob] = {}
         self.output_pieces: Mapping[str, list[bytes]] = {}
+        self.written: bytes | None = None
         self._send, self._receive = trio.open_memory_channel[Observation](1000)
 
     async def carry_out(self, effect: Effect) -> Outcome:
@@ -131,6 +134,13 @@ class Objects:
         self.jobs[name] = msgspec.structs.replace(self.jobs[name], phase=phase, attempts=(attempt,))
         self._send.send_nowait(Changed(self.jobs[name]))
 
+    def end(self, run: RunId, exit_code: int, detail: str = "") -> None:
+        """End an object and its only attempt."""
+        [name] = [name for name, job in self.jobs.items() if job.run == run]
+        if exit_code:
+            self.jobs[name] = msgspec.structs.replace(self.jobs[name], reason="BackoffLimitExceeded", detail=detail)
+        self.move(run, Phase.FAILED if exit_code else Phase.SUCCEEDED, ObservedAttempt(1, 1, 2, exit_code))
+
     async def observe(self) -> AsyncIterator[Observation]:
         yield Listed(tuple(self.jobs.values()))
         async for observation in self._receive:
@@ -143,7 +153,7 @@ class Objects:
             raise OutputMissing("The object is gone.")
         if attempt not in (None, 1):
             raise OutputMissing(f"There is no attempt {attempt}.")
-        return self._output(f"{name} {attempt} {tail_lines} {follow}\n".encode())
+        return self._output(self.written or f"{name} {attempt} {tail_lines} {follow}\n".encode())
 
     async def _output(self, written: bytes) -> AsyncIterator[bytes]:
         yield written
@@ -182,6 +192,21 @@ async def node_on_disk(
         node = Node(opened.machine, opened.start_disk, Objects(), SystemClock())
         async with _running(node, definitions):
             yield node
+
+
+@asynccontextmanager
+async def node_with_history(
+    directory: Path, definitions: Iterable[tuple[str, Definition]], objects: Objects
+) -> AsyncIterator[Node]:
+    """The same with a history store, and with these objects."""
+    files = DirectoryOnDisk(directory)
+    async with open_machine(files, OPTIONS, SETTINGS) as opened:
+        node = Node(opened.machine, opened.start_disk, objects, SystemClock())
+        node.history = history = LiveHistory(node, opened.machine, opened.log_source(files), Retention())
+        async with _running(node, definitions), trio.open_nursery() as nursery:
+            await nursery.start(history.run)
+            yield node
+            nursery.cancel_scope.cancel()
 
 
 @asynccontextmanager

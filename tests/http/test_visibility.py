@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.http.routes.table import ROUTES
 from slimjobs.http.surface import SurfaceSettings
 from tests.http.client import Client, Response, running
-from tests.http.live_node import live_node
+from tests.http.live_node import Objects, node_with_history
 
 NETWORK, POD, PROXY, STRANGER = "127.0.0.2", "127.0.1.3", "127.0.2.4", "127.0.3.5"
 TOKEN: Final = "of.an-insider"
@@ -59,13 +59,17 @@ CALLERS: Final[Mapping[str, Caller]] = {
 
 
 class Asked(NamedTuple):
-    """A request, and the status for a caller that may make it. Names in braces are of the job, a run and a schedule."""
+    """A request, the status for a caller that may make it, and the status if it is `denied`.
+
+    Names in braces are of the job, a run and a schedule.
+    """
 
     route: str
     target: str
     status: int
     body: str = ""
     chunked: bool = False
+    denied: int = 403
 
     @property
     def method(self) -> str:
@@ -92,6 +96,12 @@ ASKED: Final[tuple[Asked, ...]] = (
     Asked("GET /job/{name}/{id}", "/job/{job}/none", 404),
     Asked("GET /job/{name}/{id}/logs", "/job/{job}/{run}/logs", 200),
     Asked("GET /job/{name}/{id}/logs", f"/job/{{job}}/{NO_RUN}/logs", 404),
+    Asked("GET /runs", "/runs?job={job}", 200),
+    Asked("GET /runs", "/runs?job={job}&format=csv", 200),
+    Asked("GET /runs/{id}", "/runs/{run}", 200, denied=404),  # a 403 would reveal that the run exists
+    Asked("GET /runs/{id}/logs", "/runs/{run}/logs", 200, denied=404),
+    Asked("GET /stats", "/stats?job={job}", 200),
+    Asked("GET /changes", "/changes?job={job}", 200),
     Asked("POST /job/{name}/{id}/logs", "/job/{job}/{run}/logs", 202),
     Asked("DELETE /job/{name}/{id}", "/job/{job}/{run}?unknown=1", 400),
     Asked("DELETE /job/{name}/{id}", "/job/{job}/{run}", 200),
@@ -130,10 +140,13 @@ CLOSED: Final = Definition(image="closed:1", environments=VARIABLES, number_para
 
 
 @pytest.fixture
-async def insider() -> AsyncIterator[Client]:
+async def insider(tmp_path) -> AsyncIterator[Client]:
     """A client in front of a node with one job that is open to everybody, and one that is not."""
     definitions = [("default", Definition()), ("open", OPEN), ("closed", CLOSED)]
-    async with live_node(definitions) as live, running(live.node, SETTINGS, insiders=Insiders()) as client:
+    async with (
+        node_with_history(tmp_path / "data", definitions, Objects()) as node,
+        running(node, SETTINGS, insiders=Insiders()) as client,
+    ):
         client.address = NETWORK
         yield client
 
@@ -159,7 +172,7 @@ async def answered(client: Client, asked: Asked, caller: Caller, names: Mapping[
 
 
 def test_no_route_that_touches_a_job_is_left_out() -> None:
-    routes = {f"{route.method} {route.path}" for route in ROUTES if route.subject in ("runs", "schedules")}
+    routes = {f"{route.method} {route.path}" for route in ROUTES if route.subject in ("runs", "schedules", "history")}
     assert {asked.route for asked in ASKED} == routes - {"GET /jobs/status"}
 
 
@@ -172,7 +185,7 @@ async def test_who_may_do_what(insider: Client, who: str, job: str) -> None:
     told = set[str]()
     for asked in ASKED:
         answer = await answered(client, asked, caller, names)
-        assert answer.status == (asked.status if may else 403), (asked, answer.body)
+        assert answer.status == (asked.status if may else asked.denied), (asked, answer.body)
         if answer.status == 403:
             told.add(answer.json["detail"])
     assert told == (set() if may else {"Job 'closed' is private: only internal callers may use it."})
@@ -201,6 +214,27 @@ async def test_nobody_from_outside_sees_a_value_or_the_name_of_a_private_job(ins
     for answer in (status, run, schedules):
         assert VALUE.encode() not in answer.body
         assert b"closed" not in answer.body
+
+
+@pytest.mark.parametrize("who", ["from a trusted network", "a stranger"])
+async def test_history_hides_what_live_routes_hide(insider: Client, who: str) -> None:
+    caller = CALLERS[who]
+    client, names = as_caller(insider, caller), await names_of(insider, "open")
+    closed = await names_of(insider, "closed")
+    await insider.delete(f"/job/closed/{closed['run']}")
+    own = {"Schedule": "0 0 1 1 *", "Environments": [{"name": "OWN", "value": VALUE}]}
+    await insider.post("/job-schedules/open", own)
+    lists = [f"/{name}?format={form}" for name in ("runs", "changes") for form in ("json", "csv", "ndjson")]
+    for target, hidden in {
+        **dict.fromkeys(lists, (VALUE, "closed", NETWORK)),
+        "/changes?job=open": ("a-secret", "a-key"),
+        f"/runs/{names['run']}": (VALUE, "a-secret", NETWORK),
+        f"/runs?q={VALUE[:9]}": (names["run"],),
+        "/stats": ("closed",),
+    }.items():
+        answer = await client.get(target)
+        assert answer.status == 200
+        assert [text.encode() in answer.body for text in hidden] == [caller.internal] * len(hidden), target
 
 
 def environments_in(shown: Any) -> list[Any]:

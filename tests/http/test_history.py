@@ -3,6 +3,7 @@
 import csv
 import io
 import json
+import threading
 from contextlib import AsyncExitStack
 from ipaddress import ip_network
 
@@ -11,7 +12,9 @@ import pytest
 import trio
 
 from slimjobs.core.decide.refusals import NoLeader
+from slimjobs.core.history import live
 from slimjobs.core.history.api import HistoryRefused, HistoryTimeout, HistoryUnavailable, NoHistory
+from slimjobs.core.history.reader import TOO_SLOW, HistoryReader
 from slimjobs.core.orchestrators.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -107,7 +110,7 @@ async def test_expired_run_stays_in_history(client, objects):
     detail = (await client.get(f"/runs/{run}")).json
     assert item.items() <= detail.items()
     assert [(each["Number"], each["ExitCode"]) for each in detail["AttemptList"]] == [(1, 3)]
-    assert detail["Events"][0]["Caller"] == detail["LogEvents"][0]["Actor"] == item["Caller"]
+    assert detail["Events"][0]["Caller"] == item["Caller"]
     assert detail["WaitMilliseconds"] == item["StartTimestamp"] - item["InQueueTimestamp"]
     assert detail["Definition"]["Args"] == ["x"]
 
@@ -246,6 +249,33 @@ async def test_exports_are_limited_and_end_with_their_client(client, node):
         assert (await client.get("/runs?limit=1")).status == 200
         assert (await client.post("/job/slow")).status == 202
     await until(client, "/runs?format=csv&limit=1", lambda answer: answer.status == 200)
+
+
+@pytest.mark.slow
+async def test_slow_query_is_cancelled_while_others_are_served(client, monkeypatch):
+    started, release, real = [], threading.Event(), HistoryReader.changes
+
+    def slow(reader, *arguments):
+        started.append(reader)
+        release.wait(10)
+        return real(reader, *arguments)
+
+    async def get_slow():
+        answer = await Client(client.port, client.stop, judged=True, address="127.0.0.9").get("/changes")
+        details.append((answer.status, answer.json["detail"]))
+
+    details = []
+    monkeypatch.setattr(HistoryReader, "changes", slow)
+    monkeypatch.setattr(live, "QUERY_SECONDS", 1.0)
+    async with trio.open_nursery() as nursery:
+        for _ in range(live.READERS + 1):
+            nursery.start_soon(get_slow)
+        await until(client, "/health", lambda _: started)
+        assert (await client.post("/job/slow")).status == 202
+        assert len(await ids(client, "")) == 1  # external callers cannot occupy all readers
+        assert (len(started), details) == (1, [])
+    release.set()
+    assert details == [(503, TOO_SLOW)] * (live.READERS + 1)
 
 
 async def test_store_errors_are_503(client, node):

@@ -51,7 +51,7 @@ def test_history_on_followers_and_after_failover(tmp_path):
             assert [each["Id"] for each in first_page + second_page] == held[:8]
             [row] = csv.DictReader(io.StringIO(text_of(machine, "/runs?status=Failed&format=csv")))
             assert (row["Id"], row["ExitCode"], row["CallerAddress"]) == (failed, "3", "127.0.0.1")
-        assert "Failed" in slimjobs("status", "--url", f"http://127.0.0.1:{one.port}").stdout
+        assert "Failed" in slimjobs("list", "--url", f"http://127.0.0.1:{one.port}").stdout
 
         one.kill()  # without a majority, only stale reads are answered
         assert other.ask("GET", "/runs")[0] == 503

@@ -156,4 +156,5 @@ _SHOWN: Final[Mapping[str, _Show]] = {
     "detail": redacted,
     "error": redacted,
     "output": _output,
+    "author": lambda author, internal: author if internal else None,  # the kind of an actor
 }

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sqlite3
 import time
 from collections.abc import Callable
-from contextlib import closing, suppress
+from contextlib import closing, nullcontext, suppress
 from functools import partial
 from pathlib import Path
 from typing import Final, TypeVar
@@ -50,7 +50,7 @@ QUERY_SECONDS: Final = 5.0
 """How long a query waits for the store to reach its index, and how long it may then take."""
 
 READERS: Final = 2
-"""Queries at a time. Each takes a thread and a connection."""
+"""Queries at a time. Each takes a thread and a connection. External callers get all but one."""
 
 FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS = 1.0, 60.0
 STOP_SECONDS: Final = 1.0
@@ -68,6 +68,7 @@ class LiveHistory:
         self._path = Path(log.files.location) / STORE_NAME
         self._writer: BoundedWriter | None = None
         self._writing, self._reading = trio.CapacityLimiter(1), trio.CapacityLimiter(READERS)
+        self._external_reading = trio.CapacityLimiter(READERS - 1)
         self._index = -1
         self._is_rebuilding = True
         self._generation = 0
@@ -121,7 +122,8 @@ class LiveHistory:
 
         try:
             with trio.move_on_after(QUERY_SECONDS):
-                return await trio.to_thread.run_sync(in_thread, abandon_on_cancel=True, limiter=self._reading)
+                async with nullcontext() if internal else self._external_reading:
+                    return await trio.to_thread.run_sync(in_thread, abandon_on_cancel=True, limiter=self._reading)
             raise HistoryTimeout(TOO_SLOW)
         except HistoryDamaged as damage:
             if generation == self._generation:

@@ -41,9 +41,9 @@ _TABLES: Final = ("definitions", "runs", "changes", "dependencies")
 class ChunkCursor(msgspec.Struct, frozen=True):
     """Asks for rows from before the index `start`: those of the `table`th table that are before `before`.
 
-    The peer must have reached `snapshot_index`, where the receiver's own knowledge of runs begins. It leaves out expired
-    runs that ended before `dropped_at` or longer than `max_age_ms` ago. `complete_from` is the latest start of the histories
-    from which the earlier chunks came.
+    The peer must have reached `snapshot_index`, where the receiver's own knowledge of runs begins. It leaves out
+    expired runs that ended before `dropped_at` or longer than `max_age_ms` ago. `complete_from` is the latest start of
+    the histories from which the earlier chunks came.
     """
 
     schema: int

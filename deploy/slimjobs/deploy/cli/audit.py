@@ -50,7 +50,7 @@ def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: b
             show(line for _, record in log.partial() for line in partial_lines(record))
         show(whole.lines(from_ms, to_ms, Timetables()))
         gaps = [log.describe_start()] if 0 < from_ms < log.start_ms or to_ms < log.start_ms else []
-        if to_ms != MAX_MS or from_ms > whole.at:
+        if to_ms < MAX_MS or from_ms > whole.at:
             past_ms = min(to_ms, time.time_ns() // 1_000_000 - LATE_MS)
             if (due := whole.first_due_after_log(from_ms, past_ms, job, Timetables())) is not None:
                 gaps.append(f"the log in {directory} ends before {_time(due)}, when a schedule was due")

@@ -78,11 +78,11 @@ def test_audit_covers_every_retained_fire(directory, capfd):
     assert [(line["Instant"], line["Verdict"], line["Partial"]) for line in printed(capfd)] == expected
 
 
-def test_audit_of_paused_schedule_begins_with_the_log(directory, capfd):
+def test_audit_knows_a_pause_from_before_the_log(directory, capfd):
     audit(directory, 0, MAX_MS, "other", as_json=True)
-    lines = printed(capfd)
-    assert {line["Reason"] for line in lines} == {"Paused"}
-    assert lines[0]["Instant"] == instant(first_retained(directory))
+    assert [(line["Instant"], line["Reason"]) for line in printed(capfd)] == [
+        (instant(n), "Paused") for n in range(1, FIRES + 1)
+    ]
 
 
 @pytest.mark.parametrize(

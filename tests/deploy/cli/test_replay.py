@@ -17,7 +17,6 @@ JOBS: Definitions = {
 }
 FORGETS = {
     "SlimData__SnapshotIntervalEntries": "10",
-    "SlimData__RetentionDays": "0",
     "SlimData__RetentionBytes": "0",
 }
 FIRST_SEGMENT = "segment-000000000001.log"

@@ -1,23 +1,16 @@
 """Retention on a real node: what is kept can be read by every command, and what is dropped is recorded."""
 
 import json
-import tarfile
 import time
 
 import pytest
 
-from tests.compatibility.releases import FIRST_RELEASE
-from tests.deploy.nodes import node, slimjobs
+from tests.compatibility.mixed_versions.builds import extract_release
+from tests.compatibility.releases import FIRST_RELEASE, Archive
+from tests.deploy.nodes import Node, configuration, node, slimjobs, until
 
 JOBS = {"asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]}, "tick": {"Command": ["/bin/true"]}}
 DAY_SECONDS = 86_400
-
-
-def wait_until(condition, what, seconds=30):
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting until {what}"
-        time.sleep(0.1)
 
 
 def events_of(directory):
@@ -98,18 +91,16 @@ def test_quiet_node_drops_old_records_from_its_disk(tmp_path):
         written = time.monotonic()
         running.client.request("DELETE", f"/job/asleep/{run}")
         assert holds_argument()
-        wait_until(lambda: not (tmp_path / "segment-000000000001.log").exists(), "the first segment is removed")
+        until(lambda: not (tmp_path / "segment-000000000001.log").exists(), "the first segment is removed", 30)
         assert time.monotonic() - written >= 3
-        wait_until(lambda: "HistoryDropped" in {each["Type"] for each in events_of(tmp_path)}, "it is recorded")
+        until(lambda: "HistoryDropped" in {each["Type"] for each in events_of(tmp_path)}, "it is recorded", 30)
     assert not holds_argument()
     assert slimjobs("log", "verify", "--directory", str(tmp_path)).returncode == 0
 
 
 @pytest.mark.slow
 def test_records_before_oldest_snapshot_of_release_are_partial(tmp_path):
-    with tarfile.open(FIRST_RELEASE.folder / "cluster.tar.gz") as archive:
-        archive.extraction_filter = getattr(tarfile, "data_filter", None)
-        archive.extractall(tmp_path)
+    Archive(FIRST_RELEASE, "cluster.tar.gz").unpack(tmp_path)
     where = ("--directory", str(tmp_path / "slimfaas-0"))
     events = events_of(tmp_path / "slimfaas-0")
     partial = {index_of(event) for event in events if event.get("Partial")}
@@ -120,3 +111,30 @@ def test_records_before_oldest_snapshot_of_release_are_partial(tmp_path):
     assert "records 237 to 298 are partial" in replayed.stderr
     assert slimjobs("schedule", "audit", "--from", str(events[0]["At"]), *where).returncode == 1
     assert slimjobs("schedule", "audit", *where).returncode == 0
+
+
+@pytest.mark.slow
+def test_release_serves_a_trimmed_directory_after_a_rollback(tmp_path):
+    build, directory = extract_release(tmp_path / "tree"), tmp_path / "data"
+    release = ["env", f"PYTHONPATH={build.environment({})['PYTHONPATH']}", *build.command(tmp_path / "imports")]
+    settings = {
+        "SlimFaas__JobsConfiguration": configuration(JOBS),
+        "SlimData__Directory": str(directory),
+        "SlimData__HoldEventLevel": "true",
+        "SlimData__SnapshotIntervalEntries": "10",
+        "SlimData__RetentionBytes": "3Mi",
+    }
+    runs = set()
+    for options in ({"program": release}, {}, {"program": release}, {}):
+        running = Node(settings, **options)
+        try:
+            runs.add(running.ready().trigger("asleep"))
+            assert {row["Id"] for row in running.client.request("GET", "/job/asleep").body} == runs
+            for _ in range(20):
+                running.client.request("DELETE", f"/job/asleep/{running.trigger('asleep', 'x' * 120_000)}")
+            assert running.stop() == 0
+        finally:
+            running.kill()
+        assert slimjobs("log", "verify", "--directory", str(directory)).returncode == 0
+    assert index_of(events_of(directory)[0]) > 100
+    assert "HistoryDropped" not in {event["Type"] for event in events_of(directory)}

@@ -1,17 +1,19 @@
 # Needs only Python 3.11+, pip, make and a C library. Everything else is installed from the lock files, by hash.
 # `make e2e` also needs Debian or a derivative, root, podman, runc, chromium and promtool (package prometheus).
 #
-#   make demo | bench     the demonstration, the numbers   (ARGS="..." is passed on)
-#   make test             the linters and the fast tests   (ARGS="-n 0 --pdb tests/http" for a debugger)
-#   make test-slow        the tests that are marked `slow`
-#   make soak             both, with many more seeds for the random tests
-#   make sim              the service under every fault: SEEDS=100 runs from FIRST=0 on, and one of programs for each 50
-#   make mutants          which test finds which deliberate fault   (ARGS="NAME ...", "--check" for stale ones only)
-#   make e2e              those against a real Kubernetes control plane (compiled first, once: 6 minutes), and of the image
-#   make e2e KUBECONFIG=FILE   those that hold on any cluster, against that one, in temporary namespaces
-#   make image            the container image that the manifests ask for   (ENGINE=podman, ARGS="--platform ...")
-#   make format | lock    rewrite the code's form; resolve the locks anew
-#   make clean            everything that the above made here, but not ./data
+#   make demo             run three nodes and kill the leader
+#   make bench            measure the figures of docs/performance.md   (ARGS="SECTION ...")
+#   make test             run the linters and the fast tests   (ARGS="-n 0 --pdb tests/http" for a debugger)
+#   make test-slow        run the tests that are marked `slow`
+#   make soak             run both, with many more seeds for the random tests
+#   make sim              run the fault simulator   (SEEDS=100 FIRST=0)
+#   make mutants          check that the tests detect deliberate faults   (ARGS="NAME ...", "--check" for stale ones)
+#   make e2e              test the image, and against a real Kubernetes control plane (compiled once, in 6 minutes)
+#   make e2e KUBECONFIG=FILE   test against your own cluster, in temporary namespaces
+#   make image            build the container image   (ENGINE=podman, ARGS="--platform ...")
+#   make format           format the code
+#   make lock             update the lock files
+#   make clean            remove the virtual environment, builds and caches, but not ./data
 #
 # PYTHON=... selects the interpreter, VENV=... the virtual environment: make test PYTHON=python3.13 VENV=.venv-3.13
 

@@ -22,10 +22,13 @@ from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.core.orchestrators.process.states import STAGES
 from slimjobs.deploy.cli.main import LazyCommand, slimjobs
 from slimjobs.deploy.exits import Exit
+from slimjobs.eventlog.events.schedules import SkipReason
 from slimjobs.http.metrics.table import LIMITS, METRICS, PREFIX, Origin
 from slimjobs.http.routes.table import ROUTES
 from slimjobs.projections.desired import Wanted
 from slimjobs.projections.run_states import RUN_STATES
+from slimjobs.projections.tallies import REASONS
+from slimjobs.projections.views import WhyKind
 
 HOUSE: Final = Path(__file__).parent.parent
 SETTINGS_PAGE: Final = HOUSE / "docs" / "settings.md"
@@ -39,6 +42,7 @@ SECTION: Final = re.compile(r"\]\((?P<page>[^)#\s]*)#(?P<heading>[^)]+)\)")
 NAME: Final = re.compile(r"`(\w+)`")
 
 SHELL_OPERATORS: Final = frozenset({"&&", "||", "&", "|", ";"})
+REDIRECTION: Final = re.compile(r" 2?>>? [\w.]+")
 RESULT: Final = re.compile(r"^[\[{].*[\]}]$", re.M)
 
 HEAD: Final = """\
@@ -106,7 +110,7 @@ def commands(page: str) -> Iterator[list[str]]:
     """Every command at a prompt in a page, as words. Of `kubectl exec ... -- COMMAND`, only the part in the pod."""
     for text in blocks(page, "console"):
         for line in re.findall(r"^\$ (.*)$", text, re.M):
-            split = shlex.shlex(line, posix=True, punctuation_chars=True)
+            split = shlex.shlex(REDIRECTION.sub("", line), posix=True, punctuation_chars=True)
             split.whitespace_split = True  # words end only at blanks and operators
             yield from _split_at_operators(split)
 
@@ -286,6 +290,29 @@ def test_the_page_of_the_command_line_lists_every_command_and_exit_code() -> Non
         slimjobs.commands
     )
     assert [int(code) for code, _ in table("docs/command-line.md", "exit code", "meaning")] == sorted(Exit)
+
+
+@pytest.mark.parametrize(
+    ("header", "reasons"),
+    [
+        (("run failed with", "cause", "what to do"), REASONS),
+        (("`Kind` in `Why`", "cause"), WhyKind),
+        (("instant skipped with", "cause"), SkipReason),
+    ],
+    ids=["failed", "waiting", "skipped"],
+)
+def test_failures_page_lists_every_reason(header: tuple[str, ...], reasons: Iterable[str]) -> None:
+    assert sorted(reason for reason, *_ in table("docs/failures.md", *header)) == sorted(reasons)
+
+
+def test_failures_page_matches_reasons_in_source() -> None:
+    source = "".join(path.read_text(encoding="utf-8") for path in (HOUSE / "core").rglob("*.py"))
+    failures = set(re.findall(r'RunFailed\([^"\n]*"(\w+)"', source))
+    assert failures
+    assert failures <= REASONS
+    attempts = {reason for reason, _ in table("docs/failures.md", "attempt ended with", "cause")}
+    assert set(re.findall(r'\b(?:Exit|AttemptEnded)\([^"\n]*"(\w+)"', source)) <= attempts
+    assert [reason for reason in attempts if f'"{reason}"' not in source] == []
 
 
 def test_the_readme_lists_every_page() -> None:

@@ -649,7 +649,9 @@ _READS: Final[Mapping[type[PeerMessage], Callable[[Machine, Any], None]]] = {
     BackfillRequest: Machine._backfill,
     BackfillResponse: Machine._backfill,
 }
-"""Messages besides those of consensus, which `Raft.step` handles."""
+"""Messages besides those of consensus, which `Raft.step` handles.
+
+A table lookup is three times as fast as `isinstance` or `match` on msgspec's structs, which have a metaclass."""
 
 _TAKES: Final[Mapping[type, Callable[[Machine, Any], None]]] = {
     **dict.fromkeys(get_args(Message), Machine._heard),

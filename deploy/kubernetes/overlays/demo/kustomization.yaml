@@ -4,7 +4,7 @@ namespace: slimfaas-demo
 resources:
   - namespace.yaml
   - ../../base
-  - door.yaml
+  - node-port.yaml
   - dependencies.yaml
   - cron-job.yaml
 patches:

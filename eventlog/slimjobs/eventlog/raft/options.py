@@ -14,7 +14,8 @@ class Options(msgspec.Struct, frozen=True):
 
     An election timeout is random, from `election_ticks` up to twice that. `max_cached_bytes` limits the durable entries
     kept in memory. `check_quorum` also makes voters loyal to a leader that they hear (thesis §4.2.3, §6.2). With
-    `one_notice_a_tick`, a follower gets at most one `CommitNotice` per tick, not one for every commit.
+    `one_notice_a_tick`, a follower gets at most one `CommitNotice` per tick, not one for every commit: under load,
+    the next append carries the commit index anyway.
     """
 
     election_ticks: int = 10

@@ -52,7 +52,7 @@ HEAD: Final = """\
 
 Every setting is an environment variable, whose name is not case-sensitive, and a flag of `slimjobs serve`. The flag
 wins. An empty value counts as absent. An unknown variable that begins with `SlimFaas__` or `SlimData__` gives a warning
-with the most similar known one. A value that cannot be read stops the start with a message that says what is allowed.
+with the most similar known one. An invalid value prevents the start, with a message that says what is allowed.
 """
 
 
@@ -61,8 +61,8 @@ METRICS_HEAD: Final = """\
 
 <!-- Written by tests/test_documents.py from http/slimjobs/http/metrics/table.py. -->
 
-`GET /metrics` answers in Prometheus' text format. Scrape every node by itself, not through a load balancer: each
-answers for itself, also while there is no leader. On Kubernetes the pods carry the usual annotations
+`GET /metrics` returns Prometheus' text format. Scrape each node directly, not through a load balancer: each reports
+its own values, even without a leader. On Kubernetes the pods carry the usual annotations
 (`prometheus.io/scrape`, `prometheus.io/port`).
 
 - [pod-monitor.yaml](../deploy/monitoring/pod-monitor.yaml) is for the Prometheus Operator.
@@ -71,7 +71,7 @@ answers for itself, also while there is no leader. On Kubernetes the pods carry 
 
 [External callers](access.md), such as a Prometheus in another namespace, see all jobs that are not public as one,
 `definition="(hidden)"`. Alerts and most panels work without the names. To show them, make the jobs public, or add the
-network to `SlimFaas__TrustedNetworks`, which allows everything else too.
+network to `SlimFaas__TrustedNetworks`, which also grants full access.
 
 After the first hundred jobs, the others are summed up as `(others)`.
 """
@@ -135,7 +135,7 @@ def table(page: str, *header: str) -> list[list[str]]:
 
 
 def settings_page() -> str:
-    lines = [HEAD, "| variable | flag | takes | default | meaning |", "|---|---|---|---|---|"]
+    lines = [HEAD, "| variable | flag | type | default | meaning |", "|---|---|---|---|---|"]
     for each in SETTINGS:
         cells = (f"`{each.key}`", f"`{each.flag}`", each.kind.takes, each.default_text, each.meaning)
         lines.append(f"| {' | '.join(cell.replace('|', '&#124;') for cell in cells)} |")
@@ -151,7 +151,7 @@ def metrics_page() -> str:
                 labels = ", ".join(f"`{label}`" for label in each.labels)
                 lines.append(f"| `{PREFIX}{each.name}` | {each.kind.value} | {labels} | {each.about} |")
         lines.append("")
-    lines += [OF_LIMITS, "| limit | what it is |", "|---|---|"]
+    lines += [OF_LIMITS, "| limit | meaning |", "|---|---|"]
     lines += [f"| `{name}` | {about} |" for name, about in LIMITS.items()]
     return "\n".join([*lines, ""])
 
@@ -280,7 +280,7 @@ def test_the_page_on_kubernetes_lists_every_manifest() -> None:
 
 
 def test_the_page_of_rest_lists_every_route() -> None:
-    listed = {cell for cell, *_ in table("docs/rest.md", "route", "answer")}
+    listed = {cell for cell, *_ in table("docs/rest.md", "route", "response")}
     routes = {f"{route.method} {route.path}" for route in ROUTES} - {"POST /job/{name}/{id}/logs"}
     assert {re.sub("{(path|schedule)}", "{id}", cell) for cell in listed} == routes
 

@@ -1,4 +1,4 @@
-# The templates match deploy/kubernetes/base, where the comments are. tests/e2e/test_chart.py compares them.
+# The templates match deploy/kubernetes/base, which has the comments. tests/e2e/test_chart.py compares them.
 apiVersion: v2
 name: slimjobs
 description: A job service on a replicated event log, for triggers, queues, caps and schedules

@@ -34,7 +34,7 @@ service:
   type: ClusterIP # or NodePort, or LoadBalancer
   nodePort: 0 # 0: any free port
 
-# Only nodes may connect to the port for peers. Nodes may connect only to peers, DNS, and ports 443 and 6443 (for the
+# Only nodes may connect to the peer port. Nodes may connect only to peers, DNS, and ports 443 and 6443 (for the
 # API server).
 networkPolicy: true
 

@@ -1,12 +1,12 @@
-# Prometheus alerts that need a person, with what to do about each. None fires on a healthy cluster.
+# Prometheus alerts that need an operator, each with its remedy. None fires on a healthy cluster.
 #
-# All nodes report the same values for what the log counts, so use `max`: `sum` would count each run three times.
+# All nodes report the same values for counters from the log, so use `max`: `sum` would count each run three times.
 groups:
   - name: slimjobs
     rules:
       - alert: SlimjobsIsDown
         # Nodes that are down report nothing. The first half finds one installation among several that vanished within
-        # the last day; the second half holds for as long as none is there.
+        # the last day; the second half holds for as long as no node is up.
         expr: >-
           (count by (job) (last_over_time(slimfaas_jobs_ready[1d])) unless count by (job) (slimfaas_jobs_ready))
           or (absent(slimfaas_jobs_ready) unless on () last_over_time(slimfaas_jobs_ready[1d]))
@@ -14,8 +14,8 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: No node answers, so no run is accepted or started
-          description: Check that the nodes run and that Prometheus can reach them. Their last log lines say why they ended.
+          summary: All nodes are down, so no run is accepted or started
+          description: Check that the nodes run and that Prometheus can reach them. Their last log lines say why they exited.
 
       - alert: SlimjobsNodeIsDown
         # Counts nodes instead of using `up`, which has no series for a pod that does not exist.
@@ -24,7 +24,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $value }} of the voting nodes do not answer; if another one fails, the cluster may have no leader"
+          summary: "{{ $value }} of the voting nodes are down; if another one fails, the cluster may have no leader"
           description: slimjobs cluster status names them. Start them again, or remove them from the cluster.
 
       - alert: SlimjobsHasNoLeader
@@ -34,7 +34,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: No node leads, so no run is accepted or started
+          summary: The cluster has no leader, so no run is accepted or started
           description: >-
             A majority of the nodes must run and reach each other. GET /ready of each node says what is missing.
 
@@ -55,7 +55,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: The service is not doing all that it was asked to
+          summary: The service reports problems
           description: "GET /jobs/status lists the problems, for internal callers."
 
       - alert: SlimjobsQueueStandsStill
@@ -69,7 +69,7 @@ groups:
           description: "`Why` of such a run (GET /job/{name}/{id}) gives the reason."
 
       - alert: SlimjobsDependencyIsNotReady
-        # A sleeping service is woken for a waiting run, which takes until its pods are ready.
+        # A dependency is scaled up for a waiting run, and its pods need time to become ready.
         expr: max by (job, definition) (slimfaas_jobs_runs_waiting_for_dependencies) > 0
         for: 15m
         labels:
@@ -95,7 +95,7 @@ groups:
           description: slimjobs list {{ $labels.definition }} shows the reasons, and slimjobs logs the output.
 
       - alert: SlimjobsScheduleDidNotFire
-        # Leaves out instants that were skipped on purpose: paused, or while an earlier run went on (Forbid).
+        # Leaves out instants that were skipped on purpose: paused, or while an earlier run was unfinished (Forbid).
         expr: >-
           max by (job, definition, outcome)
           (increase(slimfaas_jobs_instants_total{outcome=~"Deadline|NoLeader|Refused"}[15m])) > 0
@@ -114,7 +114,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.limit }} is used to {{ $value | humanizePercentage }}; above its limit callers are refused"
+          summary: "{{ $labels.limit }} is at {{ $value | humanizePercentage }} of its limit; above it, requests are rejected"
           description: docs/metrics.md names its setting. For the disk, free some space or enlarge the volume.
 
       - alert: SlimjobsMemoryIsShort
@@ -123,7 +123,7 @@ groups:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} refuses requests because a node is short of memory"
-          description: slimjobs status names the node. Reduce the load, or raise the memory limit of the pods.
+          description: GET /jobs/status names the node. Reduce the load, or raise the memory limit of the pods.
 
       - alert: SlimjobsDiskIsSlow
         # Acknowledgements wait for the disk. A leader whose disk takes an election timeout (1 s) loses leadership.

@@ -1,4 +1,4 @@
-# The nodes' service account and its rights: only in this namespace, and only those that the nodes use. They need no
+# The nodes' service account and its permissions: only in this namespace, and only those that the nodes use. They need no
 # access to Secrets and ConfigMaps, which the kubelet reads for them.
 apiVersion: v1
 kind: ServiceAccount
@@ -37,7 +37,7 @@ rules:
   - apiGroups: ["apps"]
     resources: ["deployments/scale", "statefulsets/scale"]
     verbs: ["patch"]
-  # The node's own StatefulSet, which says who its peers are.
+  # The node's own StatefulSet, from which it derives its peers.
   - apiGroups: ["apps"]
     resources: ["statefulsets"]
     verbs: ["get"]

@@ -77,7 +77,7 @@ spec:
               port: slimfaas
             periodSeconds: 2
             timeoutSeconds: 8
-          # Keep serving after the pod was told to stop: for some seconds, clients are still sent to it.
+          # Delay SIGTERM: the Service still routes clients to a terminating pod for some seconds.
           lifecycle:
             preStop:
               exec:

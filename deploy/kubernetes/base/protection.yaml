@@ -9,7 +9,7 @@ spec:
     matchLabels:
       app: slimfaas
 ---
-# Anyone may call the API. Only nodes may connect to the port for peers. Nodes may connect only to their peers, DNS and
+# Anyone may call the API. Only nodes may connect to the peer port. Nodes may connect only to their peers, DNS and
 # the API server.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

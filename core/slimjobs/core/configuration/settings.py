@@ -121,7 +121,7 @@ class Settings:
         "SlimFaas__Orchestrator",
         kinds.one_of(Orchestrator),
         ByPlace("Kubernetes inside a pod or where KUBECONFIG is set, else Process", _orchestrator),
-        "what runs the jobs",
+        "backend that runs the jobs",
     )
     http_host: str | None = setting(
         "SlimFaas__HttpHost",
@@ -136,7 +136,7 @@ class Settings:
         "",
         "PEM certificate chain; the HTTP port then serves only HTTPS, with HTTP/2; reloaded when it changes",
     )
-    http_tls_key: Path | None = setting("SlimFaas__HttpTlsKey", kinds.optional(kinds.PATH), "", "its PEM key")
+    http_tls_key: Path | None = setting("SlimFaas__HttpTlsKey", kinds.optional(kinds.PATH), "", "PEM key of the HTTPS certificate")
     http_keep_alive_seconds: int = setting(
         "SlimFaas__HttpKeepAliveSeconds",
         kinds.whole(1, 86_400, unit="seconds"),
@@ -202,7 +202,7 @@ class Settings:
         "SlimFaas__MaxIdempotencyKeysPerJob",
         kinds.optional(kinds.whole(unit="keys")),
         ByPlace("SlimFaas__MaxIdempotencyKeys if that is set, else 50000", lambda *_: ""),
-        "the same per definition; undefined names share Default's",
+        "limit per definition; undefined names share Default's",
     )
     idempotency_key_seconds: int = setting(
         "SlimFaas__IdempotencyKeySeconds",
@@ -226,7 +226,7 @@ class Settings:
         "SlimFaas__MaxSchedulesPerJob",
         kinds.whole(unit="schedules"),
         "1000",
-        "the same per definition; undefined names share Default's",
+        "limit per definition; undefined names share Default's",
     )
     max_connections: int = setting(
         "SlimFaas__MaxConnections",
@@ -238,7 +238,7 @@ class Settings:
         "SlimFaas__MaxConnectionsPerAddress",
         kinds.whole(1, unit="connections"),
         "200",
-        "the same per address, or /64 of IPv6",
+        "connection limit per address, or /64 of IPv6",
     )
     external_requests_per_second: float = setting(
         "SlimFaas__ExternalRequestsPerSecond",
@@ -259,7 +259,7 @@ class Settings:
         "output that the runner keeps per attempt: head and tail",
     )
     backoff_seconds: float = setting(
-        "SlimFaas__BackoffSeconds", kinds.number("seconds"), "10", "first retry delay of the runner; then doubles"
+        "SlimFaas__BackoffSeconds", kinds.number("seconds"), "10", "first retry delay of the runner; it doubles with each attempt"
     )
     grace_seconds: float = setting(
         "SlimFaas__GraceSeconds",
@@ -271,7 +271,7 @@ class Settings:
         "SlimFaas__MaxClockSkewSeconds",
         kinds.number("seconds", above_zero=True),
         "5",
-        "a leader whose clock is further from its peers' median resigns; nodes further apart found no cluster",
+        "a leader whose clock is further from the median resigns; nodes further apart form no cluster",
     )
     directory: Path = setting(
         "SlimData__Directory", kinds.PATH, "./data", "directory of the event log; for one process at a time"
@@ -298,7 +298,7 @@ class Settings:
         "SlimData__HoldEventLevel",
         kinds.BOOLEAN,
         "false",
-        "keeps an upgraded cluster at its event level, so that nodes can go back to the previous release",
+        "keeps an upgraded cluster at its event level, so that nodes can roll back to the previous release",
     )
     backup_directory: Path | None = setting(
         "SlimData__BackupDirectory",
@@ -319,7 +319,7 @@ class Settings:
         "log entries between two snapshots",
     )
     snapshot_interval_bytes: int = setting(
-        "SlimData__SnapshotIntervalBytes", kinds.byte_size(64 * 1024), "32Mi", "the same by size"
+        "SlimData__SnapshotIntervalBytes", kinds.byte_size(64 * 1024), "32Mi", "log bytes between two snapshots"
     )
     election_milliseconds: int = setting(
         "SlimData__ElectionMilliseconds",
@@ -340,12 +340,12 @@ class Settings:
         "SlimData__RetentionBytes",
         kinds.byte_size(0),
         "1Gi",
-        "the same by size, with the history store; less if the disk is full",
+        "size limit of the history, with its store; less if the disk is full",
     )
     tls_certificate: Path | None = setting(
         "SlimData__TlsCertificate", kinds.optional(kinds.PATH), "", "mutual TLS between nodes: this node's certificate"
     )
-    tls_key: Path | None = setting("SlimData__TlsKey", kinds.optional(kinds.PATH), "", "its key")
+    tls_key: Path | None = setting("SlimData__TlsKey", kinds.optional(kinds.PATH), "", "key of this node's certificate")
     tls_authority: Path | None = setting(
         "SlimData__TlsAuthority", kinds.optional(kinds.PATH), "", "the CA that signed all nodes' certificates"
     )

@@ -1,6 +1,6 @@
 # Lets callers from anywhere identify themselves with a token of a service account of this namespace. The nodes ask the
-# API server to review it. Token reviews are not namespaced, so this is the only right that needs a ClusterRole.
-# Everything else works without it.
+# API server to review it. Token reviews are not namespaced, so this is the only permission that needs a
+# ClusterRole. Everything else works without it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

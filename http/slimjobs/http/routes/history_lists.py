@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import aclosing
 from typing import Final, Generic, TypeVar
 
 import msgspec
@@ -27,6 +26,7 @@ from slimjobs.http.surface import Asked, Surface
 from slimjobs.projections.history.views import HistoryResult, HistoryStart
 
 DEFAULT_ROWS: Final = 100
+MAX_EXPORTED: Final = 1_000_000_000
 EXPORT_PAGE_ROWS: Final = 250
 EXPORTS_AT_ONCE: Final = 4
 """How many internal callers may export at once, and as many external ones. Each export holds a page in memory."""
@@ -38,7 +38,7 @@ FORMAT: Final = one_of("format", list(_FORMATS.values()), "csv", "Overrides `Acc
 LIMIT: Final = whole(
     "limit",
     1,
-    1_000_000_000,
+    MAX_EXPORTED,
     None,
     DEFAULT_ROWS,
     f"Maximum number of items. A page of JSON has {DEFAULT_ROWS} by default and at most {MAX_ROWS}, and fewer if they "
@@ -83,12 +83,14 @@ class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
             items = [self.to_json(row) for row in page.value]
             return json_answer(200, items, page.index, (*headers, *start_headers(page.start), *link))
         # The first page decides the status and the headers.
-        pages = self._pages(surface, asked, 1 if arguments.request.method == "HEAD" else limit, before, stale)
-        first = await anext(pages)
+        limit = 1 if arguments.request.method == "HEAD" else limit or MAX_EXPORTED
+        first = await self._page(surface, asked, min(limit, EXPORT_PAGE_ROWS), before, stale)
+        if surface.exports[asked.caller.internal] >= EXPORTS_AT_ONCE:
+            raise HistoryUnavailable(f"{EXPORTS_AT_ONCE} exports are already running, which is the limit. Try again.")
         headers += (*start_headers(first.start), NO_SNIFFING)
         if form == "csv":
             headers += ((b"content-disposition", b'attachment; filename="%b.csv"' % self.name.encode()),)
-        pieces = self._encode(first, pages, asked, as_csv=form == "csv")
+        pieces = self._export(surface, asked, first, limit, as_csv=form == "csv")
         return StreamedAnswer(pieces, b"text/csv; charset=utf-8" if form == "csv" else NDJSON, headers, first.index)
 
     async def _page(
@@ -98,47 +100,27 @@ class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
             lambda history: self.query(history, limit, before), internal=asked.caller.internal, stale=stale
         )
 
-    async def _pages(
-        self, surface: Surface, asked: Asked, left: int | None, before: int | None, stale: bool
-    ) -> AsyncGenerator[HistoryResult[list[_Row]], None]:
-        """All pages, with at most `left` rows together. Raises HistoryError."""
-        internal = asked.caller.internal
-        if surface.exports[internal] >= EXPORTS_AT_ONCE:
-            raise HistoryUnavailable(f"{EXPORTS_AT_ONCE} exports are already running, which is the limit. Try again.")
-        surface.exports[internal] += 1
-        try:
-            promised_from = None
-            while True:
-                page = await self._page(surface, asked, min(left or EXPORT_PAGE_ROWS, EXPORT_PAGE_ROWS), before, stale)
-                if promised_from is None:
-                    promised_from = max(page.start.at, self.from_ms)
-                yield page
-                left = None if left is None else left - len(page.value)
-                if page.next is None and page.start.at > promised_from:
-                    raise HistoryUnavailable("Its oldest part was dropped meanwhile. Repeat it with a later 'from'.")
-                if page.next is None or left == 0:
-                    return
-                before, stale = page.next, True  # all further rows are older than the first page
-        finally:
-            surface.exports[internal] -= 1
-
-    async def _encode(
-        self,
-        page: HistoryResult[list[_Row]] | None,
-        rest: AsyncGenerator[HistoryResult[list[_Row]], None],
-        asked: Asked,
-        *,
-        as_csv: bool,
+    async def _export(
+        self, surface: Surface, asked: Asked, page: HistoryResult[list[_Row]], left: int, *, as_csv: bool
     ) -> AsyncGenerator[bytes, None]:
-        encoder, is_first = msgspec.json.Encoder(), True
+        """This page and all further ones, with at most `left` rows together."""
+        encoder, is_first, complete_from = msgspec.json.Encoder(), True, max(page.start.at, self.from_ms)
+        surface.exports[asked.caller.internal] += 1  # counted here: a generator that never starts has no `finally`
         try:
-            async with aclosing(rest):
-                while page is not None:
-                    items = [self.to_json(row) for row in page.value]
-                    yield self.to_csv(items, is_first) if as_csv else encoder.encode_lines(items)
-                    page, is_first = await anext(rest, None), False
+            while True:
+                items = [self.to_json(row) for row in page.value]
+                yield self.to_csv(items, is_first) if as_csv else encoder.encode_lines(items)
+                left, is_first = left - len(items), False
+                if page.next is None and page.start.at > complete_from:
+                    raise HistoryUnavailable("Its oldest part was dropped meanwhile. Repeat it with a later 'from'.")
+                if page.next is None or not left:
+                    return
+                # A stale read suffices, since all further rows are older than the first page.
+                page = await self._page(surface, asked, min(left, EXPORT_PAGE_ROWS), page.next, stale=True)
         except HistoryError as error:
             # The last line marks a saved file as incomplete. The exception makes the server omit the last chunk.
             detail = f"This export is incomplete. {error}"
             yield csv_rows([[f"ERROR: {detail}"]]) if as_csv else plain_problem(503, detail, asked.path).body + b"\n"
             raise OutputUnavailable(detail) from None
+        finally:
+            surface.exports[asked.caller.internal] -= 1

@@ -286,7 +286,7 @@ def test_the_page_of_rest_lists_every_route() -> None:
 
 
 def test_the_page_of_the_command_line_lists_every_command_and_exit_code() -> None:
-    assert sorted(name for name, _ in table("docs/command-line.md", "command", "what it does")) == sorted(
+    assert sorted(name for name, *_ in table("docs/command-line.md", "command", "what it does", "reads")) == sorted(
         slimjobs.commands
     )
     assert [int(code) for code, _ in table("docs/command-line.md", "exit code", "meaning")] == sorted(Exit)

@@ -26,7 +26,7 @@ def test_a_node_loads_nothing_that_draws_tables_and_who_draws_them_still_can() -
 def test_listing_commands_load_nothing_of_the_node() -> None:
     code = """
 import sys
-from slimjobs.deploy.cli import main, runs, schedules
+from slimjobs.deploy.cli import history, main, runs, schedules
 main.slimjobs(["--help"], standalone_mode=False)
 print(*sys.modules)
 """

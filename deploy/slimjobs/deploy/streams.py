@@ -11,9 +11,16 @@ import json
 import os
 import select
 import sys
+import time
+from collections.abc import Callable, Iterator
 from typing import Final
 
 STDERR: Final = 2
+
+PROGRESS_SECONDS: Final = 0.5
+"""The delay before progress is first shown, and between updates."""
+
+_progress_shown = False
 
 
 # The next file that is opened would get the number of a missing stream. If that is a socket or a segment of the log,
@@ -35,7 +42,12 @@ def complete_streams() -> None:
 # the exit code becomes 120.
 def tell(message: str) -> None:
     """Write a line to stderr. It is dropped or cut off if nobody reads it or the disk is full."""
-    said = f"{message}\n".encode(errors="backslashreplace")
+    clear_progress()
+    _write(f"{message}\n")
+
+
+def _write(text: str) -> None:
+    said = text.encode(errors="backslashreplace")
     with contextlib.suppress(OSError):
         for at in range(0, len(said), select.PIPE_BUF):
             if not _takes_more():
@@ -49,6 +61,33 @@ def _takes_more() -> bool:
     poll = select.poll()
     poll.register(STDERR, select.POLLOUT)
     return bool(poll.poll(0))
+
+
+@contextlib.contextmanager
+def progress(unit: str) -> Iterator[Callable[[int, int | None], None]]:
+    """Yield a function of the amount done and the total, if known. It updates a line if stderr is a terminal."""
+    due = time.monotonic() + PROGRESS_SECONDS if os.isatty(STDERR) else float("inf")
+
+    def report(done: int, total: int | None) -> None:
+        global _progress_shown
+        nonlocal due
+        if (now := time.monotonic()) >= due:
+            due, _progress_shown = now + PROGRESS_SECONDS, True
+            of_total = f" of {total:,} ({min(100, 100 * done // total)}%)" if total else ""
+            _write(f"\rreading {unit}: {done:,}{of_total}\x1b[K")
+
+    try:
+        yield report
+    finally:
+        clear_progress()
+
+
+def clear_progress() -> None:
+    """Erase the line of progress. Call it before writing to stdout, which may be the same terminal."""
+    global _progress_shown
+    if _progress_shown:
+        _progress_shown = False
+        _write("\r\x1b[K")
 
 
 def printable(text: str) -> str:

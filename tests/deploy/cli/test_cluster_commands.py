@@ -89,8 +89,8 @@ async def test_a_cluster_that_is_not_whole_is_a_no_that_says_why(service: Memory
     assert asked.returncode == 1
     assert "61.2 s ago" in asked.stdout
     assert asked.stderr.splitlines() == [
-        "slimjobs: b is out of contact; last heard: 61.2 s ago",
-        "d is out of contact; last heard: never",
+        "slimjobs: b is out of contact; last contact: 61.2 s ago",
+        "d is out of contact; last contact: never",
     ]
 
 

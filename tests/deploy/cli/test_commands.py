@@ -18,7 +18,7 @@ from typing import ClassVar
 import pytest
 
 from slimjobs.deploy.cli.client import Refused
-from slimjobs.deploy.cli.runs import local_time
+from slimjobs.deploy.cli.tables import local_time
 from tests.deploy.cluster.machines import free_ports
 from tests.deploy.nodes import (
     AT_A_TERMINAL,
@@ -266,8 +266,8 @@ def test_logs_follow_waits_for_the_first_output(served: Node) -> None:
 def test_a_day_that_is_not_today_is_named() -> None:
     today, then = datetime.now().astimezone(), datetime(2026, 3, 1, 6, 30).astimezone()
     assert [local_time(int(at.timestamp() * 1000)) for at in (today, then)] == [
-        f"{today:%H:%M:%S}",
-        "2026-03-01 06:30:00",
+        f"{today:%H:%M:%S %Z}",
+        f"2026-03-01 06:30:00 {then:%Z}",
     ]
 
 

@@ -65,6 +65,10 @@ def services(tmp_path_factory):
         "schedule list job0",
         "schedule list job0 --json",
         "events",
+        "history --since 1h",
+        "history --json",
+        "history --csv",
+        "changes --json",
     ],
 )
 def test_command_memory_does_not_grow_with_the_list(services, command):

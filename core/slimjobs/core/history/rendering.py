@@ -14,17 +14,23 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from slimjobs.core.configuration.rendering import render_definition
+from slimjobs.core.event_feed.places import Place
 from slimjobs.core.event_feed.redaction import redacted
+from slimjobs.core.event_feed.rendering import in_words
 from slimjobs.eventlog.events.actors import Actor, ActorKind
+from slimjobs.eventlog.events.cluster import ClockReset
+from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunId, job_object_name, run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.events.type_names import type_name
+from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history.views import (
     ChangeKind,
     HistoryChange,
     HistoryOutput,
     HistoryRun,
     HistoryRunDetail,
+    HistoryRunEvent,
     HistoryStart,
     HistoryStatus,
     HistoryWait,
@@ -105,7 +111,7 @@ class AttemptJson(msgspec.Struct, frozen=True, rename="pascal"):
 
 class HistoryRunDetailJson(HistoryRunJson, frozen=True):
     """A run with its events and attempts. `Definition` is as in `Run`, null if unknown. `WaitMilliseconds` is its time
-    in the queue, -1 while it is still there.
+    in the queue, -1 while it is still there. `LogEvents` are its events with all their fields, as in `/events`.
     """
 
     path: str
@@ -114,6 +120,7 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True):
     attempt_list: Sequence[AttemptJson]
     wait_milliseconds: int
     waits: Sequence[HistoryWait]
+    log_events: Sequence[Mapping[str, JsonValue]]
 
 
 class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
@@ -216,7 +223,14 @@ def history_detail_json(detail: HistoryRunDetail, internal: bool, position_in_qu
             msgspec.structs.replace(each, detail=redacted(each.detail, internal or each.kind is not WhyKind.RETRY))
             for each in detail.waits
         ],
+        log_events=[_log_event(each, run.job, internal) for each in detail.events],
     )
+
+
+def _log_event(each: HistoryRunEvent, job: str, internal: bool) -> Mapping[str, JsonValue]:
+    record = Record(each.at, each.cause, (), () if each.actor is None else ((0, each.actor),))
+    of_job = None if isinstance(each.event, ClockReset) else job
+    return in_words(Place(Index(each.index), each.position), record, each.event, of_job, internal=internal)
 
 
 def stats_json(step: StepStats) -> StatsJson:

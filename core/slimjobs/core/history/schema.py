@@ -90,7 +90,7 @@ def open_for_writing(path: Path) -> sqlite3.Connection:
 
 def open_for_reading(path: Path, *, immutable: bool = False) -> sqlite3.Connection:
     """Open the file read-only. With `immutable`, SQLite takes no locks and creates no files beside it."""
-    return _connect(path, "immutable=1" if immutable else "mode=ro")
+    return _connect(path, "mode=ro&immutable=1" if immutable else "mode=ro")
 
 
 def _connect(path: Path, option: str) -> sqlite3.Connection:

@@ -116,7 +116,7 @@ def _refuse_to_replace(file: Path, own: Head, restored: BackupRestored | None) -
 def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json: bool) -> None:
     """Restore schedules from a backup.
 
-    Adds the schedules in FILE ('-' is stdin) that the running service does not have. Missed runs are not made up for.
+    Adds the schedules in FILE ('-' is stdin) that the running service does not have. Missed runs are not started.
     Existing schedules are not changed, so it is safe to repeat.
     """
     try:

@@ -33,7 +33,7 @@ _TEMPLATE_REFERENCE: Final = re.compile(rb'"(secret|configMap)(Ref|KeyRef)?":{')
 
 @click.command("check")
 @click.argument("file", required=False, type=FileName(path_type=Path, dir_okay=False))
-@click.option("--json", "as_json", is_flag=True, help="One JSON object on stdout.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def check_configuration(file: Path | None, as_json: bool) -> None:
     """Check a jobs configuration and list its problems.
 

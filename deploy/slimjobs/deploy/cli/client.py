@@ -29,9 +29,12 @@ TOKEN: Final = "SLIMJOBS_TOKEN"
 
 _BLOCK_BYTES: Final = 64 * 1024
 
+Row = Mapping[str, Any]
+"""A JSON object from the service."""
+
 
 class Response(NamedTuple):
-    """A successful answer. `body` is parsed JSON, whose shape only the caller knows."""
+    """A successful response. `body` is parsed JSON, whose shape only the caller knows."""
 
     status: int
     headers: Mapping[str, str]
@@ -50,23 +53,23 @@ class Unreachable(Ended):
 
 
 class Lost(Ended):
-    """A node took the request, and went away before it answered. `perhaps_done`: the request changes something."""
+    """The connection broke before the response was complete. `perhaps_done`: the request changes something."""
 
     def __init__(self, url: str, cause: Exception, perhaps_done: bool) -> None:
         known = "; the request may or may not have been carried out" if perhaps_done else ""
-        super().__init__(Exit.NO, f"no complete answer from {url} ({cause}){known}")
+        super().__init__(Exit.NO, f"no complete response from {url} ({cause}){known}")
 
 
 class Refused(Ended):
     """The service refused the request. Its problem document says why (RFC 9457)."""
 
-    def __init__(self, status: int, problem: Mapping[str, Any]) -> None:
+    def __init__(self, status: int, problem: Row, headers: http.client.HTTPMessage | None = None) -> None:
         lines = [f"{status} {problem.get('title', '')}: {problem.get('detail', '')}".strip()]
         lines += (f"  {each.get('pointer') or '/'}: {each.get('detail')}" for each in _further_errors(problem))
         if (place := str(problem.get("Location", ""))).startswith("/job/"):
             lines.append(f"  slimjobs show {place.removeprefix('/job/')}")
         super().__init__(Exit.USAGE if status == 400 else Exit.NO, *lines)
-        self.status = status
+        self.status, self.problem, self.headers = status, problem, headers or http.client.HTTPMessage()
 
 
 def _further_errors(problem: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
@@ -77,7 +80,7 @@ def _further_errors(problem: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
 
 
 class Foreign(Ended):
-    """Something else than slimjobs answers at the address."""
+    """The server at the address is not slimjobs."""
 
     def __init__(self, url: str, status: int) -> None:
         super().__init__(Exit.NO, f"the server at {url} is not slimjobs (it answered {status}); check --url")
@@ -85,11 +88,11 @@ class Foreign(Ended):
 
 
 AWAY: Final = frozenset({502, 503, 504})
-"""Statuses that mean that nobody can answer now, from the service or a proxy in front of it."""
+"""Statuses with which the service, or a proxy in front of it, says that it is temporarily unavailable."""
 
 
 class _Silence(Exception):
-    """An address gave no answer. `arrived`: the request may have got there."""
+    """An address gave no response. `arrived`: the request may have got there."""
 
     def __init__(self, url: str, cause: Exception, arrived: bool) -> None:
         super().__init__(url, cause)
@@ -126,12 +129,12 @@ class _Request(NamedTuple):
 
     @property
     def repeatable(self) -> bool:
-        """Whether repeating the request has no further effect and gives the same answer."""
+        """Whether repeating the request has no further effect and gives the same response."""
         return not self.changes or "Idempotency-Key" in self.headers
 
 
 class _Answer(NamedTuple):
-    """The head of an answer; its body is still to be read from the connection."""
+    """The head of a response; its body is still to be read from the connection."""
 
     node: _Node
     connection: http.client.HTTPConnection
@@ -141,7 +144,7 @@ class _Answer(NamedTuple):
 class Client:
     """A client for one URL, or for those of several nodes, separated by commas.
 
-    The next node is tried if one cannot be reached, if it answers that nothing was done (503), or if it went away
+    The next node is tried if one cannot be reached, if it answers that nothing was done (503), or if it fails
     during a request that may be repeated. The node that answered last is tried first.
     """
 
@@ -167,6 +170,21 @@ class Client:
             if answer.response.headers.get_content_type() != "application/json":
                 raise Foreign(answer.node.url, answer.response.status)
             return Response(answer.response.status, dict(answer.response.getheaders()), json.loads(read))
+
+    # A page is read whole before it is printed, so that a slow reader of stdout keeps no connection open.
+    def pages(self, path: str, on_headers: Callable[[http.client.HTTPMessage], None] | None = None) -> Iterator[Row]:
+        """The elements of a JSON array, and of all pages that its `Link` header leads to."""
+        while path:
+            page = self.request("GET", path)
+            headers = http.client.HTTPMessage()
+            for name, value in page.headers.items():
+                headers[name] = value
+            if on_headers is not None:
+                on_headers(headers)
+            link = headers.get("Link", "")
+            path = link[link.index("<") + 1 : link.index(">")] if 'rel="next"' in link else ""
+            yield from page.body
+            del page
 
     def stream(
         self,
@@ -203,7 +221,7 @@ class Client:
     def _with(self, headers: Mapping[str, str] | None) -> Mapping[str, str]:
         for name, value in (headers or {}).items():
             if not (value.isascii() and (value.isprintable() or not value)):
-                raise Ended(Exit.USAGE, f"an {name} is one line of ASCII, not '{value}'")
+                raise Ended(Exit.USAGE, f"an {name} must be one line of ASCII, not '{value}'")
         return {**self._credentials, **(headers or {})}
 
     @contextmanager
@@ -216,7 +234,7 @@ class Client:
                 raise Lost(answer.node.url, error, request.changes) from error
 
     def _first_answer(self, request: _Request) -> _Answer:
-        """The answer of the first node that gives one."""
+        """The response of the first node that responds."""
         nothing_done: Refused | None = None
         silences: list[_Silence] = []
         for node in tuple(self._nodes):
@@ -273,7 +291,7 @@ def _ask(node: _Node, request: _Request) -> _Answer:
 def _refusal(node: _Node, response: http.client.HTTPResponse) -> Refused | Foreign:
     if response.headers.get_content_type() != "application/problem+json":
         return Foreign(node.url, response.status)
-    return Refused(response.status, json.loads(response.read()))
+    return Refused(response.status, json.loads(response.read()), response.headers)
 
 
 def _node(url: str) -> _Node:
@@ -289,9 +307,9 @@ def _node(url: str) -> _Node:
 
 
 def pause_while_away(gone: Lost | Unreachable | Refused | Foreign) -> None:
-    """Report that the service is away and will be asked again, and wait a moment.
+    """Report that the service is unavailable, and wait before the next try.
 
-    Raises `gone` itself if it is an answer that does not mean "away".
+    Raises `gone` itself if its status is not temporary.
     """
     if isinstance(gone, Refused | Foreign) and gone.status not in AWAY:
         raise gone

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Final
 
 import click
 
 from slimjobs.core.machine.queries import MemberRole
-from slimjobs.deploy.cli.client import Client, quoted
+from slimjobs.deploy.cli.client import Client, Row, quoted
 from slimjobs.deploy.cli.options import settings_of, takes_url
 from slimjobs.deploy.cli.tables import print_table
 from slimjobs.deploy.exits import Ended, Exit
@@ -18,7 +18,7 @@ from slimjobs.deploy.streams import tell
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL
 
 CONTACT_MS: Final = 5000
-"""A member that was silent for longer is out of contact. Callers are kept waiting for as long at most."""
+"""A member that was silent for longer is out of contact. Requests wait for a leader for the same time."""
 
 COLUMNS: Final = (
     "NAME",
@@ -31,8 +31,6 @@ COLUMNS: Final = (
     "CHECKPOINT",
     "ADDRESS",
 )
-
-Row = Mapping[str, Any]
 
 
 @click.group()
@@ -118,7 +116,7 @@ def _wrong(view: Row) -> Iterator[str]:
         if row["Name"] in (view["Leader"], view["ToldBy"]) or _is_none(row, view):
             continue
         if not 0 <= row["LastContactMs"] <= CONTACT_MS:
-            yield f"{row['Name']} is out of contact; last heard: {_ago(row) or 'never'}"
+            yield f"{row['Name']} is out of contact; last contact: {_ago(row) or 'never'}"
 
 
 @cluster.command("transfer")
@@ -170,14 +168,14 @@ def remove_member(url: str, name: str, as_json: bool) -> None:
         click.echo(json.dumps({"Name": removed}))
     else:
         click.echo(
-            f"{removed} was removed from the cluster and has no vote any more. It can rejoin only with an empty data "
+            f"{removed} was removed from the cluster and no longer votes. It can rejoin only with an empty data "
             "directory"
         )
 
 
 @cluster.command("recover")
 @click.option("--yes", is_flag=True, help="Confirm that the other nodes are lost for good.")
-@click.option("--json", "as_json", is_flag=True, help="One JSON object on stdout.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option("--directory", metavar="SlimData__Directory", help="The data directory [./data].")
 @click.option(
     "--name",

@@ -16,9 +16,10 @@ import click
 from slimjobs.core.event_feed.filtering import ByReading, EventFilter
 from slimjobs.core.event_feed.places import OLDEST, Place, Wanted, parse_place
 from slimjobs.core.event_feed.rendering import in_words, text_of
-from slimjobs.deploy.cli.options import takes_directory
+from slimjobs.deploy.cli.options import FIRST_TIME, takes_directory
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.record import Record, UnreadableRecord, decode_record
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft import Entry, EntryKind, Index
@@ -30,9 +31,6 @@ from slimjobs.projections.fold import BrokenLog, apply
 from slimjobs.projections.snapshot import UnreadableSnapshot, restore, state_hash
 from slimjobs.projections.state import State
 from slimjobs.projections.without_runs import apply_without_runs
-
-FIRST_TIME: Final = 100_000_000_000
-"""Smaller numbers are log indices. As Unix ms, this is a moment in 1973."""
 
 UNUSABLE: Final = (StorageError, UnreadableRecord, UnreadableSnapshot, BrokenLog)
 
@@ -257,12 +255,13 @@ def _records(reader: LogReader, first: int | None = None) -> Iterator[tuple[Entr
     """The records from this index on, or all that there are. Raises `Overtaken` where one of them is gone."""
     following = first
     try:
-        for entry in reader.entries(None if first is None else Index(first)):
-            if following is not None and entry.index > following:
-                raise Overtaken
-            following = max(following or 0, entry.index + 1)
-            if entry.kind is EntryKind.RECORD:
-                yield entry, decode_record(entry.payload)
+        with progress("log entries") as report:
+            for entry in reader.entries(None if first is None else Index(first), report):
+                if following is not None and entry.index > following:
+                    raise Overtaken
+                following = max(following or 0, entry.index + 1)
+                if entry.kind is EntryKind.RECORD:
+                    yield entry, decode_record(entry.payload)
     except FileNotFoundError:
         raise Overtaken from None
     if first is not None and following == first and reader.start().first_index > first:

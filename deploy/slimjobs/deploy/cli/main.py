@@ -45,7 +45,9 @@ SECTIONS: Final = {
         LazyCommand("schedule", "cli.schedules:schedules", "List, add, change and audit schedules."),
     ],
     "History": [
-        LazyCommand("explain", "cli.replay:explain", "Show what happened to a run, and what it waited for."),
+        LazyCommand("history", "cli.history:history", "List past runs; with --failed, also why they failed."),
+        LazyCommand("changes", "cli.history:changes", "List who changed definitions, schedules and members."),
+        LazyCommand("explain", "cli.explain:explain", "Show what happened to a run, and what it waited for."),
         LazyCommand("events", "cli.events:print_events", "Print or follow the events of the service."),
         LazyCommand("replay", "cli.replay:replay", "Show runs and definitions as they were at an earlier time."),
         LazyCommand("log", "cli.log:log_group", "Print or verify the event log of a data directory."),

@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import os
+import re
+import time
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import click
+from click.core import ParameterSource
 
 from slimjobs.deploy.exits import Ended, Exit
 from slimjobs.deploy.streams import tell
@@ -18,6 +21,11 @@ if TYPE_CHECKING:
 
 MAX_MS: Final = 253_402_300_799_999
 """The end of the year 9999, in Unix ms."""
+
+FIRST_TIME: Final = 100_000_000_000
+"""A moment in 1973, in Unix ms. Smaller numbers are log indices."""
+
+_UNIT_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
 PEERS: Final = "slimdata__peers"
 
@@ -34,10 +42,10 @@ class FileName(click.Path):
 
 
 class TimeParameter(click.ParamType[int]):
-    """A time: ISO 8601 (UTC if it names no time zone), or Unix milliseconds."""
+    """A time: ISO 8601 (UTC if it names no time zone), Unix milliseconds, or a duration before now such as 12h."""
 
     name = "time"
-    least = 100_000_000_000
+    least = FIRST_TIME
     """A smaller number is probably Unix seconds, or a date such as 20260301."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
@@ -45,12 +53,16 @@ class TimeParameter(click.ParamType[int]):
             return value
         try:
             if value.isdecimal() and int(value) >= self.least:
-                return int(value)
+                return min(int(value), MAX_MS)
+            if re.fullmatch(r"([0-9]+[smhdw])+", value):
+                ago = sum(int(count) * _UNIT_SECONDS[unit] for count, unit in re.findall(r"([0-9]+)(.)", value))
+                return max(FIRST_TIME, int(time.time() * 1000) - ago * 1000)
             at = datetime.fromisoformat(value)
         except ValueError:
-            said = f"'{value}' is not a valid {self.name} such as 2026-03-01, 2026-03-01T12:00:00Z or 1772366400000"
-            self.fail(said, param, ctx)
-        return int((at if at.tzinfo is not None else at.replace(tzinfo=UTC)).timestamp() * 1000)
+            examples = "12h (ago), 2026-03-01, 2026-03-01T12:00:00Z or 1772366400000"
+            self.fail(f"'{value}' is not a valid {self.name} such as {examples}", param, ctx)
+        at_ms = int((at if at.tzinfo is not None else at.replace(tzinfo=UTC)).timestamp() * 1000)
+        return min(max(FIRST_TIME, at_ms), MAX_MS)
 
 
 def settings_of(flags: Mapping[str, str | None], *, is_node: bool = True) -> Settings:
@@ -73,7 +85,7 @@ def settings_of(flags: Mapping[str, str | None], *, is_node: bool = True) -> Set
 
 def takes_url(command: _F) -> _F:
     """Add the options that all clients have."""
-    command = click.option("--json", "as_json", is_flag=True, help="Print the service's answer as JSON.")(command)
+    command = click.option("--json", "as_json", is_flag=True, help="Print JSON.")(command)
     return takes_url_alone(command)
 
 
@@ -87,6 +99,7 @@ def takes_url_alone(command: _F) -> _F:
         envvar="SLIMJOBS_URL",
         show_envvar=True,
         default=f"{'https' if has_certificate else 'http'}://127.0.0.1:5000",
+        is_eager=True,  # --directory checks for it
         show_default=True,
         help="URL of the service. Several, separated by commas, are tried in turn.",
     )(command)
@@ -94,11 +107,35 @@ def takes_url_alone(command: _F) -> _F:
 
 def takes_directory(command: _F) -> _F:
     """Add the options of commands that read a data directory. The command gets the directory as a `Path`."""
-    command = click.option("--json", "as_json", is_flag=True, help="JSON on stdout.")(command)
+    command = click.option("--json", "as_json", is_flag=True, help="Print JSON.")(command)
     return click.option(
         "--directory", metavar="SlimData__Directory", callback=_directory, help="The data directory [./data]."
     )(command)
 
 
 def _directory(context: click.Context, _: click.Parameter, given: str | None) -> Path | None:
-    return None if context.resilient_parsing else settings_of({"directory": given}, is_node=False).directory
+    return None if context.resilient_parsing else data_directory(given)
+
+
+def data_directory(given: str | None) -> Path:
+    """The given directory, else the one that a node would use."""
+    return settings_of({"directory": given}, is_node=False).directory
+
+
+def takes_url_or_directory(command: _F) -> _F:
+    """Add the options of commands that read the history. `directory` is None unless it was given."""
+    command = click.option(
+        "--directory",
+        metavar="DIRECTORY",
+        callback=_directory_without_url,
+        help="Read this data directory instead of asking a service. Its node may be running.",
+    )(command)
+    return takes_url_alone(command)
+
+
+def _directory_without_url(context: click.Context, _: click.Parameter, given: str | None) -> Path | None:
+    if given is None or context.resilient_parsing:
+        return None
+    if context.get_parameter_source("url") is ParameterSource.COMMANDLINE:
+        raise click.UsageError("Give only one of --url and --directory.")
+    return data_directory(given)

@@ -1,37 +1,35 @@
-"""The client commands for runs: trigger, list, show, follow and delete."""
+"""`slimjobs run`, `list`, `show`, `logs` and `delete`."""
 
 from __future__ import annotations
 
 import json
 import shlex
 import sys
-import textwrap
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from datetime import UTC, datetime
-from typing import Any, Final
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Final
 
 import click
 
 from slimjobs.core.configuration.nearest import nearest
-from slimjobs.deploy.cli.client import AWAY, Client, Foreign, Lost, Refused, Unreachable, pause_while_away, quoted
+from slimjobs.deploy.cli.client import AWAY, Client, Foreign, Lost, Refused, Row, Unreachable, pause_while_away, quoted
+from slimjobs.deploy.cli.history_source import RemoteHistory, find_run, open_source
 from slimjobs.deploy.cli.json_stream import JsonReader, print_array, print_pieces
-from slimjobs.deploy.cli.options import takes_url, takes_url_alone
-from slimjobs.deploy.cli.tables import print_line, print_table
+from slimjobs.deploy.cli.options import takes_url, takes_url_or_directory
+from slimjobs.deploy.cli.tables import local_time, print_line, print_table, shortened
 from slimjobs.deploy.exits import Ended, Exit
 from slimjobs.deploy.streams import discard_output, printable, tell
 
 FINAL: Final = frozenset({"Succeeded", "Failed"})
 WAIT_SECONDS: Final = 20
-WHAT_CHARACTERS: Final = 500
-"""How much is shown of a run's image and command. `--json` shows all of it."""
 
 RUN_COLUMNS: Final = {
     "ID": 16,
     "STATUS": len("ImagePullBackOff"),
     "POSITION": 0,
-    "QUEUED": 19,
-    "STARTED": 19,
-    "FINISHED": 19,
+    "QUEUED": 24,
+    "STARTED": 24,
+    "FINISHED": 24,
     "ATTEMPTS": 0,
     "REASON": 0,
 }
@@ -39,8 +37,6 @@ RUN_COLUMNS: Final = {
 
 STATUS_DEPTH: Final = 4
 """How deep runs and schedules are nested in the status: its definitions, one of them, its list, an element."""
-
-Row = Mapping[str, Any]
 
 
 @click.command("run", context_settings={"ignore_unknown_options": True})
@@ -119,7 +115,15 @@ def _detail(client: Client, path: str) -> Row:
             detail: Row = client.request("GET", path).body
             return detail
         except (Lost, Unreachable, Refused, Foreign) as gone:
+            if (expired := _from_history(client, gone)) is not None and expired["Status"] in FINAL:
+                return expired
             pause_while_away(gone)
+
+
+def _from_history(client: Client, error: Ended) -> Row | None:
+    """The run that a 404 points to, if it has left the lists but is in the history."""
+    path = error.problem.get("History") if isinstance(error, Refused) else None
+    return None if path is None else RemoteHistory(client).run(path.rpartition("/")[2])
 
 
 def _where(detail: Row) -> str:
@@ -135,7 +139,7 @@ def _follow_output(client: Client, name: str, run_id: str) -> None:
     detail = _detail(client, path)
     while True:
         if detail["Attempts"] >= attempt:
-            _write_out(_whole_output(client, path, attempt))
+            write_output(_whole_output(client, path, attempt))
             attempt += 1
             detail = _detail(client, path)
         elif detail["Status"] in FINAL:
@@ -173,7 +177,7 @@ def _whole_output(client: Client, path: str, attempt: int) -> Iterator[bytes]:
             is_over = detail["Status"] in FINAL or detail["Attempts"] > attempt
 
 
-def _write_out(blocks: Iterable[bytes]) -> None:
+def write_output(blocks: Iterable[bytes]) -> None:
     for block in blocks:
         sys.stdout.buffer.write(block)
         sys.stdout.buffer.flush()
@@ -196,25 +200,16 @@ def list_command(name: str | None, status: str | None, url: str, as_json: bool) 
 def list_runs(url: str, name: str, status: str | None, as_json: bool) -> None:
     """List all runs of a job, page by page."""
     client = Client(url)
-    rows = _pages(client, f"/job/{quoted(name)}" + (f"?status={quoted(status)}" if status else ""))
+    rows = client.pages(f"/job/{quoted(name)}" + (f"?status={quoted(status)}" if status else ""))
     if as_json:
         print_array(rows)
     elif not print_runs(name, rows, "" if status is None else f" with the status {status}"):
         with client.read_json("/jobs/status") as reader:
             defined = {each["Name"] for each in _definitions(reader, [])}
         if name.lower() in defined:
-            tell(f"slimjobs: ended runs leave the list after a while; `slimjobs events --job {name}` still shows them")
+            tell(f"slimjobs: ended runs leave the list after a while; `slimjobs history {name}` still shows them")
         elif (meant := nearest(name, defined)) is not None:
             tell(f"slimjobs: '{name}' is not defined; did you mean '{meant}'?")
-
-
-# A page is read whole before it is printed, so that a slow reader of stdout keeps no connection open.
-def _pages(client: Client, path: str | None) -> Iterator[Row]:
-    while path is not None:
-        page = client.request("GET", path)
-        path = _next_page(page.headers)
-        yield from page.body
-        del page
 
 
 def print_runs(name: str, rows: Iterable[Row], which: str = "") -> bool:
@@ -222,25 +217,11 @@ def print_runs(name: str, rows: Iterable[Row], which: str = "") -> bool:
     return print_table([*RUN_COLUMNS], map(_columns, rows), f"no runs of '{name}'{which}", [*RUN_COLUMNS.values()])
 
 
-def _next_page(headers: Mapping[str, str]) -> str | None:
-    link = next((value for key, value in headers.items() if key.lower() == "link"), "")
-    return link[link.index("<") + 1 : link.index(">")] if 'rel="next"' in link else None
-
-
 def _columns(row: Row) -> tuple[str, ...]:
     position = str(row["PositionInQueue"]) if row["PositionInQueue"] > 0 else ""
     times = (row["InQueueTimestamp"], row["StartTimestamp"], row["FinishTimestamp"])
     attempts = str(row["Attempts"] or "")
     return (row["Id"], row["Status"], position, *map(local_time, times), attempts, row["Reason"])
-
-
-def local_time(at_ms: int) -> str:
-    """The local time, with the date unless it is today."""
-    if at_ms < 0:
-        return ""
-    at = datetime.fromtimestamp(at_ms / 1000, UTC).astimezone()
-    is_today = at.date() == datetime.now(UTC).astimezone().date()
-    return at.strftime("%H:%M:%S" if is_today else "%Y-%m-%d %H:%M:%S")
 
 
 def list_definitions(url: str, as_json: bool) -> None:
@@ -290,26 +271,55 @@ def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
 
 @click.command("show")
 @click.argument("run", metavar="NAME/ID")
-@takes_url
-def show_run(url: str, run: str, as_json: bool) -> None:
-    """Show one run: status, events, and why it is waiting."""
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@takes_url_or_directory
+def show_run(run: str, url: str, directory: Path | None, as_json: bool) -> None:
+    """Show one run: its status, its events, and why it is waiting.
+
+    Expired and deleted runs are read from the history.
+    """
+    if directory is not None:
+        with open_source(url, directory) as source:
+            print_run(find_run(source, *name_and_id(run)), as_json)
+        return
     name, run_id = _name_and_id(run)
-    print_run(Client(url).request("GET", f"/job/{name}/{run_id}").body, as_json)
+    client = Client(url)
+    try:
+        detail = client.request("GET", f"/job/{name}/{run_id}").body
+    except Refused as refused:
+        if (detail := _from_history(client, refused)) is None:
+            raise
+    print_run(detail, as_json)
 
 
 def print_run(detail: Row, as_json: bool) -> None:
-    """Print everything about a run."""
+    """Print a run, as the lists or the history have it."""
     if as_json:
         click.echo(json.dumps(detail))
         return
     print_line(f"{detail['Name']}  {_outcome(detail)}")
-    definition = detail["Definition"]
+    definition = detail["Definition"] or {**detail, "Command": ()}
     what = " ".join(filter(None, (definition["Image"], shlex.join((*definition["Command"], *definition["Args"])))))
-    print_line(f"  {textwrap.shorten(what, WHAT_CHARACTERS, placeholder=' ...')}")
-    for why in detail["Why"]:
+    print_line(f"  {shortened(what)}")
+    if actor := actor_text(detail):
+        print_line(f"  triggered by {actor}")
+    for why in detail["Why"] if "Why" in detail else (wait for wait in detail["Waits"] if wait["Until"] < 0):
         print_line(f"  waiting ({why['Kind']}): {why['Detail']} {' '.join(why['Ids'])}".rstrip())
     for event in detail["Events"]:
         print_line(f"  {local_time(event['At'])}  {event['Type']}  {event['Detail']}".rstrip())
+
+
+def actor_text(row: Row) -> str:
+    """The caller of a run or change in a few words; empty if unknown. `--json` has all its fields."""
+    actor = row.get("Caller")
+    if not actor:
+        return f"schedule {row['Schedule']}" if row.get("Schedule") else ""
+    if actor["Kind"] == "Schedule":
+        return f"schedule {actor.get('Schedule', '')}"
+    name = next((actor[key] for key in ("User", "Name", "Pod", "ServiceAccount") if key in actor), "")
+    node = f"on {actor['Node']}" if "Node" in actor else ""
+    where = f"{actor['Kind'].lower()} {actor.get('Address', node)}".strip()
+    return f"{name} ({where})" if name else where
 
 
 @click.command("logs")
@@ -317,19 +327,47 @@ def print_run(detail: Row, as_json: bool) -> None:
 @click.option("--follow", "-f", is_flag=True, help="Follow the output until the attempt ends.")
 @click.option("--tail", type=click.IntRange(min=0), help="Only the last lines.")
 @click.option("--attempt", type=click.IntRange(min=1), help="Number of the attempt [the latest].")
-@takes_url_alone
-def show_output(url: str, run: str, *, follow: bool, tail: int | None, attempt: int | None) -> None:
-    """Write the output of a run to stdout, byte for byte."""
+@takes_url_or_directory
+def show_output(
+    run: str, url: str, directory: Path | None, *, follow: bool, tail: int | None, attempt: int | None
+) -> None:
+    """Write the output of a run to stdout, byte for byte.
+
+    Once a run has expired, and with --directory, only the end of the output of its failed attempts is available.
+    """
+    if follow and directory is not None:
+        raise click.UsageError("--follow needs a running service, not --directory.")
+    refusal: Refused | None = None
+    if directory is None:
+        try:
+            write_output(_live_output(Client(url), run, follow=follow, tail=tail, attempt=attempt))
+            return
+        except Refused as refused:
+            if refused.status not in (404, 410, *AWAY):
+                raise
+            refusal = refused
+    try:
+        with open_source(url, directory) as source:
+            write_output(source.output(find_run(source, *name_and_id(run))["Id"], attempt, tail))
+    except Ended:
+        if refusal is None or "History" in refusal.problem:
+            raise
+        raise refusal from None
+    if source.truncated:
+        tell("slimjobs: only the end of this output was kept (KeepFailedOutputBytes)")
+
+
+def _live_output(client: Client, run: str, *, follow: bool, tail: int | None, attempt: int | None) -> Iterator[bytes]:
     name, run_id = _name_and_id(run)
-    client, path = Client(url), f"/job/{name}/{run_id}"
-    asked = {"follow": "true" if follow else None, "tail": tail, "attempt": attempt}
-    query = "&".join(f"{key}={value}" for key, value in asked.items() if value is not None)
+    path = f"/job/{name}/{run_id}"
+    given = {"follow": "true" if follow else None, "tail": tail, "attempt": attempt}
+    query = "&".join(f"{key}={value}" for key, value in given.items() if value is not None)
     if follow:
         detail = client.request("GET", path).body
         while detail["Attempts"] < (attempt or 1) and detail["Status"] not in FINAL:
             tell(f"{run} is {_where(detail)}")
             detail = client.request("GET", f"{path}?wait={WAIT_SECONDS}").body
-    _write_out(client.stream(f"{path}/logs?{query}"))
+    return client.stream(f"{path}/logs?{query}")
 
 
 @click.command("delete")

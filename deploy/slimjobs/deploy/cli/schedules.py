@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator, Sequence
-from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final
 
 import click
 
-from slimjobs.deploy.cli.client import Client, quoted
+from slimjobs.deploy.cli.client import Client, Row, quoted
 from slimjobs.deploy.cli.json_stream import JsonReader, print_array
 from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, takes_directory, takes_url
-from slimjobs.deploy.cli.runs import Row, name_and_id
-from slimjobs.deploy.cli.tables import print_table
+from slimjobs.deploy.cli.runs import name_and_id
+from slimjobs.deploy.cli.tables import local_time, print_table
 
 COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS")
 ACTIONS: Final = {
@@ -54,13 +53,9 @@ def _schedules_in_status(reader: JsonReader) -> Iterator[Row]:
 
 def _columns(row: Row) -> tuple[str, ...]:
     when = row["Schedule"] if row["TimeZone"] == "UTC" else f"{row['Schedule']} {row['TimeZone']}"
-    following = "paused" if row["Paused"] else _moment(row["NextExecutionTimestamp"])
-    last = _moment(row["LastExecutionTimestamp"])
+    following = "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
+    last = local_time(row["LastExecutionTimestamp"], dated=True)
     return f"{row['Name']}/{row['Id']}", when, following, last, row["Source"], " ".join(row["Args"] or ())
-
-
-def _moment(at_ms: int) -> str:
-    return "" if at_ms < 0 else datetime.fromtimestamp(at_ms / 1000, UTC).astimezone().strftime("%Y-%m-%d %H:%M:%S")
 
 
 # Unlike with `run`, unknown options are errors, not arguments of the job: nobody would be watching when it fires.

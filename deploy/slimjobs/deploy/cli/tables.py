@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Iterator, Sequence
+from datetime import UTC, datetime
 from itertools import chain, zip_longest
 from typing import Final
 
 import click
 
-from slimjobs.deploy.streams import printable, tell
+from slimjobs.deploy.streams import clear_progress, printable, tell
 
 MOST_COLUMNS: Final = 200
 """The width of tables, even in a narrower terminal: wrapped lines are better than truncated ids."""
@@ -26,7 +27,27 @@ _GAP: Final = "   "
 
 def print_line(line: str) -> None:
     """Print a line that may contain text from callers."""
-    click.echo(printable(line))
+    _echo(printable(line))
+
+
+def _echo(text: str) -> None:
+    if sys.stdout.isatty():
+        clear_progress()
+    click.echo(text)
+
+
+def local_time(at_ms: int, *, dated: bool = False) -> str:
+    """The local time with its zone; empty for -1. Today's date is left out unless `dated`."""
+    if at_ms < 0:
+        return ""
+    at = datetime.fromtimestamp(at_ms / 1000, UTC).astimezone()
+    is_today = at.date() == datetime.now(UTC).astimezone().date()
+    return at.strftime("%H:%M:%S %Z" if is_today and not dated else "%Y-%m-%d %H:%M:%S %Z")
+
+
+def shortened(text: str, characters: int = 500) -> str:
+    """The beginning of a long text. `--json` shows all of it."""
+    return text if len(text) <= characters else f"{text[: characters - 4]} ..."
 
 
 def print_table(
@@ -47,12 +68,12 @@ def print_table(
         needed = [max(pair) for pair in zip_longest(needed, reserved, fillvalue=0)]
     widths = _fitted(needed)
     rule = "─" if sys.stdout.encoding.lower().startswith("utf") else "-"
-    click.echo(f"\n{click.style(_row(header, widths), bold=True)}\n {rule * _total(widths)}")
+    _echo(f"\n{click.style(_row(header, widths), bold=True)}\n {rule * _total(widths)}")
     for row in chain(sample, remaining):
         if (wider := [max(pair) for pair in zip(needed, map(_width, row), strict=True)]) != needed:
             needed, widths = wider, _fitted(wider)
-        click.echo(_row(row, widths))
-    click.echo()
+        _echo(_row(row, widths))
+    _echo("")
     return True
 
 

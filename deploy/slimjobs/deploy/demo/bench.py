@@ -61,7 +61,7 @@ SETTINGS: Final = {"SlimFaas__MaxQueuedJobs": "100000000", "SlimFaas__MaxQueuedB
     show_default=True,
     help="Duration of each measurement: with 1 caller, then with 64.",
 )
-@click.option("--json", "as_json", is_flag=True, help="One JSON object on stdout.")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 def measure(directory: Path, seconds: int, as_json: bool) -> None:
     """Measure how fast this machine accepts triggers.
 
@@ -96,9 +96,9 @@ def _meaning(disk: Measured) -> str:
     if disk.p50_ms < NO_DISK_MS:
         return "This directory is not on a disk, since fdatasync takes no time: choose another with --directory."
     if disk.p50_ms > SLOW_DISK_MS:
-        return "The disk is the bottleneck: every answer waits for an fdatasync, which should take a few ms at most."
+        return "The disk is the bottleneck: every response waits for an fdatasync, which should take a few ms at most."
     count = len(os.sched_getaffinity(0))
-    return f"Every answer waits for an fdatasync; the rest is CPU time: the three nodes share {count} CPUs."
+    return f"Every response waits for an fdatasync; the rest is CPU time: the three nodes share {count} CPUs."
 
 
 async def _measure(directory: Path, seconds: int) -> tuple[Measured, Mapping[int, Measured]]:
@@ -116,7 +116,7 @@ async def _measure(directory: Path, seconds: int) -> tuple[Measured, Mapping[int
 def _folder_in(directory: Path) -> Iterator[Path]:
     """A folder of this directory, while the block runs. Those that killed benches have left there are removed first."""
     with ExitStack() as stack:
-        with _locked(directory):  # nobody finds a folder that is not locked yet
+        with _locked(directory):  # so that another bench cannot remove the new folder before it is locked
             for left in directory.glob(f"{PREFIX}*"):
                 with suppress(OSError), _locked(left, fcntl.LOCK_NB):
                     shutil.rmtree(left)

@@ -38,7 +38,7 @@ def witnessed(lines: Sequence[str]) -> Witnessed:
 def broken_promises(
     accepted: Collection[str], older: Collection[str], listed: Mapping[str, Rows], seen: Witnessed
 ) -> Iterator[str]:
-    """All promises that were broken, a line each.
+    """All checks that failed, a line each.
 
     `accepted` are the runs of this demonstration. `older` are runs that it took over from one that was killed; since
     their runner was killed too, they may have more than one attempt. `listed` is the final list of each node.

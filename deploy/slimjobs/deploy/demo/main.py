@@ -1,4 +1,4 @@
-"""The main program of `slimjobs demo`: prepares the directory, starts the processes and runs the show.
+"""The main program of `slimjobs demo`: prepares the directory, starts the processes and runs the scenario.
 
 It may be killed at any moment and started again: it continues with all runs that were accepted.
 """
@@ -77,7 +77,7 @@ async def _demonstrate(directory: Path, port: int, exit_when_done: bool) -> None
 
 
 async def _shown(show: Show, stop: trio.Event) -> list[str]:
-    """Run the show until it is over or stopped. Returns the promises that were broken."""
+    """Run the scenario until it is over or stopped. Returns the checks that failed."""
     broken: list[str] = []
     async with trio.open_nursery() as nursery:
         nursery.start_soon(_cancel_at, stop, nursery.cancel_scope)

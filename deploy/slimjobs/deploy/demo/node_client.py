@@ -21,7 +21,7 @@ Answered = TypeVar("Answered")
 
 
 async def ask(url: str, method: str, path: str, body: object = None) -> Response:
-    """The answer of the first node at these URLs that gives one. An idempotency key makes repetitions harmless."""
+    """The response of the first node at these URLs that responds. An idempotency key makes repetitions harmless."""
     headers = {} if method == "GET" else {"Idempotency-Key": uuid.uuid4().hex}
     return await _patiently(Client(url).request, method, path, body, headers)
 

@@ -1,4 +1,4 @@
-"""The acts of a demonstration: runs are accepted, their service wakes, the leader is killed and comes back."""
+"""The steps of the demo: runs are accepted, their dependency starts, the leader is killed and restarts."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ RUNS: Final = 8
 
 
 class Show:
-    """Runs the acts and prints them. Everything it says comes from the nodes' answers."""
+    """Runs the steps, and prints what the nodes report."""
 
     def __init__(self, place: Stage, children: Mapping[str, Child]) -> None:
         self._place = place
@@ -34,7 +34,7 @@ class Show:
         self._broken: list[str] = []
 
     async def run(self) -> list[str]:
-        """Run all acts. Returns the promises that were broken, a line each."""
+        """Run all steps. Returns the checks that failed, a line each."""
         click.echo("Starting three nodes and a runner ...")
         for name in NODES:
             await ask(self._place.url(name), "GET", "/ready")

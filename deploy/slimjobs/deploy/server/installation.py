@@ -1,4 +1,4 @@
-"""What a node in a pod can know about a lost log without the log: its installation, and whether it has a volume."""
+"""Guards a node in a pod against a lost log: names its installation, and warns if it has no volume."""
 
 from __future__ import annotations
 

@@ -68,7 +68,7 @@ def configure_messages(level: LogLevel, form: LogFormat) -> None:
         logger_factory=lambda *_: _Teller(),
         cache_logger_on_first_use=True,
     )
-    logging.getLogger().handlers = [_Passing()]  # libraries have something to say too, and from WARNING on
+    logging.getLogger().handlers = [_Passing()]  # libraries log from WARNING on
     ours = logging.getLogger("slimjobs")
     ours.handlers, ours.propagate = [_Passing()], False
     ours.setLevel(_LEVELS[level])

@@ -4,7 +4,7 @@ It listens at the address where the nodes expect it (SlimFaas__Runner) and keeps
 SlimData__Directory. The runner locks that directory, and so does its guard until the last job has ended. Stopping or
 killing the runner ends its jobs, like stopping a node that has its own runner. The next start takes up its objects.
 
-Whoever can connect can execute programs as this user. So it listens only on this machine. Prefer a Unix socket, which
+Any client can execute programs as this user. So it listens only on this machine. Prefer a Unix socket, which
 only this user can open, to a loopback port, which is open to everybody on the machine.
 """
 

@@ -99,10 +99,17 @@ class LogReader:
         following = [index + 1 for index in snapshot_indices(self._files) if index + 1 >= first_index > 1]
         return RetainedRange(first_index, Index(min(following, default=first_index)))
 
-    def entries(self, low: Index | None = None) -> Iterator[Entry]:
-        """Yields the readable entries from `low` (by default the oldest) on, then raises `Damage` if there is any."""
+    def entries(self, low: Index | None = None, progress: Callable[[int, int], None] | None = None) -> Iterator[Entry]:
+        """Yields the readable entries from `low` (by default the oldest) on, then raises `Damage` if there is any.
+
+        `progress` gets the number of entries read, and their total.
+        """
         scanned = self._scan()
-        yield from read_entries(self._files, self._identity.key, scanned.segments, low or self._first_index(scanned))
+        low = low or self._first_index(scanned)
+        for count, entry in enumerate(read_entries(self._files, self._identity.key, scanned.segments, low), 1):
+            if progress is not None:
+                progress(count, scanned.chain.next_index - low)
+            yield entry
         if scanned.damage is not None:
             raise scanned.damage
 

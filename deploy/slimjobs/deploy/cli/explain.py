@@ -1,0 +1,59 @@
+"""`slimjobs explain`: the events of one run, and what it waited for."""
+
+from __future__ import annotations
+
+import json
+from datetime import UTC, datetime
+from pathlib import Path
+
+import click
+from click.core import ParameterSource
+
+from slimjobs.core.event_feed.rendering import text_of
+from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.history_source import find_run, open_source
+from slimjobs.deploy.cli.options import data_directory, takes_url_or_directory
+from slimjobs.deploy.cli.runs import name_and_id
+from slimjobs.deploy.cli.tables import print_line
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.streams import tell
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.storage.identity import IDENTITY
+
+
+@click.command()
+@click.argument("named", metavar="NAME/ID")
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@takes_url_or_directory
+def explain(named: str, as_json: bool, url: str, directory: Path | None) -> None:
+    """Show what happened to a run, who triggered it, and what it waited for.
+
+    Also works for expired and deleted runs. Without --url and --directory, reads the data directory
+    (SlimData__Directory or ./data) if it has a log, and asks the service otherwise.
+    """
+    job, run_id = name_and_id(named, listed="history")
+    if parse_run_id(run_id) is None:
+        raise Ended(Exit.USAGE, f"'{run_id}' is not a run id; 'slimjobs history {job}' shows them")
+    if directory is None and click.get_current_context().get_parameter_source("url") is not ParameterSource.COMMANDLINE:
+        default = data_directory(None)
+        directory = default if (default / IDENTITY).exists() else None
+    with open_source(url, directory) as source:
+        run = find_run(source, job, run_id)
+    if run["Partial"]:
+        tell(f"slimjobs: incomplete: {named} was triggered before the history begins")
+    if as_json:
+        print_line(json.dumps({"Job": run["Job"], "Events": run["LogEvents"], "HeldBack": run["Waits"]}))
+        return
+    waits = list(run["Waits"])
+    for event in run["LogEvents"]:
+        while waits and waits[0]["Index"] < int(event["Index"].partition(".")[0]):
+            print_line(_wait_text(waits.pop(0)))
+        print_line(text_of({key: value for key, value in event.items() if key not in ("Job", "Id")}, as_json=False))
+    for wait in waits:
+        print_line(_wait_text(wait))
+
+
+def _wait_text(wait: Row) -> str:
+    since = datetime.fromtimestamp(wait["Since"] / 1000, UTC).isoformat(timespec="milliseconds")
+    waited = "waits" if wait["Until"] < 0 else f"waited {(wait['Until'] - wait['Since']) / 1000:.1f} s"
+    return f"  {since} {waited}: {' '.join((wait['Detail'], *wait['Ids']))}"

@@ -1,0 +1,303 @@
+"""`slimjobs history` and `changes`: past runs and changes, as text, JSON or CSV."""
+
+from __future__ import annotations
+
+import codecs
+import json
+import re
+import shlex
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
+from typing import Final, TypeVar
+
+import click
+
+from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.history_source import HistoryFilter, HistorySource, Listing, NoOutput, open_source
+from slimjobs.deploy.cli.json_stream import print_array
+from slimjobs.deploy.cli.options import TimeParameter, takes_url_or_directory
+from slimjobs.deploy.cli.runs import actor_text, write_output
+from slimjobs.deploy.cli.tables import local_time, print_line, print_table, shortened
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.streams import printable, progress, tell
+
+DEFAULT_ROWS: Final = 50
+"""The limit for text output without --since."""
+
+DEFAULT_TAIL_LINES: Final = 10
+MAX_TAIL_BYTES: Final = 64 * 1024
+STATUSES: Final = ("Queued", "Pending", "Running", "ImagePullBackOff", "Succeeded", "Failed", "Deleted")
+CHANGE_KINDS: Final = ("Definition", "Schedule", "Member", "Cluster")
+TIMES: Final = (
+    "A TIME is a duration before now (30m, 12h, 7d), an ISO 8601 time (2026-03-01, 2026-03-01T02:00+01:00; UTC without "
+    "an offset), or Unix ms. Exits with 1 if the period begins before the history does."
+)
+
+_F = TypeVar("_F", bound=Callable[..., None])
+
+
+def _listing_options(command: _F) -> _F:
+    options = [
+        click.option("--since", "--from", "since", type=TimeParameter(), help="Start of the period."),
+        click.option("--until", "--to", "until", type=TimeParameter(), help="End of the period, exclusive."),
+        click.option("--caller", help="Only by this user, pod, service account, address or kind of caller."),
+        click.option(
+            "--limit",
+            type=click.IntRange(min=1),
+            metavar="N",
+            help=f"Only the newest N [{DEFAULT_ROWS}; all with --since, --csv or --json].",
+        ),
+        click.option("--csv", "as_csv", is_flag=True, help="Print CSV."),
+        click.option("--json", "as_json", is_flag=True, help="Print a JSON array."),
+        takes_url_or_directory,
+    ]
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+@click.command(epilog=TIMES)
+@click.argument("job", required=False)
+@click.option("--failed", is_flag=True, help="Only failed runs, each with its reason and the end of its output.")
+@click.option(
+    "--tail",
+    type=click.IntRange(min=0),
+    metavar="N",
+    help=f"Lines of output with --failed [{DEFAULT_TAIL_LINES}]. With --json, adds the key Output.",
+)
+@click.option(
+    "--status",
+    "statuses",
+    multiple=True,
+    type=click.Choice(STATUSES, case_sensitive=False),
+    metavar="STATUS",
+    help=f"Only runs with this status: {', '.join(STATUSES)}. May be repeated.",
+)
+@click.option("--reason", help="Only runs with this reason, such as DeadlineExceeded.")
+@click.option("--schedule", metavar="[NAME/]ID", help="Only runs of this schedule.")
+@click.option("--search", "-q", help="Only runs with this text in their arguments.")
+@click.option("--active-at", type=TimeParameter(), help="Only runs that held a slot at this time.")
+@_listing_options
+def history(
+    *,
+    job: str | None,
+    failed: bool,
+    tail: int | None,
+    statuses: tuple[str, ...],
+    reason: str | None,
+    schedule: str | None,
+    search: str | None,
+    active_at: int | None,
+    since: int | None,
+    until: int | None,
+    caller: str | None,
+    limit: int | None,
+    as_csv: bool,
+    as_json: bool,
+    url: str,
+    directory: Path | None,
+) -> None:
+    """List the runs of JOB or of all jobs, last triggered first, including expired and deleted ones.
+
+    A run is in the period if it was queued or running at any time in it.
+
+    \b
+    What failed last night, and why:
+      slimjobs history --failed --since 12h
+    Who ran what between 02:00 and 03:00 UTC:
+      slimjobs history --since 2026-03-01T02:00 --until 2026-03-01T03:00 --csv
+    """
+    if failed and statuses:
+        raise click.UsageError("Give only one of --failed and --status.")
+    if tail is not None and (as_csv or not failed):
+        raise click.UsageError("--tail needs --failed, and does not work with --csv.")
+    schedule = schedule and schedule.rpartition("/")[2]
+    statuses = ("Failed",) if failed else statuses
+    where = HistoryFilter(job, since, until, caller, statuses, reason, schedule, search, active_at)
+
+    def print_runs(source: HistorySource, runs: Iterator[Row]) -> None:
+        if as_json:
+            print_array(runs if tail is None else (_with_output(source, run, tail) for run in runs))
+        elif failed:
+            lines = DEFAULT_TAIL_LINES if tail is None else tail
+            _print_blocks((_failure(source, run, lines) for run in runs), "no failed runs found")
+        else:
+            header = ("RUN", "STATUS", "QUEUED", "WAITED", "RAN", "REASON", "CALLER", "ARGS")
+            print_table(header, map(_run_columns, runs), "no runs found")
+
+    _print_listing(url, directory, "runs", where, limit, print_runs, as_csv=as_csv, as_json=as_json)
+
+
+@click.command(epilog=TIMES)
+@click.argument("job", required=False)
+@click.option("--kind", type=click.Choice(CHANGE_KINDS, case_sensitive=False), help="Only changes of this kind.")
+@_listing_options
+def changes(
+    *,
+    job: str | None,
+    kind: str | None,
+    since: int | None,
+    until: int | None,
+    caller: str | None,
+    limit: int | None,
+    as_csv: bool,
+    as_json: bool,
+    url: str,
+    directory: Path | None,
+) -> None:
+    """List who changed which definition, schedule or cluster member, newest first.
+
+    Shows the old and the new value of each field. With JOB, only that job's definition and schedules.
+    """
+
+    def print_changes(_: HistorySource, rows: Iterator[Row]) -> None:
+        if as_json:
+            print_array(rows)
+        else:
+            _print_blocks(map(_change, rows), "no changes found")
+
+    where = HistoryFilter(job, since, until, caller, kind=kind)
+    _print_listing(url, directory, "changes", where, limit, print_changes, as_csv=as_csv, as_json=as_json)
+
+
+def _print_listing(
+    url: str,
+    directory: Path | None,
+    listing: Listing,
+    where: HistoryFilter,
+    limit: int | None,
+    print_rows: Callable[[HistorySource, Iterator[Row]], None],
+    *,
+    as_csv: bool,
+    as_json: bool,
+) -> None:
+    """Print what the history has. Then raise `Ended` with 1 if it does not cover the period."""
+    since, until, active_at = where.since, where.until, where.active_at
+    if as_csv and as_json:
+        raise click.UsageError("Give only one of --csv and --json.")
+    if since is not None and until is not None and since >= until:
+        raise click.UsageError("--since must be earlier than --until.")
+    if "" in where:  # it usually comes from an unset shell variable
+        raise click.UsageError("A filter must not be empty.")
+    if any(isinstance(value, str) and re.search("[\ud800-\udfff]", value) for value in where):
+        raise click.UsageError("A filter is not valid UTF-8.")
+    capped = limit is None and since is None and not as_csv and not as_json
+    has_more = False
+
+    def counted(rows: Iterable[Row]) -> Iterator[Row]:
+        nonlocal has_more
+        for count, row in enumerate(rows, 1):
+            if has_more := capped and count > DEFAULT_ROWS:
+                return
+            if not (as_json and sys.stdout.isatty()):  # it would overwrite the unfinished line
+                report(count, None)
+            yield row
+
+    with open_source(url, directory) as source, progress("bytes" if as_csv else listing) as report:
+        if as_csv:
+            _print_csv(source.csv(listing, where, limit), report)
+        else:
+            print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
+    begins = f"the history begins at {local_time(source.begins_at, dated=True)}"
+    if source.partial:
+        begins += " (older entries are partial)"
+    if any(at is not None and at < source.begins_at for at in (since, active_at, until and until - 1)):
+        raise Ended(Exit.NO, f"incomplete: {begins}, so it does not cover the requested period")
+    if has_more:
+        tell(f"slimjobs: these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
+    elif source.begins_at and since is None and active_at is None:
+        tell(f"slimjobs: {begins}")
+
+
+def _print_csv(blocks: Iterable[bytes], report: Callable[[int, int | None], None]) -> None:
+    """Write CSV unchanged to a file or pipe, and with control characters escaped to a terminal."""
+    decoder, size = codecs.getincrementaldecoder("utf-8")("replace"), 0
+    for block in blocks:
+        if sys.stdout.isatty():
+            click.echo("\n".join(map(printable, decoder.decode(block).replace("\r", "").split("\n"))), nl=False)
+        else:
+            write_output([block])
+            report(size := size + len(block), None)
+
+
+def _print_blocks(blocks: Iterable[list[str]], nothing: str) -> None:
+    count = 0
+    for count, lines in enumerate(blocks, 1):
+        for line in lines if count == 1 else ("", *lines):
+            print_line(line)
+    if not count:
+        tell(nothing)
+
+
+def _run_columns(run: Row) -> tuple[str, ...]:
+    queued, started, ended = run["InQueueTimestamp"], run["StartTimestamp"], run["FinishTimestamp"]
+    return (
+        f"{run['Job']}/{run['Id']}",
+        run["Status"],
+        local_time(queued, dated=True),
+        _duration(queued, started if started >= 0 else ended),
+        _duration(started, ended),
+        run["Reason"] + (f" (exit {run['ExitCode']})" if run["ExitCode"] else ""),
+        actor_text(run),
+        shortened(shlex.join(run["Args"]), 60),
+    )
+
+
+def _duration(from_ms: int, to_ms: int) -> str:
+    if from_ms < 0 or to_ms < 0:
+        return ""
+    seconds = max(0, to_ms - from_ms) / 1000
+    if seconds < 60:
+        return f"{seconds:.1f}s"
+    minutes, rest = divmod(int(seconds), 60)
+    return f"{minutes}m{rest:02}s" if minutes < 60 else f"{minutes // 60}h{minutes % 60:02}m"
+
+
+def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
+    """A failed run with its reason, its caller and the end of its output."""
+    events = (source.run(run["Id"]) or {"Events": []})["Events"]
+    reason = next((event["Detail"] for event in events if event["Type"] == "RunFailed"), run["Reason"])
+    ran = _duration(run["StartTimestamp"], run["FinishTimestamp"])
+    ended = local_time(run["FinishTimestamp"], dated=True)
+    lines = [f"{run['Job']}/{run['Id']} failed at {ended}{ran and f', after {ran}'}"]
+    fields = {"reason": reason, "caller": actor_text(run), "image": run["Image"], "args": shlex.join(run["Args"])}
+    lines += (f"  {f'{name}:':7} {shortened(text)}" for name, text in fields.items() if text)
+    if tail and run["Attempts"]:
+        try:
+            text = _tail(source, run, tail).replace("\r\n", "\n").expandtabs()
+        except NoOutput as missing:
+            return [*lines, f"  output: not available. {missing}"]
+        lines += [f"  | {line}" for line in text.removesuffix("\n").split("\n")] if text else ["  output: empty"]
+    return lines
+
+
+def _with_output(source: HistorySource, run: Row, tail: int) -> Row:
+    try:
+        return {**run, "Output": _tail(source, run, tail)}
+    except NoOutput:
+        return {**run, "Output": None}
+
+
+def _tail(source: HistorySource, run: Row, lines: int) -> str:
+    output = b""
+    for block in source.output(run["Id"], None, lines):
+        output = (output + block)[-MAX_TAIL_BYTES:]
+    return output.decode(errors="replace")
+
+
+def _change(change: Row) -> list[str]:
+    name = f"{change['Job']}/{change['Name']}" if change["Kind"] == "Schedule" else change["Name"]
+    by = f" by {actor}" if (actor := actor_text(change)) else ""
+    subject = " ".join(filter(None, (change["Kind"].lower(), name)))
+    lines = [f"{local_time(change['At'], dated=True)}  {subject}: {change['Action']}{by}"]
+    for field in change["Fields"]:
+        before, after = (shortened(json.dumps(field[key], ensure_ascii=False)) for key in ("From", "To"))
+        if change["Action"] == "Removed":
+            values = before
+        elif field["From"] is None and change["Action"] != "Changed":
+            values = after
+        else:
+            values = f"{'(unknown)' if change['Partial'] else before} -> {after}"
+        lines.append(f"  {field['Field']}: {values}")
+    return lines

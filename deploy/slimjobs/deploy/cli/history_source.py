@@ -1,0 +1,159 @@
+"""The history as commands read it: from a running service, or from a data directory, in the same JSON shapes."""
+
+from __future__ import annotations
+
+import urllib.parse
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from http.client import HTTPMessage
+from pathlib import Path
+from typing import Final, Literal, NamedTuple, Protocol
+
+from slimjobs.deploy.cli.client import Client, Refused, Row, quoted
+from slimjobs.deploy.cli.tables import local_time
+from slimjobs.deploy.exits import Ended, Exit
+
+PAGE_ROWS: Final = 500
+
+Listing = Literal["runs", "changes"]
+
+
+class HistoryFilter(NamedTuple):
+    """The filters of `GET /runs` and `GET /changes`. Times are Unix ms."""
+
+    job: str | None = None
+    since: int | None = None
+    until: int | None = None
+    caller: str | None = None
+    statuses: tuple[str, ...] = ()
+    reason: str | None = None
+    schedule: str | None = None
+    text: str | None = None
+    active_at: int | None = None
+    kind: str | None = None
+
+    def parameters(self) -> dict[str, object]:
+        names = {"since": "from", "until": "to", "statuses": "status", "text": "q", "active_at": "activeAt"}
+        values = self._asdict() | {"statuses": ",".join(self.statuses) or None}
+        return {names.get(field, field): value for field, value in values.items()}
+
+
+class ServerTooOld(Ended):
+    def __init__(self, url: str) -> None:
+        advice = "upgrade it, or read its data directory with --directory"
+        super().__init__(Exit.NO, f"the server at {url} is too old to have a history; {advice}")
+
+
+class NoOutput(Ended):
+    """The output of a run is not available. The message says why."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(Exit.NO, reason)
+
+
+class HistorySource(Protocol):
+    """All methods raise `Ended`. The attributes describe what was read last."""
+
+    begins_at: int
+    """The history is complete from this time on; 0 if nothing is missing."""
+
+    partial: bool
+    """Its oldest rows may be missing or lack details."""
+
+    truncated: bool
+    """The output is only the end of a longer one."""
+
+    def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
+        """Runs or changes, newest first."""
+
+    def csv(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[bytes]:
+        """The same as CSV, with a header."""
+
+    def run(self, run_id: str) -> Row | None:
+        """A run as `GET /runs/{id}` shows it."""
+
+    def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
+        """The output of an attempt, by default of the last one. Raises `NoOutput`."""
+
+
+@contextmanager
+def open_source(url: str, directory: Path | None) -> Iterator[HistorySource]:
+    """The history in the directory if one is given, else that of the service."""
+    if directory is None:
+        yield RemoteHistory(Client(url))
+        return
+    from slimjobs.deploy.cli.offline_history import open_offline_history
+
+    with open_offline_history(directory) as source:
+        yield source
+
+
+def find_run(source: HistorySource, job: str, run_id: str) -> Row:
+    """The run of this job. Raises `Ended` with 1 if the history does not have it."""
+    run = source.run(run_id)
+    if run is not None and run["Job"] == job.lower():
+        return run
+    if run is not None:
+        raise Ended(Exit.NO, f"there is no run {job}/{run_id}; did you mean {run['Job']}/{run_id}?")
+    begins = f"; it begins at {local_time(source.begins_at, dated=True)}" if source.begins_at else ""
+    raise Ended(Exit.NO, f"the history has no run {job}/{run_id}{begins}")
+
+
+class RemoteHistory:
+    """The `HistorySource` of a running service."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self.begins_at, self.partial, self.truncated = 0, False, False
+
+    def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
+        path = _path(f"/{listing}", {**where.parameters(), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
+        with self._route():
+            for count, row in enumerate(self._client.pages(path, self._read_headers), 1):
+                yield row
+                if count == limit:
+                    return
+
+    def csv(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[bytes]:
+        path = _path(f"/{listing}", {**where.parameters(), "limit": limit})
+        with self._route():
+            yield from self._client.stream(path, {"Accept": "text/csv"}, on_headers=self._read_headers)
+
+    def run(self, run_id: str) -> Row | None:
+        try:
+            with self._route():
+                run: Row = self._client.request("GET", f"/runs/{quoted(run_id)}").body
+                return run
+        except Refused as refused:
+            if refused.status != 404:
+                raise
+            self._read_headers(refused.headers)
+            return None
+
+    def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
+        path = _path(f"/runs/{quoted(run_id)}/logs", {"attempt": attempt, "tail": tail})
+        try:
+            yield from self._client.stream(path, on_headers=self._read_headers)
+        except Refused as refused:
+            raise NoOutput(refused.problem.get("detail", str(refused))) from None
+
+    def _read_headers(self, headers: HTTPMessage) -> None:
+        # The next page may come from another node, or after retention has dropped more.
+        self.begins_at = max(self.begins_at, int(headers.get("X-SlimFaas-History-From", 0)))
+        self.partial |= headers.get("X-SlimFaas-History-Partial") == "true"
+        self.truncated = headers.get("X-SlimFaas-Truncated") == "true"
+
+    @contextmanager
+    def _route(self) -> Iterator[None]:
+        """Recognize a server without the route: the 404 for an unknown run has a problem type."""
+        try:
+            yield
+        except Refused as refused:
+            if refused.status == 404 and refused.problem.get("type") == "about:blank":
+                raise ServerTooOld(self._client.url) from None
+            raise
+
+
+def _path(route: str, query: Mapping[str, object]) -> str:
+    given = {name: value for name, value in query.items() if value is not None}
+    return f"{route}?{urllib.parse.urlencode(given, errors='surrogateescape')}"

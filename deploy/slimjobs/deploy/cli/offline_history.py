@@ -1,0 +1,130 @@
+"""The history of a data directory, rendered as the REST routes would render it for an internal caller."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import TypeVar
+
+from slimjobs.core.history.api import HistoryError, HistoryQueries
+from slimjobs.core.history.csv_export import change_csv, run_csv
+from slimjobs.core.history.offline import open_history
+from slimjobs.core.history.rendering import (
+    ChangeJson,
+    HistoryRunJson,
+    change_json,
+    history_detail_json,
+    history_run_json,
+    last_lines,
+    why_no_output,
+)
+from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.history_source import PAGE_ROWS, HistoryFilter, Listing, NoOutput
+from slimjobs.deploy.cli.log import UNUSABLE
+from slimjobs.deploy.cli.replay import parse_job_name, plain_json
+from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.streams import progress
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.eventlog.storage.errors import NewerFormat, NotALog
+from slimjobs.projections.history.views import (
+    ChangeFilter,
+    ChangeKind,
+    HistoryResult,
+    HistoryRunDetail,
+    HistoryStatus,
+    RunFilter,
+)
+
+_T = TypeVar("_T")
+
+
+@contextmanager
+def open_offline_history(directory: Path) -> Iterator[OfflineHistory]:
+    """Open the node's store, or build a temporary one from the log. Raises `Ended`."""
+    try:
+        with progress("log entries") as report, open_history(directory, report) as queries:
+            yield OfflineHistory(queries)
+    except (NotALog, NewerFormat, PermissionError) as error:
+        raise Ended(Exit.USAGE, str(error)) from None
+    except UNUSABLE as error:
+        raise Ended(Exit.DAMAGE, str(error)) from None
+    except HistoryError as error:
+        raise Ended(Exit.NO, str(error)) from None
+
+
+class OfflineHistory:
+    """The `HistorySource` of a data directory."""
+
+    def __init__(self, queries: HistoryQueries) -> None:
+        self._queries = queries
+        self.begins_at, self.partial, self.truncated = 0, False, False
+
+    def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
+        pages = self._runs(where, limit) if listing == "runs" else self._changes(where, limit)
+        for page in pages:
+            yield from plain_json(page)
+
+    def csv(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[bytes]:
+        if listing == "runs":
+            return (run_csv(page, header=not number) for number, page in enumerate(self._runs(where, limit)))
+        return (change_csv(page, header=not number) for number, page in enumerate(self._changes(where, limit)))
+
+    def run(self, run_id: str) -> Row | None:
+        detail = self._detail(run_id)
+        return None if detail is None else plain_json(history_detail_json(detail, internal=True))
+
+    def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
+        if (detail := self._detail(run_id)) is None:
+            raise NoOutput(f"The history no longer has the run {run_id}.")
+        kept = self._value(self._queries.output(detail.run.id, attempt))
+        if kept is None or kept.error:
+            raise NoOutput(why_no_output(detail, attempt, kept, internal=True))
+        self.truncated = kept.truncated
+        yield last_lines(kept.output, tail)
+
+    def _detail(self, run_id: str) -> HistoryRunDetail | None:
+        parsed = parse_run_id(run_id)
+        return None if parsed is None else self._value(self._queries.run(parsed))
+
+    def _runs(self, where: HistoryFilter, limit: int | None) -> Iterator[list[HistoryRunJson]]:
+        schedule = None if where.schedule is None else parse_run_id(where.schedule)
+        if schedule is None and where.schedule is not None:
+            raise Ended(Exit.USAGE, f"'{where.schedule}' is not a schedule id; 'slimjobs schedule list' shows them")
+        run_filter = RunFilter(
+            job=where.job and parse_job_name(where.job),
+            statuses=tuple(map(HistoryStatus, where.statuses)),
+            reason=where.reason,
+            from_ms=where.since,
+            to_ms=where.until,
+            active_at=where.active_at,
+            schedule=None if schedule is None else ScheduleId(schedule),
+            caller=where.caller,
+            text=where.text,
+        )
+        for page in self._pages(partial(self._queries.runs, run_filter), limit):
+            yield [history_run_json(run) for run in page]
+
+    def _changes(self, where: HistoryFilter, limit: int | None) -> Iterator[list[ChangeJson]]:
+        job, kind = where.job and parse_job_name(where.job), ChangeKind(where.kind) if where.kind else None
+        change_filter = ChangeFilter(job, kind, where.since, where.until, where.caller)
+        for page in self._pages(partial(self._queries.changes, change_filter), limit):
+            yield [change_json(change) for change in page]
+
+    def _pages(
+        self, read: Callable[[int, int | None], HistoryResult[list[_T]]], limit: int | None
+    ) -> Iterator[list[_T]]:
+        before, remaining = None, limit or sys.maxsize
+        while remaining > 0:
+            result = read(min(remaining, PAGE_ROWS), before)
+            yield self._value(result)
+            if (before := result.next) is None:
+                return
+            remaining -= len(result.value)
+
+    def _value(self, result: HistoryResult[_T]) -> _T:
+        self.begins_at, self.partial = max(self.begins_at, result.start.at), result.start.partial
+        return result.value

@@ -99,8 +99,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "address-that-nobody-vouches-for-is-believed",
         "http/callers.py",
-        "if not hops or proxy is None or not _within(proxy, self._proxies):",
-        "if not hops or proxy is None:",
+        "if not hops or not self._is_proxy(peer):",
+        "if not hops:",
         ("http/test_visibility.py::test_who_may_do_what",),
     ),
     Mutant(
@@ -196,5 +196,19 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "caller.internal and self._is_ours(_host(headers))",
         "caller.internal",
         ("http/test_callers.py::test_a_page_that_had_its_name_lead_here_is_external",),
+    ),
+    Mutant(
+        "external-callers-see-actors",
+        "core/event_feed/rendering.py",
+        "if internal and (actor :=",
+        "if (actor :=",
+        ("http/test_actors.py::test_external_callers_see_no_actors",),
+    ),
+    Mutant(
+        "user-header-is-believed-from-anybody",
+        "http/callers.py",
+        " in headers and self._is_proxy(peer):",
+        " in headers:",
+        ("http/test_actors.py::test_actor_has_pod_account_and_proxy_user",),
     ),
 )

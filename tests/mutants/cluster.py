@@ -18,8 +18,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "a-shared-record-keeps-its-first-decision-only",
         "core/machine/journal.py",
-        "tuple(chain(record.events, *(each.events for each in others)))",
-        "tuple(record.events)",
+        "record = _merged(decisions)",
+        "record = _merged(decisions[:1])",
         ("core/machine/test_machine.py::test_triggers_that_only_queue_share_a_record",),
     ),
     Mutant(

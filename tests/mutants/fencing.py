@@ -213,4 +213,11 @@ MUTANTS: Final[Sequence[Mutant]] = (
             "::test_a_job_that_is_gone_before_its_pod_was_heard_of_is_listed_anew",
         ),
     ),
+    Mutant(
+        "object-expires-before-its-output-is-kept",
+        "core/supervisor/supervisor.py",
+        " and self.output_reads.is_pending(run):",
+        " and False:",
+        ("core/machine/test_kept_output.py::test_object_stays_until_output_is_committed",),
+    ),
 )

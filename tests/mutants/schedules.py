@@ -65,8 +65,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "what-is-replaced-runs-on",
         "core/machine/scheduling.py",
-        "return not isinstance(decision, Decision) or self._journal.record(decision.events, cause, now.wall_ms)",
-        "return True",
+        "self._journal.record(decision.events, cause, now.wall_ms, actors)",
+        "True",
         ("core/machine/test_schedules.py::test_a_schedule_minds_its_earlier_run_as_it_is_told_to",),
     ),
     Mutant(

@@ -136,7 +136,9 @@ class Settings:
         "",
         "PEM certificate chain; the HTTP port then serves only HTTPS, with HTTP/2; reloaded when it changes",
     )
-    http_tls_key: Path | None = setting("SlimFaas__HttpTlsKey", kinds.optional(kinds.PATH), "", "PEM key of the HTTPS certificate")
+    http_tls_key: Path | None = setting(
+        "SlimFaas__HttpTlsKey", kinds.optional(kinds.PATH), "", "PEM key of the HTTPS certificate"
+    )
     http_keep_alive_seconds: int = setting(
         "SlimFaas__HttpKeepAliveSeconds",
         kinds.whole(1, 86_400, unit="seconds"),
@@ -259,7 +261,10 @@ class Settings:
         "output that the runner keeps per attempt: head and tail",
     )
     backoff_seconds: float = setting(
-        "SlimFaas__BackoffSeconds", kinds.number("seconds"), "10", "first retry delay of the runner; it doubles with each attempt"
+        "SlimFaas__BackoffSeconds",
+        kinds.number("seconds"),
+        "10",
+        "first retry delay of the runner; it doubles with each attempt",
     )
     grace_seconds: float = setting(
         "SlimFaas__GraceSeconds",

@@ -264,7 +264,7 @@ class Settings:
         "SlimFaas__BackoffSeconds",
         kinds.number("seconds"),
         "10",
-        "first retry delay of the runner; it doubles with each attempt",
+        "first retry delay of the runner; then doubles",
     )
     grace_seconds: float = setting(
         "SlimFaas__GraceSeconds",

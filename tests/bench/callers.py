@@ -15,6 +15,7 @@ import trio
 from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.decide.commands import Accepted, Requested, Trigger
 from slimjobs.core.decide.decision import Limits
+from slimjobs.core.history.live import LiveHistory
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.clock import Clock, SystemClock
 from slimjobs.core.node.configuring import proposal
@@ -33,7 +34,7 @@ CONFIGURATION = '{"Configurations": {"bench": {"Command": ["/bin/sleep", "3600"]
 
 
 @asynccontextmanager
-async def running_node(directory: Path, limits: Limits = LIMITS, clock: Clock | None = None) -> AsyncIterator[Node]:
+async def running_node(directory: Path, limits: Limits = LIMITS, clock: Clock | None = None, with_history: bool = False) -> AsyncIterator[Node]:
     """A node with the real disk and the real runner. Its only slot is taken, so that triggers queue."""
     configuration = read_configuration(CONFIGURATION).configuration
     assert configuration is not None
@@ -44,7 +45,11 @@ async def running_node(directory: Path, limits: Limits = LIMITS, clock: Clock | 
         trio.open_nursery() as nursery,
     ):
         node = Node(opened.machine, opened.start_disk, runner, clock or SystemClock())
+        log = opened.log_source(DirectoryOnDisk(directory))
         await nursery.start(node.run)
+        if with_history:
+            node.history = LiveHistory(node, opened.machine, log, StorageOptions().retention)
+            await nursery.start(node.history.run)
         await node.command(proposal(configuration))
         await trigger(node)
         yield node

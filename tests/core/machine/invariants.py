@@ -25,6 +25,7 @@ class Invariant(enum.Enum):
     SLEEP = "only services that say so are scaled, woken from zero alone, and never put to sleep while a run needs them"
     DECLARED = "what the configuration and annotated CronJobs declare is in force, and nothing else is"
     EVENTS = "who follows the events is told each that is committed, once and in order, whichever nodes tell them"
+    HISTORY = "the history store of every node equals the fold of the log, from where it says that it begins"
     GIVEN_UP = "only what waits for its image is given up"
     SPACE = "on small volumes, new work is accepted again once the queue has drained"
     ACTOR = "each trigger, deletion and fire names its own actor"

@@ -25,6 +25,7 @@ from slimjobs.eventlog.storage.errors import DiskFailed
 from tests.core.machine.chronicle import Chronicle, consensus_of
 from tests.core.machine.promises import Promises
 from tests.eventlog.storage.simulated_files import PowerLost, SimulatedFiles
+from tests.simulation.programs.histories import Histories
 from tests.simulation.programs.life import Life
 from tests.simulation.programs.roads import Roads
 from tests.simulation.programs.server import Objects, Server
@@ -78,6 +79,7 @@ class Cluster:
     """
 
     def __init__(self, seed: int, nursery: trio.Nursery) -> None:
+        self.histories = Histories(seed)
         self.random = Random(seed)
         self.tale = Tale()
         self.nursery = nursery

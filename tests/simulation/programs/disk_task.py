@@ -105,6 +105,7 @@ class DiskTask:
             await trio.sleep(random.uniform(*host.disk_seconds))
             await self._life.until_awake()
             self._work.serve(self._take(random.choice((1, 2, ALL_AT_ONCE))))
+            self._life.cluster.histories.follow(self._life)
 
     async def _wait(self) -> None:
         if self._waiting:

@@ -5,7 +5,7 @@ three disks, three voters, every run ended once, no object left over, every call
 stopped, and no task and no connection may be left.
 
 Read in this order: `life` (a process), `clockwork` (how trio is simulated, and what replaces what), `disk_task`,
-`roads`, `server`, `judged_machine`, `cluster`, `people`, `followers`, `harm`, and then this.
+`roads`, `server`, `judged_machine`, `cluster`, `people`, `followers`, `histories`, `harm`, and then this.
 """
 
 from __future__ import annotations
@@ -89,6 +89,7 @@ class _Teller:
                     await self._live(cluster, people)
                 finally:
                     self._simulated_seconds = cluster.tale.now
+                    cluster.histories.close()
         left = trio.lowlevel.current_statistics().tasks_living - tasks
         assert left == 0, f"{left} tasks are left"
         _judge_disks(cluster, self._settled)
@@ -159,6 +160,7 @@ def _troubles(cluster: Cluster, people: People, followers: Sequence[Follower]) -
 async def _judge(cluster: Cluster) -> None:
     for life in cluster.serving:
         cluster.chronicle.agrees_with(life.judged)
+        cluster.histories.judge(life)
     cluster.chronicle.log_checker.agrees_with(cluster.chronicle.state)
     for run_id, job in cluster.promises.acknowledged.items():
         if run_id not in cluster.promises.deletion_asked:

@@ -1,0 +1,159 @@
+"""The store equals a fold of the log after any crash, rebuild, retention, trimming or copy from a peer."""
+
+import random
+import shutil
+import tempfile
+from contextlib import closing, suppress
+from pathlib import Path
+from unittest.mock import patch
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from slimjobs.core.decide.decision import Limits
+from slimjobs.core.history import transfer
+from slimjobs.core.history.schema import wal_of
+from slimjobs.core.history.tables import Tables
+from slimjobs.core.history.trimming import trim_by_age, trim_by_size
+from slimjobs.projections.history import mapping
+from slimjobs.projections.history.views import HistoryStart, RunFilter
+from tests.core.decide.chronicle import CONFIGURATIONS, Chronicle
+from tests.core.history.logs import Follower, LoggedDirectory
+from tests.core.history.oracle import all_pages, assert_equals_fold
+from tests.seeds import seeds
+
+LIMITS = Limits(queued_jobs=12, finished_jobs=3)
+ROUNDS = st.lists(
+    st.tuples(st.lists(st.tuples(*[st.integers(0, 20)] * 3), max_size=15), st.integers(0, 20), st.integers(0, 20)),
+    max_size=15,
+)
+
+
+class Killed(Exception):
+    pass
+
+
+def advance(log, number):
+    log.store.advance(log.write(), 1 + 100 * number)
+
+
+def die_in_a_transaction(log, _):
+    with suppress(Killed), patch.object(Tables, "add_sums", side_effect=Killed):
+        log.store.advance(log.write())
+    log.store.close()
+
+
+def lose_power(log, number):
+    """Keep the file, and only the beginning of its write-ahead log."""
+    if log.store.writer is not None:
+        path = log.store.path
+        shutil.copy(path, path.with_name("kept"))
+        wal = wal_of(path).read_bytes() if wal_of(path).exists() else b""
+        log.store.close()
+        path.with_name("kept").rename(path)
+        wal_of(path).write_bytes(wal[: len(wal) * number // 20])
+
+
+def retain(log, number):
+    """Drop the log up to a snapshot, or up to some records before it as 0.1.0 does."""
+    if log.snapshots:
+        log.drop_before(log.snapshots[number % len(log.snapshots)] + 1 - number % 3 * 6)
+
+
+def trim(log, number):
+    if (writer := log.store.writer) is not None and number % 2:
+        trim_by_size(writer, 50 * number)
+    elif writer is not None:
+        trim_by_age(writer, log.chronicle.now - 1000 * number, log.first)
+
+
+def backfill(log, chunks=10_000):
+    """Copy from a peer that has the whole log."""
+    log.store.catch_up(log.write())
+    first, log.first = log.first, 1
+    with closing(Follower(log.directory / "peer.sqlite", log.source)) as peer:
+        peer.catch_up(log.write())
+        log.first = first
+        request = transfer.first_request(log.store.writer.progress)
+        while request is not None and (chunks := chunks - 1) >= 0:
+            with patch.object(transfer, "CHUNK_BYTES", 1000):
+                chunk = transfer.export_chunk(peer.writer.tables, peer.writer.progress, request)
+            request = transfer.import_chunk(log.store.writer, chunk)
+
+
+FAULTS = (
+    advance,
+    lambda log, _: log.snapshot(),
+    retain,
+    advance,
+    die_in_a_transaction,
+    lose_power,
+    lambda log, _: log.store.remove(),
+    trim,
+    lambda log, _: log.snapshot(),
+    lambda log, _: log.store.catch_up(log.write()),
+    backfill,
+)
+
+
+def play(rounds):
+    chronicle = Chronicle(LIMITS)
+    chronicle.configure(CONFIGURATIONS[0])
+    with (
+        tempfile.TemporaryDirectory() as place,
+        closing(LoggedDirectory(Path(place), chronicle)) as log,
+        patch.object(mapping, "SLICE_EVENTS", 5),
+    ):
+        for steps, fault, number in rounds:
+            chronicle.tell(steps)
+            FAULTS[fault % len(FAULTS)](log, number)
+            if log.store.writer is not None and log.store.writer.index > 0:
+                with log.store.reading() as reader:
+                    assert_equals_fold(reader, log.records)
+        with log.history() as reader:
+            assert_equals_fold(reader, log.records)
+        chronicle.drain()
+        with log.history() as reader:
+            assert_equals_fold(reader, log.records)
+        assert not log.store.writer.progress.loads
+
+
+@pytest.mark.slow
+@settings(max_examples=60, deadline=None)
+@given(ROUNDS)
+def test_store_equals_fold(rounds):
+    play(rounds)
+
+
+def random_steps(chance, count):
+    return [(chance.randrange(14), chance.randrange(21), chance.randrange(21)) for _ in range(count)]
+
+
+@pytest.mark.parametrize("seed", seeds(20, fast=3))
+def test_store_equals_fold_of_long_history(seed):
+    chance = random.Random(seed)
+    play([(random_steps(chance, 8), chance.randrange(len(FAULTS)), chance.randrange(21)) for _ in range(30)])
+
+
+@pytest.mark.parametrize("seed", seeds(10, fast=2))
+def test_backfill_gives_the_history_of_the_whole_log(tmp_path, seed):
+    chance, chronicle = random.Random(seed), Chronicle(LIMITS)
+    chronicle.configure(CONFIGURATIONS[0])
+    with closing(LoggedDirectory(tmp_path, chronicle)) as log:
+        chronicle.tell(random_steps(chance, 150))
+        first = log.snapshot() + 1
+        chronicle.tell(random_steps(chance, 30))
+        with log.history() as reader:
+            whole = [reader.run(row.id).value for row in all_pages(reader.runs, RunFilter())]
+        log.store.remove()
+        log.drop_before(first)
+        with log.history() as reader:
+            assert assert_equals_fold(reader, log.records).index == first
+        backfill(log, chunks=3)
+        backfill(log)
+        with log.history() as reader:
+            assert assert_equals_fold(reader, log.records) == HistoryStart()
+            copied = [reader.run(row.id).value for row in all_pages(reader.runs, RunFilter())]
+        assert [(each.run, each.events) for each in copied] == [(each.run, each.events) for each in whole]
+        assert transfer.first_request(log.store.writer.progress) is None

@@ -1,0 +1,108 @@
+"""The history store in a running node."""
+
+import os
+import threading
+from contextlib import asynccontextmanager
+
+import pytest
+import trio
+
+from slimjobs.core.history import live
+from slimjobs.core.history.api import HistoryTimeout, HistoryUnavailable
+from slimjobs.core.history.schema import STORE_NAME
+from slimjobs.core.history.writer import HistoryWriter
+from slimjobs.projections.history.views import RunFilter
+from tests.bench.callers import running_node, trigger
+from tests.core.history.test_offline import SPOILERS, damage_runs, remove
+
+pytestmark = pytest.mark.trio
+
+
+@asynccontextmanager
+async def serving(directory):
+    """A node with one run more than it had."""
+    with trio.fail_after(30):
+        async with running_node(directory, with_history=True) as node:
+            yield node
+
+
+async def count_runs(node):
+    return len((await node.history.read(lambda history: history.runs(RunFilter(), 1000), internal=True)).value)
+
+
+async def until(holds):
+    while not holds():
+        await trio.sleep(0.01)
+
+
+async def test_read_reflects_every_acknowledged_trigger(tmp_path):
+    async with serving(tmp_path) as node:
+        for count in range(2, 20):
+            await trigger(node)
+            assert await count_runs(node) == count
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("spoil", SPOILERS)
+async def test_unusable_store_is_rebuilt_at_the_start(tmp_path, spoil):
+    async with serving(tmp_path / "data") as node:
+        await count_runs(node)
+    spoil(tmp_path / "data" / STORE_NAME)
+    async with serving(tmp_path / "data") as node:
+        assert await count_runs(node) == 2
+        assert not node.problems()
+
+
+@pytest.mark.parametrize("spoil", [remove, damage_runs])
+async def test_store_that_breaks_in_use_is_rebuilt_within_the_query(tmp_path, spoil):
+    async with serving(tmp_path) as node:
+        await count_runs(node)
+        spoil(tmp_path / STORE_NAME)
+        if spoil is damage_runs:  # the write-ahead log has a newer version of that page
+            os.truncate(tmp_path / f"{STORE_NAME}-wal", 0)
+        assert await count_runs(node) == 1
+
+
+@pytest.mark.slow
+async def test_failing_store_is_a_problem_until_it_works_again(tmp_path):
+    (tmp_path / STORE_NAME).mkdir()
+    async with serving(tmp_path) as node:
+        await until(node.problems)
+        assert "history of this node cannot be written" in node.problems()[0]
+        with pytest.raises(HistoryUnavailable, match="cannot be written"):
+            await count_runs(node)
+        await trigger(node)
+        (tmp_path / STORE_NAME).rmdir()
+        await until(lambda: not node.problems())
+        assert await count_runs(node) == 2
+
+
+async def test_stalled_writer_delays_no_trigger_and_gives_no_incomplete_answer(tmp_path, monkeypatch):
+    released, advance = threading.Event(), HistoryWriter.advance
+    monkeypatch.setattr(HistoryWriter, "advance", lambda *arguments: released.wait(30) and advance(*arguments))
+    async with serving(tmp_path) as node:
+        await trigger(node)
+        with monkeypatch.context() as patched:
+            patched.setattr(live, "CATCH_UP_SECONDS", 0.05)
+            with pytest.raises(HistoryUnavailable, match=r"being rebuilt from the log: it has reached index 0 of \d"):
+                await count_runs(node)
+        released.set()
+        assert await count_runs(node) == 2
+
+
+async def test_slow_queries_are_cancelled_while_triggers_are_served(tmp_path, monkeypatch):
+    endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
+
+    async def ask(node):
+        with pytest.raises(HistoryTimeout, match="took too long"):
+            await node.history.read(lambda each: each.transact(lambda: each.tables.value(endless)), internal=True)
+
+    async with serving(tmp_path) as node:
+        await count_runs(node)
+        with monkeypatch.context() as patched:
+            patched.setattr(live, "QUERY_SECONDS", 0.3)
+            async with trio.open_nursery() as nursery:
+                for _ in range(live.READERS + 1):
+                    nursery.start_soon(ask, node)
+                await trigger(node)
+        assert await count_runs(node) == 2

@@ -1,0 +1,108 @@
+"""The history of a data directory without a node."""
+
+import shutil
+import sqlite3
+import tempfile
+from contextlib import closing
+
+import pytest
+
+from slimjobs.core.history.api import HistoryUnavailable
+from slimjobs.core.history.offline import open_history
+from slimjobs.core.history.schema import STORE_NAME
+from slimjobs.projections.history.views import RunFilter
+from tests.core.decide.chronicle import FIB, Chronicle
+from tests.core.history.logs import LoggedDirectory
+from tests.core.history.oracle import assert_equals_fold
+
+
+@pytest.fixture
+def log(tmp_path):
+    chronicle = Chronicle()
+    chronicle.configure({"fib": FIB})
+    with closing(LoggedDirectory(tmp_path / "data", chronicle)) as log:
+        chronicle.trigger(*["fib"] * 30)
+        chronicle.drain()
+        log.store.catch_up(log.write())
+        log.store.close()
+        yield log
+
+
+def contents(directory):
+    return {path.name: path.read_bytes() for path in directory.iterdir()}
+
+
+def entries_read(log):
+    """Check the offline history. Returns the number of entries that it took from the log."""
+    before, reports = contents(log.directory), [(0, 0)]
+    with open_history(log.directory, lambda *report: reports.append(report)) as history:
+        assert len(history.runs(RunFilter(), 100).value) == len(log.chronicle.runs)
+        assert_equals_fold(history, log.records)
+    assert contents(log.directory) == before
+    assert reports[-1][0] == reports[-1][1]
+    return reports[-1][0]
+
+
+def test_current_store_is_used_as_it_is(log):
+    assert entries_read(log) == 0
+
+
+def test_store_that_is_behind_is_continued_in_a_copy(log):
+    log.chronicle.enqueue("fib")
+    log.write()
+    assert entries_read(log) == 1
+
+
+def remove(path):
+    path.unlink()
+
+
+def overwrite(path):
+    path.write_bytes(b"no database" * 1000)
+
+
+def damage_runs(path):
+    with closing(sqlite3.connect(path)) as connection:
+        (page,) = connection.execute("SELECT rootpage FROM sqlite_master WHERE name = 'runs'").fetchone()
+    with path.open("r+b") as file:
+        file.seek((page - 1) * 4096)
+        file.write(b"\xff" * 4096)
+
+
+def change_schema(path):
+    with closing(sqlite3.connect(path)) as connection:
+        connection.execute("PRAGMA user_version = 99")
+
+
+def replace_by_foreign(path):
+    with closing(LoggedDirectory(path.parent.with_name("other"), Chronicle())) as other:
+        other.store.catch_up(other.write())
+    shutil.copy(other.store.path, path)
+
+
+SPOILERS = [remove, overwrite, damage_runs, change_schema, replace_by_foreign]
+
+
+@pytest.mark.parametrize("spoil", SPOILERS)
+def test_unusable_store_is_rebuilt_elsewhere(log, spoil):
+    spoil(log.directory / STORE_NAME)
+    assert entries_read(log) == log.write()
+
+
+def test_store_of_a_log_that_went_another_way_is_not_used(log):
+    log.chronicle.enqueue("fib")
+    log.store.catch_up(log.write())
+    log.store.close()
+    log.storage.append(log.write() - 1, [])
+    log.chronicle.log.pop()
+    log.chronicle.depend("db", ready=False)
+    log.write()
+    with open_history(log.directory) as history:
+        assert len(history.runs(RunFilter(), 100).value) == 30
+
+
+def test_missing_temporary_directory_is_explained(log, monkeypatch):
+    log.store.remove()
+    monkeypatch.setattr(tempfile, "tempdir", str(log.directory / "missing"))
+    with pytest.raises(HistoryUnavailable, match="TMPDIR"), open_history(log.directory):
+        pass

@@ -1,0 +1,309 @@
+"""Queries on a store that was written from a real log."""
+
+import itertools
+from contextlib import closing
+
+import msgspec
+import pytest
+
+from slimjobs.core.history import reader as reader_module
+from slimjobs.core.history.api import HistoryTimeout, HistoryTooLarge
+from slimjobs.core.history.live import public_jobs
+from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
+from slimjobs.eventlog.events.actors import Actor, ActorKind
+from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised, MemberDropped, MemberNamed
+from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, Source, Visibility
+from slimjobs.eventlog.events.record import Record, encode_record
+from slimjobs.eventlog.events.runs import OutputKept, run_id_text
+from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleFired, SchedulePaused, ScheduleRemoved
+from slimjobs.projections.fold import apply
+from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
+from slimjobs.projections.history.views import (
+    ChangeFilter,
+    ChangeKind,
+    HistoryAttempt,
+    HistoryOutput,
+    HistoryStatus,
+    Percentiles,
+    RunFilter,
+    StatsFilter,
+)
+from tests.core.decide.chronicle import FIB, Chronicle, Written
+from tests.core.history.logs import LoggedDirectory
+from tests.core.history.oracle import all_pages
+
+ALICE = Actor(ActorKind.INTERNAL, "10.0.0.1", "request-1", "api-0", user="Alice")
+SCHEDULE = b"schedule-1"
+ONE_SLOT = msgspec.structs.replace(FIB, number_parallel_job=1)
+PRIVATE = msgspec.structs.replace(FIB, visibility=Visibility.PRIVATE)
+
+
+@pytest.fixture
+def chronicle():
+    chronicle = Chronicle()
+    chronicle.append((LevelRaised(2),))
+    chronicle.configure({"fib": FIB})
+    return chronicle
+
+
+@pytest.fixture
+def log(tmp_path, chronicle):
+    with closing(LoggedDirectory(tmp_path, chronicle)) as log:
+        yield log
+
+
+def amend(chronicle, *events, actor=None):
+    """Add events or an actor to the last record."""
+    last = chronicle.log.pop()
+    record = Record(last.record.at, "internal", last.record.events + events, ((0, actor),) if actor else ())
+    chronicle.log.append(Written(last.index, encode_record(record), record))
+
+
+def reset_clock(chronicle, at):
+    record = Record(at, "internal", (ClockReset(chronicle.state.at, at),))
+    chronicle.log.append(Written(chronicle.state.index + 1, encode_record(record), record))
+    apply(chronicle.state, chronicle.state.index + 1, encode_record(record), record)
+    chronicle.now = at
+
+
+def finish(chronicle, run, phase=Phase.SUCCEEDED, seconds=1):
+    chronicle.wait(seconds)
+    chronicle.see(run, phase, ObservedAttempt(1, 10, 20, *((0,) if phase is Phase.SUCCEEDED else (3, "Error"))))
+    return run
+
+
+def found(history, **conditions):
+    return [row.id for row in all_pages(history.runs, RunFilter(**conditions), 1)]
+
+
+def test_filters_select_runs_newest_first(log, chronicle):
+    failed = chronicle.enqueue("fib", Overrides(args=("Straße",)))
+    amend(chronicle, actor=ALICE)
+    finish(chronicle, failed, Phase.FAILED)
+    fired = chronicle.enqueue("other")
+    amend(chronicle, ScheduleFired(SCHEDULE, 5, fired, 6))
+    finish(chronicle, fired)
+    deleted = chronicle.enqueue("fib")
+    chronicle.delete("fib", deleted)
+    chronicle.wait(100)
+    with log.history() as history:
+        assert found(history) == [deleted, fired, failed]
+        assert found(history, job="fib") == [deleted, failed]
+        assert found(history, statuses=(HistoryStatus.FAILED, HistoryStatus.DELETED)) == [deleted, failed]
+        assert found(history, statuses=(HistoryStatus.SUCCEEDED, HistoryStatus.DELETED)) == [deleted, fired]
+        assert found(history, reason=history.run(failed).value.run.reason) == [failed]
+        assert found(history, schedule=SCHEDULE) == [fired]
+        assert found(history, text="STRASSE") == [failed]
+        for name in ("alice", "10.0.0.1", "api-0", "Internal"):
+            assert found(history, caller=name) == [failed]
+        assert found(history, caller="10.0.0") == []
+        assert history.run(failed).value.run.actor == ALICE
+        assert {name: row.id for name, row in history.last_ended().value.items()} == {"fib": failed, "default": fired}
+
+
+def test_every_combination_of_filters_works_without_an_unbounded_sort(log, chronicle):
+    run = chronicle.enqueue("fib", Overrides(args=("x",)))
+    amend(chronicle, ScheduleFired(SCHEDULE, 5, run, 6), actor=ALICE)
+    began = chronicle.now
+    finish(chronicle, run, Phase.FAILED)
+    chronicle.wait(100)
+    with log.history() as history:
+        conditions = {"job": "fib", "statuses": (HistoryStatus.FAILED,), "schedule": SCHEDULE, "caller": "alice"}
+        conditions |= {"reason": history.run(run).value.run.reason, "text": "x", "active_at": began}
+        statements = set()
+        history.tables.connection.set_trace_callback(statements.add)
+        for count in range(len(conditions) + 1):
+            for chosen in map(dict, itertools.combinations(conditions.items(), count)):
+                assert found(history, **chosen) == [run], chosen
+        for step in (60_000, HOUR_MS):
+            assert history.stats(StatsFilter(0, 1 << 50, step)).value
+        history.tables.connection.set_trace_callback(None)
+        for statement in (each for each in statements if each.startswith("SELECT")):
+            plan = history.tables.connection.execute(f"EXPLAIN QUERY PLAN {statement}").fetchall()
+            assert "LIMIT" in statement or not any("TEMP B-TREE" in step[3] for step in plan), statement
+    with log.history(public=public_jobs(chronicle.state)) as history:
+        for name, value in conditions.items():
+            assert found(history, **{name: value, "caller": "alice"}) == []
+
+
+@pytest.mark.parametrize("text", ["%", "_", "\\", "'; DROP TABLE runs; --", '"', "?"])
+def test_text_is_literal(log, chronicle, text):
+    chronicle.enqueue("fib", Overrides(args=("plain",)))
+    special = chronicle.enqueue("fib", Overrides(args=("a", f"b{text}c")))
+    with log.history() as history:
+        assert found(history, text=text) == [special]
+
+
+def test_values_that_sqlite_cannot_take_match_nothing(log, chronicle):
+    run = chronicle.enqueue("fib", Overrides(args=("x",)))
+    with log.history() as history:
+        for name in ("text", "caller", "job", "reason"):
+            assert found(history, **{name: "\ud800"}) == found(history, **{name: "\0"}) == []
+        assert found(history, from_ms=-(10**30), to_ms=10**30) == [run]
+        assert history.runs(RunFilter(), 10**30, -(10**30)).value == []
+        assert history.output(run, 10**30).value is None
+        assert history.stats(StatsFilter(-(10**30), 10**30, 10**30)).value == []
+
+
+def test_time_range_overlaps_the_life_of_a_run(log, chronicle):
+    began = chronicle.now
+    long = chronicle.enqueue("fib")
+    chronicle.wait(3600)
+    short = finish(chronicle, chronicle.enqueue("fib"))
+    finish(chronicle, long, seconds=7200)
+    running = chronicle.enqueue("other")
+    queued = chronicle.enqueue("other")
+    with log.history() as history:
+        assert found(history, to_ms=began + HOUR_MS) == [long]
+        assert found(history, from_ms=began + HOUR_MS, to_ms=began + 2 * HOUR_MS) == [short, long]
+        assert found(history, from_ms=began + 2 * HOUR_MS) == [queued, running, long]
+        assert found(history, active_at=began + HOUR_MS + 999) == [short, long]
+        assert found(history, active_at=began + HOUR_MS + 1000) == [long]
+        assert found(history, active_at=chronicle.now) == [running]
+
+
+def test_clock_reset_keeps_the_order_and_no_duration_is_negative(log, chronicle):
+    chronicle.configure({"fib": ONE_SLOT})
+    now = chronicle.now
+    chronicle.wait(365 * 86_400)
+    ahead = finish(chronicle, chronicle.enqueue("fib"))
+    across, waiting = chronicle.enqueue("fib"), chronicle.enqueue("fib")
+    reset_clock(chronicle, now)
+    finish(chronicle, across)
+    with log.history() as history:
+        assert found(history) == [waiting, across, ahead]
+        assert found(history, from_ms=now, to_ms=now + HOUR_MS) == [waiting, across]
+        detail = history.run(waiting).value
+        assert [type(each.event).__name__ for each in detail.events] == ["RunEnqueued", "ClockReset", "RunAdmitted"]
+        assert [(wait.since, wait.until) for wait in detail.waits] == [(now, now + 1000)]
+        assert history.stats(StatsFilter(now, now + 2000, HOUR_MS)).value[0].ran.max == 0
+
+
+def test_page_of_large_rows_is_short_and_says_that_more_follow(log, chronicle):
+    runs = [chronicle.enqueue("fib", Overrides(args=("x" * 200_000,))) for _ in range(5)]
+    with log.history() as history:
+        assert len(history.runs(RunFilter(), 100).value) == 3
+        assert [row.id for row in all_pages(history.runs, RunFilter(), 100)] == runs[::-1]
+
+
+def test_waits_name_the_dependency_the_queue_and_the_holder(log, chronicle):
+    chronicle.configure({"fib": ONE_SLOT})
+    began = chronicle.now
+    holder, second, third = (chronicle.enqueue("fib") for _ in range(3))
+    dependent = chronicle.enqueue("fib", Overrides(depends_on=("db",)))
+    chronicle.wait(1)
+    chronicle.depend("db", ready=False)
+    finish(chronicle, holder)
+    finish(chronicle, second)
+    chronicle.wait(1)
+    chronicle.depend("db", ready=True)
+    with log.history() as history:
+
+        def waits(run):
+            return [(each.detail, each.ids, each.since - began, each.until - began) for each in history.run(run).value.waits]
+
+        held = "1 of 1 slots of 'fib' are held.", (run_id_text(holder),)
+        assert waits(holder) == []
+        assert waits(second) == [(*held, 0, 2000)]
+        assert waits(third) == [("1 run is ahead in the queue.", (), 0, 3000), (*held, 0, 3000)]
+        assert waits(dependent) == [
+            ("'db' does not exist.", (), 0, 1000),
+            ("'db' is not ready: 0 of 1 replicas", (), 1000, 4000),
+            ("All slots of 'fib' are held.", (run_id_text(third),), 4000, -1 - began),
+        ]
+
+
+def test_first_readable_output_is_kept_even_after_expiry(log, chronicle):
+    run = finish(chronicle, chronicle.enqueue("fib"), Phase.FAILED)
+    chronicle.wait(100)
+    chronicle.append((OutputKept(run, "fib", 1, b"", error="no answer"),))
+    with log.history() as history:
+        assert history.output(run).value == HistoryOutput(1, b"", error="no answer")
+    chronicle.append((OutputKept(run, "fib", 1, b"\xffboom", True), OutputKept(run, "fib", 1, b"again")))
+    with log.history() as history:
+        assert history.output(run).value == history.output(run, 1).value == HistoryOutput(1, b"\xffboom", True)
+        assert history.output(run, 2).value is None
+        assert history.run(run).value.attempts == (HistoryAttempt(1, 10, 20, 3, "Error", has_output=True),)
+
+
+@pytest.mark.parametrize("step", [50 * 60_000, 2 * HOUR_MS, DAY_MS])
+def test_stats_have_percentiles_for_any_step(log, chronicle, step):
+    chronicle.now = start = -(-chronicle.now // (5 * DAY_MS)) * 5 * DAY_MS
+    for number in range(1, 51):
+        finish(chronicle, chronicle.enqueue("fib"), Phase.FAILED if number % 10 == 0 else Phase.SUCCEEDED, number)
+    with log.history() as history:
+        (stats,) = history.stats(StatsFilter(start + 5, start + 6, step, "fib")).value
+        assert (stats.from_ms, stats.to_ms, stats.succeeded, stats.failed) == (start, start + step, 45, 5)
+        assert (stats.waited, stats.ran) == (Percentiles(0, 0, 0, 0), Percentiles(25_000, 45_000, 50_000, 50_000))
+        assert history.stats(StatsFilter(start, start + 6, step, "other")).value == []
+
+
+def test_stats_with_too_many_rows_are_refused(log, chronicle, monkeypatch):
+    monkeypatch.setattr(reader_module, "MAX_STATS_ROWS", 2)
+    for _ in range(3):
+        finish(chronicle, chronicle.enqueue("fib"))
+    with log.history() as history, pytest.raises(HistoryTooLarge, match="longer step"):
+        history.stats(StatsFilter(0, chronicle.now + 1, 1000))
+
+
+def test_cancelled_query_is_interrupted_inside_sqlite(log, chronicle, monkeypatch):
+    monkeypatch.setattr(reader_module, "_CHECK_STEPS", 100)
+    chronicle.trigger(*["fib"] * 100)
+    with log.history(is_cancelled=lambda: True) as history, pytest.raises(HistoryTimeout, match="took too long"):
+        history.runs(RunFilter(text="nothing"), 10)
+
+
+def test_changes_are_listed_field_by_field(log, chronicle):
+    variables = EnvironmentVariable("MODE", "fast"), EnvironmentVariable("SAME", "1")
+    chronicle.configure({"fib": msgspec.structs.replace(FIB, environments=variables)})
+    changed = msgspec.structs.replace(
+        FIB, environments=(EnvironmentVariable("MODE", "slow"), variables[1]), resources=Resources(limits={"cpu": "1"})
+    )
+    chronicle.wait(1)
+    chronicle.configure({"fib": changed})
+    amend(chronicle, actor=ALICE)
+    chronicle.append((ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("0 * * * *", "UTC"), chronicle.now + 1),))
+    chronicle.append((SchedulePaused(SCHEDULE, "fib"), ScheduleRemoved(SCHEDULE, "fib")))
+    chronicle.append((MemberNamed("b", 7), MemberDropped("b")))
+    with log.history() as history:
+
+        def changes(**conditions):
+            found = all_pages(history.changes, ChangeFilter(**conditions), 2)
+            return [(each.action, {f.field: (f.before, f.after) for f in each.fields}) for each in found]
+
+        fields = {"Environments.MODE.value": ("fast", "slow"), "Resources.Limits.cpu": (None, "1")}
+        assert changes(caller="alice") == [("Changed", fields)]
+        assert changes(kind=ChangeKind.DEFINITION, from_ms=chronicle.now) == [("Changed", fields)]
+        removed, paused, added = changes(kind=ChangeKind.SCHEDULE, job="fib")
+        assert (removed[1]["Expression"], added[1]["Expression"]) == (("0 * * * *", None), (None, "0 * * * *"))
+        assert paused == ("Paused", {"Paused": (False, True)})
+        assert changes(kind=ChangeKind.MEMBER) == [("Removed", {"Node": (7, None)}), ("Added", {"Node": (None, 7)})]
+    with log.history(public=public_jobs(chronicle.state)) as history:
+        shown = all_pages(history.changes, ChangeFilter())
+        assert {each.kind for each in shown} == {ChangeKind.DEFINITION, ChangeKind.SCHEDULE}
+        assert not any(text in repr(shown) for text in ("slow", "fast", "Alice"))
+
+
+def test_external_callers_see_no_private_run_actor_or_template_argument(log, chronicle):
+    templated = msgspec.structs.replace(FIB, args=("token",), pod_template=b"{}")
+    chronicle.configure({"fib": templated, "secret": PRIVATE, "former": PRIVATE, "later": FIB})
+    public = chronicle.enqueue("fib")
+    amend(chronicle, actor=ALICE)
+    hidden = [chronicle.enqueue(job) for job in ("secret", "former", "later")]
+    for run in (public, *hidden):
+        finish(chronicle, run, Phase.FAILED)
+        chronicle.append((OutputKept(run, "", 1, b"boom"),))
+    chronicle.wait(100)
+    chronicle.configure({"fib": templated, "secret": PRIVATE, "later": PRIVATE})
+    with log.history() as history:
+        assert found(history, text="token") == [public]
+    with log.history(public=public_jobs(chronicle.state)) as history:
+        assert found(history) == [public]
+        assert found(history, text="token") == []
+        assert [(history.run(run).value, history.output(run).value) for run in hidden] == [(None, None)] * 3
+        assert history.run(public).value.run.args == ()
+        assert "Alice" not in repr(history.run(public))
+        assert list(history.last_ended().value) == ["fib"]
+        for step in (1000, HOUR_MS):
+            assert [each.job for each in history.stats(StatsFilter(0, chronicle.now, step)).value] == ["fib"]
+        assert {each.job for each in all_pages(history.changes, ChangeFilter())} == {"fib", "default"}

@@ -1,0 +1,82 @@
+"""The limits of a node's store."""
+
+import time
+from contextlib import closing, contextmanager
+
+import pytest
+
+from slimjobs.core.history.reader import HistoryReader
+from slimjobs.core.history.schema import STORE_NAME, open_for_reading, store_bytes
+from slimjobs.core.history.trimming import MIN_STORE_BYTES, BoundedWriter, size_limit
+from slimjobs.core.history.writer import LogSource
+from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.storage.files import Volume
+from slimjobs.eventlog.storage.pages import PageReader
+from slimjobs.eventlog.storage.retention import Retention
+from slimjobs.eventlog.storage.store import Storage
+from slimjobs.projections.history.statistics import DAY_MS
+from slimjobs.projections.history.views import RunFilter
+from tests.core.history.logs import UnsyncedDirectory
+from tests.core.history.month import write_month
+from tests.core.history.oracle import all_pages, assert_equals_fold
+
+MIB = 1 << 20
+
+
+class SmallVolume(UnsyncedDirectory):
+    """A volume with `spare` bytes beside the log."""
+
+    spare = 1 << 40
+
+    def volume(self):
+        return Volume(10 * MIB, max(0, self.spare - store_bytes(self._directory / STORE_NAME)))
+
+
+@contextmanager
+def month_of(directory, runs, retention):
+    write_month(directory, runs)
+    files = SmallVolume(directory)
+    with closing(Storage.open(files, "0" * 32)) as storage:
+        log = LogSource(files, storage.incarnation, storage.pages(), storage.last_index)
+        with closing(BoundedWriter(directory / STORE_NAME, log, retention)) as writer:
+            yield writer, log, [(entry.index, decode_record(entry.payload)) for entry in storage.entries(2)]
+
+
+def settle(writer, log, directory, now_ms=None):
+    """Returns the greatest size of the store on the way."""
+    peak = 0
+    while writer.step(log.last_index, now_ms or time.time_ns() // 1_000_000):
+        peak = max(peak, store_bytes(directory / STORE_NAME))
+    return peak
+
+
+@pytest.mark.slow
+def test_store_keeps_the_newest_runs_within_its_share_and_yields_to_a_full_volume(tmp_path):
+    with month_of(tmp_path, 4000, Retention()) as (writer, log, records):
+        log.files.spare = 4 * MIB
+        limit = size_limit(log.files, store_bytes(tmp_path / STORE_NAME), Retention().bytes)
+        assert settle(writer, log, tmp_path) <= 1.25 * limit
+        assert limit / 2 < store_bytes(tmp_path / STORE_NAME) <= limit < 2 * MIB
+        with closing(open_for_reading(tmp_path / STORE_NAME)) as connection:
+            start = assert_equals_fold(HistoryReader(connection), records)
+            assert 1 < start.index < log.last_index - 2000
+            assert not start.partial
+        log.files.spare = MIB
+        settle(writer, log, tmp_path)
+        assert store_bytes(tmp_path / STORE_NAME) <= MIN_STORE_BYTES
+        with closing(open_for_reading(tmp_path / STORE_NAME)) as connection:
+            assert assert_equals_fold(HistoryReader(connection), records).index > start.index
+
+
+def test_old_runs_are_dropped_once_the_log_has_dropped_them(tmp_path, monkeypatch):
+    now = time.time_ns() // 1_000_000
+    with month_of(tmp_path, 290, Retention(days=10)) as (writer, log, records):
+        settle(writer, log, tmp_path, now)
+        assert writer.progress.start.index == 1
+        later = PageReader(log.files, bytes.fromhex(log.incarnation), log.last_index - 100)
+        monkeypatch.setattr(log.pages, "read", later.read)
+        settle(writer, log, tmp_path, now + 60_000)
+        with closing(open_for_reading(tmp_path / STORE_NAME)) as connection:
+            reader = HistoryReader(connection)
+            assert now - 10.2 * DAY_MS < assert_equals_fold(reader, records).at <= now - 10 * DAY_MS + 60_000
+            assert len(all_pages(reader.runs, RunFilter())) == 99

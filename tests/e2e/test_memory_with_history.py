@@ -1,0 +1,50 @@
+"""A node rebuilds its history and exports all of it within the memory of its pod."""
+
+import csv
+import io
+import json
+import urllib.error
+import urllib.request
+
+from tests.core.history.month import JOBS, NODE, write_month
+from tests.deploy.nodes import SLIMJOBS, Node, configuration, until
+from tests.e2e.cgroups import POD_MIB, memory_group
+
+RUNS = 100_000
+
+
+def is_rebuilt(node):
+    try:
+        with urllib.request.urlopen(f"{node.url}/runs?limit=1", timeout=30):
+            return True
+    except urllib.error.HTTPError as refusal:
+        with refusal:
+            assert (refusal.code, "being rebuilt" in json.load(refusal)["detail"]) == (503, True)  # noqa: PT017
+        return False
+
+
+def test_rebuild_and_csv_export_fit_the_pod(tmp_path, record_property):
+    write_month(tmp_path, RUNS)
+    settings = {
+        "SlimData__Directory": str(tmp_path),
+        "SlimFaas__NodeName": NODE,
+        "SlimFaas__JobsConfiguration": configuration({JOBS[0]: {"Command": ["/bin/true"]}}),
+        "MALLOC_ARENA_MAX": "2",
+    }
+    with memory_group(POD_MIB) as pod:
+        node = Node(settings, program=(*pod.launcher, *SLIMJOBS))
+        try:
+            node.ready()
+            record_property("MiB at the start", at_start := pod.take_peak_mib())
+            during_rebuild = node.trigger(JOBS[0])
+            until(lambda: is_rebuilt(node), "the history is rebuilt", 300)
+            record_property("MiB in the rebuild", pod.take_peak_mib())
+            request = urllib.request.Request(f"{node.url}/runs", headers={"Accept": "text/csv"})
+            with urllib.request.urlopen(request, timeout=60) as answer:
+                ids = [row["Id"] for row in csv.DictReader(io.TextIOWrapper(answer, "utf-8-sig", newline=""))]
+            record_property("MiB in the export", in_export := pod.take_peak_mib())
+            assert (pod.oom_kills, node.process.poll()) == (0, None)
+        finally:
+            node.kill()
+    assert (ids[0], len(ids), len(set(ids))) == (during_rebuild, RUNS + 1, RUNS + 1)
+    assert in_export - at_start < 12, "an export takes constant memory"

@@ -27,7 +27,7 @@ def test_rebuild_and_csv_export_fit_the_pod(tmp_path, record_property):
     write_month(tmp_path, RUNS)
     settings = {
         "SlimData__Directory": str(tmp_path),
-        "SlimFaas__NodeName": NODE,
+        "SlimData__Name": NODE,
         "SlimFaas__JobsConfiguration": configuration({JOBS[0]: {"Command": ["/bin/true"]}}),
         "MALLOC_ARENA_MAX": "2",
     }

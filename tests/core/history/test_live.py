@@ -15,7 +15,6 @@ from slimjobs.projections.history.views import RunFilter
 from tests.bench.callers import running_node, trigger
 from tests.core.history.test_offline import SPOILERS, damage_runs, remove
 
-pytestmark = pytest.mark.trio
 
 
 @asynccontextmanager

@@ -10,6 +10,9 @@ import pytest
 from slimjobs.core.history.api import HistoryUnavailable
 from slimjobs.core.history.offline import open_history
 from slimjobs.core.history.schema import STORE_NAME
+from slimjobs.eventlog.events.cluster import Checkpoint
+from slimjobs.eventlog.events.record import Record, encode_record
+from slimjobs.eventlog.raft import Entry, EntryKind
 from slimjobs.projections.history.views import RunFilter
 from tests.core.decide.chronicle import FIB, Chronicle
 from tests.core.history.logs import LoggedDirectory
@@ -93,10 +96,8 @@ def test_store_of_a_log_that_went_another_way_is_not_used(log):
     log.chronicle.enqueue("fib")
     log.store.catch_up(log.write())
     log.store.close()
-    log.storage.append(log.write() - 1, [])
-    log.chronicle.log.pop()
-    log.chronicle.depend("db", ready=False)
-    log.write()
+    last, other = log.write(), encode_record(Record(log.chronicle.now, "checkpoint", (Checkpoint(),)))
+    log.storage.append(last - 1, [Entry(last, 1, EntryKind.RECORD, other)])
     with open_history(log.directory) as history:
         assert len(history.runs(RunFilter(), 100).value) == 30
 

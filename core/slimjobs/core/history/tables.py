@@ -242,7 +242,7 @@ def _statement(head: str, rows: int, columns: int, tail: str) -> str:
 @lru_cache(maxsize=64)
 def _caller(*names: str) -> tuple[int, tuple[tuple[str, int], ...]]:
     """The number of the caller with these names, and its rows of `callers`."""
-    number = int.from_bytes(hashlib.blake2b(_encode(names), digest_size=8).digest(), signed=True)
+    number = int.from_bytes(hashlib.blake2b(_encode(names), digest_size=6).digest(), signed=True)
     return number, tuple((name.casefold(), number) for name in names if name)
 
 

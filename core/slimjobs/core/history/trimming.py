@@ -37,6 +37,9 @@ MIN_WAL_BYTES, MAX_WAL_BYTES = 192 * 1024, 8 * 1024 * 1024
 ROWS_PER_ROUND: Final = 500
 AGE_CHECK_MS: Final = 10_000
 
+INDEX_BYTES: Final = 250
+"""Roughly what a run takes in columns and indexes."""
+
 
 def size_limit(files: Files, own_bytes: int, retention_bytes: int) -> int:
     """The bytes that the store may take now, with its write-ahead log. It takes `own_bytes`."""
@@ -79,11 +82,13 @@ class BoundedWriter(HistoryWriter):
 
     def make_space(self) -> bool:
         """Take one step towards the size limit. Returns whether one was needed and possible."""
-        self._limit = size_limit(self._log.files, store_bytes(self._path), self._retention.bytes)
+        own_bytes = store_bytes(self._path)
+        self._limit = size_limit(self._log.files, own_bytes, self._retention.bytes)
         tables, file_limit = self.tables, self._limit - min(self._limit // 4, 4 * MAX_WAL_BYTES)
         pages = tables.number("PRAGMA page_count")
-        # A checkpoint syncs twice, so they get rarer as the file grows.
-        if self._wal_bytes() > min(max(MIN_WAL_BYTES, pages * PAGE_BYTES // 8), MAX_WAL_BYTES, self._limit // 8):
+        # A checkpoint syncs twice, so they get rarer as the file grows. Only a checkpoint shortens the file.
+        max_wal_bytes = min(max(MIN_WAL_BYTES, pages * PAGE_BYTES // 8), MAX_WAL_BYTES, self._limit // 8)
+        if self._wal_bytes() > max_wal_bytes or own_bytes > self._limit:
             tables.value("PRAGMA wal_checkpoint(TRUNCATE)")
         excess = pages - file_limit // PAGE_BYTES
         if excess <= 0 or self._wal_bytes() > self._limit // 2:
@@ -124,7 +129,7 @@ def trim_by_size(writer: HistoryWriter, excess_bytes: int) -> bool:
     Runs that have left the lists go first, then changes, and only then the other runs.
     """
     tables = writer.tables
-    sizes = f"SELECT seq, ended_at, {RUN_BYTES} AS size FROM runs"
+    sizes = f"SELECT seq, ended_at, {RUN_BYTES} + {INDEX_BYTES} AS size FROM runs"
     expired = f"{sizes} INDEXED BY runs_by_end WHERE ended_at >= 0 AND NOT listed ORDER BY ended_at LIMIT ?"
     found = tables.tuples(tuple[int, int, int], "ended_at, seq, size", expired, (ROWS_PER_ROUND,))
     changes = [] if found else _oldest(tables, "changes") or _oldest(tables, "dependencies")

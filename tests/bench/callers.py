@@ -34,7 +34,9 @@ CONFIGURATION = '{"Configurations": {"bench": {"Command": ["/bin/sleep", "3600"]
 
 
 @asynccontextmanager
-async def running_node(directory: Path, limits: Limits = LIMITS, clock: Clock | None = None, with_history: bool = False) -> AsyncIterator[Node]:
+async def running_node(
+    directory: Path, limits: Limits = LIMITS, clock: Clock | None = None, with_history: bool = False
+) -> AsyncIterator[Node]:
     """A node with the real disk and the real runner. Its only slot is taken, so that triggers queue."""
     configuration = read_configuration(CONFIGURATION).configuration
     assert configuration is not None

@@ -68,7 +68,9 @@ def assert_equals_fold(reader, records):
             assert run in ids, f"{run_id_text(run)} is missing from a history that begins at {start}: {known}"
     assert start.index > 1 or (start.at, start.partial) == (0, False)
     shown = [(each.index, each.name) for each in all_pages(reader.changes, ChangeFilter(kind=ChangeKind.DEFINITION))]
-    assert [each for each in shown[::-1] if each[0] >= start.index] == [each for each in changes if each[0] >= start.index]
+    assert [each for each in shown[::-1] if each[0] >= start.index] == [
+        each for each in changes if each[0] >= start.index
+    ]
     for step in (60_000, HOUR_MS, DAY_MS):
         counted = Counter((row.ended_at // step * step, row.job, row.status) for row in stored if row.ended_at >= 0)
         summed = Counter()

@@ -16,7 +16,6 @@ from tests.bench.callers import running_node, trigger
 from tests.core.history.test_offline import SPOILERS, damage_runs, remove
 
 
-
 @asynccontextmanager
 async def serving(directory):
     """A node with one run more than it had."""

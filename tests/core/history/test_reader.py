@@ -200,7 +200,9 @@ def test_waits_name_the_dependency_the_queue_and_the_holder(log, chronicle):
     with log.history() as history:
 
         def waits(run):
-            return [(each.detail, each.ids, each.since - began, each.until - began) for each in history.run(run).value.waits]
+            return [
+                (each.detail, each.ids, each.since - began, each.until - began) for each in history.run(run).value.waits
+            ]
 
         held = "1 of 1 slots of 'fib' are held.", (run_id_text(holder),)
         assert waits(holder) == []

@@ -37,7 +37,9 @@ class Histories:
         store, chronicle = self._store_of(life), life.cluster.chronicle
         chronicle.checked.look(Invariant.HISTORY)
         store.catch_up(life.node.settled)
-        records = [(each.index, decode_record(each.payload)) for each in chronicle.entries if each.kind is EntryKind.RECORD]
+        records = [
+            (each.index, decode_record(each.payload)) for each in chronicle.entries if each.kind is EntryKind.RECORD
+        ]
         with store.reading() as reader:
             assert_equals_fold(reader, records)
 

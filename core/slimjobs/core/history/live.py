@@ -29,7 +29,7 @@ from slimjobs.core.history.api import (
     HistoryUnavailable,
 )
 from slimjobs.core.history.reader import TOO_SLOW, HistoryReader, PublicJobs
-from slimjobs.core.history.schema import STORE_NAME, is_damage, open_for_reading, remove_store
+from slimjobs.core.history.schema import STORE_NAME, is_damage, is_full, open_for_reading, remove_store
 from slimjobs.core.history.trimming import BoundedWriter
 from slimjobs.core.history.writer import LogSource, StoreOutdated
 from slimjobs.core.machine.machine import Machine
@@ -234,7 +234,6 @@ class LiveHistory:
         """Close the store, and remove it unless the error may pass. Returns the least index to rebuild from."""
         self._index, self._is_rebuilding = -1, True
         self._generation += 1
-        is_full = getattr(error, "sqlite_errorcode", None) == sqlite3.SQLITE_FULL
         is_unusable = isinstance(error, StoreOutdated | LookupError) or is_damage(error)
         if is_unusable and not is_repeated:
             _log.warning("rebuilding the history from the log", reason=str(error))
@@ -245,7 +244,7 @@ class LiveHistory:
         try:
             for each in borrowers:
                 await self._reading.acquire_on_behalf_of(each)
-            await self._in_writer(partial(self._close, remove=is_unusable or is_full))
+            await self._in_writer(partial(self._close, remove=is_unusable or is_full(error)))
         finally:
             for each in borrowers:
                 with suppress(RuntimeError):

@@ -60,7 +60,9 @@ CREATE TABLE dependencies (seq INTEGER PRIMARY KEY, at, name, body);
 CREATE INDEX dependencies_by_name ON dependencies (name);
 """
 
-_DAMAGE_CODES: Final = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB})
+_DAMAGE_CODES: Final = frozenset(
+    {sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_IOERR_READ, sqlite3.SQLITE_IOERR_SHORT_READ}
+)
 _DAMAGE_TEXTS: Final = ("no such table", "no such column", "no such index", "unsupported file format", "JSON cannot")
 
 
@@ -107,8 +109,14 @@ def _connect(path: Path, option: str) -> sqlite3.Connection:
 def is_damage(error: BaseException) -> bool:
     """Whether an error shows that the file's contents are unusable, as opposed to a failing or full disk."""
     if isinstance(error, sqlite3.Error):
-        return getattr(error, "sqlite_errorcode", 0) & 0xFF in _DAMAGE_CODES or str(error).startswith(_DAMAGE_TEXTS)
+        code = getattr(error, "sqlite_errorcode", 0)  # an extended code, whose low byte is the primary one
+        return code in _DAMAGE_CODES or code & 0xFF in _DAMAGE_CODES or str(error).startswith(_DAMAGE_TEXTS)
     return isinstance(error, msgspec.DecodeError | UnicodeDecodeError)
+
+
+def is_full(error: BaseException) -> bool:
+    """Whether a write found no space. SQLite reports an exhausted quota as a failed write."""
+    return getattr(error, "sqlite_errorcode", 0) in (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR_WRITE)
 
 
 def wal_of(path: Path) -> Path:

@@ -24,6 +24,7 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.definitions import Overrides, Visibility
 from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
@@ -89,6 +90,7 @@ _CLUSTER_ACTIONS: Final[Mapping[type, str]] = {
     LevelRaised: "LevelRaised",
     ClockReset: "ClockReset",
     LeaderTransferRequested: "LeaderTransferred",
+    HistoryDropped: "HistoryDropped",
 }
 _CHANGES: Final = frozenset(
     {DefinitionDeclared, DefinitionRemoved, MemberNamed, MemberDropped, *_CLUSTER_ACTIONS}
@@ -365,6 +367,8 @@ def _subject_of(event: Event) -> tuple[ChangeKind, str, str]:
             return ChangeKind.SCHEDULE, schedule_id_text(event.schedule), event.job
         case MemberNamed() | MemberDropped():
             return ChangeKind.MEMBER, event.name, ""
+        case HistoryDropped():
+            return ChangeKind.CLUSTER, event.name, ""
         case _:
             return ChangeKind.CLUSTER, event.cluster if isinstance(event, ClusterFounded) else "", ""
 

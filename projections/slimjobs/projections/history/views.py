@@ -222,8 +222,8 @@ class HistoryChange(msgspec.Struct, frozen=True):
     """A change. `name` is that of the definition or member, or the id of the schedule or cluster.
 
     `action` is Added, Changed, Removed, Paused or Resumed; for the cluster Founded, Restored, LevelRaised,
-    ClockReset or LeaderTransferred. `partial`: the previous value is unknown. External callers get no `actor` and no
-    `cause`, and fields as they see them in events.
+    ClockReset, LeaderTransferred or HistoryDropped. `partial`: the previous value is unknown. External callers get no
+    `actor` and no `cause`, and fields as they see them in events.
     """
 
     index: int

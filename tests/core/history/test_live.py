@@ -28,9 +28,9 @@ async def count_runs(node):
     return len((await node.history.read(lambda history: history.runs(RunFilter(), 1000), internal=True)).value)
 
 
-async def until(holds):
+async def until(node, holds):
     while not holds():
-        await trio.sleep(0.01)
+        await node.next_turn()
 
 
 async def test_read_reflects_every_acknowledged_trigger(tmp_path):
@@ -65,13 +65,13 @@ async def test_store_that_breaks_in_use_is_rebuilt_within_the_query(tmp_path, sp
 async def test_failing_store_is_a_problem_until_it_works_again(tmp_path):
     (tmp_path / STORE_NAME).mkdir()
     async with serving(tmp_path) as node:
-        await until(node.problems)
+        await until(node, node.problems)
         assert "history of this node cannot be written" in node.problems()[0]
         with pytest.raises(HistoryUnavailable, match="cannot be written"):
             await count_runs(node)
         await trigger(node)
         (tmp_path / STORE_NAME).rmdir()
-        await until(lambda: not node.problems())
+        await until(node, lambda: not node.problems())
         assert await count_runs(node) == 2
 
 

@@ -35,7 +35,7 @@ class Killed(Exception):
 
 
 def advance(log, number):
-    log.store.advance(log.write(), 1 + 100 * number)
+    log.store.advance(log.write(), 1 + 5 * number**2)
 
 
 def die_in_a_transaction(log, _):
@@ -108,7 +108,11 @@ def play(rounds):
         for steps, fault, number in rounds:
             chronicle.tell(steps)
             FAULTS[fault % len(FAULTS)](log, number)
-            if log.store.writer is not None and log.store.writer.index > 0:
+            if (
+                log.store.writer is not None
+                and log.store.writer.index > 0
+                and not log.store.writer.progress.events_ahead
+            ):
                 with log.store.reading() as reader:
                     assert_equals_fold(reader, log.records)
         with log.history() as reader:

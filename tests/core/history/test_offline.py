@@ -2,8 +2,10 @@
 
 import shutil
 import sqlite3
+import tarfile
 import tempfile
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -11,12 +13,16 @@ from slimjobs.core.history.api import HistoryUnavailable
 from slimjobs.core.history.offline import open_history
 from slimjobs.core.history.schema import STORE_NAME
 from slimjobs.eventlog.events.cluster import Checkpoint
-from slimjobs.eventlog.events.record import Record, encode_record
+from slimjobs.eventlog.events.record import Record, decode_record, encode_record
+from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.raft import Entry, EntryKind
+from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.projections.history.views import RunFilter
 from tests.core.decide.chronicle import FIB, Chronicle
 from tests.core.history.logs import LoggedDirectory
-from tests.core.history.oracle import assert_equals_fold
+from tests.core.history.oracle import all_pages, assert_equals_fold
+
+RELEASED = Path(__file__).parents[2] / "compatibility" / "released"
 
 
 @pytest.fixture
@@ -107,3 +113,22 @@ def test_missing_temporary_directory_is_explained(log, monkeypatch):
     monkeypatch.setattr(tempfile, "tempdir", str(log.directory / "missing"))
     with pytest.raises(HistoryUnavailable, match="TMPDIR"), open_history(log.directory):
         pass
+
+
+@pytest.mark.parametrize("archive", sorted(RELEASED.glob("*/*.tar.gz")), ids=lambda path: path.name)
+def test_released_directories_have_a_history(archive, tmp_path):
+    with tarfile.open(archive) as files:
+        files.extractall(tmp_path, filter="data")
+    directories = [path.parent for path in tmp_path.rglob("identity")]
+    assert directories
+    for directory in directories:
+        entries = list(read_log(directory).entries())
+        records = [(each.index, decode_record(each.payload)) for each in entries if each.kind is EntryKind.RECORD]
+        enqueued = {event.run for _, record in records for event in record.events if isinstance(event, RunEnqueued)}
+        with open_history(directory) as history:
+            stored = {row.id for row in all_pages(history.runs, RunFilter(), 1000)}
+            assert stored >= enqueued
+            assert stored
+            assert history.progress.start.index == entries[0].index
+            if entries[0].index == 1:
+                assert_equals_fold(history, records)

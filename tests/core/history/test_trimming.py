@@ -16,7 +16,8 @@ from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.history.views import RunFilter
-from tests.core.history.logs import UnsyncedDirectory
+from tests.core.decide.chronicle import FIB, Chronicle
+from tests.core.history.logs import LoggedDirectory, UnsyncedDirectory
 from tests.core.history.month import write_month
 from tests.core.history.oracle import all_pages, assert_equals_fold
 
@@ -80,3 +81,19 @@ def test_old_runs_are_dropped_once_the_log_has_dropped_them(tmp_path, monkeypatc
             reader = HistoryReader(connection)
             assert now - 10.2 * DAY_MS < assert_equals_fold(reader, records).at <= now - 10 * DAY_MS + 60_000
             assert len(all_pages(reader.runs, RunFilter())) == 99
+
+
+@pytest.mark.slow
+def test_record_with_more_runs_than_fit_stays_within_the_limit(tmp_path):
+    chronicle = Chronicle()
+    chronicle.configure({"fib": FIB})
+    chronicle.trigger(*["fib"] * 10_000)
+    with closing(LoggedDirectory(tmp_path, chronicle)) as logged:
+        logged.write()
+        log = logged.source()._replace(files=SmallVolume(tmp_path))
+        log.files.spare = 3 * MIB
+        with closing(BoundedWriter(tmp_path / STORE_NAME, log, Retention())) as writer:
+            assert settle(writer, log, tmp_path) <= 1.25 * size_limit(log.files, store_bytes(tmp_path / STORE_NAME), 0)
+        with logged.store.reading() as reader:
+            newest = reader.runs(RunFilter(), 1)
+            assert (newest.value[0].id, newest.start.partial) == (chronicle.runs[-1][1], True)

@@ -67,7 +67,7 @@ class HistoryQueries(Protocol):
         """The kept output of a failed attempt, by default of the last one that has any."""
 
     def last_ended(self) -> HistoryResult[dict[str, HistoryRun]]:
-        """For each definition, its run that succeeded or failed last."""
+        """For each definition, its run that succeeded or failed last, without overrides and path: they may be large."""
 
     def stats(self, where: StatsFilter) -> HistoryResult[list[StepStats]]:
         """The steps in which runs ended, by time and job. Raises `HistoryTooLarge`."""

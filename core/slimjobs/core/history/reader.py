@@ -171,7 +171,7 @@ class HistoryReader:
         select = f"SELECT seq, {size} AS size FROM runs {self._index_for(where)}"
         seqs, has_more = self._page(select, self._run_conditions(where, before), limit)
         rows = sorted(self.tables.at(StoredRun, "runs", seqs), key=lambda row: -row.seq)
-        return self._result(self._shown(rows), seqs[-1] if has_more else None)
+        return self._result(self._shown(rows, seqs), seqs[-1] if has_more else None)
 
     def _index_for(self, where: RunFilter) -> str:
         """The index that probably leaves the fewest rows. The file has no statistics for SQLite's planner."""
@@ -234,8 +234,8 @@ class HistoryReader:
             self._definitions[number] = None if declared is None else declared.definition
         return self._definitions[number]
 
-    def _shown(self, rows: list[StoredRun]) -> list[HistoryRun]:
-        triggers = {each.seq: each for each in self.tables.at(StoredTrigger, "triggers", (row.seq for row in rows))}
+    def _shown(self, rows: list[StoredRun], with_trigger: Iterable[int]) -> list[HistoryRun]:
+        triggers = {each.seq: each for each in self.tables.at(StoredTrigger, "triggers", with_trigger)}
         internal, shown = self._public is None, []
         for row in rows:
             trigger, defined = triggers.get(row.seq, _NO_TRIGGER), self._definition(row.definition) or _NO_DEFINITION
@@ -280,7 +280,7 @@ class HistoryReader:
         row = self._find(run)
         if row is None:
             return self._result(None)
-        (shown,) = self._shown([row])
+        (shown,) = self._shown([row], [row.seq])
         enqueued = RunEnqueued(run, row.job, row.definition, shown.overrides, shown.path)
         position = row.seq % (1 << POSITION_BITS)
         position = position if position < UNKNOWN_POSITIONS else 0
@@ -362,7 +362,9 @@ class HistoryReader:
         rows = self.tables.runs(self.progress.last_ended.values())
         if (public := self._public) is not None:
             rows = [row for row in rows if (row.job in public.names) != public.inverted and row.listed >= row.private]
-        return self._result({row.queue or row.job: shown for row, shown in zip(rows, self._shown(rows), strict=True)})
+        return self._result(
+            {row.queue or row.job: shown for row, shown in zip(rows, self._shown(rows, ()), strict=True)}
+        )
 
     # Statistics -----------------------------------------------------------------------------------------------------
 

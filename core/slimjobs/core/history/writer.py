@@ -9,6 +9,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -22,7 +23,7 @@ from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import Files
 from slimjobs.eventlog.storage.pages import BatchPosition, Gone, PageReader
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
-from slimjobs.projections.history.mapping import RowMapper, slices
+from slimjobs.projections.history.mapping import RowMapper, locate, slices
 from slimjobs.projections.history.rows import Progress
 from slimjobs.projections.history.seeding import rows_of_state, slices_before
 from slimjobs.projections.history.views import HistoryStart
@@ -31,8 +32,8 @@ from slimjobs.projections.snapshot import restore, run_histories
 BATCH_BYTES: Final = 256 * 1024
 """How much of the log one transaction takes by default. A single record may be longer."""
 
-ROW_BYTES: Final = 100
-"""A run of a snapshot counts as this much of the log."""
+EVENT_BYTES: Final = 50
+"""An event of a snapshot or of a large record counts as this much of the log."""
 
 
 class LogSource(NamedTuple):
@@ -124,9 +125,17 @@ class HistoryWriter:
         if isinstance(page, Gone):
             raise StoreOutdated(f"it ends at index {following - 1}, but the log begins at {page.oldest}")
         with self.transaction() as mapper:
-            for events in slices(self._records(page.entries)):
+            # A record can have thousands of runs. In one transaction, their rows could fill a small volume.
+            is_large = len(page.entries[0].payload) > max_bytes
+            located = islice(locate(self._records(page.entries)), self.progress.events_ahead, None)
+            left = max(1, max_bytes // EVENT_BYTES)
+            for events in slices(islice(located, left if is_large else None)):
                 self.tables.save(mapper.map(events))
+                self.progress.events_ahead += len(events)
+            if next(located, None) is not None:
+                return
             self.progress.index, self._meta.entry = page.entries[-1].index, _digest(page.entries[-1])
+            self.progress.events_ahead = 0
         self._near = page.near
 
     def log_first_index(self) -> int:
@@ -181,7 +190,7 @@ class HistoryWriter:
             with self.transaction() as mapper:
                 self.tables.save(mapper.map(events))
             progress.start = msgspec.structs.replace(progress.start, partial=True)
-            yield ROW_BYTES * len(events)
+            yield EVENT_BYTES * len(events)
 
 
 def check_belongs(meta: Meta, log: LogSource) -> None:

@@ -131,25 +131,27 @@ class NewRows(msgspec.Struct):
     dependencies: list[StoredDependency] = []
 
 
-def slices(records: Iterable[tuple[int, Record]]) -> Iterator[list[Located]]:
-    """The events of records with their indices, in slices whose rows take little memory."""
-    events: list[Located] = []
-    weight = 0
+def locate(records: Iterable[tuple[int, Record]]) -> Iterator[Located]:
+    """The events of records with their indices. Runs that expire together get an event each."""
     for index, record in records:
         for position, event in enumerate(record.events):
-            if type(event) is RunsExpired:
+            if type(event) is RunsExpired and len(event.runs) != 1:
                 for run in event.runs:
-                    events.append((index, position, record, RunsExpired((run,))))
-                    if len(events) + weight >= SLICE_EVENTS:
-                        yield events
-                        events, weight = [], 0
-                continue
-            events.append((index, position, record, event))
-            if type(event) in _CHANGES:
-                weight += CHANGE_WEIGHT
-            if len(events) + weight >= SLICE_EVENTS:
-                yield events
-                events, weight = [], 0
+                    yield index, position, record, RunsExpired((run,))
+            else:
+                yield index, position, record, event
+
+
+def slices(located: Iterable[Located]) -> Iterator[list[Located]]:
+    """Events in slices whose rows take little memory."""
+    events: list[Located] = []
+    weight = 0
+    for each in located:
+        events.append(each)
+        weight += CHANGE_WEIGHT if type(each[3]) in _CHANGES else 1
+        if weight >= SLICE_EVENTS:
+            yield events
+            events, weight = [], 0
     if events:
         yield events
 
@@ -217,7 +219,7 @@ class RowMapper:
         if load is None:
             load = self._progress.loads[queue] = QueueLoad()
         index, actor = seq >> POSITION_BITS, record.actor_at(position)
-        is_seeded = index < self._progress.start.index
+        is_seeded = index <= self._progress.index
         row = self._rows.runs[event.run] = StoredRun(
             seq,
             event.run,

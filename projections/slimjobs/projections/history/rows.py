@@ -148,7 +148,7 @@ class QueueLoad(msgspec.Struct, array_like=True, gc=False):
 
 
 class Progress(msgspec.Struct):
-    """The rows reflect the log up to `index`, whose last record had the time `at`.
+    """The rows reflect the log up to `index`, at the time `at`, and `events_ahead` events of the next record.
 
     Up to `snapshot_index`, records precede the snapshot that the rows began with, so what they change may be unknown.
     `dropped` is where the history could begin at the earliest, after what was trimmed; with
@@ -158,6 +158,7 @@ class Progress(msgspec.Struct):
 
     index: int = 0
     at: int = 0
+    events_ahead: int = 0
     start: HistoryStart = HistoryStart()
     snapshot_index: int = 0
     dropped: HistoryStart = HistoryStart()

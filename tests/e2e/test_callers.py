@@ -203,3 +203,23 @@ def test_the_node_says_neither_tokens_nor_values_of_variables(cluster: Cluster) 
     assert '"path": "/job/closed"' in said
     assert token not in said
     assert VALUE not in said
+
+
+def test_actor_names_pod_and_service_account(cluster: Cluster) -> None:
+    address = cluster.start("caller")
+    cluster.until_asks(address, LET_IN)
+    bound = {"apiVersion": "v1", "kind": "Pod", "name": "caller"}
+    request = {"spec": {"audiences": [AUDIENCE], "expirationSeconds": 600, "boundObjectRef": bound}}
+    issued = cluster.admin.post(f"/api/v1/namespaces/{cluster.name}/serviceaccounts/default/token", request)
+    for source, token in ((address, ""), (STRANGER, issued.body["status"]["token"]), (STRANGER, cluster.token())):
+        connection = http.client.HTTPConnection("127.0.0.1", cluster.node.port, timeout=20, source_address=(source, 0))
+        connection.request("POST", "/job/closed", headers={"Authorization": f"Bearer {token}"} if token else {})
+        assert connection.getresponse().status == 202
+        connection.close()
+    lines = b"".join(cluster.node.client.stream("/events?type=RunEnqueued")).splitlines()
+    actors = [json.loads(line)["Actor"] for line in lines]
+    assert [(actor["Address"], actor.get("Pod"), actor["ServiceAccount"]) for actor in actors] == [
+        (address, "caller", "default"),
+        (STRANGER, "caller", "default"),
+        (STRANGER, None, "default"),
+    ]

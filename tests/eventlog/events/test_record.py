@@ -303,7 +303,7 @@ def test_record_with_actors_matches_golden_bytes() -> None:
     first, second = Actor(ActorKind.INTERNAL, "::1", "r"), Actor(ActorKind.EXTERNAL)
     record = Record(1, "c", (Checkpoint(),) * 3, ((0, first), (2, second)))
     payload = bytes.fromhex(
-        "9401a1639391029102910292"
+        "9301a16394910291029102925292"
         "92009aa8496e7465726e616ca33a3a31a172a0a0a0a0a0c0c0"
         "92029aa845787465726e616ca0a0a0a0a0a0a0c0c0"
     )

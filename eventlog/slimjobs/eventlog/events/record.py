@@ -10,6 +10,7 @@ import hashlib
 from bisect import bisect_right
 from collections.abc import Iterator
 from operator import itemgetter
+from typing import cast
 
 import msgspec
 
@@ -143,26 +144,43 @@ class UnreadableRecord(Exception):
     """The payload is not a record that this code understands: it is damaged, or a newer version wrote it."""
 
 
-_decoder = msgspec.msgpack.Decoder(Record)
+_ACTORS_TAG = 82
 
-encode_record = encode
+
+# Release 0.1.0 reads every record as an array of exactly three items before it looks at the event level. With a
+# fourth it would crash instead of asking for a newer version. So the actors are stored behind the last event.
+class _StoredActors(msgspec.Struct, frozen=True, array_like=True, tag=_ACTORS_TAG, gc=False):
+    actors: RecordActors
+
+
+class _StoredRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    at: int
+    cause: str
+    items: tuple[Event | _StoredActors, ...]
+
+
+_decoder = msgspec.msgpack.Decoder(_StoredRecord)
+
+
+def encode_record(record: Record) -> bytes:
+    """Encodes a record as the payload of an entry. Plain tuples take less time than `_StoredRecord`."""
+    items = (*record.events, (_ACTORS_TAG, record.actors)) if record.actors else record.events
+    return encode((record.at, record.cause, items))
 
 
 def decode_record(payload: bytes) -> Record:
     """Decodes the payload of an entry. Raises `UnreadableRecord`."""
     try:
-        return _decoder.decode(payload)
+        stored = _decoder.decode(payload)
     except msgspec.MsgspecError as error:
         raise UnreadableRecord(str(error)) from error
+    events = cast("tuple[Event, ...]", stored.items)
+    if stored.items and type(last := stored.items[-1]) is _StoredActors:
+        return Record(stored.at, stored.cause, events[:-1], last.actors)
+    return Record(stored.at, stored.cause, events)
 
 
-class _RecordHead(msgspec.Struct, array_like=True, gc=False):
-    at: int
-    cause: str
-    events: msgspec.Raw
-
-
-_head_decoder = msgspec.msgpack.Decoder(_RecordHead)
+_cause_decoder = msgspec.msgpack.Decoder(tuple[int, str, msgspec.Raw])
 
 FOUNDING_CAUSES = frozenset({"founding", "recover"})
 """The causes of the records that found a cluster; no other record has them."""
@@ -171,7 +189,7 @@ FOUNDING_CAUSES = frozenset({"founding", "recover"})
 def founded_by(payload: bytes) -> str | None:
     """Returns the id of the cluster that this record founds, or None. Raises `UnreadableRecord`."""
     try:
-        cause = _head_decoder.decode(payload).cause
+        _, cause, _ = _cause_decoder.decode(payload)
     except msgspec.MsgspecError as error:
         raise UnreadableRecord(str(error)) from error
     if cause not in FOUNDING_CAUSES:

@@ -193,6 +193,13 @@ async def test_http2_connection_outlives_a_thousand_requests_and_resets(https):
         assert (await http2.request()).body == HELLO
 
 
+async def test_head_of_an_endless_stream_does_not_block_the_server(https):
+    async with https(routed(endless=endless)) as client, client.http2() as http2:
+        stream_id = http2.start("HEAD", "/endless")
+        assert (await http2.request()).body == HELLO
+        assert (http2.results[stream_id].status, http2.results[stream_id].body) == (200, b"")
+
+
 async def test_http2_failed_stream_is_reset(https):
     async with https(fails_midway) as client, client.http2() as http2:
         failed = await http2.request()

@@ -177,6 +177,20 @@ MUTANTS: Final[Sequence[Mutant]] = (
         (MISREAD,),
     ),
     Mutant(
+        "blocked-write-delays-shutdown",
+        "http/server/client_stream.py",
+        "trio.move_on_after(WRITE_SECONDS)",
+        "trio.move_on_after(WRITE_SECONDS, shield=True)",
+        ("http/test_server.py::test_a_client_that_never_reads_does_not_keep_the_server_from_ending",),
+    ),
+    Mutant(
+        "failed-http2-response-is-not-reset",
+        "http/server/adapter_http2.py",
+        "            self._reset(stream_id, ErrorCodes.INTERNAL_ERROR)\n",
+        "",
+        ("http/test_https.py::test_http2_failed_stream_is_reset",),
+    ),
+    Mutant(
         "requests-are-taken-from-behind-chunks",
         "http/server/adapter.py",
         "if is_stream or self._parser.body_length is None or",

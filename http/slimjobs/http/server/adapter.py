@@ -138,7 +138,9 @@ class AsgiRequest(TaskGroup, ABC):
                 part = body[start : start + WRITE_BYTES]
                 await self._send({"type": "http.response.body", "body": part, "more_body": not self._is_last_part})
                 await self._flush()
-                await trio.lowlevel.checkpoint()  # a failed write cancels; and for HEAD nothing else would yield
+                if not self._is_last_part:
+                    await trio.lowlevel.checkpoint()  # for HEAD nothing is written, so nothing else would yield
+            await trio.lowlevel.checkpoint_if_cancelled()  # as it is after a failed write
             responses.let_go(self._cut_off)
             self.is_complete = self._is_last_part
 

@@ -176,7 +176,7 @@ def test_list_shows_definitions_and_the_runs_of_one(served: Node) -> None:
     assert ran in {row["Id"] for row in json.loads(ask(served, "list", "echo", "--json").stdout)}
     assert json.loads(ask(served, "list", "echo", "--status", "Failed", "--json").stdout) == []
     none, hint = ask(served, "list", "echo", "--status", "Failed").stderr.splitlines()
-    assert (none, "`slimjobs events --job echo`" in hint) == ("no runs of 'echo' with the status Failed", True)
+    assert (none, "`slimjobs history echo`" in hint) == ("no runs of 'echo' with the status Failed", True)
 
 
 def test_a_narrow_terminal_cuts_off_nothing_that_one_has_to_type(served: Node) -> None:
@@ -248,7 +248,7 @@ def test_logs_follow_goes_on_until_the_run_is_deleted(served: Node) -> None:
     assert (deleted.returncode, deleted.stdout) == (0, f"{named} is deleted\n")
     assert following.communicate(timeout=10)[0] == ""
     assert following.returncode == 0
-    assert "It was deleted at" in ask(served, "show", named).stderr
+    assert ask(served, "show", named).stdout.splitlines()[0].endswith("  deleted")
 
 
 @pytest.mark.slow

@@ -37,15 +37,18 @@ def forget(served: Node) -> None:
 
 
 @pytest.mark.slow
-def test_of_a_run_from_before_the_beginning_it_is_said_where_the_rest_is(forgetful: Node) -> None:
+def test_explain_marks_a_run_from_before_the_log_as_incomplete(forgetful: Node) -> None:
     directory = ("--directory", str(forgetful.directory))
     run = f"asleep/{forgetful.trigger('asleep')}"
     while (forgetful.directory / FIRST_SEGMENT).exists():
         forgetful.client.request("DELETE", f"/job/asleep/{forgetful.trigger('asleep', 'x' * 130_000)}")
-    told = slimjobs("explain", run, *directory)
-    assert "RunEnqueued" not in told.stdout
-    command = told.stderr.partition("`slimjobs ")[2].partition("`")[0].split()
-    assert "RunEnqueued" in slimjobs(*command, *directory).stdout
+    assert forgetful.stop() == 0
+    for file in forgetful.directory.glob("history.sqlite*"):
+        file.unlink()
+    rebuilt = slimjobs("explain", run, *directory)
+    assert "RunEnqueued" in rebuilt.stdout
+    assert "Actor=" not in rebuilt.stdout
+    assert rebuilt.stderr.startswith(f"slimjobs: incomplete: {run} was triggered before the history begins")
 
 
 @pytest.mark.slow
@@ -108,7 +111,15 @@ def test_damage_is_told_as_such(tmp_path: Path) -> None:
     with node(tmp_path, JOBS) as running:
         run = f"long/{running.ready().trigger('long')}"
     (tmp_path / "hard-state").write_bytes(b"")
-    for command in (["replay"], ["explain", run], ["log", "stat"]):
+    for command in (["replay"], ["log", "stat"]):
         asked = slimjobs(*command, "--directory", str(tmp_path))
         assert (asked.returncode, asked.stdout) == (4, "")
         assert "hard-state is damaged" in asked.stderr
+    for file in tmp_path.glob("history.sqlite*"):
+        file.unlink()
+    segment = tmp_path / FIRST_SEGMENT
+    segment.write_bytes(segment.read_bytes().replace(b"nobody", b"NOBODY"))
+    for command in (["explain", run], ["history"], ["changes", "--json"]):
+        result = slimjobs(*command, "--directory", str(tmp_path))
+        assert (result.returncode, result.stdout) == (4, "")
+        assert f"{FIRST_SEGMENT} is damaged" in result.stderr

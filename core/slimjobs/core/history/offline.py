@@ -20,12 +20,10 @@ from slimjobs.core.history.schema import STORE_NAME, is_damage, open_for_reading
 from slimjobs.core.history.tables import Meta, Tables
 from slimjobs.core.history.writer import HistoryWriter, LogSource, StoreOutdated, check_belongs
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.eventlog.storage.files import DirectoryOnDisk, Files
+from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.identity import read_identity
-from slimjobs.eventlog.storage.log_reader import read_log
+from slimjobs.eventlog.storage.log_reader import LogReader, read_log
 from slimjobs.eventlog.storage.pages import PageReader
-from slimjobs.eventlog.storage.segments import SegmentScan, segment_names
-from slimjobs.eventlog.storage.snapshots import snapshot_indices
 
 WAIT_SECONDS: Final = 3.0
 STALL_SECONDS: Final = 0.6
@@ -45,11 +43,11 @@ def open_history(directory: Path, progress: OnProgress | None = None) -> Iterato
 
     Raises `HistoryUnavailable`, the errors of `read_log`, `Damage`, `UnreadableRecord` and `UnreadableSnapshot`.
     """
-    read_log(directory)
+    reader = read_log(directory)
     files = DirectoryOnDisk(directory)
     identity = read_identity(files)
     pages = PageReader(files, identity.key, Index(1))
-    log = LogSource(files, identity.incarnation, pages, _last_index(files, identity.key))
+    log = LogSource(files, identity.incarnation, pages, reader.last_index())
     with ExitStack() as stack:
 
         def private_store(original: sqlite3.Connection | None) -> sqlite3.Connection:
@@ -62,7 +60,7 @@ def open_history(directory: Path, progress: OnProgress | None = None) -> Iterato
                     "Set TMPDIR to a directory with free space, or ask a running node with --url."
                 ) from error
 
-        connection, index = _open_own(directory / STORE_NAME, log, identity.key, stack)
+        connection, index = _open_own(directory / STORE_NAME, log, reader, stack)
         if connection is None or index < log.last_index:
             connection = private_store(connection)
         yield _RebuildingReader(connection, lambda: private_store(None))
@@ -82,7 +80,7 @@ class _RebuildingReader(HistoryReader):
         return super().transact(query)
 
 
-def _open_own(path: Path, log: LogSource, key: bytes, stack: ExitStack) -> tuple[sqlite3.Connection | None, int]:
+def _open_own(path: Path, log: LogSource, reader: LogReader, stack: ExitStack) -> tuple[sqlite3.Connection | None, int]:
     """The node's store and its index, after a running node has had time to update it. None if it is unusable."""
     may_be_written = wal_of(path).exists()
     try:
@@ -96,7 +94,7 @@ def _open_own(path: Path, log: LogSource, key: bytes, stack: ExitStack) -> tuple
             before, meta = meta, _meta_of(connection)
             moved = now if meta.progress.index > before.progress.index else moved
         if meta.progress.index > log.last_index:
-            log = log._replace(last_index=_last_index(log.files, key))
+            log = log._replace(last_index=reader.last_index())
         check_belongs(meta, log)
     except Exception as error:
         if isinstance(error, sqlite3.Error | StoreOutdated | HistoryError) or is_damage(error):
@@ -140,15 +138,3 @@ def _build(
             original, failure = None, error
             remove_store(path)
     raise HistoryUnavailable(f"The history cannot be built from the log: {failure}.")
-
-
-def _last_index(files: Files, key: bytes) -> int:
-    """The index of the log's last entry. Unlike `LogReader.stat`, this reads only the newest segment."""
-    last = 0
-    for name in reversed(segment_names(files)):
-        with suppress(FileNotFoundError):
-            ends = [found.header.first + found.header.entries - 1 for found in SegmentScan(files, name, key)]
-            if ends:
-                last = ends[-1]
-                break
-    return max([last, *snapshot_indices(files)])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -45,6 +46,7 @@ _T = TypeVar("_T")
 @contextmanager
 def open_offline_history(directory: Path) -> Iterator[OfflineHistory]:
     """Open the node's store, or build a temporary one from the log. Raises `Ended`."""
+    signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that a temporary store is removed
     try:
         with progress("log entries") as report, open_history(directory, report) as queries:
             yield OfflineHistory(queries)

@@ -7,6 +7,7 @@ just being written is ignored.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -88,6 +89,13 @@ class LogReader:
             snapshots=tuple(snapshot_indices(self._files)),
         )
 
+    def last_index(self) -> Index:
+        """The last index of the log or of a snapshot. This reads only the newest segment, and raises its `Damage`."""
+        scanned = self._scan(low=sys.maxsize)
+        if scanned.damage is not None:
+            raise scanned.damage
+        return Index(max([scanned.chain.next_index - 1, *snapshot_indices(self._files)]))
+
     def start(self) -> RetainedRange:
         """Where the retained log begins. This reads only the first batch of the oldest segment."""
         first_index = Index(self._dropped() + 1)
@@ -131,21 +139,21 @@ class LogReader:
     def _dropped(self) -> int:
         return read_log_start(self._files).dropped if snapshot_indices(self._files) else 0
 
-    def _scan(self) -> ScannedLog:
-        scanned = self._look()
+    def _scan(self, low: int = 0) -> ScannedLog:
+        scanned = self._look(low)
         for _ in range(LOOKS - 1):
             if scanned.damage is None:
                 break
-            before, scanned = scanned.damage, self._look()
+            before, scanned = scanned.damage, self._look(low)
             if _is_same(before, scanned.damage):
                 return scanned
         return scanned._replace(damage=None)
 
-    def _look(self) -> ScannedLog:
+    def _look(self, low: int) -> ScannedLog:
         for _ in range(LOOKS - 1):
             with suppress(FileNotFoundError):  # retention removed a segment between listing and reading
-                return scan_log(self._files, self._identity.key, self._dropped() + 1, self._proven())
-        return scan_log(self._files, self._identity.key, self._dropped() + 1, self._proven())
+                return scan_log(self._files, self._identity.key, max(low, self._dropped() + 1), self._proven())
+        return scan_log(self._files, self._identity.key, max(low, self._dropped() + 1), self._proven())
 
     def _proven(self) -> int:
         """The number in the marker. Read before the log, which therefore reaches at least as far."""

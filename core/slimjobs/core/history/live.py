@@ -200,6 +200,11 @@ class LiveHistory:
         while not self._machine.settled:
             await self._node.next_turn()
         while True:
+            # Even the smallest store may take the last space for the snapshot that would free the disk.
+            if self._machine.lacks_space_for_snapshot:
+                await self._recover(StoreOutdated("the disk is full"), first_index, is_repeated=True)
+                while self._machine.lacks_space_for_snapshot:
+                    await self._node.next_turn()
             through = self._machine.settled
             self._wanted = trio.Event()
             try:
@@ -224,7 +229,7 @@ class LiveHistory:
 
     async def _wait_for_records(self) -> None:
         with trio.move_on_after(IDLE_SECONDS) as self._idle:
-            while self._machine.settled <= max(self._index, 0):
+            while self._machine.settled <= max(self._index, 0) and not self._machine.lacks_space_for_snapshot:
                 await self._node.next_turn()
             with trio.move_on_after(BATCH_SECONDS):
                 if not self._advanced:

@@ -60,7 +60,10 @@ REMEDY: Final = "Let queued runs end or delete them, or enlarge the volume or Sl
 
 
 class Compaction:
-    """`problems`: the full disks that this node knows of. `next_wake_ns`: when it has to be called without input."""
+    """`problems`: the full disks that this node knows of. `next_wake_ns`: when it has to be called without input.
+
+    `lacks_space_for_snapshot`: a snapshot would free space, but did not fit, and has not been taken since.
+    """
 
     def __init__(
         self, raft: Raft, journal: Journal, checkpoints: Checkpoints, members: Members, reports: Reports, outbox: Outbox
@@ -74,6 +77,7 @@ class Compaction:
         self._outbox = outbox
         self.problems: tuple[str, ...] = ()
         self.next_wake_ns: int | None = None
+        self.lacks_space_for_snapshot = False
         self._measured_index: Index | None = None
         self._grown_at_measure = self._grown_at_snapshot = 0
         self._measure_ns = self._snapshot_ns = self._expire_ns = self._poll_ns = self._member_checkpoint_ns = 0
@@ -109,6 +113,10 @@ class Compaction:
         if self._is_measured or not self._is_tight(space):
             disk.is_out_of_space = disk.slack_after_snapshot < 0 or (disk.slack < 0 and not self._snapshot_fits(space))
         disk.is_out_of_space |= now.monotonic_ns < self._fetch_failed_until_ns
+        if not self._is_snapshot_useful(space):
+            self.lacks_space_for_snapshot = False
+        elif self._is_measured and not self._checkpoints.is_busy and not self._snapshot_fits(space):
+            self.lacks_space_for_snapshot = True
         settled = self._settle_demands(space, now)
         self._list_problems(space, now)
         is_waiting = disk.is_making_room or (self._is_tight(space) and bool(self._journal.state.finished))

@@ -251,6 +251,11 @@ class Machine:
         return self._members.checks_peer_addresses
 
     @property
+    def lacks_space_for_snapshot(self) -> bool:
+        """Whether the log cannot be compacted until other files of the directory make way."""
+        return self._compaction.lacks_space_for_snapshot
+
+    @property
     def backfill_peers(self) -> list[NodeId]:
         """The connected members that can be asked for their history, the leader last. None at event level 1."""
         raft = self._raft

@@ -11,6 +11,7 @@ from slimjobs.core.history import live
 from slimjobs.core.history.api import HistoryTimeout, HistoryUnavailable
 from slimjobs.core.history.schema import STORE_NAME
 from slimjobs.core.history.writer import HistoryWriter
+from slimjobs.core.machine.machine import Machine
 from slimjobs.projections.history.views import RunFilter
 from tests.bench.callers import running_node, trigger
 from tests.core.history.test_offline import SPOILERS, damage_runs, remove
@@ -104,3 +105,20 @@ async def test_slow_queries_are_cancelled_while_triggers_are_served(tmp_path, mo
                     nursery.start_soon(ask, node)
                 await trigger(node)
         assert await count_runs(node) == 2
+
+
+@pytest.mark.slow
+async def test_store_is_removed_while_a_snapshot_lacks_space(tmp_path, monkeypatch):
+    async with serving(tmp_path) as node:
+        await count_runs(node)
+        with monkeypatch.context() as patched:
+            patched.setattr(Machine, "lacks_space_for_snapshot", True)
+            await trigger(node)
+            await until(node, node.problems)
+            with pytest.raises(HistoryUnavailable, match="the disk is full"):
+                await count_runs(node)
+            while list(tmp_path.glob(f"{STORE_NAME}*")):
+                await trio.sleep(0.01)
+        await trigger(node)
+        await until(node, lambda: not node.problems())
+        assert await count_runs(node) == 3

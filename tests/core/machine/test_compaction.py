@@ -99,3 +99,19 @@ def test_request_that_can_never_fit_is_refused_without_expiring_runs():
     assert not world.chronicle.expired
     assert not problems(world)
     run_successively(world, 1)
+
+
+def test_blocked_snapshot_asks_for_space_until_it_is_taken():
+    world = three_nodes()
+    full = followers(world)[0]
+    files = world.disk_of(full.name).files
+    shrink(world, [full])
+    for _ in range(8):
+        world.told(the_leader(world).name, delete(run_successively(world, 1)))
+    assert not full.machine.lacks_space_for_snapshot
+    files.replace("history.sqlite", bytes(files.volume().free))
+    run_successively(world, 1)
+    world.run_until(lambda: full.machine.lacks_space_for_snapshot)
+    files.remove("history.sqlite")
+    world.run_until(lambda: not full.machine.lacks_space_for_snapshot)
+    assert snapshot_indices(files)

@@ -1,0 +1,88 @@
+"""Copying older history between stores: it continues where it stopped, and claims no more than it got."""
+
+from contextlib import closing
+
+import pytest
+
+from slimjobs.core.history import transfer
+from slimjobs.projections.history.views import HistoryStart, RunFilter
+from tests.core.decide.chronicle import CONFIGURATIONS, Chronicle
+from tests.core.history.logs import Follower, LoggedDirectory
+from tests.core.history.oracle import all_pages, assert_equals_fold
+
+RUNS, HOUR_MS = 30, 3_600_000
+
+
+@pytest.fixture
+def log(tmp_path, monkeypatch):
+    """A log with a deleted run in each hour and a snapshot after every tenth. Its own store begins at the last one."""
+    monkeypatch.setattr(transfer, "CHUNK_BYTES", 300)
+    monkeypatch.setattr(transfer, "SCAN_ROWS", 4)
+    chronicle = Chronicle()
+    chronicle.configure(CONFIGURATIONS[0])
+    job = next(name for name in chronicle.state.current if name != "default")
+    with closing(LoggedDirectory(tmp_path, chronicle)) as log:
+        for number in range(1, RUNS + 1):
+            chronicle.wait(3600)
+            chronicle.delete(job, chronicle.enqueue(job))
+            if number % 10 == 0:
+                log.snapshot()
+        log.first = log.snapshots[-1] + 1
+        log.store.catch_up(log.write())
+        yield log
+
+
+def peer_from(log, first):
+    own_first, log.first = log.first, first
+    peer = Follower(log.directory / f"peer-{first}.sqlite", log.source)
+    peer.catch_up(log.write())
+    log.first = own_first
+    return closing(peer)
+
+
+def copy(log, peer, chunks=1000, max_age_ms=transfer.NO_LIMIT):
+    """Returns the number of chunks."""
+    request, count = transfer.first_request(log.store.writer.progress, max_age_ms), 0
+    while request is not None and count < chunks:
+        chunk = transfer.export_chunk(peer.writer.tables, peer.writer.progress, request)
+        request, count = transfer.import_chunk(log.store.writer, chunk), count + 1
+    return count
+
+
+def checked(log):
+    """The start of the history and its number of runs, after comparing it with the log."""
+    with log.history() as reader:
+        return assert_equals_fold(reader, log.records), len(list(all_pages(reader.runs, RunFilter())))
+
+
+def test_copy_continues_after_a_restart(log):
+    with peer_from(log, 1) as peer:
+        whole = copy(log, peer)
+        log.store.remove()
+        log.store.catch_up(log.write())
+        copy(log, peer, chunks=5)
+        log.store.close()
+        log.store.catch_up(log.write())
+        assert copy(log, peer) == whole - 5
+    assert checked(log) == (HistoryStart(), RUNS)
+
+
+def test_copy_from_two_peers_starts_at_the_later_of_their_starts(log):
+    later = log.snapshots[0] + 1
+    with peer_from(log, later) as short, peer_from(log, 1) as whole:
+        while checked(log)[1] < 20:
+            copy(log, short, chunks=1)
+        copy(log, short, chunks=1)  # the end of its runs
+        copy(log, whole)
+        assert checked(log)[0].index == later
+        copy(log, whole)
+    assert checked(log) == (HistoryStart(), RUNS)
+
+
+def test_copy_leaves_out_runs_beyond_the_own_retention(log):
+    with peer_from(log, 1) as peer:
+        copy(log, peer, max_age_ms=7 * HOUR_MS + 1000)
+        start, runs = checked(log)
+        assert (runs, start.at > 0) == (8, True)
+        assert copy(log, peer, max_age_ms=7 * HOUR_MS + 1000) == 1
+    assert checked(log) == (start, runs)

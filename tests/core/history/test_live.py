@@ -12,6 +12,7 @@ from slimjobs.core.history.api import HistoryTimeout, HistoryUnavailable
 from slimjobs.core.history.schema import STORE_NAME
 from slimjobs.core.history.writer import HistoryWriter
 from slimjobs.core.machine.machine import Machine
+from slimjobs.core.machine.queries import ShowStatus
 from slimjobs.projections.history.views import RunFilter
 from tests.bench.callers import running_node, trigger
 from tests.core.history.test_offline import SPOILERS, damage_runs, remove
@@ -118,7 +119,7 @@ async def test_store_is_removed_while_a_snapshot_lacks_space(tmp_path, monkeypat
             with pytest.raises(HistoryUnavailable, match="the disk is full"):
                 await count_runs(node)
             while list(tmp_path.glob(f"{STORE_NAME}*")):
-                await trio.sleep(0.01)
+                await node.query(ShowStatus(True))
         await trigger(node)
         await until(node, lambda: not node.problems())
         assert await count_runs(node) == 3

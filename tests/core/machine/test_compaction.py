@@ -112,6 +112,6 @@ def test_blocked_snapshot_asks_for_space_until_it_is_taken():
     files.replace("history.sqlite", bytes(files.volume().free))
     run_successively(world, 1)
     world.run_until(lambda: full.machine.lacks_space_for_snapshot)
-    files.remove("history.sqlite")
+    files.replace("history.sqlite", bytes(files.size_of("history.sqlite") - 600_000))
     world.run_until(lambda: not full.machine.lacks_space_for_snapshot)
     assert snapshot_indices(files)

@@ -517,7 +517,7 @@ async def test_of_long_answers_the_one_that_nobody_takes_gives_way(clock: trio.a
 
 def test_who_goes_on_taking_its_answer_gets_all_of_it() -> None:
     cut: list[str] = []
-    unsent = ResponseBudget(100, lambda: cut.append("somebody"))
+    unsent = ResponseBudget(100, lambda _: cut.append("somebody"))
     slow, stalled, late = (partial(cut.append, name) for name in ("slow", "stalled", "late"))
     unsent.hold(slow, 90, 0.0)
     unsent.hold(stalled, 60, 0.1)

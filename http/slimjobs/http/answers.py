@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Iterable, Iterator
 from typing import Final
 
 import msgspec
@@ -13,6 +13,8 @@ EVENT_STREAM: Final = b"text/event-stream"
 
 NO_CONTENT: Final = 204
 """Such an answer has neither Content-Type nor Content-Length (RFC 9110 §8.6)."""
+
+PIECE_BYTES: Final = 64 * 1024
 
 Header = tuple[bytes, bytes]
 
@@ -52,3 +54,29 @@ class StreamedAnswer(msgspec.Struct, frozen=True):
 def json_answer(status: int, value: object, index: int, headers: tuple[Header, ...] = ()) -> Answer:
     """An answer with this value as JSON."""
     return Answer(status, msgspec.json.encode(value), JSON, headers, index)
+
+
+def json_array_answer(items: Iterable[object], index: int) -> Answer | StreamedAnswer:
+    """A 200 with these items as a JSON array. A long one is encoded while it is sent: it may take many MiB."""
+    pieces = _array_pieces(items)
+    first = next(pieces)
+    if len(first) < PIECE_BYTES:
+        return Answer(200, first, JSON, (), index)
+
+    async def stream(piece: bytes) -> AsyncGenerator[bytes, None]:
+        while piece:
+            yield piece
+            piece = next(pieces, b"")
+
+    return StreamedAnswer(stream(first), JSON, (), index)
+
+
+def _array_pieces(items: Iterable[object]) -> Iterator[bytes]:
+    """Only the last piece can be shorter than `PIECE_BYTES`."""
+    piece = bytearray(b"[")
+    for number, item in enumerate(items):
+        piece += b"," * (number > 0) + msgspec.json.encode(item)
+        if len(piece) >= PIECE_BYTES:
+            yield bytes(piece)
+            piece.clear()
+    yield bytes(piece + b"]")

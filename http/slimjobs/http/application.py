@@ -12,6 +12,7 @@ import structlog
 import trio
 from hypercorn.typing import ASGIFramework, ASGIReceiveCallable, ASGISendCallable, ASGISendEvent, HTTPScope, Scope
 
+from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.core.node.service import Service
 from slimjobs.core.orchestrators.addresses import host_of
 from slimjobs.core.orchestrators.ports import Insiders, NoInsiders
@@ -20,14 +21,14 @@ from slimjobs.http.accepting import coded
 from slimjobs.http.answers import Answer
 from slimjobs.http.callers import Judge
 from slimjobs.http.framework import ASKED, BODY_SECONDS, DETAILS, Framework
-from slimjobs.http.meters import EXTERNAL_REQUESTS, LONG_BODIES, Meters
+from slimjobs.http.meters import EXTERNAL_REQUESTS, MEMORY, Meters
 from slimjobs.http.problems import plain_problem, too_large
 from slimjobs.http.request_log import RequestLog
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.declaration import Route
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import route_of
-from slimjobs.http.server.budgets import ROOM_BYTES, Body, BodyBudget
+from slimjobs.http.server.budgets import MINIMUM_CONNECTIONS, REQUEST_BYTES, ROOM_BYTES, Body, BodyBudget
 from slimjobs.http.surface import Asked, Surface, SurfaceSettings
 from slimjobs.http.tracing import REQUEST_ID, trace_of
 
@@ -73,7 +74,9 @@ class Application:
             settings.user_header,
         )
         room = max(ROOM_BYTES, self._framework.longest_body)
-        self._inside, self._outside = surface.meters.bodies = BodyBudget(room), BodyBudget(room)
+        memory = surface.meters.memory
+        self._inside, self._outside = surface.meters.bodies = BodyBudget(room, memory), BodyBudget(room, memory)
+        self._in_progress = 0
         per_second = settings.external_requests_per_second
         self._rate = RateOfEach(per_second, max(1.0, per_second)) if per_second else None
 
@@ -97,12 +100,13 @@ class Application:
     async def _answer(
         self, scope: HTTPScope, headers: Headers, asked: Asked, receive: ASGIReceiveCallable, reply: _Reply
     ) -> None:
-        refusal = self._too_often(asked) or coded(headers, asked.path)
+        refusal = self._too_often(asked) or self._without_memory(asked) or coded(headers, asked.path)
         if refusal is not None:
             await reply.give(refusal)
             return
         room = self._inside if asked.caller.internal else self._outside
         body = Body(receive, room if scope["method"] == "POST" else None)
+        self._in_progress += 1
         try:
             if scope["method"] == "POST" and (trigger := triggers.match(asked.path)) is not None:
                 if (answer := await self._trigger(*trigger, headers, asked, body.receive)) is not None:
@@ -110,11 +114,23 @@ class Application:
             else:
                 ASKED.set((asked, headers))
                 await self._framework(scope, body.receive, reply.pass_on)
-            if body.has_no_room and not reply.status:
-                self._surface.meters.refusals[LONG_BODIES] += 1
-                await reply.give(plain_problem(503, NO_ROOM, asked.path, ((b"retry-after", b"1"),)))
+            if body.exceeded and not reply.status:
+                await reply.give(self._unavailable(body.exceeded, asked))
         finally:
+            self._in_progress -= 1
             body.let_go()
+
+    def _without_memory(self, asked: Asked) -> Answer | None:
+        """The 503 for a request above the minimum while memory is short; None if the request may go on."""
+        if self._in_progress < MINIMUM_CONNECTIONS or asked.path in PROBES:
+            return None
+        return None if self._surface.meters.memory.allows(REQUEST_BYTES) else self._unavailable(MEMORY, asked)
+
+    def _unavailable(self, limit: str, asked: Asked) -> Answer:
+        self._surface.meters.refusals[limit] += 1
+        return plain_problem(
+            503, REQUEST_REFUSED if limit == MEMORY else NO_ROOM, asked.path, ((b"retry-after", b"1"),)
+        )
 
     def _too_often(self, asked: Asked) -> Answer | None:
         """The 429 for an external caller above its rate; None if the request may go on."""

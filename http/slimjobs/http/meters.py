@@ -27,8 +27,7 @@ OTHER: Final = "(other)"
 KEYS, KEYS_OF_DEFINITION, DISK = "idempotency_keys", "definition_idempotency_keys", "disk"
 CONNECTIONS, CONNECTIONS_PER_ADDRESS = "connections", "connections_per_address"
 EXTERNAL_REQUESTS, BODY, BATCH = "external_requests", "body_bytes", "batch_bytes"
-LONG_BODIES, LONG_ANSWERS = "long_bodies_bytes", "long_answers_bytes"
-MEMORY: Final = "memory_bytes"
+LONG_BODIES, LONG_ANSWERS, MEMORY = "long_bodies_bytes", "long_answers_bytes", "memory_bytes"
 
 _NO_CALLS: Final[Mapping[tuple[str, str], Histogram]] = {}
 _TOO_LARGE: Final = 413

@@ -72,4 +72,4 @@ async def test_socket_buffers_count_and_connections_are_shed(tmp_path, autojump_
     budget.shed = excess.append
     with trio.CancelScope() as scope:
         await budget.watch(scope.cancel)
-    assert excess == [pytest.approx(20 * MIB, abs=5 * MIB)]
+    assert excess == [pytest.approx(22 * MIB, abs=5 * MIB)]

@@ -70,6 +70,11 @@ class MemoryGauge:
         return self._measured is not None and self._measured.free < self._journal.state.schedules.ledger_growth
 
     @property
+    def is_any_short(self) -> bool:
+        """The same for any member that this node, as a leader, hears from."""
+        return self.is_short or bool(self._reports.short_of_memory)
+
+    @property
     def is_tight(self) -> bool:
         """Whether this node should prefer little memory to speed."""
         return self._measured is not None and self._measured.free < TIGHT_BYTES
@@ -81,16 +86,18 @@ class MemoryGauge:
     def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal:
         """Decide by the configured limits. While memory is short, refuse what would exceed the minimum."""
         decision = decide(self._limits)
-        if not (self.is_short or self._reports.short_of_memory) or not isinstance(decision, Decision):
-            return decision
-        if isinstance(decide(self._minimum), Decision):
-            return decision
+        if self.is_any_short and isinstance(decision, Decision) and not isinstance(decide(self._minimum), Decision):
+            return self.refusal()
+        return decision
+
+    def refusal(self) -> QueueFull:
+        """The refusal of new work, which names the nodes that are short."""
         detail = f"Memory is short on {', '.join(self._short_nodes())}; nothing was added. Try again later. {CURE}."
         return QueueFull(detail, memory=True)
 
     def limits_for_ended_runs(self) -> Limits:
         """The limits for a run that ends now. While memory is short, it replaces an older one, as in a full list."""
-        if not (self.is_short or self._reports.short_of_memory):
+        if not self.is_any_short:
             self._finished_bytes = None
             return self._limits
         if self._finished_bytes is None:

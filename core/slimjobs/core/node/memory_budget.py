@@ -1,7 +1,7 @@
 """The memory budget that all limits share. Each limit fits a pod of 76 MiB, but together they do not.
 
-    limit - 9 MiB   further connections, long bodies and long responses get 503
-    limit - 7 MiB   connections that can be dropped are closed; new runs, keys and schedules get 429 (`MemoryGauge`)
+    limit - 9 MiB   further connections, requests and long bodies get 503; connections that can be dropped are closed
+    limit - 7 MiB   new runs, keys and schedules get 429 (`MemoryGauge`)
     limit           the kernel kills the process
 
 The last 7 MiB are for what is never refused: consensus, snapshots, backups, the lists of a new leader, and a minimum of
@@ -32,6 +32,7 @@ GROWTH_BYTES_PER_SECOND: Final = 100 << 20
 
 SHORTEST_INTERVAL_SECONDS: Final = 0.05
 LONGEST_INTERVAL_SECONDS: Final = 2.0
+RELEASE_INTERVAL_SECONDS: Final = 0.25
 
 PROBLEM_SECONDS: Final = 30.0
 """How long a refused request is listed as a problem."""
@@ -102,7 +103,7 @@ class MemoryBudget:
     def free(self, wanted: int = 0) -> int:
         """The bytes left of the capacity; negative above it. Below `wanted`, free heap is released first."""
         free = self.capacity - self.used()
-        if free < wanted and trio.current_time() >= self._released_at + SHORTEST_INTERVAL_SECONDS:
+        if free < wanted and trio.current_time() >= self._released_at + RELEASE_INTERVAL_SECONDS:
             self._release()
             self._released_at = trio.current_time()
             free = self.capacity - self.used()
@@ -122,11 +123,11 @@ class MemoryBudget:
         return trio.current_time() < self._refused_at + PROBLEM_SECONDS
 
     async def watch(self, wake: Callable[[], None]) -> NoReturn:
-        """Shed connections above the capacity, and `wake` the node, which measures too. Needs a limit."""
+        """Shed connections near the capacity, and `wake` the node, which measures too. Needs a limit."""
         while True:
             self._socket_bytes = self._read_socket_bytes()
-            if (free := self.free()) < 0:
-                self.shed(-free)
+            if (free := self.free(REQUEST_MARGIN_BYTES)) < REQUEST_MARGIN_BYTES:
+                self.shed(REQUEST_MARGIN_BYTES - free)
             wake()
             seconds = free / GROWTH_BYTES_PER_SECOND
             await trio.sleep(min(max(seconds, SHORTEST_INTERVAL_SECONDS), LONGEST_INTERVAL_SECONDS))

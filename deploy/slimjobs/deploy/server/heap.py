@@ -7,6 +7,7 @@ use what a burst of large buffers has left behind.
 from __future__ import annotations
 
 import ctypes
+import gc
 from typing import Final
 
 import trio
@@ -26,17 +27,24 @@ def trim_heap() -> None:
         _libc.malloc_trim(ctypes.c_size_t(0))
 
 
+def _collect_and_trim() -> None:
+    gc.collect()  # also empties the interpreter's free lists, whose objects keep whole arenas alive
+    trim_heap()
+
+
 def memory_budget(max_memory_bytes: int | None) -> MemoryBudget:
     """The budget for this value of `SlimFaas__MaxMemoryBytes`."""
     container = cgroup_limit()
     if container is None:
-        return MemoryBudget(max_memory_bytes or None, trim_heap)
+        return MemoryBudget(max_memory_bytes or None, _collect_and_trim)
     limit = container.size if max_memory_bytes is None else max_memory_bytes
-    return MemoryBudget(limit or None, trim_heap, container.directory)
+    return MemoryBudget(limit or None, _collect_and_trim, container.directory)
 
 
 async def release_free_memory() -> None:
-    """Runs until cancelled."""
+    """Runs until cancelled. Start it when the node's modules are imported."""
+    gc.collect()
+    gc.freeze()  # later collections skip the modules, and take a few milliseconds
     if not hasattr(_libc, "malloc_trim"):
         return
     # By default, both thresholds rise whenever a large block is freed (mallopt(3)). Reads from sockets and files have

@@ -22,7 +22,7 @@ from slimjobs.core.decide.commands import (
     TransferLeadership,
     Transferred,
 )
-from slimjobs.core.decide.refusals import Invalid, NotPossible, OutcomeUnknown
+from slimjobs.core.decide.refusals import Invalid, NotPossible, OutcomeUnknown, QueueFull
 from slimjobs.core.machine.queries import ClusterView, ShowCluster
 from slimjobs.core.node.service import Reply
 from slimjobs.http.answers import Answer, json_answer
@@ -110,7 +110,7 @@ async def remove(surface: Surface, asked: Asked, arguments: RouteArguments) -> A
     "restoreSchedules",
     "Restore missing schedules from a backup",
     json_response(200, "The schedules are restored.", SchedulesRestored(3, 1)),
-    refusals=WRITE,
+    refusals=(*WRITE, QueueFull),
     body=Body({JSON_TYPE: (Head, examples.BACKUP)}, required=True, is_batch=True),
     description="The body is a backup as written by `slimjobs backup`.",
 )

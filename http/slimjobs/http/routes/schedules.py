@@ -30,7 +30,7 @@ from slimjobs.core.machine.queries import ListFires, ListSchedules
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
-from slimjobs.http.answers import JSON, Answer, json_answer
+from slimjobs.http.answers import JSON, Answer, StreamedAnswer, json_answer, json_array_answer
 from slimjobs.http.keys import idempotency_key, key_problems, replayed
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import ID, Fires, Made, Paused, ScheduleRequest
@@ -119,11 +119,11 @@ async def add(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answ
     refusals=READ,
     parameters=(JOB, STALE),
 )
-async def list_schedules(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def list_schedules(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
     reply = await surface.view(ListSchedules(arguments[JOB], asked.caller.internal), arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
         return surface.refusal(reply, asked)
-    return json_answer(200, [schedule_json(row, asked.caller.internal) for row in reply.value.rows], reply.index)
+    return json_array_answer((schedule_json(row, asked.caller.internal) for row in reply.value.rows), reply.index)
 
 
 @group.add(

@@ -11,11 +11,22 @@ from typing import Final
 import trio
 from hypercorn.typing import ASGIReceiveCallable, ASGIReceiveEvent
 
+from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.http.meters import LONG_ANSWERS, LONG_BODIES, MEMORY
+
 SHORT_BYTES: Final = 4 * 1024  # bodies up to this size are never refused: all connections together hold little of them
 ROOM_BYTES: Final = 4 * 1024 * 1024  # for internal callers, and as much again for external ones
 READ_AT_ONCE: Final = 64 * 1024  # parsing this much in short values blocks the event loop for 40 ms
 UNSENT_BYTES: Final = 8 * 1024 * 1024
 STALLED_SECONDS: Final = 5.0  # a client that takes 64 KiB within this time is still reading
+
+# What is allowed however short memory is.
+MINIMUM_CONNECTIONS: Final = 32
+MINIMUM_BODY_BYTES: Final = 256 * 1024
+MINIMUM_UNSENT_BYTES: Final = 1024 * 1024
+
+REQUEST_BYTES: Final = 64 * 1024  # the memory that a new connection or request may come to need
+BODY_COPIES: Final = 3  # until it is answered, a body is also in memory as a command, a record and a message
 
 
 class BodyBudget:
@@ -24,8 +35,9 @@ class BodyBudget:
     Complete bodies are parsed in turn.
     """
 
-    def __init__(self, room: int) -> None:
+    def __init__(self, room: int, memory: MemoryBudget | None = None) -> None:
         self.size = room
+        self._memory = memory or MemoryBudget()
         self._room = room
         self._read = 0
         self._turn = trio.Lock()
@@ -35,12 +47,14 @@ class BodyBudget:
         """The bytes in use."""
         return self.size - self._room
 
-    def take(self, size: int) -> bool:
-        """Take room for this many more bytes. False if there is not enough."""
+    def take(self, size: int) -> str:
+        """Take room for this many more bytes. Returns the name of the limit that forbids it; empty if none does."""
         if size > self._room:
-            return False
+            return LONG_BODIES
+        if self.taken + size > MINIMUM_BODY_BYTES and not self._memory.allows(BODY_COPIES * (self.taken + size)):
+            return MEMORY
         self._room -= size
-        return True
+        return ""
 
     async def turn(self, size: int) -> None:
         """Wait until a body of this size may be parsed.
@@ -60,8 +74,8 @@ class BodyBudget:
 class Body:
     """The body of one request as it arrives.
 
-    When there is no room for more of it, `receive` reports a disconnect and `has_no_room` is set. If `room` is None,
-    nobody reads the body, and it is dropped.
+    When there is no room for more of it, `receive` reports a disconnect and `exceeded` names the limit. If `room` is
+    None, nobody reads the body, and it is dropped.
     """
 
     def __init__(self, receive: ASGIReceiveCallable, room: BodyBudget | None) -> None:
@@ -69,7 +83,7 @@ class Body:
         self._room = room
         self._size = 0
         self._taken = 0
-        self.has_no_room = False
+        self.exceeded = ""
 
     async def receive(self) -> ASGIReceiveEvent:
         """The next ASGI event of the request."""
@@ -80,8 +94,8 @@ class Body:
             return {**event, "body": b""}
         self._size += len(event["body"])
         if self._size > SHORT_BYTES:
-            if not self._room.take(self._size - self._taken):
-                self.has_no_room = True
+            self.exceeded = self._room.take(self._size - self._taken)
+            if self.exceeded:
                 return {"type": "http.disconnect"}
             self._taken = self._size
         if not event["more_body"]:
@@ -98,10 +112,11 @@ class ResponseBudget:
     """Long answers being sent. `taken` is how many of their bytes clients have not read yet.
 
     Above `size`, the client that has read nothing for longest is cut off if it has stalled; above twice `size`, in any
-    case. `cut` is called each time.
+    case, and so while memory is short. `cut` is called each time, with the name of the limit.
     """
 
-    def __init__(self, size: int, cut: Callable[[], None]) -> None:
+    def __init__(self, size: int, cut: Callable[[str], None], memory: MemoryBudget | None = None) -> None:
+        self._memory = memory or MemoryBudget()
         self.size, self.taken = size, 0
         self._cut = cut
         self._left: dict[Callable[[], None], tuple[int, float]] = {}  # ordered by the last time that the client read
@@ -111,12 +126,14 @@ class ResponseBudget:
         self.let_go(give_way)
         self._left[give_way] = left, now
         self.taken += left
-        while self.taken > self.size:
+        is_short = self.taken > MINIMUM_UNSENT_BYTES and not self._memory.allows(left)
+        while self.taken > (MINIMUM_UNSENT_BYTES if is_short else self.size):
             slowest, (_, since) = next(iter(self._left.items()))
-            if slowest == give_way or (now - since < STALLED_SECONDS and self.taken <= 2 * self.size):
+            is_spared = not is_short and now - since < STALLED_SECONDS and self.taken <= 2 * self.size
+            if slowest == give_way or is_spared:
                 return
             self.let_go(slowest)
-            self._cut()
+            self._cut(MEMORY if is_short else LONG_ANSWERS)
             slowest()
 
     def let_go(self, give_way: Callable[[], None]) -> None:

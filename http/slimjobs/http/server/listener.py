@@ -8,6 +8,7 @@ from __future__ import annotations
 import errno
 import socket
 from collections.abc import Callable, Sequence
+from heapq import nsmallest
 from typing import Final
 
 import msgspec
@@ -15,10 +16,11 @@ import structlog
 import trio
 from hypercorn.typing import ASGIFramework
 
+from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.eventlog.transport import sockets
-from slimjobs.http.meters import CONNECTIONS, CONNECTIONS_PER_ADDRESS, LONG_ANSWERS, Meters
+from slimjobs.http.meters import CONNECTIONS, CONNECTIONS_PER_ADDRESS, MEMORY, Meters
 from slimjobs.http.server.adapter import ServerContext, serve_http1
-from slimjobs.http.server.budgets import UNSENT_BYTES, ResponseBudget
+from slimjobs.http.server.budgets import MINIMUM_CONNECTIONS, REQUEST_BYTES, UNSENT_BYTES, ResponseBudget
 from slimjobs.http.server.client_stream import ClientStream
 from slimjobs.http.server.strict_h11 import closing_response
 from slimjobs.http.server.tls import ServerCertificate
@@ -30,6 +32,7 @@ SPARED_SECONDS: Final = 1.0  # a connection that was active this recently is not
 TLS_HANDSHAKE: Final = b"\x16"  # the first byte of every TLS connection
 OUT_OF_FILES_SECONDS: Final = 0.1
 OUT_OF_FILES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS})
+TOO_MANY: Final = "Too many connections are open (SlimFaas__MaxConnections). Try again later."
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
@@ -95,13 +98,15 @@ class Server:
     def __init__(
         self, app: ASGIFramework, limits: ConnectionLimits, meters: Meters, certificate: ServerCertificate | None
     ) -> None:
-        meters.unsent = ResponseBudget(UNSENT_BYTES, lambda: meters.refusals.update([LONG_ANSWERS]))
+        meters.unsent = ResponseBudget(UNSENT_BYTES, lambda limit: meters.refusals.update([limit]), meters.memory)
         self._context = ServerContext(app, meters.unsent, trio.Semaphore(limits.total))
         self._limits = limits
         self._certificate = certificate
         self._connections: set[ClientStream] = set()
         self._by_host = meters.connections
         self._refusals = meters.refusals
+        self._memory = meters.memory
+        self._memory.connections, self._memory.shed = self._connections.__len__, self._shed
         self._refusing = 0
         self._none_left = trio.Event()
 
@@ -140,20 +145,20 @@ class Server:
         except OSError:  # the client has already gone
             stream.socket.close()
             return
-        if self._admit(client.host):
+        if not (limit := self._admit(client.host)):
             self._connections.add(client)
             self._by_host[client.host] += 1
             nursery.start_soon(self._serve, client, name="connection")
         elif self._refusing < REFUSALS_AT_ONCE and self._certificate is None:  # a 503 is not worth a handshake
             self._refusing += 1
-            nursery.start_soon(self._refuse, client)
+            nursery.start_soon(self._refuse, client, REQUEST_REFUSED if limit == MEMORY else TOO_MANY)
         else:
             stream.socket.close()
 
     # Clients that send nothing, send half a request, or wait for a slow response must not shut out others, such as
     # health probes: behind a NAT, those may have the same address.
-    def _admit(self, host: str) -> bool:
-        """Whether a new connection from this host may stay. At a limit it may if another one can be evicted."""
+    def _admit(self, host: str) -> str:
+        """The limit that refuses a new connection from this host. Empty if none does, or another one was evicted."""
         long_ago, own = trio.current_time() - SPARED_SECONDS, self._by_host.get(host, 0)
         if own >= self._limits.per_address:
             # Recently active ones stay, or the clients behind one proxy would keep cutting off each other.
@@ -161,16 +166,27 @@ class Server:
             evicted = self._evict(
                 lambda each: each.host == host and each.unchanged_since <= long_ago and not each.is_responding
             )
-        elif len(self._connections) >= self._limits.total:
-            limit = CONNECTIONS
+        elif len(self._connections) >= self._limits.total or self._lacks_memory():
+            limit = CONNECTIONS if len(self._connections) >= self._limits.total else MEMORY
             evicted = self._evict(
                 lambda each: (each.is_idle and each.unchanged_since <= long_ago) or self._by_host[each.host] > own + 1
             )
         else:
-            return True
-        if not evicted:
+            return ""
+        if not evicted or limit == MEMORY:
             self._refusals[limit] += 1
-        return evicted
+        return "" if evicted else limit
+
+    def _lacks_memory(self) -> bool:
+        return len(self._connections) >= MINIMUM_CONNECTIONS and not self._memory.allows(REQUEST_BYTES)
+
+    def _shed(self, excess: int) -> None:
+        """End connections to free so many bytes: the oldest of the hosts that have most, down to the minimum."""
+        surplus = min(len(self._connections) - MINIMUM_CONNECTIONS, 1 + excess // REQUEST_BYTES)
+        found = (each for each in self._connections if each.is_evictable)
+        for each in nsmallest(surplus, found, key=lambda each: (-self._by_host[each.host], each.unchanged_since)):
+            self._refusals[MEMORY] += 1
+            each.abort()
 
     def _evict(self, is_candidate: Callable[[ClientStream], bool]) -> bool:
         """End one candidate, of the host that has most connections; never one whose request may change something."""
@@ -217,9 +233,8 @@ class Server:
         else:
             await serve_http1(self._context, client)
 
-    async def _refuse(self, client: ClientStream) -> None:
+    async def _refuse(self, client: ClientStream, detail: str) -> None:
         try:
-            detail = "Too many connections are open (SlimFaas__MaxConnections). Try again later."
             await client.write(closing_response(503, detail))
             await client.linger()
         finally:

@@ -1,8 +1,8 @@
 """The memory of three nodes on Kubernetes at their default limits, stage by stage. It needs root.
 
-    python -m tests.bench.memory_limits [counts] [sizes] [requests]
+    python -m tests.bench.memory_limits [MIB]
 
-The arguments are groups of limits (see `Filler`). The memory limit is high, so that nothing is killed.
+The argument is the memory limit of each node. With a high one, the last stages show what all limits take together.
 """
 
 import sys
@@ -11,23 +11,23 @@ import time
 from pathlib import Path
 
 from tests.cluster.control_plane import control_plane
-from tests.e2e.limit_filling import GROUPS
-from tests.e2e.limited_cluster import reach_limits
-
-LIMIT_MIB = 512
+from tests.e2e.cgroups import POD_MIB
+from tests.e2e.limit_scenario import run_scenario
 
 
-def main(groups):
+def main(limit_mib=POD_MIB):
     started = time.monotonic()
 
     def report(stage, peaks):
         figures = "".join(f"{peak:8.1f}" for peak in peaks)
-        print(f"{stage:32}{figures} MiB {time.monotonic() - started:6.0f} s", flush=True)
+        print(f"{stage:44}{figures} MiB {time.monotonic() - started:6.0f} s", flush=True)
 
     with tempfile.TemporaryDirectory() as place, control_plane(Path(place) / "plane") as plane:
-        reached = reach_limits(plane, Path(place), LIMIT_MIB, groups, report)
-        print("reached:", *sorted(reached))
+        alone, together = run_scenario(plane, Path(place), limit_mib, report)
+    for title, outcome in (("one at a time", alone), ("all at once", together)):
+        print(f"{title}, reached:", *sorted(outcome.reached))
+        print(f"{title}, refused for memory:", *sorted(outcome.refused))
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:] or GROUPS)
+    main(*map(int, sys.argv[1:]))

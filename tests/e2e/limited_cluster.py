@@ -1,17 +1,16 @@
-"""Three nodes on Kubernetes with mutual TLS and backups, each under a memory limit, driven to their default limits."""
+"""Three nodes on Kubernetes with mutual TLS and backups, each under a memory limit."""
 
 import time
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 
 from slimjobs.deploy.cli.client import INDEX, Refused
 from tests.cluster.parts import free_ports
 from tests.deploy.nodes import until
 from tests.e2e.cgroups import memory_group
-from tests.e2e.limit_filling import CONFIGURATION, INTERNAL_NETWORK, TIMEOUT_SECONDS, Filler
+from tests.e2e.limit_filling import CONFIGURATION, INTERNAL_NETWORK, TIMEOUT_SECONDS
 from tests.e2e.log_seeding import append_events
-from tests.e2e.manifests import DEMO, NAMESPACE, apply, built, one
-from tests.e2e.namespaces import await_account
-from tests.e2e.pods_of_slimfaas import ACCOUNT, pod_by_name
+from tests.e2e.manifests import NAMESPACE
+from tests.e2e.pods_of_slimfaas import pod_by_name
 from tests.eventlog.transport.certificates import Authority
 
 NAMES = ("slimfaas-0", "slimfaas-1", "slimfaas-2")
@@ -41,7 +40,7 @@ class LimitedCluster:
             "SlimData__BackupIntervalSeconds": "10",
             "SlimData__ElectionMilliseconds": "5000",  # the control plane keeps the processors busy
         }
-        self.nodes = {}
+        self.nodes, self.leader = {}, LEADER
         self.start(*NAMES)
 
     def start(self, *names):
@@ -64,7 +63,7 @@ class LimitedCluster:
 
     def lead_with(self, name):
         """Make this node the leader."""
-        client = self.nodes[name].client
+        self.leader, client = name, self.nodes[name].client
         asked_at = -TRANSFER_SECONDS
 
         def leads():
@@ -97,7 +96,7 @@ class LimitedCluster:
         self.wait(lambda: all(map(has_backup, NAMES)), "every node has a backup")
 
     def append_to_log(self, make_events):
-        """Stop all nodes, extend the leader's log, and let the others catch up. Returns the leader's new port."""
+        """Stop all nodes, extend the leader's log, and let the others catch up."""
         self.lead_with(LEADER)
         directory = self.nodes[LEADER].directory
         for name in reversed(NAMES):
@@ -107,52 +106,7 @@ class LimitedCluster:
         self.start(*NAMES[:2])
         self.start(*NAMES[2:])
         self.lead_with(LEADER)
-        return self.nodes[LEADER].port
 
     def wait_for_deletion(self, job):
         admin, path = self._plane.api("admin"), f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs/{job}"
         self.wait(lambda: admin.get(path).status == 404, f"{job} is deleted")
-
-    def restart(self, name):
-        """Kill a node and start it again."""
-        self.nodes[name].kill()
-        self.start(name)
-
-
-def reach_limits(plane, directory, limit_mib, groups, report):
-    """Fill a new cluster, take a snapshot, restart its leader, and reach the limits on requests before and after.
-
-    Calls `report` with each stage and the peak of each node in it. Returns the names of the limits that were reached
-    after the restart. Fails if a node is OOM-killed.
-    """
-    objects, admin = built(DEMO), plane.api("admin")
-    access = [("Namespace", NAMESPACE), *((kind, ACCOUNT) for kind in ("ServiceAccount", "Role", "RoleBinding"))]
-    apply(admin, [one(objects, *each) for each in access])
-    await_account(admin, NAMESPACE)
-    with ExitStack() as stack:
-        cluster = LimitedCluster(plane, directory, limit_mib, stack)
-        cluster.lead_with(LEADER)
-        filler = Filler(cluster.nodes[LEADER].port, groups)
-        try:
-            for stage in _stages(cluster, filler):
-                report(stage, [group.take_peak_mib() for group in cluster.groups.values()])
-        finally:
-            cluster.check_alive()  # also names the cause if a request failed because a node was killed
-        return filler.reached
-
-
-def _stages(cluster, filler):
-    yield "idle"
-    yield from filler.fill_state(cluster.append_to_log)
-    yield from filler.fill_requests()
-    cluster.snapshot_and_back_up(filler.schedules)
-    yield "snapshot and backup"
-    cluster.restart(LEADER)
-    cluster.lead_with(LEADER)
-    filler.port = cluster.nodes[LEADER].port
-    filler.reached.clear()
-    cluster.wait_for_deletion(filler.delete_a_finished_run())  # a leader acts only after it has listed Jobs and pods
-    filler.measure()
-    yield "restart"
-    for stage in filler.fill_requests():
-        yield f"{stage}, restarted"

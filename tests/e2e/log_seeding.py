@@ -1,4 +1,4 @@
-"""Appends runs, schedules and idempotency keys to the log of a stopped leader. Over HTTP they take 140,000 requests."""
+"""Appends runs, schedules, ledgers and idempotency keys to the log of a stopped leader. Over HTTP it would take long."""
 
 import secrets
 import time
@@ -7,11 +7,12 @@ from itertools import islice
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunDeleted, RunEnqueued
-from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded
+from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleSkipped, SkipReason
 from slimjobs.eventlog.raft.types import Entry, EntryKind
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.fold import apply
+from slimjobs.projections.schedules import ROWS_KEPT
 from slimjobs.projections.snapshot import restore
 
 EVENTS_PER_RECORD = 64
@@ -48,7 +49,14 @@ def deleted_run(state, job):
 def schedule(job, expression, arguments):
     made, plan = secrets.token_bytes(RUN_ID_BYTES), Plan(expression, "UTC", Overrides(args=tuple(arguments)))
     next_due = time.time_ns() // 1_000_000 + YEAR_MS
-    return ScheduleAdded(made, job, Source.API, plan, next_due, author=Author.INTERNAL), _key(made, job)
+    return ScheduleAdded(made, job, Source.API, plan, next_due, author=Author.INTERNAL)
+
+
+def full_ledger(schedule):
+    """Skipped instants, whose rows have the size of fired ones."""
+    for minute in range(1, ROWS_KEPT + 1):
+        instant = minute * 60_000
+        yield ScheduleSkipped(schedule.schedule, instant, instant, 1, SkipReason.DEADLINE, schedule.next_due)
 
 
 def _key(made, job):

@@ -1,33 +1,30 @@
 """Nodes on Kubernetes, with TLS, stay within the memory of their pods at the default limits. This decides the defaults.
 
-The limits of each group are reached together. All groups at once do not fit; docs/performance.md has the figures.
+Each default can be reached. When all are driven at once, the memory budget refuses the rest, and no node is killed.
 """
-
-import pytest
 
 from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.http.metrics.table import LIMITS
 from tests.cluster.control_plane import control_plane
 from tests.e2e.cgroups import POD_MIB
-from tests.e2e.limit_filling import GROUPS
-from tests.e2e.limited_cluster import reach_limits
+from tests.e2e.limit_scenario import run_scenario
 
-NOT_REACHED = {
+NOT_DRIVEN = {
     "definition_queued_jobs": "has no default, and is below queued_jobs",
     "external_requests": "has no default",
     "disk": "is not memory",
+    "memory_bytes": "is the budget itself",
 }
-SIZES = {"queued_bytes", "schedule_bytes"}
-REQUESTS = {"connections", "body_bytes", "batch_bytes", "long_bodies_bytes", "long_answers_bytes"}
-EXPECTED = {"counts": LIMITS.keys() - NOT_REACHED.keys() - SIZES - REQUESTS, "sizes": SIZES, "requests": REQUESTS}
-"""A new entry in `LIMITS` belongs to `counts`, and fails its test until `Filler` reaches it."""
+DRIVEN = LIMITS.keys() - NOT_DRIVEN.keys()
+"""A new entry in `LIMITS` fails the test until the scenario reaches it."""
 
 
-@pytest.mark.parametrize("group", GROUPS)
-def test_nodes_fit_their_pods_at_the_default_limits(group, tmp_path, record_property):
+def test_nodes_fit_their_pods_at_the_default_limits(tmp_path, record_property):
     with control_plane(tmp_path / "plane") as plane:
-        reached = reach_limits(plane, tmp_path, POD_MIB, [group], record_property)
-    assert EXPECTED[group] - reached == set()
+        alone, together = run_scenario(plane, tmp_path, POD_MIB, record_property)
+    assert alone.refused == set()
+    assert DRIVEN - alone.reached == set()
+    assert DRIVEN - together.reached - together.refused == set()
 
 
 def test_every_limit_in_the_settings_is_in_the_table_of_limits():

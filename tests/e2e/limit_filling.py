@@ -14,7 +14,6 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.events.schedules import ScheduleRemoved
 from slimjobs.projections.run_tables import DEPARTURES_KEPT
 from slimjobs.projections.state import chosen_bytes
 from tests.deploy.nodes import configuration, until
@@ -25,7 +24,7 @@ ATTEMPTS = 20
 TIMEOUT_SECONDS = 600
 INTERNAL_NETWORK = "127.0.0.0/22"
 SENT = 1000
-"""The last queued runs arrive over HTTP. Until then, their places are free for the runs that end."""
+"""The last queued runs arrive over HTTP."""
 FEW = 200
 """The number of runs and schedules that share a limit in bytes."""
 SHORT_BYTES = 24
@@ -228,10 +227,8 @@ class Filler:
             yield from log_seeding.full_ledger(added)
 
     def queue_and_key_events(self, state):
-        """No schedules, all queued runs but `SENT`, and deleted runs for the other keys."""
+        """All queued runs but `SENT`, and deleted runs for the other keys."""
         limits, first, others = self.limits, WAITING_JOBS[0], WAITING_JOBS[1:]
-        self.schedules.clear()
-        yield from (ScheduleRemoved(each.schedule, each.job) for each in state.schedules.by_id.values())
         runs = limits["queued_jobs"]
         spare_keys = limits["idempotency_keys"] - runs - limits["finished_jobs"]
         assert spare_keys >= DEPARTURES_KEPT

@@ -66,9 +66,11 @@ def _one_at_a_time(cluster, filler):
     cluster.snapshot_and_back_up(filler.schedules)
     yield "schedules with ledgers"
 
-    cluster.append_to_log(filler.queue_and_key_events)
-    yield "log replayed"
+    cluster.start_empty()
+    filler.schedules.clear()
     filler.run_jobs()
+    yield "ended runs"
+    cluster.append_to_log(filler.queue_and_key_events)
     filler.fill_queue()
     yield "queued runs, keys and ended runs"
 

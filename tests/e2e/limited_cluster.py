@@ -1,9 +1,10 @@
 """Three nodes on Kubernetes with mutual TLS and backups, each under a memory limit."""
 
+import shutil
 import time
 from contextlib import suppress
 
-from slimjobs.deploy.cli.client import INDEX, Refused
+from slimjobs.deploy.cli.client import INDEX, Lost, Refused, Unreachable
 from tests.cluster.parts import free_ports
 from tests.deploy.nodes import until
 from tests.e2e.cgroups import memory_group
@@ -68,7 +69,7 @@ class LimitedCluster:
 
         def leads():
             nonlocal asked_at
-            with suppress(Refused):  # while there is no leader, or the node has not caught up
+            with suppress(Refused, Lost, Unreachable):  # no leader yet, the node is behind, or it sheds connections
                 if client.request("GET", "/cluster").body["Leader"] == name:
                     return True
                 if time.monotonic() > asked_at + TRANSFER_SECONDS:
@@ -94,6 +95,14 @@ class LimitedCluster:
             client.request("POST", f"{schedules[0]}/pause")
         self.wait(lambda: all(map(has_snapshot, NAMES)), "every node has a snapshot")
         self.wait(lambda: all(map(has_backup, NAMES)), "every node has a backup")
+
+    def start_empty(self):
+        """Replace the cluster by a new one, without a log or a backup."""
+        for name in NAMES:
+            self.nodes.pop(name).kill()
+            shutil.rmtree(self._directory / name)
+        self.start(*NAMES)
+        self.lead_with(LEADER)
 
     def append_to_log(self, make_events):
         """Stop all nodes, extend the leader's log, and let the others catch up."""

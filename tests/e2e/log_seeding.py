@@ -1,4 +1,4 @@
-"""Appends runs, schedules, ledgers and idempotency keys to the log of a stopped leader. Over HTTP it would take long."""
+"""Appends runs, schedules, ledgers and idempotency keys to the log of a stopped leader, which is fast."""
 
 import secrets
 import time

@@ -65,7 +65,7 @@ class RequestFiller:
                 assert response.status in (202, 429), content  # 429: the body was read, but the queue is full
                 self._filler.outcome.reached.add(name)
             if response.status == 202:
-                ids = content["Ids"] if name == "batch_bytes" else [content["Id"]]
+                ids = [run["Id"] for run in (content if name == "batch_bytes" else [content])]
                 self._filler.delete([f"/job/{WAITING_JOBS[0]}/{run}" for run in ids])
 
     def _hold_long_bodies(self, stack):

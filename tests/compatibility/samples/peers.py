@@ -219,6 +219,7 @@ REQUESTS = {
     "PauseSchedule/repeated": PauseSchedule(job="fib", schedule=SCHEDULE, paused=False, internal=False, repeated=True),
     "RunSchedule": RunSchedule(job="fib", schedule=SCHEDULE, run=RUN, internal=False, key=KEY, repeated=True),
     "RestoreBackup": RestoreBackup(backup=BACKUP, expected=EXPECTED),
+    "RestoreBackup/part": RestoreBackup(backup=BACKUP, expected=EXPECTED, has_more=True, restored_before=400),
     "RestoreBackup/authors": RestoreBackup(
         Backup("c1", 50, AT, tuple(BackedSchedule(SCHEDULE, "fib", DAILY, AT, author=author) for author in Author))
     ),
@@ -480,6 +481,6 @@ MESSAGES = {
         digest=b"h" * 32,
         level=2,
         version="0.2.0",
-        is_short_of_memory=True,
+        free_memory=-4096,
     ),
 }

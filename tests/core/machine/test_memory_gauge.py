@@ -140,3 +140,12 @@ def test_refusal_reaches_a_node_of_level_1():
     refusal = world.told(followers(world)[0].name, blocked(4))
     assert "Memory is short" in refusal.detail
     assert not refusal.memory
+
+
+def test_batch_is_refused_if_a_follower_lacks_memory_for_its_copies():
+    world = three_nodes()
+    leader, long = the_leader(world).name, Overrides(args=("x" * 1000,), depends_on=("absent",))
+    world.tell(followers(world)[0].name, MemoryMeasured(50_000), Tick())
+    world.run_for(1)
+    assert is_refused(world.told(leader, trigger(*range(20), overrides=long)))
+    assert isinstance(world.told(leader, trigger(*range(20, 25), overrides=long)), Accepted)

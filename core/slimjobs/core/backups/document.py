@@ -38,6 +38,10 @@ NEVER: Final = -1
 LATEST_MS: Final = 2**53 - 1
 
 _TIME_KEYS: Final = ("NextDue", "LastFired", "PausedSince")
+PART_BYTES: Final = 64 * 1024
+"""How much one command restores: some 400 schedules. The leader needs 0.4 ms to compute the next instant of each, and
+must not be busy for long."""
+
 _KEYS: Final = known_keys(*KEYS.values(), "Id", "Job", *_TIME_KEYS, "Author")
 
 
@@ -127,10 +131,23 @@ def read_head(content: bytes, *, edited: bool = False) -> Head:
     return head
 
 
-def read(head: Head) -> Backup:
-    """The backup with all its schedules. Raises `UnusableBackup`, which lists their errors."""
+def split(head: Head) -> Iterator[Head]:
+    """The backup in parts of about `PART_BYTES`, each a valid backup. There is at least one."""
+    part: list[msgspec.Raw] = []
+    size = 0
+    for schedule in head.schedules:
+        if part and size + len(bytes(schedule)) > PART_BYTES:
+            yield msgspec.structs.replace(head, schedules=part, sha256=checksum(part))
+            part, size = [], 0
+        part.append(schedule)
+        size += len(bytes(schedule))
+    yield msgspec.structs.replace(head, schedules=part, sha256=checksum(part))
+
+
+def read(head: Head, *, check_only: bool = False) -> Backup:
+    """The backup with its schedules; with `check_only`, without. Raises `UnusableBackup`, which lists their errors."""
     problems: list[str] = []
-    schedules: dict[ScheduleId, BackedSchedule] = {}
+    schedules: dict[ScheduleId, BackedSchedule | None] = {}
     for number, raw in enumerate(head.schedules):
         parsed = RelaxedDocument(bytes(raw))
         found = _read_schedule(parsed.root)
@@ -138,10 +155,10 @@ def read(head: Head) -> Backup:
         if found is not None and found.schedule in schedules:
             problems.append(f"$.Schedules[{number}]: the id {schedule_id_text(found.schedule)} is given twice")
         elif found is not None:
-            schedules[found.schedule] = found
+            schedules[found.schedule] = None if check_only else found
     if problems:
         raise UnusableBackup("; ".join(problems[:10]) + (f"; and {len(problems) - 10} more" if problems[10:] else ""))
-    return Backup(head.cluster, head.index, head.time, tuple(schedules.values()))
+    return Backup(head.cluster, head.index, head.time, tuple(filter(None, schedules.values())))
 
 
 def _render_schedule(backed: BackedSchedule) -> dict[str, object]:

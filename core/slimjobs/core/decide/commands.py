@@ -126,11 +126,18 @@ class RunSchedule(msgspec.Struct, frozen=True, array_like=True, tag="RunSchedule
     repeated: bool = False
 
 
+@added(2, "has_more", "restored_before", name="a restore in parts")
 class RestoreBackup(msgspec.Struct, frozen=True, array_like=True, tag="RestoreBackup", gc=False):
-    """Add those schedules of a backup that are not in force. `expected`: only if the log waits for this very backup."""
+    """Add those schedules of a backup that are not in force. `expected`: only if the log waits for this very backup.
+
+    An expected backup may come in parts. The log waits until one without `has_more`, and records the number of its
+    schedules plus `restored_before`.
+    """
 
     backup: Backup
     expected: BackupExpected | None = None
+    has_more: bool = False
+    restored_before: int = 0
 
 
 class TransferLeadership(msgspec.Struct, frozen=True, array_like=True, tag="TransferLeadership", gc=False):

@@ -43,7 +43,8 @@ def decide_restore(state: State, command: RestoreBackup, calendar: Calendar, wal
     events: list[Event] = []
     for each in new:
         events += _restored(_as_of(each, at) if is_ahead else each, calendar, at)
-    events.append(BackupRestored(backup.cluster, backup.index, len(new)))
+    if not command.has_more:
+        events.append(BackupRestored(backup.cluster, backup.index, command.restored_before + len(new)))
     return Decision(Restored(len(new), known), tuple(events))
 
 

@@ -261,8 +261,8 @@ class Callers:
                 return decide_trigger(
                     state, trigger, limits, dependencies_seen, image_required, now.wall_ms, author=author
                 )
-            case RestoreBackup(expected=None) if self.memory.is_any_short:
-                return self.memory.refusal()
+            case RestoreBackup(expected=None) if (refusal := self.memory.refusal()) is not None:
+                return refusal
             case RestoreBackup():
                 return decide_restore(state, command, self._timetables, now.wall_ms)
             case RemoveMember(name):

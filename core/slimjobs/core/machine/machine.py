@@ -323,7 +323,7 @@ class Machine:
         self._callers.refuse_impatient(self._now, lambda: self.not_ready)
         self._forwarding.refuse_impatient(self._now)
         self._reports.tell(
-            self._checkpoints.last, self._disk.is_full, self._memory.is_short, self._gate.accepted_level, self._now
+            self._checkpoints.last, self._disk.is_full, self._memory.free, self._gate.accepted_level, self._now
         )
 
     def _follow(self) -> None:

@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.decide.commands import Accepted
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.refusals import NoLeader, QueueFull, Refusal
 from slimjobs.core.machine.inputs import MemoryMeasured
@@ -39,6 +40,9 @@ ROW_BYTES: Final = 400
 
 TIGHT_BYTES: Final = 32 << 20
 
+RECORD_COPIES: Final = 6
+"""For a moment a follower holds a record as a frame, an entry, events, a batch for the disk, and in its state."""
+
 CURE: Final = "Reduce the load, or give the nodes more memory (the container's limit, or SlimFaas__MaxMemoryBytes)"
 REQUEST_REFUSED: Final = f"This node is short of memory; nothing was done. Try again later. {CURE}."
 
@@ -65,39 +69,39 @@ class MemoryGauge:
 
     # Ledgers grow without any request that could be refused, so they count as full.
     @property
-    def is_short(self) -> bool:
-        """Whether this node has no memory for a larger state."""
-        return self._measured is not None and self._measured.free < self._journal.state.schedules.ledger_growth
-
-    @property
-    def is_any_short(self) -> bool:
-        """The same for any member that this node, as a leader, hears from."""
-        return self.is_short or bool(self._reports.short_of_memory)
+    def free(self) -> int | None:
+        """The bytes by which the state may grow on this node; None without a budget."""
+        return None if self._measured is None else self._measured.free - self._journal.state.schedules.ledger_growth
 
     @property
     def is_tight(self) -> bool:
         """Whether this node should prefer little memory to speed."""
         return self._measured is not None and self._measured.free < TIGHT_BYTES
 
-    def _short_nodes(self) -> list[str]:
-        others = self._reports.short_of_memory
-        return [self._name] * self.is_short + [self._members.name_of(node) for node in others]
+    def _short_nodes(self, needed: int = 0) -> list[str]:
+        """The members that have fewer free bytes. A follower knows only of itself."""
+        others = [self._members.name_of(node) for node, free in self._reports.free_memory.items() if free < needed]
+        return others if (own := self.free) is None or own >= needed else [self._name, *others]
 
     def decide_new_work(self, decide: Callable[[Limits], Decision | Refusal]) -> Decision | Refusal:
-        """Decide by the configured limits. While memory is short, refuse what would exceed the minimum."""
+        """Decide by the configured limits. If a member lacks the memory, refuse what would exceed the minimum."""
         decision = decide(self._limits)
-        if self.is_any_short and isinstance(decision, Decision) and not isinstance(decide(self._minimum), Decision):
-            return self.refusal()
-        return decision
+        if (self._measured is None and not self._reports.free_memory) or not isinstance(decision, Decision):
+            return decision
+        is_batch = isinstance(decision.result, Accepted) and len(decision.result.runs) > 1  # the reserve covers one run
+        refusal = self.refusal(RECORD_COPIES * len(encode(decision.events)) if is_batch else 0)
+        return decision if refusal is None or isinstance(decide(self._minimum), Decision) else refusal
 
-    def refusal(self) -> QueueFull:
-        """The refusal of new work, which names the nodes that are short."""
-        detail = f"Memory is short on {', '.join(self._short_nodes())}; nothing was added. Try again later. {CURE}."
+    def refusal(self, needed: int = 0) -> QueueFull | None:
+        """The refusal of work that needs so many bytes on every member; None if all have them."""
+        if not (short := self._short_nodes(needed)):
+            return None
+        detail = f"Memory is short on {', '.join(short)}; nothing was added. Try again later. {CURE}."
         return QueueFull(detail, memory=True)
 
     def limits_for_ended_runs(self) -> Limits:
         """The limits for a run that ends now. While memory is short, it replaces an older one, as in a full list."""
-        if not self.is_any_short:
+        if not self._short_nodes():
             self._finished_bytes = None
             return self._limits
         if self._finished_bytes is None:

@@ -103,10 +103,11 @@ class Piece(msgspec.Struct, frozen=True, array_like=True, tag=37, gc=False):
     content: bytes
 
 
-@added(2, "is_short_of_memory", "dropped", "drop_reason", optional=True)
+@added(2, "free_memory", "dropped", "drop_reason", optional=True)
 class Report(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=False):
     """A member's condition, for its leader (see `reports`). `digest` is the hash of its state at `checkpoint`.
 
+    `free_memory`: the bytes by which its state may grow; None if it has no budget.
     `dropped` and `drop_reason`: the last index that it has dropped from its log, and why.
     """
 
@@ -121,7 +122,7 @@ class Report(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=False):
     version: str
     term: Term
     is_full: bool = False
-    is_short_of_memory: bool = False
+    free_memory: int | None = None
     dropped: Index = Index(0)
     drop_reason: DropReason | None = None
 

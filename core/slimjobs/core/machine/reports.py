@@ -22,7 +22,7 @@ from slimjobs.eventlog.raft import Index, NodeId, Raft, Role, Term
 from slimjobs.eventlog.storage.requests import LogStart
 
 MEMORY_REPORT_ELECTIONS: Final = 3
-"""A report of short memory counts for so many election timeouts. A member that has died must not stop new work."""
+"""A report of free memory counts for so many election timeouts. A member that has died must not stop new work."""
 
 
 class Heard(msgspec.Struct, frozen=True):
@@ -44,9 +44,7 @@ class Reports:
     """The latest report of every member. `own`: this node's last checkpoint, as of `now_ns`.
 
     `log_start`: how much of its log this node has dropped.
-
-
-    `short_of_memory`: the members that have lately reported so to this leader.
+    `free_memory`: what the members with a memory budget have lately reported to this leader.
     """
 
     def __init__(self, raft: Raft, outbox: Outbox, settings: MachineSettings) -> None:
@@ -61,7 +59,7 @@ class Reports:
         self.own = CheckpointHash()
         self.log_start = LogStart()
         self.now_ns = 0
-        self.short_of_memory: list[NodeId] = []
+        self.free_memory: dict[NodeId, int] = {}
 
     # If clocks were compared only when others report, a change of this node's own clock would go unnoticed until then.
     def read_clock(self, now: Now) -> bool:
@@ -73,15 +71,15 @@ class Reports:
         """Take in a member's report. One from another term is ignored later (see `is_heard`)."""
         self.heard[report.sender] = Heard(report, now.monotonic_ns, _beginning_ms(report.wall_ms, now))
 
-    def tell(self, checkpoint: CheckpointHash, is_full: bool, is_short_of_memory: bool, level: int, now: Now) -> None:
+    def tell(self, checkpoint: CheckpointHash, is_full: bool, free_memory: int | None, level: int, now: Now) -> None:
         """Report to the leader: to a new one at once, then at the rate of heartbeats. `level`: the one it accepts."""
         self.own, self.now_ns = checkpoint, now.monotonic_ns
         since_ns = now.monotonic_ns - MEMORY_REPORT_ELECTIONS * self._settings.election_milliseconds * 1_000_000
-        self.short_of_memory = [
-            node
+        self.free_memory = {
+            node: heard.report.free_memory
             for node, heard in self.heard.items()
-            if heard.report.is_short_of_memory and heard.at_ns > since_ns and self.is_heard(node)
-        ]
+            if heard.report.free_memory is not None and heard.at_ns > since_ns and self.is_heard(node)
+        }
         raft = self._raft
         leader = raft.leader, raft.term
         if raft.role is not Role.FOLLOWER or not raft.leader:
@@ -93,7 +91,7 @@ class Reports:
         version = self._settings.version
         me, to, last_index, commit = raft.id, raft.leader, raft.last_index, raft.commit
         report = Report(
-            me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, is_full, is_short_of_memory
+            me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, is_full, free_memory
         )
         dropped, reason = self.log_start.dropped, self.log_start.reason
         self._outbox.messages.append(msgspec.structs.replace(report, dropped=dropped, drop_reason=reason))

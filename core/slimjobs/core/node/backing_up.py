@@ -9,14 +9,17 @@ Every node does so in its own folder, from what is committed there.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 import structlog
 import trio
 
-from slimjobs.core.backups.document import Head, UnusableBackup, head_of, read
+from slimjobs.core.backups.document import Head, UnusableBackup, head_of, read, split
 from slimjobs.core.backups.folder import BackupFolder
 from slimjobs.core.decide.commands import RestoreBackup, Restored
+from slimjobs.core.decide.refusals import NotPossible
 from slimjobs.core.machine.queries import ShowBackup
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
@@ -80,14 +83,30 @@ class _Backups:
             head = await trio.to_thread.run_sync(self._folder.found)
             if head is None or (head.time, head.index) != (expected.at, expected.index):
                 raise UnusableBackup("it changed since this node started")
-            backup = await trio.to_thread.run_sync(read, head)
+            await trio.to_thread.run_sync(partial(read, head, check_only=True))
         except UnusableBackup as error:
             return f"{self._folder.file} was not restored: {error}. Use `slimjobs restore` for another backup."
-        actor = Actor(ActorKind.NODE, name=actor_text(str(self._folder.file)), node=self._name)
-        reply = await self._node.command(RestoreBackup(backup, expected), actor)
-        if isinstance(reply.value, Restored) and reply.value.schedules:
-            _log.info("schedules restored", schedules=reply.value.schedules, cluster=_was(head))
+        result = await self._restore(list(split(head)), expected)
+        if isinstance(result, NotPossible):  # event level 1 has no parts
+            result = await self._restore([head], expected)
+        if isinstance(result, Restored) and result.schedules:
+            _log.info("schedules restored", schedules=result.schedules, cluster=_was(head))
         return ""
+
+    # One record with all schedules would take several times their memory on every node. After an interruption the log
+    # still waits, and the next attempt adds what is missing.
+    async def _restore(self, parts: Sequence[Head], expected: BackupExpected) -> object:
+        """Returns the sum of the results, or the first refusal."""
+        actor = Actor(ActorKind.NODE, name=actor_text(str(self._folder.file)), node=self._name)
+        restored = known = 0
+        for number, part in enumerate(parts, 1):
+            backup = await trio.to_thread.run_sync(read, part)
+            command = RestoreBackup(backup, expected, number < len(parts), restored + known)
+            result = (await self._node.command(command, actor)).value
+            if not isinstance(result, Restored):
+                return result
+            restored, known = restored + result.schedules, known + result.known
+        return Restored(restored, known)
 
     def _tell(self, problem: str) -> None:
         if problem == self._problem:

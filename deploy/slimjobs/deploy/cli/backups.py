@@ -4,22 +4,20 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable
 from pathlib import Path
-from typing import Final
 
 import click
-import msgspec
 
 from slimjobs.core.backups.document import (
     Head,
     UnusableBackup,
-    checksum,
     document,
     document_parts,
     head_of,
     read,
     read_head,
+    split,
 )
 from slimjobs.core.backups.keeping import Step, next_step
 from slimjobs.core.backups.summary import read_summary
@@ -32,10 +30,6 @@ from slimjobs.eventlog.events.schedules import BackupRestored, schedule_id_text
 from slimjobs.eventlog.storage.files import write_whole
 from slimjobs.projections.backups import BackedSchedule, Backup, backup_of
 from slimjobs.projections.state import State
-
-PART_BYTES: Final = 64 * 1024
-"""How much one request restores: some 400 schedules. The leader needs 0.4 ms to compute the next instant of each, and
-must not be busy for long."""
 
 
 @click.command("backup")
@@ -130,7 +124,7 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
         _tell_what_would_come(client, backup, as_json)
         return
     restored = known = 0
-    for part in _parts(head):
+    for part in split(head):
         answer = client.request("POST", "/cluster/restore", document(part)).body
         restored, known = restored + answer["Restored"], known + answer["Known"]
         if len(part.schedules) < len(head.schedules):
@@ -146,22 +140,6 @@ def _content(file: Path) -> bytes:
         return sys.stdin.buffer.read() if str(file) == "-" else file.read_bytes()
     except OSError as error:
         raise Ended(Exit.USAGE, f"{file} cannot be read: {error.strerror}") from None
-
-
-def _parts(head: Head) -> Iterator[Head]:
-    part: list[msgspec.Raw] = []
-    size = 0
-    for schedule in head.schedules:
-        if part and size + len(bytes(schedule)) > PART_BYTES:
-            yield _part(head, part)
-            part, size = [], 0
-        part.append(schedule)
-        size += len(bytes(schedule))
-    yield _part(head, part)
-
-
-def _part(head: Head, schedules: Sequence[msgspec.Raw]) -> Head:
-    return msgspec.structs.replace(head, schedules=list(schedules), sha256=checksum(schedules))
 
 
 def _tell_what_would_come(client: Client, backup: Backup, as_json: bool) -> None:

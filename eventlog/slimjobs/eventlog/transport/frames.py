@@ -60,7 +60,12 @@ class Frames:
         if len(self._bytes) < begin + length:
             return None
         self._position = begin + length
-        return bytes(self._bytes[begin : self._position])
+        if isinstance(self._bytes, bytes):
+            return self._bytes[begin : self._position]
+        body = bytes(memoryview(self._bytes)[begin : self._position])
+        del self._bytes[: self._position]  # a long frame is not kept while its message is handled
+        self._position = 0
+        return body
 
     def take_all(self) -> list[bytes]:
         """All complete bodies. Raises like `take`."""

@@ -103,7 +103,9 @@ class Link:
         return b"".join(chunks) if len(chunks) > 1 else chunks[0]
 
     async def _write(self, chunk: bytes) -> None:
-        await self._stream.send_all(chunk)
+        # In parts: TLS copies what it is given twice, and keeps a buffer of that size.
+        for start in range(0, len(chunk), WRITE_BYTES):
+            await self._stream.send_all(chunk[start : start + WRITE_BYTES])
         self._size -= len(chunk)
 
     async def say(self, frame: bytes) -> None:

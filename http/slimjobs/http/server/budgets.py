@@ -26,7 +26,7 @@ MINIMUM_BODY_BYTES: Final = 256 * 1024
 MINIMUM_UNSENT_BYTES: Final = 1024 * 1024
 
 REQUEST_BYTES: Final = 64 * 1024  # the memory that a new connection or request may come to need
-BODY_COPIES: Final = 3  # until it is answered, a body is also in memory as a command, a record and a message
+BODY_COPIES: Final = 8  # a complete body becomes JSON values, a command, a record, and a message for each peer
 
 
 class BodyBudget:
@@ -39,7 +39,7 @@ class BodyBudget:
         self.size = room
         self._memory = memory or MemoryBudget()
         self._room = room
-        self._read = 0
+        self._read = self._complete = 0
         self._turn = trio.Lock()
 
     @property
@@ -51,9 +51,17 @@ class BodyBudget:
         """Take room for this many more bytes. Returns the name of the limit that forbids it; empty if none does."""
         if size > self._room:
             return LONG_BODIES
-        if self.taken + size > MINIMUM_BODY_BYTES and not self._memory.allows(BODY_COPIES * (self.taken + size)):
+        if self.taken + size > MINIMUM_BODY_BYTES and not self._memory.allows(size):
             return MEMORY
         self._room -= size
+        return ""
+
+    def complete(self, size: int) -> str:
+        """Admit a complete body for handling. Returns the name of the limit that forbids it; empty if none does."""
+        total = self._complete + size
+        if total > MINIMUM_BODY_BYTES and not self._memory.allows(BODY_COPIES * total):
+            return MEMORY
+        self._complete = total
         return ""
 
     async def turn(self, size: int) -> None:
@@ -66,8 +74,9 @@ class BodyBudget:
             async with self._turn:  # a checkpoint: other tasks run, even if the lock is free
                 self._read = size
 
-    def give_back(self, size: int) -> None:
-        """Give back room that `take` took."""
+    def give_back(self, size: int, complete: int = 0) -> None:
+        """Give back room that `take` took, and what `complete` admitted."""
+        self._complete -= complete
         self._room += size
 
 
@@ -82,7 +91,7 @@ class Body:
         self._receive = receive
         self._room = room
         self._size = 0
-        self._taken = 0
+        self._taken = self._complete = 0
         self.exceeded = ""
 
     async def receive(self) -> ASGIReceiveEvent:
@@ -95,9 +104,12 @@ class Body:
         self._size += len(event["body"])
         if self._size > SHORT_BYTES:
             self.exceeded = self._room.take(self._size - self._taken)
+            if not self.exceeded:
+                self._taken = self._size
+                self.exceeded = "" if event["more_body"] else self._room.complete(self._size)
             if self.exceeded:
                 return {"type": "http.disconnect"}
-            self._taken = self._size
+            self._complete = 0 if event["more_body"] else self._size
         if not event["more_body"]:
             await self._room.turn(self._size)
         return event
@@ -105,7 +117,7 @@ class Body:
     def let_go(self) -> None:
         """Give back all room that the body took."""
         if self._room is not None:
-            self._room.give_back(self._taken)
+            self._room.give_back(self._taken, self._complete)
 
 
 class ResponseBudget:

@@ -241,5 +241,5 @@ def test_long_backup_is_restored_in_parts_above_level_1(tmp_path, often, hold_le
         assert (len(schedules(running)), problems(running)) == (7, [])
         events = [*map(json.loads, slimjobs("events", "--json", "--url", running.url).stdout.splitlines())]
     assert [each["Schedules"] for each in events if each["Type"] == "BackupRestored"] == [7]
-    records = {each["Index"] for each in events if each["Type"] == "ScheduleAdded"}
+    records = {each["Index"].partition(".")[0] for each in events if each["Type"] == "ScheduleAdded"}
     assert len(records) == (1 if hold_level == "true" else 4)

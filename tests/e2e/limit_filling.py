@@ -29,6 +29,8 @@ FEW = 200
 """The number of runs and schedules that share a limit in bytes."""
 SHORT_BYTES = 24
 """The stored size of a run's or schedule's overrides, if the limits in bytes are not to be reached."""
+LONG_JOBS = 100
+"""The number of ended runs that share their limit in bytes."""
 LONG_BYTES = 120_000
 
 WAITING_JOBS = [f"waits{number}" for number in range(10)]
@@ -123,15 +125,20 @@ class Filler:
         self._add_schedules("schedules", range(self.limits["definition_schedules"]), SHORT_BYTES)
 
     # An ended run is kept compressed, which takes a quarter off its arguments.
-    def run_jobs(self):
-        runs = self.limits["finished_jobs"]
-        size = Limits().finished_bytes * 5 // 4 // runs
-        self._post("finished_jobs", (("/job/ends", {"Args": _arguments(size)}) for _ in range(runs)), keyed=True)
+    def run_long_jobs(self):
+        self._run_jobs(LONG_JOBS, Limits().finished_bytes * 5 // 4 // LONG_JOBS)
+
+    def run_short_jobs(self):
+        self._run_jobs(self.limits["finished_jobs"], SHORT_BYTES)
+
+    def _run_jobs(self, runs, size):
+        self._post("finished_jobs", (("/job/ends", {"Args": _arguments(size)}) for _ in range(runs)))
         deadline = time.monotonic() + TIMEOUT_SECONDS
         for status in ("Queued", "Pending", "Running"):
             while json.loads(self._request("GET", f"/job/ends?status={status}&limit=1")):
                 assert time.monotonic() < deadline, f"runs are still {status}"
                 time.sleep(0.5)
+        self.measure()
 
     def fill_queue(self):
         self.long_run = self.add_long_run()
@@ -230,7 +237,7 @@ class Filler:
         """All queued runs but `SENT`, and deleted runs for the other keys."""
         limits, first, others = self.limits, WAITING_JOBS[0], WAITING_JOBS[1:]
         runs = limits["queued_jobs"]
-        spare_keys = limits["idempotency_keys"] - runs - limits["finished_jobs"]
+        spare_keys = limits["idempotency_keys"] - runs
         assert spare_keys >= DEPARTURES_KEPT
         for number in range(spare_keys):
             yield from log_seeding.deleted_run(state, others[number % len(others)])

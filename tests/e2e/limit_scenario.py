@@ -2,7 +2,7 @@
 
 from contextlib import ExitStack
 
-from tests.e2e.limit_filling import Filler, Outcome
+from tests.e2e.limit_filling import LONG_JOBS, Filler, Outcome
 from tests.e2e.limited_cluster import LEADER, NAMES, LimitedCluster
 from tests.e2e.manifests import DEMO, NAMESPACE, apply, built, one
 from tests.e2e.namespaces import await_account
@@ -68,7 +68,9 @@ def _one_at_a_time(cluster, filler):
 
     cluster.start_empty()
     filler.schedules.clear()
-    filler.run_jobs()
+    filler.run_long_jobs()
+    yield "bytes of ended runs"
+    filler.run_short_jobs()
     yield "ended runs"
     cluster.append_to_log(filler.queue_and_key_events)
     filler.fill_queue()
@@ -77,6 +79,9 @@ def _one_at_a_time(cluster, filler):
 
 def _all_at_once(cluster, filler):
     filler.measure()
+    filler.delete([filler.runs.pop() for _ in range(LONG_JOBS)])
+    filler.run_long_jobs()
+    yield "bytes of ended runs too"
     filler.grow()
     yield "schedules and bytes too"
     cluster.append_to_log(filler.ledger_events)  # nothing can refuse these

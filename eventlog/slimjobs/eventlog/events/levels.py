@@ -140,7 +140,12 @@ _encoder: Final = msgspec.msgpack.Encoder()
 
 def encode(value: object) -> bytes:
     """Encode a value as MessagePack. Use this for everything that is stored, sent or hashed."""
-    return _encoder.encode(canonical(value))
+    return _encoder.encode(value if _is_plain_struct(type(value)) else canonical(value))
+
+
+@cache
+def _is_plain_struct(kind: type) -> bool:
+    return issubclass(kind, msgspec.Struct) and _layout(kind) is None
 
 
 def additions(value: object, level: int) -> Iterator[Addition]:

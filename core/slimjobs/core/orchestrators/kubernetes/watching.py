@@ -29,7 +29,7 @@ from slimjobs.core.orchestrators.kubernetes.api import (
 from slimjobs.core.orchestrators.kubernetes.connection import PIECE_BYTES
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 
-PAGE: Final = 500
+PAGE: Final = 150
 WATCH_SECONDS: Final = 25
 """The API server ends a watch after this time. So one that does not end is known to be dead soon after."""
 
@@ -39,9 +39,11 @@ SHORTEST_WATCH_SECONDS: Final = 1.0
 MAX_LINE_BYTES: Final = 4 << 20
 """The limit of a change: an object has at most 1.5 MiB in etcd, and JSON writes some characters with six bytes."""
 
-MAX_PAGE_BYTES: Final = MAX_LINE_BYTES
-"""The limit of a page of several objects, which is in memory as a whole. 500 usual pods take half of it. Runs may have
-arguments of 256 KiB, which are in their Jobs and pods too; pages then become smaller.
+MAX_PAGE_BYTES: Final = 1 << 20
+"""The limit of a page of several objects. It is briefly in memory twice, also on a new leader that is short of memory.
+
+150 usual pods take 0.6 MiB. Runs may have arguments of 256 KiB, which are in their Jobs and pods too; pages then become
+smaller.
 """
 
 GATHERED_BYTES: Final = PIECE_BYTES // 2
@@ -223,6 +225,7 @@ class _Watch(Generic[T, S]):
             page = _decoded(_PAGES, answer.body)
             items += (kept for kept in map(self._read, page.items) if kept is not None)
             more, self._version = page.metadata.more, page.metadata.resource_version
+            del answer, page  # not kept while the next one is read
             if not more:
                 return tuple(items)
 

@@ -118,7 +118,7 @@ async def test_changes_gather_only_after_the_watch_has_caught_up(
 
 
 async def test_where_objects_are_long_fewer_are_listed_at_once(tmp_path: Path) -> None:
-    long, limits = "x" * 400_000, list[int]()
+    long, limits = "x" * 100_000, list[int]()
 
     async def script(exchange: Exchange) -> None:
         if exchange.watches:
@@ -132,7 +132,7 @@ async def test_where_objects_are_long_fewer_are_listed_at_once(tmp_path: Path) -
 
     async with client_of(script, tmp_path) as (_, api), watching(api) as changes:
         assert await told(changes, 2) == ["begins", "all: " + " ".join([long] * 20)]
-    assert limits == [500, 125, 31, 7, 14, 3, 6, 12]
+    assert limits == [150, 37, 9, 18, 4, 8]
 
 
 async def test_one_that_is_longer_than_a_page_is_listed_alone(tmp_path: Path) -> None:

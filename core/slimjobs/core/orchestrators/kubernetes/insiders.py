@@ -17,7 +17,7 @@ from slimjobs.core.orchestrators.kubernetes.watching import All, Beginning, Gone
 from slimjobs.core.orchestrators.ports import UNKNOWN_WORKLOAD, Workload
 
 PAGE: Final = 100
-"""Every node lists all pods. With pages of 500, ten thousand pods briefly took 7 MiB, too much for a small node."""
+"""Every node lists all pods. Small pages keep its peak low."""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
 

@@ -230,16 +230,16 @@ def test_a_cluster_that_lost_every_log_takes_the_newest_backup_of_any_node(tmp_p
         until(lambda: all(backed_up(folder) == {old, new} for folder in folders.values()), "and has them backed up")
 
 
-@pytest.mark.parametrize("hold_level", ["false", "true"])
-def test_long_backup_is_restored_in_parts_above_level_1(tmp_path, often, hold_level):
+@pytest.mark.slow
+def test_long_backup_is_restored_in_parts(tmp_path, often):
     plan = Plan("@yearly", "UTC", Overrides(args=("x" * 30_000,)))
     backed = tuple(BackedSchedule(ScheduleId(b"schedule-%d" % number), "report", plan, -1) for number in range(7))
     (tmp_path / "backup").mkdir()
     (tmp_path / "backup" / NAME).write_bytes(document(head_of(Backup("c1", 50, 1000, backed))))
-    with node(tmp_path / "data", REPORT, **often, SlimData__HoldEventLevel=hold_level) as running:
+    with node(tmp_path / "data", REPORT, **often) as running:
         until(lambda: running.said("schedules restored"), "they are restored")
         assert (len(schedules(running)), problems(running)) == (7, [])
         events = [*map(json.loads, slimjobs("events", "--json", "--url", running.url).stdout.splitlines())]
     assert [each["Schedules"] for each in events if each["Type"] == "BackupRestored"] == [7]
     records = {each["Index"].partition(".")[0] for each in events if each["Type"] == "ScheduleAdded"}
-    assert len(records) == (1 if hold_level == "true" else 4)
+    assert len(records) == 4

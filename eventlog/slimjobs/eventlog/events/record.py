@@ -144,12 +144,9 @@ class UnreadableRecord(Exception):
     """The payload is not a record that this code understands: it is damaged, or a newer version wrote it."""
 
 
-_ACTORS_TAG = 82
-
-
 # Release 0.1.0 reads every record as an array of exactly three items before it looks at the event level. With a
 # fourth it would crash instead of asking for a newer version. So the actors are stored behind the last event.
-class _StoredActors(msgspec.Struct, frozen=True, array_like=True, tag=_ACTORS_TAG, gc=False):
+class _StoredActors(msgspec.Struct, frozen=True, array_like=True, tag=82, gc=False):
     actors: RecordActors
 
 
@@ -159,6 +156,7 @@ class _StoredRecord(msgspec.Struct, frozen=True, array_like=True, gc=False):
     items: tuple[Event | _StoredActors, ...]
 
 
+_ACTORS_TAG = _StoredActors.__struct_config__.tag
 _decoder = msgspec.msgpack.Decoder(_StoredRecord)
 
 

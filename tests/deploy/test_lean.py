@@ -12,7 +12,7 @@ from click.testing import CliRunner
 from slimjobs.deploy.cli.main import slimjobs
 CliRunner().invoke(slimjobs, ["serve"], env={"SlimFaas__HttpPort": "no port"})
 import slimjobs.deploy.server.serve
-unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "wsproto")
+unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "hpack", "priority", "wsproto")
 print(*(name for name in sys.modules if name.partition(".")[0] in unused))
 import rich.table
 """

@@ -17,6 +17,7 @@ import pytest
 
 from slimjobs.deploy.cli.options import TimeParameter
 from tests.compatibility.mixed_versions.builds import extract_release
+from tests.compatibility.releases import FIRST_RELEASE, Archive
 from tests.deploy.nodes import SLIMJOBS, Node, configuration, environment, node, slimjobs, until
 
 HOSTILE = "=1+1\x1b]0;mine\x07\x9b31m\u202e"
@@ -155,8 +156,10 @@ def test_service_and_directory_print_the_same(past):
 def test_explain_prefers_a_local_log(past, tmp_path):
     unusable_url = {"SLIMJOBS_URL": "no url", "SlimData__Directory": str(past.node.directory)}
     no_log = {"SLIMJOBS_URL": past.node.url, "SlimData__Directory": str(tmp_path)}
-    for settings in (unusable_url, no_log):
+    other = Archive(FIRST_RELEASE, "stopped.tar.gz").unpack(tmp_path / "other") / "slimfaas-0"
+    for settings in (unusable_url, no_log, {**no_log, "SlimData__Directory": str(other)}):
         assert "RunFailed" in slimjobs("explain", past.failed, **settings).stdout
+    assert f"at {other} has no run" in slimjobs("explain", past.failed, SlimData__Directory=str(other)).stderr
 
 
 @pytest.mark.slow

@@ -29,18 +29,25 @@ def explain(named: str, as_json: bool, url: str, directory: Path | None) -> None
     """Show what happened to a run, who triggered it, and what it waited for.
 
     Also works for expired and deleted runs. Without --url and --directory, reads the data directory
-    (SlimData__Directory or ./data) if it has a log, and asks the service otherwise.
+    (SlimData__Directory or ./data) if it has a log. Asks the service if it has none, or if the run is not in it and
+    SLIMJOBS_URL is set.
     """
     job, run_id = name_and_id(named, listed="history")
     if parse_run_id(run_id) is None:
         raise Ended(Exit.USAGE, f"'{run_id}' is not a run id; 'slimjobs history {job}' shows them")
-    if directory is None and click.get_current_context().get_parameter_source("url") is not ParameterSource.COMMANDLINE:
+    # Release 0.1.0 read the default directory and ignored SLIMJOBS_URL, so the directory comes first.
+    run, url_from = None, click.get_current_context().get_parameter_source("url")
+    if directory is None and url_from is not ParameterSource.COMMANDLINE:
         default = data_directory(None)
-        directory = default if (default / IDENTITY).exists() else None
-    with open_source(url, directory) as source:
-        run = find_run(source, job, run_id)
+        if (default / IDENTITY).exists():
+            with open_source(url, default) as source:
+                if url_from is ParameterSource.DEFAULT or source.run(run_id) is not None:
+                    run = find_run(source, job, run_id)
+    if run is None:
+        with open_source(url, directory) as source:
+            run = find_run(source, job, run_id)
     if run["Partial"]:
-        tell(f"slimjobs: incomplete: {named} was triggered before the history begins")
+        tell(f"slimjobs: incomplete: {named} was triggered before the history begins, so details are missing")
     if as_json:
         print_line(json.dumps({"Job": run["Job"], "Events": run["LogEvents"], "HeldBack": run["Waits"]}))
         return

@@ -54,6 +54,9 @@ class NoOutput(Ended):
 class HistorySource(Protocol):
     """All methods raise `Ended`. The attributes describe what was read last."""
 
+    location: str
+    """The URL or directory, for messages."""
+
     begins_at: int
     """The history is complete from this time on; 0 if nothing is missing."""
 
@@ -96,14 +99,14 @@ def find_run(source: HistorySource, job: str, run_id: str) -> Row:
     if run is not None:
         raise Ended(Exit.NO, f"there is no run {job}/{run_id}; did you mean {run['Job']}/{run_id}?")
     begins = f"; it begins at {local_time(source.begins_at, dated=True)}" if source.begins_at else ""
-    raise Ended(Exit.NO, f"the history has no run {job}/{run_id}{begins}")
+    raise Ended(Exit.NO, f"the history at {source.location} has no run {job}/{run_id}{begins}")
 
 
 class RemoteHistory:
     """The `HistorySource` of a running service."""
 
     def __init__(self, client: Client) -> None:
-        self._client = client
+        self._client, self.location = client, client.url
         self.begins_at, self.partial, self.truncated = 0, False, False
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:

@@ -49,7 +49,7 @@ def open_offline_history(directory: Path) -> Iterator[OfflineHistory]:
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that a temporary store is removed
     try:
         with progress("log entries") as report, open_history(directory, report) as queries:
-            yield OfflineHistory(queries)
+            yield OfflineHistory(queries, str(directory))
     except (NotALog, NewerFormat, PermissionError) as error:
         raise Ended(Exit.USAGE, str(error)) from None
     except UNUSABLE as error:
@@ -61,8 +61,8 @@ def open_offline_history(directory: Path) -> Iterator[OfflineHistory]:
 class OfflineHistory:
     """The `HistorySource` of a data directory."""
 
-    def __init__(self, queries: HistoryQueries) -> None:
-        self._queries = queries
+    def __init__(self, queries: HistoryQueries, location: str) -> None:
+        self._queries, self.location = queries, location
         self.begins_at, self.partial, self.truncated = 0, False, False
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:

@@ -17,8 +17,9 @@ import slimjobs.http.server
 REVIEWED = {
     "hypercorn.protocol.h11": (
         "5d2cfe635578",
-        "`connection` can be replaced; errors go through `_send_error_response`; only an `Upgrade` header or the "
-        "HTTP/2 preface switches protocols; `Updated(idle=True)` follows a response unless the connection must close",
+        "`connection`, `can_read` can be replaced; errors go through `_send_error_response`; "
+        "only an `Upgrade` header or the HTTP/2 preface switches protocols; "
+        "`Updated(idle=True)` follows a response unless the connection must close",
     ),
     "hypercorn.protocol.http_stream": (
         "b28bb59de67f",

@@ -202,6 +202,7 @@ async def _read_body(receive: ASGIReceiveCallable, limit: int) -> bytes | None:
         body += event["body"]
         if not event["more_body"] or len(body) > limit:
             return bytes(body)
+        del event  # or a stalled client would hold its last piece twice
     return None
 
 

@@ -51,6 +51,7 @@ CONFIG: Final = Config.from_mapping(
     h2_max_header_list_size=HEAD_BYTES,
 )
 WORKER: Final = WorkerContext(max_requests=None)
+_NEVER_AWAITED: Final = WORKER.event_class()  # `StrictParser` never pauses, so all requests can share this event
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
@@ -70,10 +71,10 @@ class AsgiRequest(TaskGroup, ABC):
     ever once the application stops reading, the body collects here until `receive` takes it.
     """
 
-    def __init__(self, context: ServerContext, client: ClientStream) -> None:
+    def __init__(self, context: ServerContext, client: ClientStream, cancel_scope: trio.CancelScope) -> None:
         super().__init__()
         self._context, self._client = context, client
-        self._cancel_scope = trio.CancelScope()
+        self.cancel_scope = cancel_scope
         self._body = bytearray()
         self._is_reading = self._has_whole_body = self._body_delivered = self._is_disconnected = False
         self._is_last_part = self.is_responding = self.is_complete = False
@@ -96,9 +97,8 @@ class AsgiRequest(TaskGroup, ABC):
     async def run_app(self) -> None:
         """Run the application and log its errors. `is_complete` then tells whether the response was sent whole."""
         try:
-            with self._cancel_scope:
-                if not self._is_disconnected:
-                    await self._context.app(self._scope, self.receive, self.send)
+            if not self._is_disconnected:
+                await self._context.app(self._scope, self.receive, self.send)
         except* OutputMissing as group:
             error: BaseException = group
             while isinstance(error, BaseExceptionGroup):
@@ -124,7 +124,7 @@ class AsgiRequest(TaskGroup, ABC):
     async def send(self, event: ASGISendEvent) -> None:
         """Send a part of the response, and wait until the client has accepted it."""
         if self._is_disconnected:
-            self._cancel_scope.cancel()
+            self.cancel_scope.cancel()
             await trio.lowlevel.checkpoint()
         elif event["type"] == "http.response.start":
             await self._start_response(event)
@@ -154,7 +154,7 @@ class AsgiRequest(TaskGroup, ABC):
 
     def _cut_off(self) -> None:
         log.info("cut off a response that its client does not read, to free memory", address=self._client.peer[0])
-        self._cancel_scope.cancel()
+        self.cancel_scope.cancel()
 
     async def _start_response(self, event: HTTPResponseStartEvent) -> None:
         await self._send(event)
@@ -195,7 +195,7 @@ class _Http1Protocol(H11Protocol):
 
 class _Http1Request(AsgiRequest):
     def __init__(self, context: ServerContext, client: ClientStream) -> None:
-        super().__init__(context, client)
+        super().__init__(context, client, client.scope)
         self._protocol = _Http1Protocol(
             ASGIWrapper(context.app),
             CONFIG,
@@ -208,6 +208,7 @@ class _Http1Request(AsgiRequest):
             self._on_event,
         )
         self._parser = self._protocol.connection = StrictParser()
+        self._protocol.can_read = _NEVER_AWAITED
         self._output: list[bytes] = []
         self._keeps_alive = False
 
@@ -234,7 +235,7 @@ class _Http1Request(AsgiRequest):
         finally:
             if client.requests:
                 client.remove_request(self)
-            del self._protocol  # breaks a reference cycle
+            del self._protocol, protocol.stream  # reference cycles, which would keep evicted requests in memory
 
     async def _on_event(self, event: Event) -> None:
         if isinstance(event, RawData):

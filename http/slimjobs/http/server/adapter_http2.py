@@ -134,7 +134,8 @@ class Http2Connection(H2Protocol):
 
     async def _run(self, request: _Http2Request, stream_id: int) -> None:
         try:
-            await request.run_app()
+            with request.cancel_scope:
+                await request.run_app()
         finally:
             del self._requests[stream_id]
             self._client.remove_request(request)
@@ -165,7 +166,7 @@ class Http2Connection(H2Protocol):
 
 class _Http2Request(AsgiRequest):
     def __init__(self, context: ServerContext, client: ClientStream, protocol: H2Protocol, stream_id: int) -> None:
-        super().__init__(context, client)
+        super().__init__(context, client, trio.CancelScope())
         self._buffers, self._stream_id = protocol.stream_buffers, stream_id
         self.changed = trio.lowlevel.ParkingLot()
 
@@ -191,9 +192,9 @@ class _Http2Request(AsgiRequest):
         await self.changed.park()
 
     async def _flush(self) -> None:
-        self._cancel_scope.relative_deadline = WRITE_SECONDS
+        self.cancel_scope.relative_deadline = WRITE_SECONDS
         while (buffer := self._buffers.get(self._stream_id)) is not None and (buffer.buffer or buffer.complete):
             if self._is_disconnected:
-                self._cancel_scope.cancel()
+                self.cancel_scope.cancel()
             await self.changed.park()
-        self._cancel_scope.relative_deadline = float("inf")
+        self.cancel_scope.relative_deadline = float("inf")

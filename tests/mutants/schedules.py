@@ -93,7 +93,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "restored-marks-are-lost",
         "projections/snapshot.py",
-        "    yield from _cut(_Table.SCHEDULE, state.schedules.by_id.values(), 1)",
+        "    yield from _cut(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)",
         "    yield from ()",
         ("projections/test_schedules.py::test_a_restored_snapshot_has_all_of_it",),
     ),

@@ -7,7 +7,7 @@ import pytest
 
 from slimjobs.core.history.reader import HistoryReader
 from slimjobs.core.history.schema import STORE_NAME, open_for_reading, store_bytes
-from slimjobs.core.history.trimming import MIN_STORE_BYTES, BoundedWriter, size_limit
+from slimjobs.core.history.trimming import MIN_STORE_BYTES, BoundedWriter, StoreDisplaced, size_limit
 from slimjobs.core.history.writer import LogSource
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.storage.files import Volume
@@ -62,11 +62,14 @@ def test_store_keeps_the_newest_runs_within_its_share_and_yields_to_a_full_volum
             start = assert_equals_fold(HistoryReader(connection), records)
             assert 1 < start.index < log.last_index - 2000
             assert not start.partial
-        log.files.spare = MIB
+        log.files.spare = 2 * MIB + MIN_STORE_BYTES
         settle(writer, log, tmp_path)
         assert store_bytes(tmp_path / STORE_NAME) <= MIN_STORE_BYTES
         with closing(open_for_reading(tmp_path / STORE_NAME)) as connection:
             assert assert_equals_fold(HistoryReader(connection), records).index > start.index
+        log.files.spare = 2 * MIB
+        with pytest.raises(StoreDisplaced):
+            settle(writer, log, tmp_path)
 
 
 def test_old_runs_are_dropped_once_the_log_has_dropped_them(tmp_path, monkeypatch):

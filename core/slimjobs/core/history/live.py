@@ -30,7 +30,7 @@ from slimjobs.core.history.api import (
 )
 from slimjobs.core.history.reader import TOO_SLOW, HistoryReader, PublicJobs
 from slimjobs.core.history.schema import STORE_NAME, is_damage, is_full, open_for_reading, remove_store
-from slimjobs.core.history.trimming import BoundedWriter
+from slimjobs.core.history.trimming import BoundedWriter, StoreDisplaced
 from slimjobs.core.history.writer import LogSource, StoreOutdated
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.queries import ListRuns
@@ -211,6 +211,10 @@ class LiveHistory:
                 if self._damage:
                     raise StoreOutdated(self._damage)
                 index, has_more = await self._in_writer(partial(self._step, through, first_index))
+            except StoreDisplaced as error:
+                await self._recover(error, first_index, is_repeated=True)
+                await trio.sleep(FIRST_RETRY_SECONDS)
+                continue
             except Exception as error:  # noqa: BLE001 - the store is disposable, and must never stop the node
                 first_index = await self._recover(error, first_index, is_repeated=pause > 0)
                 await trio.sleep(pause)

@@ -41,8 +41,15 @@ INDEX_BYTES: Final = 250
 """Roughly what a run takes in columns and indexes."""
 
 
+class StoreDisplaced(StoreOutdated):
+    """The volume is so full that the store must be removed, and stay away until there is space."""
+
+
 def size_limit(files: Files, own_bytes: int, retention_bytes: int) -> int:
-    """The bytes that the store may take now, with its write-ahead log. It takes `own_bytes`."""
+    """The bytes that the store may take now, with its write-ahead log. It takes `own_bytes`.
+
+    Raises `StoreDisplaced`.
+    """
     log_bytes = 0
     for name in segment_names(files):
         with suppress(FileNotFoundError):
@@ -50,6 +57,8 @@ def size_limit(files: Files, own_bytes: int, retention_bytes: int) -> int:
     volume = files.volume()
     available = volume.free - volume.allowance + own_bytes
     reserve = min(volume.total // RESERVE_SHARE, 4 * SEGMENT_BYTES)
+    if available - reserve < MIN_STORE_BYTES:
+        raise StoreDisplaced("the log needs the free space that is left")
     by_retention = max(retention_bytes // 2, retention_bytes - log_bytes, MIN_RETENTION_BYTES)
     return max(MIN_STORE_BYTES, min(by_retention, (available + log_bytes) // VOLUME_SHARE, available - reserve))
 
@@ -58,10 +67,10 @@ class BoundedWriter(HistoryWriter):
     """The writer of a node's store, which keeps within the node's limits."""
 
     def __init__(self, path: Path, log: LogSource, retention: Retention, first_index: int = 1) -> None:
+        self._limit = size_limit(log.files, store_bytes(path), retention.bytes)
         super().__init__(path, log, first_index)
         self._path, self._retention = path, retention
         self._aged_at = 0
-        self._limit = MIN_STORE_BYTES
 
     def step(self, through: int, now_ms: int) -> bool:
         """Do a bounded amount of work, as in `advance`. Returns whether more can be done at once."""

@@ -110,6 +110,7 @@ def test_a_job_is_named_as_the_service_lets_it_be_named(forgetful: Node) -> None
 def test_damage_is_told_as_such(tmp_path: Path) -> None:
     with node(tmp_path, JOBS) as running:
         run = f"long/{running.ready().trigger('long')}"
+        assert running.stop() == 0  # after a kill, damage in the last batches may count as an incomplete write
     (tmp_path / "hard-state").write_bytes(b"")
     for command in (["replay"], ["log", "stat"]):
         asked = slimjobs(*command, "--directory", str(tmp_path))

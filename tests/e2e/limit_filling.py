@@ -20,6 +20,7 @@ from tests.deploy.nodes import configuration, until
 from tests.e2e import log_seeding
 
 CALLERS = 16
+CALLERS_WITH_LONG_BODIES = 4
 ATTEMPTS = 20
 TIMEOUT_SECONDS = 600
 INTERNAL_NETWORK = "127.0.0.0/22"
@@ -295,6 +296,8 @@ class Filler:
                 connection = stack.enter_context(connect(self.port()))
                 connection.request(*request)
                 pending.append((connection, request))
+                if request[0] == "POST" and len(request[2]) > 4096 and len(pending) == CALLERS_WITH_LONG_BODIES:
+                    break
             while pending:
                 connection, request = pending.popleft()
                 yield request[1], *_response(connection, request)

@@ -16,6 +16,7 @@ from slimjobs.core.history.schema import SCHEMA_VERSION
 from slimjobs.core.history.tables import EACH, RUN_BYTES, Tables, json_array, within
 from slimjobs.core.history.writer import HistoryWriter
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
+from slimjobs.eventlog.events.levels import encode
 from slimjobs.projections.history.mapping import NewRows, RowMapper
 from slimjobs.projections.history.rows import (
     POSITION_BITS,
@@ -78,7 +79,7 @@ def first_request(progress: Progress, max_age_ms: int = NO_LIMIT) -> bytes | Non
     if cursor is None or cursor.start != progress.start.index:
         cursor = ChunkCursor(SCHEMA_VERSION, progress.start.index, progress.snapshot_index)
     limits = {"dropped_at": progress.dropped.at, "max_age_ms": min(max_age_ms, NO_LIMIT)}
-    return msgspec.msgpack.encode(msgspec.structs.replace(cursor, **limits))
+    return encode(msgspec.structs.replace(cursor, **limits))
 
 
 def export_chunk(tables: Tables, progress: Progress, encoded: bytes) -> bytes:
@@ -98,7 +99,7 @@ def export_chunk(tables: Tables, progress: Progress, encoded: bytes) -> bytes:
     index, at = max(each.index for each in starts), max(each.at for each in starts)
     chunk = _Chunk(HistoryStart(index, at, any(each.partial for each in starts)), request)
     if index >= request.start:
-        return msgspec.msgpack.encode(chunk)
+        return encode(chunk)
     table, before = _TABLES[request.table], min(request.before, max(request.start, 0) << POSITION_BITS)
     size, wanted = (
         (RUN_BYTES, f"(listed OR coalesce(ended_at >= {since}, 1))") if table == "runs" else ("length(body)", "1")
@@ -126,7 +127,7 @@ def export_chunk(tables: Tables, progress: Progress, encoded: bytes) -> bytes:
         chunk.changes = tables.at(StoredChange, table, seqs)
     else:
         chunk.dependencies = tables.at(StoredDependency, table, seqs)
-    return msgspec.msgpack.encode(chunk)
+    return encode(chunk)
 
 
 def import_chunk(writer: HistoryWriter, encoded: bytes) -> bytes | None:
@@ -150,7 +151,7 @@ def import_chunk(writer: HistoryWriter, encoded: bytes) -> bytes | None:
         for row in rows.runs.values():
             if row.ended_at >= 0 and row.status != "Deleted":
                 progress.last_ended.setdefault(row.queue or row.job, row.id)
-        progress.backfill = b"" if chunk.next is None else msgspec.msgpack.encode(chunk.next)
+        progress.backfill = b"" if chunk.next is None else encode(chunk.next)
         if chunk.next is None:
             index, at = max(chunk.start.index, progress.dropped.index), max(chunk.start.at, progress.dropped.at)
             progress.start = HistoryStart(index, at, chunk.start.partial or progress.dropped_unfinished)

@@ -45,8 +45,12 @@ def _one_at_a_time(cluster, filler):
             hold(stack)
         yield stage
     filler.delete(filler.runs)
+    filler.add_long_schedules()
+    cluster.snapshot_and_back_up(filler.schedules)
+    yield "bytes of schedules"
+    filler.delete(filler.schedules)
 
-    # The limits in bytes follow without a restart, so the memory of a flood must be usable again.
+    # The next limit follows without a restart, so the memory of a flood must be usable again.
     flood = Filler(filler.port)
     with ExitStack() as stack:
         RequestFiller(flood, cluster.nodes[LEADER].port, filler.add_long_run()).hold_all(stack)
@@ -56,10 +60,6 @@ def _one_at_a_time(cluster, filler):
     filler.add_long_runs()
     yield "bytes of queued runs"
     filler.delete(filler.runs)
-    filler.add_long_schedules()
-    cluster.snapshot_and_back_up(filler.schedules)
-    yield "bytes of schedules"
-    filler.delete(filler.schedules)
 
     cluster.append_to_log(filler.schedule_events)
     filler.add_schedules()

@@ -68,8 +68,18 @@ async def test_requests_above_the_minimum_are_refused_but_probes_are_not(client,
             await stream.send_all(b"POST /job/fibonacci HTTP/1.1\r\nHost: test\r\nContent-Length: 2\r\n\r\n")
         await trio.testing.wait_all_tasks_blocked(0.01)
         meters.memory.limit = NONE_LEFT
-        assert_refused(await exchange(last, "GET", "/jobs/status"))
         assert (await exchange(last, "GET", "/health")).status == 200
+        assert_refused(await exchange(last, "GET", "/jobs/status"))
+
+
+async def test_unfinished_head_above_the_minimum_is_not_kept(client, meters):
+    meters.memory.limit = PLENTY
+    async with AsyncExitStack() as stack:
+        stream, *_ = await open_connections(stack, client, MINIMUM_CONNECTIONS + 1)
+        meters.memory.limit = NONE_LEFT
+        await stream.send_all(b"GET /health HTTP/1.1\r\nPadding: " + b"x" * 2000)
+        with trio.fail_after(10):
+            assert b"short of memory" in await until_closed(stream)
 
 
 async def test_body_above_the_minimum_is_refused_until_memory_is_free(client, meters):

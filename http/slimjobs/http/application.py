@@ -122,7 +122,7 @@ class Application:
 
     def _without_memory(self, asked: Asked) -> Answer | None:
         """The 503 for a request above the minimum while memory is short; None if the request may go on."""
-        if self._in_progress < MINIMUM_CONNECTIONS or asked.path in PROBES:
+        if self._in_progress < MINIMUM_CONNECTIONS * (2 if asked.path in PROBES else 1):
             return None
         return None if self._surface.meters.memory.allows(REQUEST_BYTES) else self._unavailable(MEMORY, asked)
 

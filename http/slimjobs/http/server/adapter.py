@@ -10,6 +10,7 @@ task: the body is read from the socket only when the application asks for it.
 
 from __future__ import annotations
 
+import re
 import sys
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
@@ -34,6 +35,7 @@ from hypercorn.typing import (
     Scope,
 )
 
+from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.core.orchestrators.ports import OutputMissing
 from slimjobs.http.server.budgets import ResponseBudget
 from slimjobs.http.server.client_stream import WRITE_BYTES, ClientStream
@@ -42,6 +44,7 @@ from slimjobs.http.server.strict_h11 import HEAD_BYTES, StrictParser, closing_re
 HEAD_SECONDS: Final = 75.0  # from the first byte of a head to its last, however long the keep-alive timeout is
 CHUNKED_BYTES: Final = 1024  # of a chunked body are parsed before other tasks run: 170 chunks at most
 SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS"})
+_PROBE: Final = re.compile(rb"GET /(?:health|ready) .{0,1000}", re.DOTALL)
 
 CONFIG: Final = Config.from_mapping(
     errorlog=None,
@@ -62,6 +65,7 @@ class ServerContext(NamedTuple):
     app: ASGIFramework
     responses: ResponseBudget
     extra_streams: trio.Semaphore
+    refuses_for_memory: Callable[[], bool] = lambda: False
 
 
 class AsgiRequest(TaskGroup, ABC):
@@ -176,6 +180,11 @@ async def serve_http1(context: ServerContext, client: ClientStream) -> None:
                 if client.buffer:
                     client.scope.deadline = min(client.scope.deadline, trio.current_time() + HEAD_SECONDS)
                 if not await client.fill():
+                    return
+                # Checked here, since all connections may send at once, long before any could be shed.
+                if not _PROBE.fullmatch(client.buffer) and context.refuses_for_memory():
+                    client.buffer.clear()
+                    await client.write(closing_response(503, REQUEST_REFUSED))
                     return
         except h11.RemoteProtocolError as error:
             log.info("received an invalid request", status=error.error_status_hint, address=client.peer[0])

@@ -99,7 +99,7 @@ class Server:
         self, app: ASGIFramework, limits: ConnectionLimits, meters: Meters, certificate: ServerCertificate | None
     ) -> None:
         meters.unsent = ResponseBudget(UNSENT_BYTES, lambda limit: meters.refusals.update([limit]), meters.memory)
-        self._context = ServerContext(app, meters.unsent, trio.Semaphore(limits.total))
+        self._context = ServerContext(app, meters.unsent, trio.Semaphore(limits.total), self._refuses_for_memory)
         self._limits = limits
         self._certificate = certificate
         self._connections: set[ClientStream] = set()
@@ -179,6 +179,13 @@ class Server:
 
     def _lacks_memory(self) -> bool:
         return len(self._connections) >= MINIMUM_CONNECTIONS and not self._memory.allows(REQUEST_BYTES)
+
+    def _refuses_for_memory(self) -> bool:
+        """Whether an open connection is to be closed instead of reading its request. That is counted."""
+        if len(self._connections) <= MINIMUM_CONNECTIONS or self._memory.allows(REQUEST_BYTES):
+            return False
+        self._refusals[MEMORY] += 1
+        return True
 
     def _shed(self, excess: int) -> None:
         """End connections to free so many bytes: the oldest of the hosts that have most, down to the minimum."""

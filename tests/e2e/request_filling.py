@@ -23,15 +23,16 @@ class RequestFiller:
         self._limits = filler.limits
         self.stages = {
             "largest bodies": self._send_largest_bodies,
+            "connections": self._open_connections,
             "bodies being read": self._hold_long_bodies,
             "unread responses": self._hold_long_responses,
-            "connections": self._open_connections,
         }
 
     def hold_all(self, stack):
         """All stages together. At the end, every connection begins a long head."""
-        for hold in self.stages.values():
+        for hold in (self._send_largest_bodies, self._hold_long_bodies, self._hold_long_responses):
             hold(stack)
+        self._open_connections(stack)
         for client in self._idle:
             with suppress(ConnectionError):
                 client.sendall(b"GET /health HTTP/1.1\r\nHost: localhost\r\nPadding: " + b"x" * HEAD_BYTES)

@@ -24,8 +24,8 @@ RESERVE_BYTES: Final = 7 << 20
 REQUEST_MARGIN_BYTES: Final = 2 << 20
 """Requests are refused this much earlier than new work, so that open connections alone do not stop triggers."""
 
-KERNEL_BYTES_PER_CONNECTION: Final = 4096
-"""A socket and its entry in epoll count towards the limit, but are not in the process's own figures."""
+BYTES_PER_CONNECTION: Final = 6 * 1024
+"""What the process's own figures lack: the kernel's memory for a socket, and what it takes to close all at once."""
 
 GROWTH_BYTES_PER_SECOND: Final = 100 << 20
 """The fastest growth that is expected. The nearer the limit, the more often a node measures."""
@@ -97,7 +97,7 @@ class MemoryBudget:
     def used(self) -> int:
         """The bytes that the kernel cannot reclaim: anonymous memory and sockets. Mapped program files are not."""
         _, resident, of_files, _ = os.pread(_statm(), 256, 0).split(maxsplit=3)
-        sockets = self._socket_bytes + KERNEL_BYTES_PER_CONNECTION * self.connections()
+        sockets = self._socket_bytes + BYTES_PER_CONNECTION * self.connections()
         return (int(resident) - int(of_files)) * _PAGE_BYTES + sockets
 
     def free(self, wanted: int = 0) -> int:

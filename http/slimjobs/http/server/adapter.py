@@ -35,7 +35,6 @@ from hypercorn.typing import (
     Scope,
 )
 
-from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.core.orchestrators.ports import OutputMissing
 from slimjobs.http.server.budgets import ResponseBudget
 from slimjobs.http.server.client_stream import WRITE_BYTES, ClientStream
@@ -65,7 +64,7 @@ class ServerContext(NamedTuple):
     app: ASGIFramework
     responses: ResponseBudget
     extra_streams: trio.Semaphore
-    refuses_for_memory: Callable[[], bool] = lambda: False
+    refuse_for_memory: Callable[[ClientStream], Awaitable[bool]]
 
 
 class AsgiRequest(TaskGroup, ABC):
@@ -182,9 +181,7 @@ async def serve_http1(context: ServerContext, client: ClientStream) -> None:
                 if not await client.fill():
                     return
                 # Checked here, since all connections may send at once, long before any could be shed.
-                if not _PROBE.fullmatch(client.buffer) and context.refuses_for_memory():
-                    client.buffer.clear()
-                    await client.write(closing_response(503, REQUEST_REFUSED))
+                if not _PROBE.fullmatch(client.buffer) and await context.refuse_for_memory(client):
                     return
         except h11.RemoteProtocolError as error:
             log.info("received an invalid request", status=error.error_status_hint, address=client.peer[0])

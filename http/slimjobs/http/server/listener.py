@@ -99,7 +99,7 @@ class Server:
         self, app: ASGIFramework, limits: ConnectionLimits, meters: Meters, certificate: ServerCertificate | None
     ) -> None:
         meters.unsent = ResponseBudget(UNSENT_BYTES, lambda limit: meters.refusals.update([limit]), meters.memory)
-        self._context = ServerContext(app, meters.unsent, trio.Semaphore(limits.total), self._refuses_for_memory)
+        self._context = ServerContext(app, meters.unsent, trio.Semaphore(limits.total), self._refuse_for_memory)
         self._limits = limits
         self._certificate = certificate
         self._connections: set[ClientStream] = set()
@@ -180,11 +180,16 @@ class Server:
     def _lacks_memory(self) -> bool:
         return len(self._connections) >= MINIMUM_CONNECTIONS and not self._memory.allows(REQUEST_BYTES)
 
-    def _refuses_for_memory(self) -> bool:
-        """Whether an open connection is to be closed instead of reading its request. That is counted."""
+    async def _refuse_for_memory(self, client: ClientStream) -> bool:
+        """End an open connection instead of reading its request, if memory is short. Returns whether it did."""
         if len(self._connections) <= MINIMUM_CONNECTIONS or self._memory.allows(REQUEST_BYTES):
             return False
         self._refusals[MEMORY] += 1
+        client.buffer.clear()
+        if self._refusing < REFUSALS_AT_ONCE:  # a response takes memory too
+            self._refusing += 1
+            await self._refuse(client, REQUEST_REFUSED)
+        client.abort()
         return True
 
     def _shed(self, excess: int) -> None:

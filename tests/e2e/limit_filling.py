@@ -115,8 +115,9 @@ class Filler:
         self._add_runs("queued_bytes", 1, LONG_BYTES)
         return self.runs[-1]
 
-    def add_long_runs(self):
-        self._add_runs("queued_bytes", FEW, (self.limits["queued_bytes"] - self.measure().used["queued_bytes"]) // FEW)
+    def add_long_runs(self, number):
+        """`FEW` of them reach the limit in bytes."""
+        self._add_runs("queued_bytes", number, self.limits["queued_bytes"] // FEW)
 
     def add_long_schedules(self):
         self._add_schedules("schedule_bytes", range(FEW), self.limits["schedule_bytes"] // FEW)

@@ -2,7 +2,7 @@
 
 from contextlib import ExitStack
 
-from tests.e2e.limit_filling import LONG_JOBS, Filler, Outcome
+from tests.e2e.limit_filling import FEW, LONG_JOBS, Filler, Outcome
 from tests.e2e.limited_cluster import LEADER, NAMES, LimitedCluster
 from tests.e2e.manifests import DEMO, NAMESPACE, apply, built, one
 from tests.e2e.namespaces import await_account
@@ -45,20 +45,23 @@ def _one_at_a_time(cluster, filler):
             hold(stack)
         yield stage
     filler.delete(filler.runs)
+    filler.add_long_runs(FEW)
+    yield "bytes of queued runs"
+    filler.delete(filler.runs)
     filler.add_long_schedules()
     cluster.snapshot_and_back_up(filler.schedules)
     yield "bytes of schedules"
     filler.delete(filler.schedules)
 
-    # The next limit follows without a restart, so the memory of a flood must be usable again.
+    # Work follows without a restart: CPython keeps part of the memory of a flood, but must leave enough.
     flood = Filler(filler.port)
     with ExitStack() as stack:
         RequestFiller(flood, cluster.nodes[LEADER].port, filler.add_long_run()).hold_all(stack)
     filler.wait_for_memory()
     yield "all requests at once"
     filler.delete(filler.runs)
-    filler.add_long_runs()
-    yield "bytes of queued runs"
+    filler.add_long_runs(FEW // 2)
+    yield "4 MiB of queued runs after that"
     filler.delete(filler.runs)
 
     cluster.append_to_log(filler.schedule_events)

@@ -140,7 +140,8 @@ _encoder: Final = msgspec.msgpack.Encoder()
 
 def encode(value: object) -> bytes:
     """Encode a value as MessagePack. Use this for everything that is stored, sent or hashed."""
-    return _encoder.encode(value if _is_plain_struct(type(value)) else canonical(value))
+    kind: type = type(value)
+    return _encoder.encode(value if _is_plain_struct(kind) else canonical(value))
 
 
 @cache

@@ -21,13 +21,13 @@ from slimjobs.core.configuration.jobs import read_configuration
 from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.core.orchestrators.process.states import STAGES
 from slimjobs.deploy.cli.main import LazyCommand, slimjobs
-from slimjobs.deploy.exits import Exit
+from slimjobs.deploy.exits import ExitCode
 from slimjobs.eventlog.events.schedules import SkipReason
 from slimjobs.http.metrics.table import LIMITS, METRICS, PREFIX, Origin
 from slimjobs.http.routes.table import ROUTES
-from slimjobs.projections.desired import Wanted
-from slimjobs.projections.run_states import RUN_STATES
-from slimjobs.projections.tallies import REASONS
+from slimjobs.projections.metrics.counters import REASONS
+from slimjobs.projections.runs.desired import DesiredPhase
+from slimjobs.projections.runs.states import RUN_STATES
 from slimjobs.projections.views import WhyKind
 
 HOUSE: Final = Path(__file__).parent.parent
@@ -137,7 +137,7 @@ def table(page: str, *header: str) -> list[list[str]]:
 def settings_page() -> str:
     lines = [HEAD, "| variable | flag | type | default | meaning |", "|---|---|---|---|---|"]
     for each in SETTINGS:
-        cells = (f"`{each.key}`", f"`{each.flag}`", each.kind.takes, each.default_text, each.meaning)
+        cells = (f"`{each.key}`", f"`{each.flag}`", each.kind.description, each.default_text, each.meaning)
         lines.append(f"| {' | '.join(cell.replace('|', '&#124;') for cell in cells)} |")
     return "\n".join([*lines, ""])
 
@@ -149,7 +149,7 @@ def metrics_page() -> str:
         for each in METRICS:
             if each.origin is origin:
                 labels = ", ".join(f"`{label}`" for label in each.labels)
-                lines.append(f"| `{PREFIX}{each.name}` | {each.kind.value} | {labels} | {each.about} |")
+                lines.append(f"| `{PREFIX}{each.name}` | {each.kind.value} | {labels} | {each.help} |")
         lines.append("")
     lines += [OF_LIMITS, "| limit | meaning |", "|---|---|"]
     lines += [f"| `{name}` | {about} |" for name, about in LIMITS.items()]
@@ -289,7 +289,7 @@ def test_the_page_of_the_command_line_lists_every_command_and_exit_code() -> Non
     assert sorted(name for name, *_ in table("docs/command-line.md", "command", "what it does", "reads")) == sorted(
         slimjobs.commands
     )
-    assert [int(code) for code, _ in table("docs/command-line.md", "exit code", "meaning")] == sorted(Exit)
+    assert [int(code) for code, _ in table("docs/command-line.md", "exit code", "meaning")] == sorted(ExitCode)
 
 
 @pytest.mark.parametrize(
@@ -328,7 +328,7 @@ def test_the_tables_of_states_are_those_of_the_code() -> None:
     objects = table("ARCHITECTURE.md", "stage", "what may follow")
     assert _table_of(objects) == {str(stage): set(map(str, nexts)) for stage, nexts in STAGES.items()}
     wanted = [word for word, *_ in table("ARCHITECTURE.md", "wanted", "since", "seen", "effect")]
-    assert wanted == [*map(str, Wanted), "nothing"]
+    assert wanted == [*map(str, DesiredPhase), "nothing"]
 
 
 def _table_of(rows: list[list[str]]) -> Mapping[str, set[str]]:

@@ -11,12 +11,12 @@ from pathlib import Path
 from signal import SIGKILL, SIGSTOP, Signals
 from typing import Final
 
-from tests.bench.bare_way import BareWay
+from tests.bench.baseline import Baseline
 from tests.bench.contenders import CALLERS, FAILOVER_CALLERS, KILLS, ROUNDS, Contender, Puts, Writer, in_rounds, ratio
+from tests.bench.cpu_time import rate_allowed
 from tests.bench.etcd import Etcd
-from tests.bench.ours import Slimjobs
-from tests.bench.processors import rate_allowed
-from tests.bench.table import Row, fdatasync_p50_ms, judged
+from tests.bench.slimjobs_contender import Slimjobs
+from tests.bench.table import Row, fdatasync_p50_ms, with_result
 
 GOAL_CALLERS: Final = 64
 SHORT_ROUNDS: Final = 3
@@ -62,7 +62,7 @@ def alone() -> list[Row]:
 
 def beside_the_disk(ours: Slimjobs, place: Path) -> list[Row]:
     """A trigger on three nodes, as a multiple of a synced write at the same moment."""
-    writers: list[Writer] = [ours, BareWay(place), Disk(place)]
+    writers: list[Writer] = [ours, Baseline(place), Disk(place)]
     measured = in_rounds(writers, partial(_puts, 1), ROUNDS, "beside the disk")
     commits, ways, writes = ([each.p50_us for each in slices] for slices in measured.values())
 
@@ -71,7 +71,7 @@ def beside_the_disk(ours: Slimjobs, place: Path) -> list[Row]:
 
     return [
         Row("fdatasync, p50", f"{statistics.median(writes):,.0f} us", ""),
-        Row(f"{BareWay.name}, without a decision, p50", shown(ways), ""),
+        Row(f"{Baseline.name}, without a decision, p50", shown(ways), ""),
         Row(f"{ours.name}, one caller, p50", shown(commits), ""),
     ]
 
@@ -104,7 +104,7 @@ def _goal(callers: int, slices: Sequence[Puts], last: Sequence[Puts]) -> str:
         return ""
     part = ratio([each.rate for each in slices], [each.rate for each in last])
     limit = "for HTTP is served by the leader's one processor"
-    return judged(f"at least {RATE_AT_LEAST} times the rate", part >= RATE_AT_LEAST, limit)
+    return with_result(f"at least {RATE_AT_LEAST} times the rate", part >= RATE_AT_LEAST, limit)
 
 
 def _puts(callers: int, contender: Writer) -> Puts:
@@ -133,6 +133,6 @@ def outages(contenders: Sequence[Contender], how: Signals, kills: int = KILLS) -
         median, worst = statistics.median(taken), max(taken)
         sooner = median <= statistics.median(last) and worst <= max(last)
         has_goal = how is SIGKILL and taken is not last
-        goal = judged("not above etcd's", sooner, "for an election takes that long") if has_goal else ""
+        goal = with_result("not above etcd's", sooner, "for an election takes that long") if has_goal else ""
         rows.append(Row(f"{name}, {what}", f"median {median:.2f} s, worst {worst:.2f} s", goal))
     return rows

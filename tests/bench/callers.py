@@ -13,14 +13,14 @@ from pathlib import Path
 import trio
 
 from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.decide.commands import Accepted, Requested, Trigger
+from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.history.live import LiveHistory
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.clock import Clock, SystemClock
-from slimjobs.core.node.configuring import proposal
-from slimjobs.core.node.opening import open_machine
+from slimjobs.core.node.configuration_task import proposal
 from slimjobs.core.node.program import Node
+from slimjobs.core.node.startup import open_machine
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId
@@ -60,9 +60,9 @@ async def running_node(
 
 async def trigger(node: Node) -> None:
     """Make one trigger, and wait until it is acknowledged."""
-    requested = Requested(RunId(secrets.token_bytes(10)), "bench", Overrides(args=("42",)))
+    requested = RunRequest(RunId(secrets.token_bytes(10)), "bench", Overrides(args=("42",)))
     reply = await node.command(Trigger((requested,), internal=True))
-    assert isinstance(reply.value, Accepted), reply
+    assert isinstance(reply.value, RunsAccepted), reply
 
 
 async def sequential(node: Node, count: int) -> list[float]:

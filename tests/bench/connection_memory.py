@@ -11,8 +11,8 @@ from pathlib import Path
 
 from h2.connection import H2Connection
 
-from tests.deploy.nodes import node
-from tests.eventlog.transport.certificates import Authority
+from tests.deploy.support.nodes import node
+from tests.eventlog.transport.support.certificates import Authority
 
 CONNECTIONS = 900
 GET = b"GET /health HTTP/1.1\r\nhost: x\r\n\r\n"

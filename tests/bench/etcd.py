@@ -19,7 +19,7 @@ from tests.bench.contenders import (
     WARM_UP_SECONDS,
     Puts,
 )
-from tests.bench.marks import OUTAGE_AT_MOST_SECONDS, outage_seconds
+from tests.bench.outages import OUTAGE_AT_MOST_SECONDS, outage_seconds
 from tests.cluster.binary import built
 from tests.cluster.etcd import Members, three_members
 

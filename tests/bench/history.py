@@ -24,7 +24,7 @@ from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
 from slimjobs.projections.history.views import HistoryStatus, RunFilter, StatsFilter
 from tests.bench import callers
 from tests.bench.table import Row, print_table
-from tests.core.history.month import JOBS, write_month
+from tests.core.history.support.month import JOBS, write_month
 
 SIZES = (100_000, 1_000_000)
 ROUNDS = 5

@@ -12,7 +12,7 @@ from typing import Final
 
 from tests.bench.served import Served, served_node
 from tests.bench.table import Row
-from tests.http.hostile.crowd import WAYS, come, crowd, leave
+from tests.http.hostile.support.crowd import BEHAVIOURS, connect_hostile, crowd, leave
 
 ROUNDS: Final = 3
 TRIGGERS: Final = 300  # in a round; the p99 is the third longest
@@ -56,8 +56,8 @@ def _among_newcomers(node: Served) -> list[float]:
 
 def _keep_coming(port: int) -> None:
     """A new hostile client every few milliseconds, each only for a moment."""
-    for number, said in zip(count(), cycle(WAYS.values()), strict=False):
-        client = come(port, number, said)
+    for number, said in zip(count(), cycle(BEHAVIOURS.values()), strict=False):
+        client = connect_hostile(port, number, said)
         time.sleep(1 / NEW_EACH_SECOND)
         leave(client)
 

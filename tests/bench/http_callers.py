@@ -27,13 +27,13 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 
 import msgspec
 
-from slimjobs.deploy.demo.measurements import is_complete, measured, post_request
+from slimjobs.deploy.demo.measurements import is_complete, post_request, summarize
 from slimjobs.deploy.server.process import allow_descriptors
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
 from tests.bench.contenders import PAYLOAD_BYTES, Puts
-from tests.bench.processors import processor_seconds
+from tests.bench.cpu_time import processor_seconds
 from tests.bench.three_nodes import HOST, JOB
 
 PAUSE_NS: Final = 5_000_000
@@ -155,7 +155,7 @@ def measure(callers: Callers, seconds: float, pids: Sequence[int]) -> Puts:
     latencies, failed = callers.run(seconds)
     if not latencies:
         sys.exit(f"no trigger was acknowledged; {failed} failed")
-    seen = measured(latencies, time.perf_counter() - begun)
+    seen = summarize(latencies, time.perf_counter() - begun)
     work = (processor_seconds(pid) - before for pid, before in zip(pids, worked, strict=True))
     work_us = tuple(1e6 * each / len(latencies) for each in work)
     return Puts(seen.per_second, 1000 * seen.p50_ms, 1000 * seen.p99_ms, failed, work_us)

@@ -9,7 +9,7 @@ from slimjobs.deploy.cli.client import Client
 from tests.bench.served import peak_mib, served_node
 from tests.bench.table import Row
 from tests.bench.three_nodes import HOST, JOB, three_nodes
-from tests.eventlog.transport.certificates import Authority
+from tests.eventlog.transport.support.certificates import Authority
 
 QUEUED = 50_000
 BATCH = 100

@@ -11,8 +11,8 @@ import time
 from pathlib import Path
 
 from tests.cluster.control_plane import control_plane
-from tests.e2e.cgroups import POD_MIB
-from tests.e2e.limit_scenario import run_scenario
+from tests.e2e.support.cgroups import POD_MIB
+from tests.e2e.support.limit_scenario import run_scenario
 
 
 def main(limit_mib=POD_MIB):

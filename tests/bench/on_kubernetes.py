@@ -23,20 +23,20 @@ import trio
 from slimjobs.core.orchestrators.kubernetes.access import KubeconfigAccess
 from slimjobs.core.orchestrators.kubernetes.api import Api, open_api
 from slimjobs.core.orchestrators.kubernetes.manifest import JsonObject, manifest
-from slimjobs.core.orchestrators.kubernetes.watching import All, Kind, Put, list_and_watch
+from slimjobs.core.orchestrators.kubernetes.watch import FullList, Put, ResourceKind, list_and_watch
 from slimjobs.core.orchestrators.ports import Job
 from slimjobs.core.supervisor.expiries import QUIET_SECONDS
 from slimjobs.deploy.cli.client import Client
 from slimjobs.eventlog.events.definitions import Definition, Resources
 from slimjobs.eventlog.events.runs import RunId
-from tests.bench.processors import processor_seconds
+from tests.bench.cpu_time import processor_seconds
 from tests.bench.served import Served
-from tests.bench.table import Row, judged
+from tests.bench.table import Row, with_result
 from tests.cluster.control_plane import ControlPlane, control_plane
-from tests.deploy.nodes import configuration
-from tests.e2e.manifests import DEMO, apply, built, one
-from tests.e2e.namespaces import await_account
-from tests.e2e.pods_of_slimfaas import ACCOUNT, only_pod
+from tests.deploy.support.nodes import configuration
+from tests.e2e.support.manifests import DEMO, apply, built, one
+from tests.e2e.support.namespaces import await_account
+from tests.e2e.support.node_pods import ACCOUNT, only_pod
 
 RUNS: Final = 1000
 AS_FAST: Final = 0.85
@@ -57,7 +57,7 @@ DIRECT: Final = "direct"
 JOBS: Final = f"/apis/batch/v1/namespaces/{DIRECT}/jobs"
 CRON_JOBS: Final = f"/apis/batch/v1/namespaces/{DIRECT}/cronjobs"
 IMAGE: Final = "axaguildev/fibonacci-batch:latest"
-ROOM: Final = {"cpu": "1m", "memory": "1Mi"}
+RESOURCES: Final = {"cpu": "1m", "memory": "1Mi"}
 WRITES: Final = ("create", "update", "patch", "delete")
 _WRITTEN: Final = re.compile(r'apiserver_request_total\{.*verb="(POST|PUT|PATCH|DELETE)"')
 
@@ -82,7 +82,7 @@ class _Object(msgspec.Struct):
     status: _Status = msgspec.field(default_factory=_Status)
 
 
-class Seen:
+class JobObserver:
     """When each Job was first seen, by name.
 
     `there`: when it existed, in Unix ms. `running`, `complete`: on the monotonic clock.
@@ -107,8 +107,8 @@ class Seen:
         return max(when[name] for name in names)
 
     async def _look(self, api: Api, path: str, take: Callable[[_Object], None]) -> None:
-        async for news in list_and_watch(api, Kind(path, _Object)):
-            for each in news.items if isinstance(news, All) else [news.item] if isinstance(news, Put) else []:
+        async for news in list_and_watch(api, ResourceKind(path, _Object)):
+            for each in news.items if isinstance(news, FullList) else [news.item] if isinstance(news, Put) else []:
                 take(each)
             self._news.set()
             self._news = trio.Event()
@@ -123,10 +123,10 @@ class Seen:
             self.running.setdefault(pod.metadata.labels["job-name"], time.monotonic())
 
 
-class World:
+class BenchCluster:
     """The control plane, the node, and the administrator's observations."""
 
-    def __init__(self, plane: ControlPlane, node: Served, api: Api, seen: Seen) -> None:
+    def __init__(self, plane: ControlPlane, node: Served, api: Api, seen: JobObserver) -> None:
         self.plane = plane
         self.node = node
         self.api = api
@@ -171,13 +171,13 @@ class World:
 
 def _same_job(name: str) -> JsonObject:
     """The Job of a run, under this name, but it starts at once."""
-    definition = Definition(image=IMAGE, command=("true",), resources=Resources(ROOM, ROOM))
+    definition = Definition(image=IMAGE, command=("true",), resources=Resources(RESOURCES, RESOURCES))
     job = manifest(Job(name, NAMESPACE, RunId(bytes(10)), "once", "", definition))
     return {**job, "spec": msgspec.convert(job["spec"], JsonObject) | {"suspend": False}}
 
 
 def _least_job(name: str) -> JsonObject:
-    resources = {"requests": ROOM, "limits": ROOM}
+    resources = {"requests": RESOURCES, "limits": RESOURCES}
     container = {"name": "main", "image": IMAGE, "command": ["true"], "resources": resources}
     spec = {"backoffLimit": 1, "template": {"spec": {"restartPolicy": "Never", "containers": [container]}}}
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": name}, "spec": spec}
@@ -202,7 +202,9 @@ async def _measure() -> list[Row]:
             Row(
                 f"{RUNS:,} runs of a job that ends at once, cap {CAP}, complete/s beside the same Jobs made directly",
                 f"{runs / ours.seconds:.1f} beside {runs / direct.seconds:.1f}: {ratio:.2f} times",
-                judged(f"at least {AS_FAST} times", ratio >= AS_FAST, "for a run takes three writes instead of one"),
+                with_result(
+                    f"at least {AS_FAST} times", ratio >= AS_FAST, "for a run takes three writes instead of one"
+                ),
             ),
             Row(
                 "  beside Jobs made directly with nothing but an image, a command and resources",
@@ -229,7 +231,7 @@ async def _measure() -> list[Row]:
         ]
 
 
-class _Spent(msgspec.Struct):
+class _Cost(msgspec.Struct):
     """The cost of many runs: the seconds until they were complete, all writes, and processor seconds."""
 
     seconds: float = 0.0
@@ -243,12 +245,12 @@ class _Spent(msgspec.Struct):
         return f"{self.writes / runs:.1f} writes, {node:.0f} ms of the node, {cluster:.0f} ms of the cluster"
 
 
-async def _rates(world: World) -> tuple[_Spent, _Spent, _Spent]:
+async def _rates(world: BenchCluster) -> tuple[_Cost, _Cost, _Cost]:
     """The cost of our runs, of the same Jobs created directly, and of the least that is a Job, in alternating rounds.
 
     Runs expire after a round, and the next one waits for that.
     """
-    spent = {world.trigger: _Spent(), world.create: _Spent(), world.create_least: _Spent()}
+    spent = {world.trigger: _Cost(), world.create: _Cost(), world.create_least: _Cost()}
     for first in range(ROUNDS):
         for make, all_of_them in [*spent.items()][first:] + [*spent.items()][:first]:
             before = await _so_far(world)
@@ -261,13 +263,13 @@ async def _rates(world: World) -> tuple[_Spent, _Spent, _Spent]:
     return spent[world.trigger], spent[world.create], spent[world.create_least]
 
 
-async def _so_far(world: World) -> _Spent:
-    parts = sum(processor_seconds(part.pid) for part in world.plane.parts.values())
+async def _so_far(world: BenchCluster) -> _Cost:
+    parts = sum(processor_seconds(part.pid) for part in world.plane.components.values())
     writes = await _writes_of_all(world.api)
-    return _Spent(time.monotonic(), writes, processor_seconds(world.node.pid), parts)
+    return _Cost(time.monotonic(), writes, processor_seconds(world.node.pid), parts)
 
 
-async def _alone(world: World) -> list[Row]:
+async def _alone(world: BenchCluster) -> list[Row]:
     """Single runs on an idle system."""
     waits: dict[str, list[float]] = {"ours": [], "direct": [], "log": []}
     for _ in range(ALONE):
@@ -293,7 +295,7 @@ async def _alone(world: World) -> list[Row]:
     ]
 
 
-async def _schedules(world: World) -> list[Row]:
+async def _schedules(world: BenchCluster) -> list[Row]:
     """Schedules of ours and as many CronJobs, all due in the same minutes."""
     body = {"Schedule": "* * * * *"}
     for number in range(SCHEDULES):
@@ -334,7 +336,7 @@ def _until_succeeded(client: Client, path: str) -> None:
         status = client.request("GET", f"{path}?wait=10").body["Status"]
 
 
-def _asked(world: World, since: int) -> tuple[int, int]:
+def _asked(world: BenchCluster, since: int) -> tuple[int, int]:
     """The writes and the other requests of the node, according to the API server."""
     user = f"system:serviceaccount:{NAMESPACE}:{ACCOUNT}"
     verbs = Counter(
@@ -357,7 +359,7 @@ async def _writes_of_all(api: Api) -> int:
 
 
 @asynccontextmanager
-async def _world() -> AsyncIterator[World]:
+async def _world() -> AsyncIterator[BenchCluster]:
     with tempfile.TemporaryDirectory(dir=".") as place, control_plane(Path(place) / "plane") as plane:
         objects, admin = built(DEMO), plane.api("admin")
         named = [("Namespace", NAMESPACE), ("ServiceAccount", ACCOUNT), ("Role", ACCOUNT), ("RoleBinding", ACCOUNT)]
@@ -365,7 +367,7 @@ async def _world() -> AsyncIterator[World]:
         apply(admin, [*(one(objects, *each) for each in named), direct])
         for namespace in (NAMESPACE, DIRECT):
             await_account(admin, namespace)
-        resources = {"Requests": ROOM, "Limits": ROOM}
+        resources = {"Requests": RESOURCES, "Limits": RESOURCES}
         once = {"Image": IMAGE, "Command": ["true"], "NumberParallelJob": CAP, "TtlSecondsAfterFinished": TTL_SECONDS}
         settings = {
             "SlimFaas__JobsConfiguration": configuration({"once": {**once, "Resources": resources}}),
@@ -378,7 +380,7 @@ async def _world() -> AsyncIterator[World]:
                 open_api(KubeconfigAccess(str(plane.kubeconfig("admin")))) as api,
                 trio.open_nursery() as nursery,
             ):
-                seen = Seen()
+                seen = JobObserver()
                 nursery.start_soon(seen.watch, api)
-                yield World(plane, Served(node.port, node.pid), api, seen)
+                yield BenchCluster(plane, Served(node.port, node.pid), api, seen)
                 nursery.cancel_scope.cancel()

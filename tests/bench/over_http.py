@@ -19,16 +19,16 @@ from hypercorn.trio import serve as hypercorn_serve
 from quart import request
 from quart_trio import QuartTrio
 
-from slimjobs.core.decide.commands import Accepted, Command, Trigger
+from slimjobs.core.decide.commands import Command, RunsAccepted, Trigger
 from slimjobs.core.node.service import Reply
 from slimjobs.deploy.demo.measurements import load
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.application import create_app
+from slimjobs.http.context import ApiSettings
 from slimjobs.http.server import listen, port_of, serve
-from slimjobs.http.surface import SurfaceSettings
 from tests.bench.served import served_node
 from tests.bench.table import Row
-from tests.http.memory_service import MemoryService
+from tests.http.support.memory_service import MemoryService
 
 CLIENTS: Final = 64
 SECONDS: Final = 4.0
@@ -44,7 +44,7 @@ class AcceptingService(MemoryService):
         assert isinstance(command, Trigger)
         await trio.lowlevel.checkpoint()
         self.index += 1
-        return Reply(Index(self.index), Accepted(tuple(each.run for each in command.runs)))
+        return Reply(Index(self.index), RunsAccepted(tuple(each.run for each in command.runs)))
 
 
 def bare(ready: Connection) -> None:
@@ -71,7 +71,7 @@ def bare(ready: Connection) -> None:
 def surface(ready: Connection) -> None:
     """Our REST interface, with the log level of production."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger("info"))
-    settings = SurfaceSettings(trusted_networks=(ip_network("127.0.0.0/8"),))
+    settings = ApiSettings(trusted_networks=(ip_network("127.0.0.0/8"),))
 
     async def main() -> None:
         listeners = await listen("127.0.0.1", 0)

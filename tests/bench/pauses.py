@@ -10,7 +10,7 @@ from typing import Final
 
 from tests.bench.contenders import ROUNDS
 from tests.bench.served import served_node
-from tests.bench.table import Row, judged
+from tests.bench.table import Row, with_result
 
 QUEUED: Final = 100_000
 BATCH: Final = 100
@@ -24,7 +24,7 @@ LONGEST_MS: Final = 100
 def main() -> list[Row]:
     pauses = [_longest_trigger_ms() for _ in range(ROUNDS)]
     median = statistics.median(pauses)
-    goal = judged(f"at most {LONGEST_MS} ms", max(pauses) <= LONGEST_MS, "for the state is encoded in one go")
+    goal = with_result(f"at most {LONGEST_MS} ms", max(pauses) <= LONGEST_MS, "for the state is encoded in one go")
     shown = f"median {median:.0f} ms, worst {max(pauses):.0f} ms"
     return [Row(f"longest trigger, a snapshot of {QUEUED:,} runs meanwhile", shown, goal)]
 

@@ -7,11 +7,11 @@ import statistics
 import time
 from collections.abc import Sequence
 
-from slimjobs.core.decide.commands import Configure, Declared, Requested, Trigger
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RunRequest, Trigger
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.machine.inputs import Asked, Called, Input, Now, Started, Token
+from slimjobs.core.machine.inputs import CommandRequest, Input, Now, QueryRequest, Started, Token
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.queries import ShowRun
+from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.runs import RunId
@@ -21,7 +21,7 @@ from slimjobs.projections.state import State
 from tests.bench.table import Row
 
 SHORT, LONG, TURN = 1_000, 1_000_000, 64
-ROOM = 1 << 50
+FREE_BYTES = 1 << 50
 
 
 class Queue:
@@ -31,18 +31,18 @@ class Queue:
         limits = Limits(queued_jobs=1 << 40, queued_bytes=1 << 50)
         settings = MachineSettings(limits=limits, snapshot_interval_entries=1 << 40, snapshot_interval_bytes=1 << 50)
         start = Start(id=NodeId(1), seed=1, membership=Membership())
-        self._machine = Machine(start, State(), ROOM, "bench", settings, blank=True)
+        self._machine = Machine(start, State(), FREE_BYTES, "bench", settings, blank=True)
         self.ids: list[RunId] = []
         self.turn([Started()])
-        declared = {"default": Declared(Definition(command=("true",)), Source.BUILT_IN)}
-        self.turn([Called(Token(0), Configure(declared), "bench")])
+        declared = {"default": DeclaredDefinition(Definition(command=("true",)), Source.BUILT_IN)}
+        self.turn([CommandRequest(Token(0), Configure(declared), "bench")])
 
     def turn(self, inputs: Sequence[Input]) -> None:
         """Call the machine with these inputs, and again with the answers of its disk."""
         waiting = list(inputs)
         while waiting:
             outputs = self._machine.handle(waiting, Now(1_000_000, 1))
-            waiting = [Persisted(each.ticket, ROOM) for each in outputs if isinstance(each, Persist)]
+            waiting = [Persisted(each.ticket, FREE_BYTES) for each in outputs if isinstance(each, Persist)]
 
     def trigger(self, count: int) -> float:
         """Microseconds per trigger, with 64 in each call."""
@@ -50,7 +50,7 @@ class Queue:
         for _ in range(max(count // TURN, 1)):
             fresh = [RunId(secrets.token_bytes(10)) for _ in range(TURN)]
             asked = [
-                Called(Token(1), Trigger((Requested(run, "job", Overrides(args=("42",))),), True), "bench")
+                CommandRequest(Token(1), Trigger((RunRequest(run, "job", Overrides(args=("42",))),), True), "bench")
                 for run in fresh
             ]
             begun = time.perf_counter()
@@ -63,7 +63,7 @@ class Queue:
         """Microseconds per lookup of a run with its position, with 64 in each call."""
         taken = []
         for _ in range(50):
-            asked = [Asked(Token(1), ShowRun("job", secrets.choice(self.ids), True)) for _ in range(TURN)]
+            asked = [QueryRequest(Token(1), ShowRun("job", secrets.choice(self.ids), True)) for _ in range(TURN)]
             begun = time.perf_counter()
             self.turn(asked)
             taken.append((time.perf_counter() - begun) / TURN)

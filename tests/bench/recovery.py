@@ -12,8 +12,8 @@ import trio
 
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.clock import SystemClock
-from slimjobs.core.node.opening import open_machine
 from slimjobs.core.node.program import Node
+from slimjobs.core.node.startup import open_machine
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source

@@ -13,13 +13,13 @@ from typing import Final
 
 import trio
 
-from slimjobs.core.decide.commands import AddSchedule, ScheduleMade
+from slimjobs.core.decide.commands import AddSchedule, ScheduleCreated
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.machine.queries import ListFires
+from slimjobs.core.machine.requests.queries import ListFires
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
-from slimjobs.projections.schedules import Schedule, Schedules
+from slimjobs.projections.schedules.tables import Schedule, Schedules
 from slimjobs.projections.views import FireList
 from tests.bench.callers import running_node
 from tests.bench.table import Row
@@ -31,7 +31,7 @@ FIRES: Final = 200
 EVERY_MINUTE: Final = Plan("* * * * *", "UTC", starting_deadline_seconds=3600)
 
 
-class Wall:
+class SettableClock:
     """A clock that can be set to shortly before the next minute."""
 
     def __init__(self) -> None:
@@ -40,7 +40,7 @@ class Wall:
     def now(self) -> Now:
         return Now(time.time_ns() // 1_000_000 + self._ahead_ms, int(trio.current_time() * 1e9))
 
-    def stand_before_a_minute(self, milliseconds: int) -> int:
+    def set_before_minute(self, milliseconds: int) -> int:
         """Set the clock to this many milliseconds before a minute. Returns that minute."""
         now = self.now().wall_ms
         minute = ((now + milliseconds) // MINUTE_MS + 1) * MINUTE_MS
@@ -60,16 +60,16 @@ def main() -> list[Row]:
 async def measure() -> tuple[str, str]:
     """How late one schedule fires, and how long many take."""
     with tempfile.TemporaryDirectory(dir=".") as place:
-        wall = Wall()
+        wall = SettableClock()
         async with running_node(Path(place) / "data", clock=wall) as node:
             return await _lateness(node, wall), await _burst(node, wall)
 
 
-async def _lateness(node: Node, wall: Wall) -> str:
+async def _lateness(node: Node, wall: SettableClock) -> str:
     schedule = await _add(node, 0)
     late: list[int] = []
     for _ in range(FIRES):
-        minute = wall.stand_before_a_minute(120)
+        minute = wall.set_before_minute(120)
         await trio.sleep(0.1)
         late.append(await _late(node, schedule, minute))
     late.sort()
@@ -85,11 +85,11 @@ async def _late(node: Node, schedule: ScheduleId, minute: int) -> int:
         await trio.sleep(0.005)
 
 
-async def _burst(node: Node, wall: Wall) -> str:
+async def _burst(node: Node, wall: SettableClock) -> str:
     async with trio.open_nursery() as nursery:
         for number in range(1, MANY):
             nursery.start_soon(_add, node, number)
-    minute = wall.stand_before_a_minute(300)
+    minute = wall.set_before_minute(300)
     await trio.sleep(0.3)
     begun = time.perf_counter()
     await _late(
@@ -101,7 +101,7 @@ async def _burst(node: Node, wall: Wall) -> str:
 async def _add(node: Node, number: int) -> ScheduleId:
     schedule = ScheduleId(number.to_bytes(10, "big"))
     reply = await node.command(AddSchedule(schedule, "bench", EVERY_MINUTE, internal=True))
-    assert isinstance(reply.value, ScheduleMade), reply
+    assert isinstance(reply.value, ScheduleCreated), reply
     return schedule
 
 

@@ -15,7 +15,7 @@ from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState, Index, Nod
 from slimjobs.eventlog.storage.disk import DiskThread
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.recovery import scan_log
-from slimjobs.eventlog.storage.requests import DiskAnswer, Persist, Persisted, Ticket
+from slimjobs.eventlog.storage.requests import DiskResponse, Persist, Persisted, Ticket
 from slimjobs.eventlog.storage.store import Storage
 from tests.bench.table import Row
 
@@ -49,7 +49,7 @@ def submit_to_callback(directory: Path) -> list[float]:
     """The seconds from submitting ten entries to the callback that they are durable, one request at a time."""
     answered: queue.SimpleQueue[float] = queue.SimpleQueue()
 
-    def deliver(answers: Sequence[DiskAnswer]) -> None:
+    def deliver(answers: Sequence[DiskResponse]) -> None:
         if any(isinstance(answer, Persisted) for answer in answers):
             answered.put(time.perf_counter())
 

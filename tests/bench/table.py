@@ -18,7 +18,7 @@ class Row(NamedTuple):
     goal: str
 
 
-def judged(goal: str, reached: bool, limit: str) -> str:
+def with_result(goal: str, reached: bool, limit: str) -> str:
     """The goal, and whether it was reached. If not, `limit` says why."""
     return f"{goal}: reached" if reached else f"{goal}: NOT REACHED, {limit}"
 

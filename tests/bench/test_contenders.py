@@ -9,7 +9,7 @@ import pytest
 
 from tests.bench.against_etcd import outages, rates, work_shown
 from tests.bench.contenders import CALLERS, KILLS, ROUNDS, Puts, in_rounds, ratio
-from tests.bench.processors import processor_seconds, rate_allowed
+from tests.bench.cpu_time import processor_seconds, rate_allowed
 
 
 class Paced:

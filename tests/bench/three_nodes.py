@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from tests.cluster.parts import free_ports
+from tests.cluster.components import free_ports
 
 JOB: Final = "bench"
 ELECTION_MS: Final = 1000

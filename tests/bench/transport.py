@@ -22,12 +22,12 @@ import msgspec
 import trio
 
 from slimjobs.eventlog.raft.types import NodeId
-from slimjobs.eventlog.transport.greeting import PROTOCOL, Greeting, PeerConnected, PeerDisconnected
+from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected, PeerDisconnected
 from slimjobs.eventlog.transport.sockets import PeerAddress, listen
 from slimjobs.eventlog.transport.tls import TlsFiles
 from slimjobs.eventlog.transport.transport import Transport
 from tests.bench.table import Row, print_table
-from tests.eventlog.transport.certificates import Authority
+from tests.eventlog.transport.support.certificates import Authority
 
 HERE: Final = NodeId(1)
 THERE: Final = NodeId(2)
@@ -39,51 +39,51 @@ IN_FLIGHT: Final = 16
 """The most unanswered bursts at a time."""
 
 
-class Parcel(msgspec.Struct, frozen=True, array_like=True):
+class Packet(msgspec.Struct, frozen=True, array_like=True):
     """A message. The last one of a burst asks for an answer."""
 
     to: NodeId
     payload: bytes
-    answer: bool = False
+    needs_reply: bool = False
 
 
-_decode: Final = msgspec.msgpack.Decoder(Parcel)
+_decode: Final = msgspec.msgpack.Decoder(Packet)
 _encode: Final = msgspec.msgpack.Encoder()
 
 
-class Parcels:
-    def encode(self, message: Parcel) -> bytes:
+class PacketCodec:
+    def encode(self, message: Packet) -> bytes:
         return _encode.encode(message)
 
-    def decode(self, body: bytes, sender: Greeting) -> Parcel:
+    def decode(self, body: bytes, sender: Hello) -> Packet:
         return _decode.decode(body)
 
 
-Told = Sequence[Parcel | PeerConnected | PeerDisconnected]
+Delivery = Sequence[Packet | PeerConnected | PeerDisconnected]
 
 
-class End:
+class Endpoint:
     """One of the two processes. It answers messages that ask for it, and counts the answers that it gets."""
 
     def __init__(self, name: str, node: NodeId, other: NodeId, peer: PeerAddress, tls: TlsFiles | None) -> None:
-        greeting = Greeting(PROTOCOL, "bench", name, node, False, False, 1, "1")
+        greeting = Hello(PROTOCOL, "bench", name, node, False, False, 1, "1")
         self._other = other
-        self.met = trio.Event()
+        self.connected = trio.Event()
         self._answered = self._wanted = self._unsent = 0
         self._done = trio.Event()
-        self._messages: list[Parcel] = []
-        self.transport: Transport[Parcel] = Transport(
-            name, [peer], lambda: greeting, lambda _: "", Parcels(), self._take, tls
+        self._messages: list[Packet] = []
+        self.transport: Transport[Packet] = Transport(
+            name, [peer], lambda: greeting, lambda _: "", PacketCodec(), self._take, tls
         )
 
-    def _take(self, told: Told) -> None:
+    def _take(self, told: Delivery) -> None:
         for each in told:
             if isinstance(each, PeerConnected):
-                self.met.set()
+                self.connected.set()
             elif isinstance(each, PeerDisconnected):
                 continue
-            elif each.answer:
-                self.transport.send([Parcel(self._other, b"answer")])
+            elif each.needs_reply:
+                self.transport.send([Packet(self._other, b"answer")])
             elif each.payload == b"answer":
                 self._count()
 
@@ -95,7 +95,7 @@ class End:
         if self._answered == self._wanted:
             self._done.set()
 
-    async def exchange(self, messages: list[Parcel], turns: int, in_flight: int) -> float:
+    async def exchange(self, messages: list[Packet], turns: int, in_flight: int) -> float:
         """Send these messages `turns` times, `in_flight` times at once. Returns how many seconds that took.
 
         The last message asks for an answer.
@@ -110,7 +110,7 @@ class End:
 
 
 @asynccontextmanager
-async def two_ends(tls: TlsFiles | None) -> AsyncIterator[End]:
+async def two_ends(tls: TlsFiles | None) -> AsyncIterator[Endpoint]:
     """This process, connected to the other one."""
     listeners = await listen("127.0.0.1", 0)
     own_port = listeners[0].socket.getsockname()[1]
@@ -121,9 +121,9 @@ async def two_ends(tls: TlsFiles | None) -> AsyncIterator[End]:
         there: trio.Process = await nursery.start(start)
         assert there.stdout is not None
         port = int(await there.stdout.receive_some())
-        end = End("here", HERE, THERE, PeerAddress("there", "127.0.0.1", port), tls)
+        end = Endpoint("here", HERE, THERE, PeerAddress("there", "127.0.0.1", port), tls)
         await nursery.start(end.transport.run, listeners)
-        await end.met.wait()
+        await end.connected.wait()
         await trio.sleep(0.3)  # until the other direction is connected too
         yield end
         there.kill()
@@ -133,16 +133,16 @@ async def two_ends(tls: TlsFiles | None) -> AsyncIterator[End]:
 async def _there(port: int, tls: TlsFiles | None) -> None:
     listeners = await listen("127.0.0.1", 0)
     print(listeners[0].socket.getsockname()[1], flush=True)
-    await End("there", THERE, HERE, PeerAddress("here", "127.0.0.1", port), tls).transport.run(listeners)
+    await Endpoint("there", THERE, HERE, PeerAddress("here", "127.0.0.1", port), tls).transport.run(listeners)
 
 
 async def measure(tls: TlsFiles | None) -> list[Row]:
     """The rows for one kind of connection."""
     way = "plain" if tls is None else "TLS"
-    burst = [Parcel(THERE, PAYLOAD)] * (BURST - 1) + [Parcel(THERE, PAYLOAD, True)]
+    burst = [Packet(THERE, PAYLOAD)] * (BURST - 1) + [Packet(THERE, PAYLOAD, True)]
     async with two_ends(tls) as end:
-        await end.exchange([Parcel(THERE, b"ask", True)], 1_000, 1)
-        alone = await end.exchange([Parcel(THERE, b"ask", True)], ROUND_TRIPS, 1)
+        await end.exchange([Packet(THERE, b"ask", True)], 1_000, 1)
+        alone = await end.exchange([Packet(THERE, b"ask", True)], ROUND_TRIPS, 1)
         together = await end.exchange(burst, BURSTS, IN_FLIGHT)
     return [
         Row(f"round trips, one message, {way}", f"{ROUND_TRIPS / alone:,.0f} /s", ""),

@@ -20,7 +20,7 @@ Exchange = Callable[[str, str, str | None, dict[str, str]], tuple[int, str, byte
 """Sends method, path, body and headers. Returns status, content type and body."""
 
 
-class Answer(NamedTuple):
+class ApiResponse(NamedTuple):
     """A status and a body: an object, or text if the API answers with text."""
 
     status: int
@@ -33,17 +33,17 @@ class Api:
     def __init__(self, exchange: Exchange) -> None:
         self._exchange = exchange
 
-    def get(self, path: str) -> Answer:
+    def get(self, path: str) -> ApiResponse:
         return self.request("GET", path)
 
-    def post(self, path: str, given: Mapping[str, object]) -> Answer:
+    def post(self, path: str, given: Mapping[str, object]) -> ApiResponse:
         return self.request("POST", path, given)
 
-    def request(self, method: str, path: str, given: Mapping[str, object] | None = None) -> Answer:
+    def request(self, method: str, path: str, given: Mapping[str, object] | None = None) -> ApiResponse:
         """The answer. A PATCH is a merge patch (RFC 7386)."""
         headers = {"Content-Type": MERGE_PATCH if method == "PATCH" else JSON}
         status, kind, body = self._exchange(method, path, None if given is None else json.dumps(given), headers)
-        return Answer(status, json.loads(body) if kind.startswith(JSON) else body.decode())
+        return ApiResponse(status, json.loads(body) if kind.startswith(JSON) else body.decode())
 
 
 def on_loopback(port: int, certificate: Path, user: str) -> Api:

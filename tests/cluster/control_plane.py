@@ -24,7 +24,7 @@ from typing import Any, Final, NamedTuple
 
 from tests.cluster.api import Api, on_loopback
 from tests.cluster.binary import built
-from tests.cluster.parts import Part, free_ports
+from tests.cluster.components import Component, free_ports
 
 IMAGES: Final = Path(__file__).parent / "images.json"
 # Long requests, such as watches, are logged when they begin. Only requests of service accounts are logged.
@@ -38,7 +38,7 @@ CONTROLLERS: Final = ("kube-controller-manager", "kube-scheduler")
 GROUPS: Final[Mapping[str, str]] = {"admin": "system:masters", "outsider": ""}  # by user; the token is the name
 
 
-class Place(NamedTuple):
+class Layout(NamedTuple):
     """The files and ports of a control plane, and its number of nodes."""
 
     directory: Path
@@ -65,22 +65,22 @@ class Place(NamedTuple):
 class ControlPlane:
     """The parts of a control plane by name, in the order in which they start."""
 
-    def __init__(self, place: Place) -> None:
-        self.place = place
-        self.parts = {
-            name: Part(arguments, place.directory / f"{name}.log") for name, arguments in commands(place).items()
+    def __init__(self, place: Layout) -> None:
+        self.layout = place
+        self.components = {
+            name: Component(arguments, place.directory / f"{name}.log") for name, arguments in commands(place).items()
         }
 
     def kubeconfig(self, user: str) -> Path:
         """The file with which this user reaches the API server."""
-        return self.place.kubeconfig(user)
+        return self.layout.kubeconfig(user)
 
     def api(self, user: str) -> Api:
-        return on_loopback(self.place.api_port, self.place.certificate, user)
+        return on_loopback(self.layout.api_port, self.layout.certificate, user)
 
     def audit(self) -> list[Mapping[str, Any]]:
         """The requests of service accounts with their answers, oldest first (audit.k8s.io/v1, Event)."""
-        return [json.loads(line) for line in self.place.audit_log.read_text().splitlines()]
+        return [json.loads(line) for line in self.layout.audit_log.read_text().splitlines()]
 
     def start(self, name: str) -> None:
         """Start a part, and wait until it works.
@@ -88,12 +88,12 @@ class ControlPlane:
         After the API server, the controllers are restarted too. By themselves they would retry ever less often, up to a
         minute apart (client-go's reflectors), and do nothing in the meantime.
         """
-        part = self.parts[name]
+        part = self.components[name]
         part.start()
         if name == "kube-apiserver":
             part.until(lambda: self._answers("/readyz", bool), "ready")
-            for controller in filter(lambda each: self.parts[each].is_running, CONTROLLERS):
-                self.parts[controller].kill()
+            for controller in filter(lambda each: self.components[each].is_running, CONTROLLERS):
+                self.components[controller].kill()
                 self.start(controller)
         elif name == "kube-controller-manager":
             part.until(lambda: self._answers("/api/v1/namespaces/default/serviceaccounts/default", bool), "at work")
@@ -102,7 +102,7 @@ class ControlPlane:
 
     def end(self) -> None:
         """End every part. The nodes come first, since they end their containers."""
-        for part in reversed(self.parts.values()):
+        for part in reversed(self.components.values()):
             part.end()
 
     def _answers(self, path: str, is_well: Callable[[Any], bool]) -> bool:
@@ -123,18 +123,18 @@ def _is_ready(node: Mapping[str, Any]) -> bool:
 def control_plane(directory: Path, *, nodes: int = 1, images: Path = IMAGES) -> Iterator[ControlPlane]:
     """A working control plane with its files in this directory. All its processes end with the block."""
     api_port, etcd_port, etcd_peer_port = free_ports(3)
-    place = Place(directory.resolve(), api_port, etcd_port, etcd_peer_port, nodes, images)
+    place = Layout(directory.resolve(), api_port, etcd_port, etcd_peer_port, nodes, images)
     _furnish(place)
     plane = ControlPlane(place)
     try:
-        for name in plane.parts:
+        for name in plane.components:
             plane.start(name)
         yield plane
     finally:
         plane.end()
 
 
-def _furnish(place: Place) -> None:
+def _furnish(place: Layout) -> None:
     place.certificate.parent.mkdir(parents=True, exist_ok=True)
     key = subprocess.run([built(), "key"], check=True, capture_output=True).stdout
     (place.directory / "sa.key").write_bytes(key)
@@ -145,7 +145,7 @@ def _furnish(place: Place) -> None:
         place.kubeconfig(user).write_text(json.dumps(kubeconfig(place, user)))
 
 
-def kubeconfig(place: Place, user: str) -> Mapping[str, object]:
+def kubeconfig(place: Layout, user: str) -> Mapping[str, object]:
     cluster = {"server": f"https://127.0.0.1:{place.api_port}", "certificate-authority": str(place.certificate)}
     return {
         "apiVersion": "v1",
@@ -157,7 +157,7 @@ def kubeconfig(place: Place, user: str) -> Mapping[str, object]:
     }
 
 
-def commands(place: Place) -> Mapping[str, list[str]]:
+def commands(place: Layout) -> Mapping[str, list[str]]:
     """The arguments of every part, by name."""
     administrator = ["--kubeconfig", str(place.kubeconfig("admin"))]
     key = str(place.directory / "sa.key")
@@ -176,7 +176,7 @@ def commands(place: Place) -> Mapping[str, list[str]]:
     return command
 
 
-def _etcd(place: Place) -> list[str]:
+def _etcd(place: Layout) -> list[str]:
     """A single member without fsync, since its durability is not tested."""
     url, peer = (f"http://127.0.0.1:{port}" for port in (place.etcd_port, place.etcd_peer_port))
     urls = ["--listen-client-urls", url, "--advertise-client-urls", url]
@@ -184,7 +184,7 @@ def _etcd(place: Place) -> list[str]:
     return ["--data-dir", str(place.directory / "etcd"), *urls, *peers, "--unsafe-no-fsync", "--log-level=error"]
 
 
-def _api_server(place: Place, key: str) -> list[str]:
+def _api_server(place: Layout, key: str) -> list[str]:
     tokens, certificates = place.directory / "tokens.csv", place.certificate.parent
     serving = ["--bind-address=127.0.0.1", f"--secure-port={place.api_port}", "--cert-dir", str(certificates)]
     accounts = ["--service-account-key-file", key, "--service-account-signing-key-file", key]

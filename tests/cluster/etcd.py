@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from tests.cluster.parts import START_SECONDS, Part, free_ports
+from tests.cluster.components import START_SECONDS, Component, free_ports
 
 HEARTBEAT_MS: Final = 100
 ELECTION_MS: Final = 1000
@@ -19,7 +19,7 @@ ELECTION_MS: Final = 1000
 class Member(NamedTuple):
     """One of the members: its process, and its address."""
 
-    part: Part
+    part: Component
     endpoint: str
 
     def status(self) -> Mapping[str, Any] | None:
@@ -88,4 +88,4 @@ def _member(directory: Path, name: str, endpoint: str, peers: Mapping[str, str])
     peer_urls = ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", everyone]
     pace = [f"--heartbeat-interval={HEARTBEAT_MS}", f"--election-timeout={ELECTION_MS}", "--log-level=error"]
     files = ["--name", name, "--data-dir", str(directory / name)]
-    return Member(Part(["etcd", *files, *urls, *peer_urls, *pace], directory / f"{name}.log"), endpoint)
+    return Member(Component(["etcd", *files, *urls, *peer_urls, *pace], directory / f"{name}.log"), endpoint)

@@ -3,7 +3,7 @@
 import contextlib
 import io
 
-from slimjobs.core.machine.peer_messages import encode_letter
+from slimjobs.core.machine.cluster.messages import encode_message
 from slimjobs.core.orchestrators.shared.protocol import framed
 from slimjobs.deploy.cli import log
 from slimjobs.eventlog.events.record import encode_record
@@ -11,8 +11,8 @@ from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.http.openapi.document import document
-from slimjobs.http.problems import refused
-from slimjobs.projections.listing import detail_of_run
+from slimjobs.http.problems import refusal_response
+from slimjobs.projections.runs.listing import detail_of_run
 from tests.compatibility.samples import peers, runner, states
 
 
@@ -28,8 +28,8 @@ def public_output(directory):
         "log cat --json": _printed(log.cat, directory, None, None, True),
         "log stat": _printed(log.stat, directory, False),
         "events of runs": [event.type for run in runs for event in detail_of_run(state, run, ()).events],
-        "problems": [refused(refusal, "/").body.decode() for refusal in peers.REFUSALS.values()],
-        "peer messages": [encode_letter(message).hex() for message in peers.MESSAGES.values()],
+        "problems": [refusal_response(refusal, "/").body.decode() for refusal in peers.REFUSALS.values()],
+        "peer messages": [encode_message(message).hex() for message in peers.MESSAGES.values()],
         "runner messages": [framed(message).hex() for message in (runner.REQUESTS | runner.REPLIES).values()],
     }
 

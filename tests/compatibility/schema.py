@@ -7,7 +7,7 @@ import sys
 
 from msgspec import inspect
 
-from slimjobs.core.machine.peer_messages import PeerMessage
+from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.core.orchestrators.shared.protocol import Reply, Request
 from slimjobs.eventlog.events.definitions import Definition, Overrides
@@ -15,7 +15,7 @@ from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, addition_o
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.storage.requests import SnapshotHeader
-from slimjobs.eventlog.transport.greeting import Greeting
+from slimjobs.eventlog.transport.hello import Hello
 from slimjobs.projections.snapshot import ROW_TYPES
 from slimjobs.projections.state import Departure, QueuedRun
 
@@ -24,7 +24,7 @@ SHARED = {"event": Event, "definition": Definition, "overrides": Overrides, "pla
 
 ROOTS = {
     "record": Record,
-    "greeting": Greeting,
+    "greeting": Hello,
     "peer": PeerMessage,
     "runner-request": Request,
     "runner-reply": Reply,

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 import pytest
 
-from slimjobs.core.machine.peer_messages import PeerMessage, decode_message, encode_letter
+from slimjobs.core.machine.cluster.messages import PeerMessage, decode_message, encode_message
 from slimjobs.core.orchestrators.process.files import ObjectFiles
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.core.orchestrators.shared.protocol import Reply, Request, decode_reply, decode_request, framed
@@ -22,8 +22,8 @@ from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.requests import SnapshotHeader
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, SnapshotWriter, publish_snapshot, snapshot_name
 from slimjobs.eventlog.transport import handshake
-from slimjobs.eventlog.transport.frames import Frames
-from slimjobs.eventlog.transport.greeting import Greeting
+from slimjobs.eventlog.transport.frames import FrameReader
+from slimjobs.eventlog.transport.hello import Hello
 from slimjobs.projections import snapshot
 from slimjobs.projections.snapshot import restore, snapshot_frames, state_hash
 from tests.compatibility.sample_coverage import missing_samples
@@ -74,7 +74,7 @@ def golden(name, label, encoded):
 
 
 def unframed(content):
-    frames = Frames()
+    frames = FrameReader()
     frames.feed(content)
     [body] = frames.take_all()
     assert not frames.held
@@ -82,7 +82,7 @@ def unframed(content):
 
 
 CODECS = {
-    "peers": (encode_letter, decode_message),
+    "peers": (encode_message, decode_message),
     "greetings": (handshake._framed, lambda content: handshake._decoder.decode(unframed(content))),
     "runner_requests": (framed, lambda content: decode_request(unframed(content))),
     "runner_replies": (framed, lambda content: decode_reply(unframed(content))),
@@ -121,7 +121,7 @@ def tables(state):
     """The tables of a state that compare by value."""
     plain = {name: table for name, table in vars(state).items() if isinstance(table, int | str | bytes | dict)}
     del plain["queues"], plain["jobs"]
-    return plain | {"schedules": state.schedules.by_id, "tallies": state.tallies.by_name}
+    return plain | {"schedules": state.schedules.by_id, "tallies": state.counters.by_name}
 
 
 @pytest.mark.parametrize("label", states.SMALL_LOGS)
@@ -149,7 +149,7 @@ def test_derived_value_matches_golden_bytes(label):
     ("name", "root"),
     [
         ("peers", PeerMessage),
-        ("greetings", Greeting),
+        ("greetings", Hello),
         ("runner_requests", Request),
         ("runner_replies", Reply),
         ("runner_files", RunObject),

@@ -14,7 +14,7 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.type_names import TYPE_NAMES
 from slimjobs.http.openapi.document import document
 from slimjobs.http.openapi.schema_names import SCHEMA_NAMES
-from slimjobs.http.openapi.schemas import PLACE, schemas_of
+from slimjobs.http.openapi.schemas import REF_TEMPLATE, schemas_of
 from tests.compatibility.public_output import public_output
 
 REPOSITORY = Path(__file__).parents[2]
@@ -88,7 +88,7 @@ def test_event_types_have_distinct_names():
 
 def test_schema_names_are_distinct_and_used():
     assert len(set(SCHEMA_NAMES.values())) == len(SCHEMA_NAMES)
-    assert [name for name in SCHEMA_NAMES.values() if f'"{PLACE}{name}"'.encode() not in document()] == []
+    assert [name for name in SCHEMA_NAMES.values() if f'"{REF_TEMPLATE}{name}"'.encode() not in document()] == []
 
 
 def test_released_schema_names_remain():

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.cluster.machines import free_ports
-from tests.deploy.nodes import environment
+from tests.deploy.cluster.support.machines import free_ports
+from tests.deploy.support.nodes import environment
 from tests.test_documents import blocks
 
 pytestmark = pytest.mark.slow

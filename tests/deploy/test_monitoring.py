@@ -14,7 +14,7 @@ import yaml
 from prometheus_client.parser import text_string_to_metric_families
 
 from slimjobs.http.metrics.table import METRICS, PREFIX, Origin
-from tests.deploy.nodes import Node, node
+from tests.deploy.support.nodes import Node, node
 
 MONITORING: Final = Path(__file__).parents[2] / "deploy" / "monitoring"
 OF_TARGET: Final = {"job": {"slimjobs"}, "instance": {"127.0.0.1"}}

@@ -11,8 +11,8 @@ import pytest
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane, control_plane
 from tests.cluster.tls_sockets import ClosedOnReset
-from tests.e2e.manifests import DEMO, NAMESPACE, Manifest, apply, built, one
-from tests.e2e.namespaces import await_account, remove_namespace
+from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, apply, built, one
+from tests.e2e.support.namespaces import await_account, remove_namespace
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -17,11 +17,11 @@ from typing import Any, Final
 
 import pytest
 
-from slimjobs.projections.run_tables import SHOWN_SECONDS
+from slimjobs.projections.runs.tables import SHOWN_SECONDS
 from tests.cluster.api import Api, by_kubeconfig
 from tests.core.orchestrators.kubernetes.test_cron_jobs import FIBONACCI
-from tests.deploy.nodes import Node, node, slimjobs, until
-from tests.e2e.namespaces import temporary_namespace
+from tests.deploy.support.nodes import Node, node, slimjobs, until
+from tests.e2e.support.namespaces import temporary_namespace
 
 SECONDS: Final = 60.0
 IMAGE: Final = "busybox:1"

@@ -13,13 +13,13 @@ import msgspec
 import pytest
 
 from slimjobs.core.orchestrators.kubernetes.tokens import AUDIENCE, REVIEWS_PATH, TokenReview, is_accepted
-from slimjobs.deploy.cli.client import Refused
+from slimjobs.deploy.cli.client import RequestRefused
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.nodes import Node, configuration, until
-from tests.e2e.manifests import KUSTOMIZATIONS, Manifest, apply, built, one, path_of
-from tests.e2e.namespaces import new_namespace
-from tests.e2e.pods_of_slimfaas import ACCOUNT, only_pod
+from tests.deploy.support.nodes import Node, configuration, until
+from tests.e2e.support.manifests import KUSTOMIZATIONS, Manifest, apply, built, one, path_of
+from tests.e2e.support.namespaces import new_namespace
+from tests.e2e.support.node_pods import ACCOUNT, only_pod
 
 NAMES: Final = (f"callers-{number}" for number in itertools.count())
 TOKENS: Final = "slimfaas-tokens"
@@ -134,7 +134,7 @@ def cluster(plane: ControlPlane, tmp_path: Path) -> Iterator[Cluster]:
 def test_a_pod_is_let_in_from_its_own_address_as_long_as_it_runs(plane: ControlPlane, cluster: Cluster) -> None:
     address = cluster.start("caller", "python3", "-c", CALL)
     until(lambda: cluster.status("caller")["phase"] == "Succeeded", "it has called")
-    output = plane.place.directory / "pods-0" / cluster.name / "caller" / "main.log"
+    output = plane.layout.directory / "pods-0" / cluster.name / "caller" / "main.log"
     assert output.read_text() == "202\n"
     cluster.until_asks(address, TURNED_AWAY)
     assert cluster.status("caller")["podIP"] == address, "its address stays written down"
@@ -184,7 +184,7 @@ def test_without_the_right_to_review_tokens_all_else_works(cluster: Cluster) -> 
     until(lambda: cluster.shows(first) == TURNED_AWAY, "what was said before is forgotten")
     cluster.until_asks(cluster.start("caller"), LET_IN)
     assert cluster.asks("127.0.0.1") == LET_IN
-    [told] = cluster.node.said("cannot review tokens of callers")
+    [told] = cluster.node.logged("cannot review tokens of callers")
     assert "cannot create resource" in told["reason"]
     apply(cluster.admin, [binding])
     until(lambda: cluster.shows(cluster.token()) == LET_IN, "the right is back")
@@ -196,7 +196,7 @@ def test_the_node_says_neither_tokens_nor_values_of_variables(cluster: Cluster) 
     variables = [{"name": "SECRET", "value": VALUE}]
     run = cluster.node.client.request("POST", "/job/closed", {"Environments": variables}).body["Id"]
     assert VALUE in json.dumps(cluster.node.row("closed", run))
-    with pytest.raises(Refused, match="unknown key 'Unknown'"):
+    with pytest.raises(RequestRefused, match="unknown key 'Unknown'"):
         cluster.node.client.request("POST", "/job/closed", {"Environments": variables, "Unknown": VALUE})
     cluster.node.stop()
     said = json.dumps(cluster.node.messages)

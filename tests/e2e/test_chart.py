@@ -22,10 +22,10 @@ import yaml
 from tests.cluster.api import Api
 from tests.cluster.binary import HELM, built
 from tests.cluster.control_plane import ControlPlane
-from tests.e2e.manifests import KINDS, KUSTOMIZATIONS, Manifest, apply, identity, one, path_of, post
-from tests.e2e.manifests import built as kustomized
-from tests.e2e.namespaces import new_namespace, remove_namespace
-from tests.e2e.pods_of_slimfaas import as_mounted, pod_by_name, told
+from tests.e2e.support.manifests import KINDS, KUSTOMIZATIONS, Manifest, apply, identity, one, path_of, post
+from tests.e2e.support.manifests import built as kustomized
+from tests.e2e.support.namespaces import new_namespace, remove_namespace
+from tests.e2e.support.node_pods import as_mounted, container_environment, pod_by_name
 
 CHART: Final = Path(__file__).parents[2] / "deploy" / "chart"
 TOKENS: Final = KUSTOMIZATIONS / "components" / "tokens"
@@ -202,7 +202,7 @@ def test_upgrade_enables_tls_only_on_request(plane, admin):
 
 def connected(plane: ControlPlane, action: str) -> Sequence[str]:
     """The arguments with which `helm` renders for `install` or `upgrade` on this control plane."""
-    return action, f"https://127.0.0.1:{plane.place.api_port}", str(plane.place.certificate), "admin"
+    return action, f"https://127.0.0.1:{plane.layout.api_port}", str(plane.layout.certificate), "admin"
 
 
 def helm(
@@ -257,7 +257,9 @@ def told_with_mounts(objects: list[Manifest], name: str, directory: Path) -> Map
     """The environment of the nodes, if this directory contains what is mounted in their pods."""
     [container] = one(objects, "StatefulSet", name)["spec"]["template"]["spec"]["containers"]
     [tls] = [each["mountPath"] for each in container["volumeMounts"] if each["name"] == "tls"]
-    environment = {key: text.replace(f"{tls}/", f"{directory}/tls/") for key, text in told(objects, name).items()}
+    environment = {
+        key: text.replace(f"{tls}/", f"{directory}/tls/") for key, text in container_environment(objects, name).items()
+    }
     return environment | as_mounted(objects, directory, name)
 
 

@@ -11,7 +11,7 @@ import pytest
 
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane, control_plane
-from tests.deploy.nodes import until
+from tests.deploy.support.nodes import until
 
 JOBS: Final = "/apis/batch/v1/namespaces/default/jobs"
 PODS: Final = "/api/v1/namespaces/default/pods"
@@ -110,11 +110,11 @@ def test_a_user_without_rights_may_do_nothing(plane: ControlPlane) -> None:
 def test_jobs_run_through_the_death_of_the_api_server(plane: ControlPlane, admin: Api) -> None:
     name = create(admin, command=["sh", "-c", "sleep 1; echo done"])
     until(lambda: is_running(admin, name), "the container runs")
-    plane.parts["kube-apiserver"].kill()
+    plane.components["kube-apiserver"].kill()
     with pytest.raises(OSError, match="refused"):
         admin.get(PODS)
     plane.start("kube-apiserver")
-    assert plane.parts["kube-apiserver"].is_running
+    assert plane.components["kube-apiserver"].is_running
     second = create(admin, command=["true"])
     until(lambda: "Complete" in conditions(admin, second), "a job created afterwards is complete")
 
@@ -123,7 +123,7 @@ def test_a_node_that_dies_takes_its_containers_with_it(plane: ControlPlane, admi
     mark = "3600.5"
     name = create(admin, command=["sleep", mark])
     until(lambda: is_running(admin, name) and processes(mark) != [], "the container runs")
-    plane.parts["node-0"].kill()
+    plane.components["node-0"].kill()
     until(lambda: processes(mark) == [], "the container is dead")
     plane.start("node-0")
     until(lambda: "Failed" in conditions(admin, name), "the job has failed")
@@ -134,5 +134,5 @@ def test_nothing_is_left_running(tmp_path: Path) -> None:
     with control_plane(tmp_path, nodes=2) as plane:
         create(plane.api("admin"), command=["sh", "-c", f"sleep {mark} & wait"])
         until(lambda: len(processes(mark)) == 2, "the container's shell and its child run")
-        assert len(processes(str(tmp_path))) == len(plane.parts)
+        assert len(processes(str(tmp_path))) == len(plane.components)
     assert processes(str(tmp_path)) == processes(mark) == []

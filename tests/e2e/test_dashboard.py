@@ -11,8 +11,8 @@ from typing import Final
 import pytest
 from playwright.sync_api import Browser, Page, Request, expect, sync_playwright
 
-from tests.deploy.cluster.machines import free_ports
-from tests.deploy.nodes import Definitions, node
+from tests.deploy.cluster.support.machines import free_ports
+from tests.deploy.support.nodes import Definitions, node
 
 MARKUP: Final = "<img src=x onerror=alert(1)>"
 JOBS: Final[Definitions] = {
@@ -115,7 +115,7 @@ def test_who_comes_from_outside_sees_public_jobs_only(page: Page, tmp_path: Path
         expect(page.locator("#view")).not_to_contain_text("secret")
         expect(page.locator("#nodes")).to_be_empty()
         page.wait_for_timeout(3500)
-        assert len([asked for asked in served.said("request") if asked["path"] == "/cluster"]) == 1
+        assert len([asked for asked in served.logged("request") if asked["path"] == "/cluster"]) == 1
         page.goto(f"{served.url}/#/secret")
         expect(page.locator("#view")).to_contain_text("private")
 

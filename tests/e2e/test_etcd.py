@@ -8,7 +8,7 @@ from signal import SIGKILL, SIGSTOP
 import pytest
 
 from tests.bench.etcd import Etcd
-from tests.bench.ours import Slimjobs
+from tests.bench.slimjobs_contender import Slimjobs
 
 
 def test_more_callers_get_more_put_through_the_leader(tmp_path: Path) -> None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 
-from tests.deploy.nodes import slimjobs, until
-from tests.e2e.misfortunes import SECONDS, world
-from tests.e2e.proxy import Hold
+from tests.deploy.support.nodes import slimjobs, until
+from tests.e2e.support.fault_world import SECONDS, world
+from tests.e2e.support.proxy import Hold
 
 NAMES = ["node-0", "node-1", "node-2"]
 
@@ -22,7 +22,7 @@ def assert_logs_show_why(service, run):
 def test_logs_survive_job_and_leader(plane, tmp_path):
     with world(plane, tmp_path, NAMES) as service:
         run = service.trigger("doomed")
-        until(lambda: ("RunsExpired", "") in service.log() and service.is_swept(run), "its Job is gone", SECONDS)
+        until(lambda: ("RunsExpired", "") in service.log() and service.is_cleaned_up(run), "its Job is gone", SECONDS)
         service.kill(service.leader())
         service.leader()
         assert service.row(run) is None
@@ -35,9 +35,9 @@ def test_next_leader_repeats_unfinished_read(plane, tmp_path):
     with world(plane, tmp_path, NAMES) as service:
         held = service.proxy.rule(Hold(), "GET", "/log")
         run = service.trigger("doomed")
-        assert held.met.wait(SECONDS)
+        assert held.matched.wait(SECONDS)
         service.kill(service.leader())
         assert service.job(run) is not None
-        until(lambda: service.is_swept(run), "its Job is gone", SECONDS)
-        held.let_go()
+        until(lambda: service.is_cleaned_up(run), "its Job is gone", SECONDS)
+        held.release()
         assert_logs_show_why(service, run)

@@ -19,10 +19,10 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.nodes import Node
-from tests.e2e.image import Image, built_image
-from tests.e2e.manifests import DEMO, NAMESPACE, Manifest, built, one
-from tests.e2e.pods_of_slimfaas import service_account, told
+from tests.deploy.support.nodes import Node
+from tests.e2e.support.image import Image, built_image
+from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, built, one
+from tests.e2e.support.node_pods import container_environment, service_account
 
 ACCOUNT_FILES: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 OURS_AT_MOST_MIB: Final = 75
@@ -35,7 +35,7 @@ import importlib, pkgutil
 import slimjobs
 for module in pkgutil.walk_packages(slimjobs.__path__, "slimjobs."):
     importlib.import_module(module.name)
-from slimjobs.core.orchestrators.kubernetes.lean import kubeconfig_loader
+from slimjobs.core.orchestrators.kubernetes.lean_client import kubeconfig_loader
 kubeconfig_loader()
 """
 WRITABLE: Final = """
@@ -59,9 +59,9 @@ def test_as_a_pod_of_the_manifests_it_gets_ready_runs_a_job_and_ends_when_it_is_
 ) -> None:
     [container] = pod_of(demo)["containers"]
     environment = {
-        **told(demo),
+        **container_environment(demo),
         "KUBERNETES_SERVICE_HOST": "127.0.0.1",
-        "KUBERNETES_SERVICE_PORT": str(plane.place.api_port),
+        "KUBERNETES_SERVICE_PORT": str(plane.layout.api_port),
         "SlimFaas__HttpHost": "127.0.0.1",
         "SlimFaas__HttpPort": "0",
     }

@@ -11,7 +11,7 @@ import msgspec
 import pytest
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.objects import LONGEST_TTL_SECONDS
+from slimjobs.core.orchestrators.kubernetes.objects import MAX_TTL_SECONDS
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     AlreadyExists,
@@ -32,9 +32,9 @@ from slimjobs.core.orchestrators.ports import (
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.nodes import until
-from tests.e2e.kubernetes_jobs import World, shell, told, world_of
-from tests.e2e.webhooks import silent_webhook
+from tests.deploy.support.nodes import until
+from tests.e2e.support.kubernetes_jobs import World, jobs_in, shell, world_of
+from tests.e2e.support.webhooks import silent_webhook
 
 NO_UID: Final = "00000000-0000-0000-0000-000000000000"
 BACKGROUND: Final = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPolicy": "Background"}
@@ -54,7 +54,7 @@ async def test_a_job_is_created_suspended_released_and_collected_when_its_end_is
     job = await world.create(shell("echo done"))
     assert job.phase is Phase.SUSPENDED
     await world.phase(job, Phase.SUSPENDED)
-    assert (await world.object(job))["spec"]["ttlSecondsAfterFinished"] == LONGEST_TTL_SECONDS
+    assert (await world.object(job))["spec"]["ttlSecondsAfterFinished"] == MAX_TTL_SECONDS
     assert await world.pods(job) == []
     for _ in range(2):
         assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Accepted()
@@ -176,7 +176,7 @@ async def test_only_the_object_of_the_uid_is_ever_touched(world: World) -> None:
             assert await world.jobs.carry_out(effect) == Missing(), effect
     spec = (await world.object(job))["spec"]
     assert spec["suspend"] is True
-    assert spec["ttlSecondsAfterFinished"] == LONGEST_TTL_SECONDS
+    assert spec["ttlSecondsAfterFinished"] == MAX_TTL_SECONDS
     assert "activeDeadlineSeconds" not in spec
 
 
@@ -212,7 +212,9 @@ async def test_attempts_have_numbers_and_the_job_fails_when_they_are_used_up(wor
 
 async def test_a_number_is_kept_when_an_earlier_pod_is_lost_and_by_whoever_looks_later(world: World) -> None:
     job = await world.start(shell("exit 3", backoff_limit=1))
-    await world.sees(lambda seen: any(attempt.exit_code == 3 for each in told(seen) for attempt in each.attempts))
+    await world.wait_for(
+        lambda seen: any(attempt.exit_code == 3 for each in jobs_in(seen) for attempt in each.attempts)
+    )
     (pod,) = await world.pods(job)
     assert (await world.admin("DELETE", f"pods/{pod['metadata']['name']}")).status == 200
     failed = await world.phase(job, Phase.FAILED)
@@ -231,8 +233,8 @@ async def test_an_evicted_pod_is_an_attempt_that_ended_for_that_reason(world: Wo
     name = pod["metadata"]["name"]
     eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": name}}
     assert (await world.admin("POST", f"pods/{name}/eviction", eviction)).status == 201
-    again = await world.sees(lambda seen: any(len(each.attempts) == 2 for each in told(seen)))
-    first, second = told(again)[0].attempts
+    again = await world.wait_for(lambda seen: any(len(each.attempts) == 2 for each in jobs_in(seen)))
+    first, second = jobs_in(again)[0].attempts
     assert (first.number, first.exit_code, first.reason) == (1, 137, "EvictionByEvictionAPI")
     assert (second.number, second.ended_at_ms) == (2, None)
 
@@ -241,7 +243,9 @@ async def test_a_deadline_ends_a_run(world: World) -> None:
     job = await world.start(shell("trap 'exit 0' TERM; sleep 60 & wait", active_deadline_seconds=1))
     failed = await world.phase(job, Phase.FAILED)
     assert failed.reason == "DeadlineExceeded"
-    assert all(Phase.SUCCEEDED is not each.phase for seen in world.seen for each in told(seen) if each.uid == job.uid)
+    assert all(
+        Phase.SUCCEEDED is not each.phase for seen in world.seen for each in jobs_in(seen) if each.uid == job.uid
+    )
 
 
 async def test_an_image_that_nobody_has_is_given_up(world: World) -> None:
@@ -260,8 +264,8 @@ async def test_a_container_that_crashes_is_begun_again_in_its_pod_as_another_att
     script = "echo $SLIMFAAS_JOB_ID; test -e $0 && exec sleep 60; touch $0; exit 3"
     mark = str(world.directory / "was-here")
     job = await world.start(shell(script, args=(mark,), backoff_limit=2, restart_policy=RestartPolicy.ON_FAILURE))
-    again = await world.sees(lambda seen: any(len(each.attempts) == 2 for each in told(seen)))
-    first, second = told(again)[0].attempts
+    again = await world.wait_for(lambda seen: any(len(each.attempts) == 2 for each in jobs_in(seen)))
+    first, second = jobs_in(again)[0].attempts
     assert (first.number, first.exit_code, first.reason) == (1, 3, "Error")
     assert (second.number, second.ended_at_ms, len(await world.pods(job))) == (2, None, 1)
     assert await world.output(job, 1) == await world.output(job, 2) == f"{run_id_text(job.run)}\n".encode()
@@ -286,7 +290,7 @@ async def test_a_pod_whose_volume_is_not_to_be_had_says_so(world: World) -> None
     said = 'MountVolume.SetUp failed for volume "certs" : secret "certs" not found'
     event = {"metadata": {"generateName": "e-"}, "involvedObject": about, "reason": "FailedMount", "message": said}
     assert (await world.admin("POST", "events", event)).status == 201
-    await world.sees(lambda seen: any((each.phase, each.detail) == (Phase.PENDING, said) for each in told(seen)))
+    await world.wait_for(lambda seen: any((each.phase, each.detail) == (Phase.PENDING, said) for each in jobs_in(seen)))
 
 
 async def test_a_pod_that_others_keep_from_starting_or_from_ending_names_them(world: World) -> None:
@@ -305,7 +309,7 @@ async def test_a_pod_that_others_keep_from_starting_or_from_ending_names_them(wo
         assert (await world.admin("PATCH", path, {"status": {"phase": phase, **status}})).status == 200
 
     async def is_told(detail: str) -> None:
-        await world.sees(lambda seen: any(each.detail == detail for each in told(seen)))
+        await world.wait_for(lambda seen: any(each.detail == detail for each in jobs_in(seen)))
 
     running = {"running": {"startedAt": now}}
     waits = {"name": "test", "state": {"waiting": {"reason": "PodInitializing"}}}
@@ -324,7 +328,7 @@ async def test_a_deleted_job_is_gone_when_nothing_runs_of_it_any_more(world: Wor
     await world.phase(job, Phase.RUNNING)
     for _ in range(2):
         assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
-    await world.sees(lambda seen: any(each.ending and each.phase is Phase.RUNNING for each in told(seen)))
+    await world.wait_for(lambda seen: any(each.ending and each.phase is Phase.RUNNING for each in jobs_in(seen)))
     gone = await world.vanishes(job)
     assert await world.pods(job) == []
     assert (gone.phase, gone.reason) in ((Phase.PENDING, "Deleted"), (Phase.FAILED, "DeadlineExceeded"))
@@ -335,8 +339,8 @@ async def test_a_job_that_somebody_deleted_is_gone_with_its_pods_and_not_before(
     job = await world.start(shell("trap '' TERM; sleep 2 & wait; sleep 2"))
     await world.phase(job, Phase.RUNNING)
     await world.admin("DELETE", f"{world.path}/{job.name}", BACKGROUND)
-    running = await world.sees(lambda seen: any(each.uid == job.uid and each.ending for each in told(seen)))
-    assert [each.phase for each in told(running)] == [Phase.RUNNING]
+    running = await world.wait_for(lambda seen: any(each.uid == job.uid and each.ending for each in jobs_in(seen)))
+    assert [each.phase for each in jobs_in(running)] == [Phase.RUNNING]
     assert (await world.admin("GET", f"{world.path}/{job.name}")).status == 404
     again = await world.jobs.carry_out(Release(job.run, job.name, job.uid))
     assert again == Unavailable(f"{job.name} is gone, but its pods still run")
@@ -403,7 +407,7 @@ async def test_jobs_are_seen_through_the_death_of_the_api_server(plane: ControlP
     await world.phase(ends, Phase.RUNNING)
     await world.phase(runs, Phase.RUNNING)
     since = len(world.seen)
-    plane.parts["kube-apiserver"].kill()
+    plane.components["kube-apiserver"].kill()
     await world.unobserved(since)
     outcome = await world.jobs.carry_out(Delete(ends.run, ends.name, ends.uid))
     assert isinstance(outcome, Unavailable)

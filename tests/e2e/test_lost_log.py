@@ -4,11 +4,11 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from slimjobs.core.orchestrators.kubernetes.objects import LONGEST_TTL_SECONDS
-from tests.deploy.nodes import configuration, slimjobs, until
-from tests.e2e.manifests import DEMO, NAMESPACE, apply, built, one, read
-from tests.e2e.namespaces import await_account, remove_namespace
-from tests.e2e.pods_of_slimfaas import only_pod
+from slimjobs.core.orchestrators.kubernetes.objects import MAX_TTL_SECONDS
+from tests.deploy.support.nodes import configuration, slimjobs, until
+from tests.e2e.support.manifests import DEMO, NAMESPACE, apply, built, one, read
+from tests.e2e.support.namespaces import await_account, remove_namespace
+from tests.e2e.support.node_pods import only_pod
 from tests.e2e.test_specification import PRINTED
 
 JOBS = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs"
@@ -81,7 +81,7 @@ def test_successor_counts_reports_and_expires_only_its_predecessors_jobs(start, 
         finish("second", running, hours_ago=0)
         node.until_status("wait", waiting, "Succeeded")
         assert job(neighbour)["status"]["active"] == 1
-        assert {job(run)["spec"]["ttlSecondsAfterFinished"] for run in (running, neighbour)} == {LONGEST_TTL_SECONDS}
+        assert {job(run)["spec"]["ttlSecondsAfterFinished"] for run in (running, neighbour)} == {MAX_TTL_SECONDS}
         backdate(abandoned, hours=25)
         until(lambda: admin.get(path(abandoned)).status == 404, "Kubernetes has removed the abandoned Job")
     (tmp_path / "neighbour.end").touch()

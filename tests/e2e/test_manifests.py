@@ -13,11 +13,22 @@ import yaml
 
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.nodes import Node, configuration, slimjobs, until
-from tests.e2e.manifests import DEMO, KUSTOMIZATIONS, NAMESPACE, Manifest, apply, built, identity, one, path_of, post
-from tests.e2e.namespaces import new_namespace, remove_namespace
-from tests.e2e.pods_of_slimfaas import ACCOUNT, as_mounted, only_pod, three_pods, told
-from tests.e2e.recorder import judge, recording
+from tests.deploy.support.nodes import Node, configuration, slimjobs, until
+from tests.e2e.support.manifests import (
+    DEMO,
+    KUSTOMIZATIONS,
+    NAMESPACE,
+    Manifest,
+    apply,
+    built,
+    identity,
+    one,
+    path_of,
+    post,
+)
+from tests.e2e.support.namespaces import new_namespace, remove_namespace
+from tests.e2e.support.node_pods import ACCOUNT, as_mounted, container_environment, only_pod, three_pods
+from tests.e2e.support.recorder import check_history, recording
 
 Right = tuple[str, str, str]
 """API group, resource and verb."""
@@ -100,7 +111,7 @@ def test_three_nodes_run_under_it_and_answer_their_probes_and_one_of_them_may_be
     begun = len(plane.audit())
     [container] = one(demo, "StatefulSet", "slimfaas")["spec"]["template"]["spec"]["containers"]
     settings = {**as_mounted(demo, tmp_path), "SlimFaas__TrustedNetworks": "127.0.0.0/8"}
-    with three_pods(plane, NAMESPACE, told(demo), tmp_path / "pods", **settings) as nodes:
+    with three_pods(plane, NAMESPACE, container_environment(demo), tmp_path / "pods", **settings) as nodes:
         for node in nodes:
             for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
                 assert node.client.request("GET", container[probe]["httpGet"]["path"]).status == 200
@@ -150,7 +161,7 @@ def test_who_may_not_see_jobs_any_more_says_so_and_sees_them_again(
         for run in runs[:CAP]:
             node.until_status("fibonacci", run, "Running")
         assert admin.request("PATCH", path, {"rules": []}).status == 200
-        plane.parts["kube-apiserver"].kill()  # watches that were allowed would continue otherwise
+        plane.components["kube-apiserver"].kill()  # watches that were allowed would continue otherwise
         plane.start("kube-apiserver")
         until(lambda: "cannot list resource" in str(problems(node)), "it is told why")
         may_end.touch()
@@ -171,7 +182,7 @@ def demonstration(
 ) -> AbstractContextManager[Node]:
     """The only pod of the demonstration."""
     given = {**as_mounted(objects, directory), **settings}
-    return only_pod(plane, NAMESPACE, told(objects), directory / "pod", **given)
+    return only_pod(plane, NAMESPACE, container_environment(objects), directory / "pod", **given)
 
 
 @contextmanager
@@ -182,7 +193,9 @@ def judged_demonstration(plane: ControlPlane, objects: list[Manifest], directory
         demonstration(plane, objects, directory, SlimFaas__TrustedNetworks="127.0.0.0/8") as node,
     ):
         yield node
-        judge(recorder.until_even(), node.client.request("GET", "/cluster").body["ClusterId"], {"fibonacci": CAP}, {})
+        check_history(
+            recorder.until_current(), node.client.request("GET", "/cluster").body["ClusterId"], {"fibonacci": CAP}, {}
+        )
 
 
 def problems(node: Node) -> list[str]:

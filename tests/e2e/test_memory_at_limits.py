@@ -6,8 +6,8 @@ Each default can be reached. When all are driven at once, the memory budget refu
 from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.http.metrics.table import LIMITS
 from tests.cluster.control_plane import control_plane
-from tests.e2e.cgroups import POD_MIB
-from tests.e2e.limit_scenario import run_scenario
+from tests.e2e.support.cgroups import POD_MIB
+from tests.e2e.support.limit_scenario import run_scenario
 
 NOT_DRIVEN = {
     "definition_queued_jobs": "has no default, and is below queued_jobs",

@@ -3,8 +3,8 @@
 import json
 import subprocess
 
-from tests.deploy.nodes import SLIMJOBS, Node, configuration, environment
-from tests.e2e.cgroups import POD_MIB, memory_group
+from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, environment
+from tests.e2e.support.cgroups import POD_MIB, memory_group
 
 RUNS = 3000
 COMMANDS = ("list waits", "list waits --json", "list", "schedule list", "events", "cluster status")

@@ -6,9 +6,9 @@ import json
 import urllib.error
 import urllib.request
 
-from tests.core.history.month import JOBS, NODE, write_month
-from tests.deploy.nodes import SLIMJOBS, Node, configuration, until
-from tests.e2e.cgroups import POD_MIB, memory_group
+from tests.core.history.support.month import JOBS, NODE, write_month
+from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, until
+from tests.e2e.support.cgroups import POD_MIB, memory_group
 
 RUNS = 100_000
 

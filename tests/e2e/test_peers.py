@@ -14,16 +14,16 @@ import trio
 from slimjobs.core.configuration.stateful_set import StatefulSet, peers_of
 from slimjobs.core.orchestrators.kubernetes.access import PodAccess
 from slimjobs.core.orchestrators.kubernetes.api import open_api
-from slimjobs.core.orchestrators.kubernetes.stateful_sets import Patience, Unanswered, find_stateful_set
+from slimjobs.core.orchestrators.kubernetes.stateful_sets import LookupTimeout, Timeouts, find_stateful_set
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.nodes import until
-from tests.deploy.pods import pod
+from tests.deploy.support.nodes import until
+from tests.deploy.support.pods import pod
 
 NAMESPACES: Final = (f"peers-{number}" for number in itertools.count())
 RBAC: Final = "rbac.authorization.k8s.io"
-PATIENCE: Final = Patience(total_seconds=2, attempt_seconds=5, pause_seconds=0.1)
-LONG: Final = Patience(total_seconds=20, attempt_seconds=5, pause_seconds=0.1)
+PATIENCE: Final = Timeouts(total_seconds=2, attempt_seconds=5, pause_seconds=0.1)
+LONG: Final = Timeouts(total_seconds=20, attempt_seconds=5, pause_seconds=0.1)
 
 
 class Namespace:
@@ -35,7 +35,7 @@ class Namespace:
         self.files = service_account
         self.environment = {
             "KUBERNETES_SERVICE_HOST": "127.0.0.1",
-            "KUBERNETES_SERVICE_PORT": str(plane.place.api_port),
+            "KUBERNETES_SERVICE_PORT": str(plane.layout.api_port),
         }
         self.post("/api/v1/namespaces", {"metadata": {"name": self.name}})
         accounts = f"/api/v1/namespaces/{self.name}/serviceaccounts"
@@ -43,7 +43,7 @@ class Namespace:
         token = self.post(f"{accounts}/slimjobs/token", {"spec": {}})["status"]["token"]
         (self.files / "token").write_text(token)
         (self.files / "namespace").write_text(self.name)
-        (self.files / "ca.crt").write_bytes(plane.place.certificate.read_bytes())
+        (self.files / "ca.crt").write_bytes(plane.layout.certificate.read_bytes())
 
     @property
     def stateful_sets(self) -> str:
@@ -78,7 +78,7 @@ class Namespace:
         subject = {"kind": "ServiceAccount", "name": "slimjobs", "namespace": self.name}
         self.post(f"{roles}/rolebindings", {"metadata": {"name": "peers"}, "roleRef": role, "subjects": [subject]})
 
-    async def found(self, patience: Patience = LONG) -> StatefulSet | None:
+    async def found(self, patience: Timeouts = LONG) -> StatefulSet | None:
         async with open_api(PodAccess(self.files, self.environment)) as api:
             return await find_stateful_set(api, self.name, "slimjobs", patience)
 
@@ -125,10 +125,10 @@ async def test_where_there_is_none_that_is_the_answer(namespace: Namespace) -> N
 
 async def test_an_account_that_may_not_ask_is_told_so_whether_there_is_one_or_not(namespace: Namespace) -> None:
     expected = f'status 403: statefulsets.apps "slimjobs" is forbidden: .*serviceaccount:{namespace.name}:slimjobs'
-    with pytest.raises(Unanswered, match=expected):
+    with pytest.raises(LookupTimeout, match=expected):
         await namespace.found(PATIENCE)
     namespace.create(3)
-    with pytest.raises(Unanswered, match=expected):
+    with pytest.raises(LookupTimeout, match=expected):
         await namespace.found(PATIENCE)
 
 
@@ -149,7 +149,7 @@ async def test_a_right_that_comes_late_is_waited_for(namespace: Namespace) -> No
 
 async def test_a_token_of_nobody_is_no_answer(namespace: Namespace) -> None:
     (namespace.files / "token").write_text("nobody")
-    with pytest.raises(Unanswered, match="status 401: Unauthorized"):
+    with pytest.raises(LookupTimeout, match="status 401: Unauthorized"):
         await namespace.found(PATIENCE)
 
 
@@ -158,9 +158,9 @@ def test_an_api_server_that_is_away_when_a_pod_starts_is_waited_for(
 ) -> None:
     namespace.create(1)
     namespace.let_ask()
-    plane.parts["kube-apiserver"].kill()
+    plane.components["kube-apiserver"].kill()
     with pod("slimjobs-0", tmp_path / "data", namespace.files, namespace.environment) as node:
-        until(lambda: bool(node.said("cannot read the StatefulSet; retrying")), "it has asked")
+        until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "it has asked")
         plane.start("kube-apiserver")
         assert [row["Name"] for row in node.client.request("GET", "/cluster").body["Members"]] == ["slimjobs-0"]
         assert node.stop() == 0
@@ -169,7 +169,7 @@ def test_an_api_server_that_is_away_when_a_pod_starts_is_waited_for(
 def test_a_pod_that_may_not_ask_never_starts_alone(namespace: Namespace, tmp_path: Path) -> None:
     namespace.create(3)
     with pod("slimjobs-0", tmp_path / "data", namespace.files, namespace.environment) as node:
-        until(lambda: bool(node.said("cannot read the StatefulSet; retrying")), "it has asked")
+        until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "it has asked")
         node.signal(signal.SIGTERM)
         assert node.exit_code(20) == 0
     assert not (tmp_path / "data").exists()

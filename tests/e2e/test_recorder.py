@@ -6,7 +6,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.e2e.recorder import CLUSTER, JOB, RUN, Version, judge, outcomes
+from tests.e2e.support.recorder import CLUSTER, JOB, RUN, Version, check_history, outcomes
 
 OURS: Final = "ours"
 
@@ -23,7 +23,7 @@ def pod(revision: int, run: str, uid: str, phase: str, change: str = "MODIFIED")
 
 
 def judged(*versions: Version, **deleted: int) -> None:
-    judge(list(versions), OURS, {"fibonacci": 1}, deleted)
+    check_history(list(versions), OURS, {"fibonacci": 1}, deleted)
 
 
 def test_one_job_after_the_other_that_is_never_released_is_well() -> None:

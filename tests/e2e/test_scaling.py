@@ -14,9 +14,9 @@ import pytest
 
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.nodes import Node
-from tests.e2e.manifests import NAMESPACE, Manifest, one, path_of
-from tests.e2e.pods_of_slimfaas import as_mounted, pod_by_name, told
+from tests.deploy.support.nodes import Node
+from tests.e2e.support.manifests import NAMESPACE, Manifest, one, path_of
+from tests.e2e.support.node_pods import as_mounted, container_environment, pod_by_name
 
 LONGEST_SECONDS: Final = 2.5
 """An answer takes no longer than after the death of a leader."""
@@ -46,7 +46,7 @@ class Pods:
 
     def _start(self, name: str) -> Node:
         directory = self._directory / name
-        pod = pod_by_name(self._plane, NAMESPACE, name, told(self._demo), directory, **self._settings)
+        pod = pod_by_name(self._plane, NAMESPACE, name, container_environment(self._demo), directory, **self._settings)
         return self._running.enter_context(pod)
 
     def end(self) -> None:

@@ -12,10 +12,10 @@ import pytest
 
 from tests.cluster.api import Api
 from tests.cluster.control_plane import ControlPlane
-from tests.deploy.nodes import Node, until
-from tests.e2e.manifests import DEMO, NAMESPACE, Manifest, apply, built, one, read
-from tests.e2e.namespaces import await_account, remove_namespace
-from tests.e2e.pods_of_slimfaas import only_pod, told
+from tests.deploy.support.nodes import Node, until
+from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, apply, built, one, read
+from tests.e2e.support.namespaces import await_account, remove_namespace
+from tests.e2e.support.node_pods import container_environment, only_pod
 
 PRINTED: Final = Path(__file__).parent / "specification.yaml"
 OVERRIDES: Final = {
@@ -46,7 +46,7 @@ def serving(plane: ControlPlane, admin: Api, tmp_path: Path) -> Iterator[Node]:
     named += [("Deployment", "fibonacci1"), ("Deployment", "fibonacci2")]
     apply(admin, [one(ours, *each) for each in named])
     await_account(admin, NAMESPACE)
-    with only_pod(plane, NAMESPACE, told(printed), tmp_path / "pod", SlimFaas__HttpPort="0") as node:
+    with only_pod(plane, NAMESPACE, container_environment(printed), tmp_path / "pod", SlimFaas__HttpPort="0") as node:
         yield node
     remove_namespace(admin, NAMESPACE)
 

@@ -8,9 +8,9 @@ from ipaddress import ip_network
 import pytest
 import trio.testing
 
-from slimjobs.http.surface import SurfaceSettings
-from tests.http.client import Client, running
-from tests.http.memory_service import MemoryService
+from slimjobs.http.context import ApiSettings
+from tests.http.support.client import Client, running
+from tests.http.support.memory_service import MemoryService
 
 LOOPBACK = (ip_network("127.0.0.0/8"),)
 
@@ -23,14 +23,14 @@ def service() -> MemoryService:
 @pytest.fixture
 async def inside(service: MemoryService) -> AsyncIterator[Client]:
     """A client that counts as internal."""
-    async with running(service, SurfaceSettings(trusted_networks=LOOPBACK)) as client:
+    async with running(service, ApiSettings(trusted_networks=LOOPBACK)) as client:
         yield client
 
 
 @pytest.fixture
 async def outside(service: MemoryService) -> AsyncIterator[Client]:
     """A client that counts as external."""
-    async with running(service, SurfaceSettings()) as client:
+    async with running(service, ApiSettings()) as client:
         yield client
 
 

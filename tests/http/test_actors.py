@@ -9,18 +9,18 @@ import structlog
 import trio
 import trio.testing
 
-from slimjobs.core.orchestrators.ports import UNKNOWN_WORKLOAD, NoInsiders, Workload
-from slimjobs.http.callers import Caller, Judge
-from slimjobs.http.request_log import ADDRESS_LINES_BURST, LINES_BURST, RequestLog
-from slimjobs.http.surface import Asked, SurfaceSettings
-from slimjobs.http.tracing import Trace
-from tests.http.client import running
+from slimjobs.core.orchestrators.ports import UNKNOWN_IDENTITY, CallerIdentity, NullAuthenticator
+from slimjobs.http.context import ApiSettings, RequestContext
+from slimjobs.http.middleware.request_log import ADDRESS_LINES_BURST, LINES_BURST, RequestLog
+from slimjobs.http.middleware.tracing import Trace
+from slimjobs.http.middleware.trust import Caller, TrustPolicy
 from tests.http.conftest import LOOPBACK
+from tests.http.support.client import running
 from tests.http.test_events import client, events_of, node, stranger
 
 __all__ = ["client", "node", "stranger"]
 
-PROXIED = SurfaceSettings(trusted_proxies=LOOPBACK, user_header="X-Forwarded-User")
+PROXIED = ApiSettings(trusted_proxies=LOOPBACK, user_header="X-Forwarded-User")
 ADA = {"X-Forwarded-For": "203.0.113.9", "X-Forwarded-User": "ada"}
 
 
@@ -64,15 +64,15 @@ async def test_idempotency_key_ignores_actor(client):
     assert [actor["RequestId"] for actor in await actors(client, "RunEnqueued")] == ["a"]
 
 
-class Pods(NoInsiders):
+class Pods(NullAuthenticator):
     async def has_token(self, token, address):
         return token == "good"
 
     def workload_at(self, address):
-        return Workload("web-0", "web") if address == "10.0.0.7" else UNKNOWN_WORKLOAD
+        return CallerIdentity("web-0", "web") if address == "10.0.0.7" else UNKNOWN_IDENTITY
 
     def workload_of(self, token):
-        return Workload("", "ci")
+        return CallerIdentity("", "ci")
 
 
 @pytest.mark.parametrize(
@@ -87,8 +87,8 @@ class Pods(NoInsiders):
     ],
 )
 async def test_actor_has_pod_account_and_proxy_user(peer, headers, expected):
-    judge = Judge((), [ip_network("10.1.0.0/16")], Pods(), user_header="X-User")
-    actor = (await judge.judge(peer, headers)).actor("r")
+    judge = TrustPolicy((), [ip_network("10.1.0.0/16")], Pods(), user_header="X-User")
+    actor = (await judge.classify(peer, headers)).actor("r")
     assert (actor.pod, actor.service_account, actor.user) == expected
 
 
@@ -109,7 +109,9 @@ async def test_flood_of_refusals_is_limited(mock_clock):
     def refuse(addresses, internal=False):
         with structlog.testing.capture_logs() as logged:
             for address in addresses:
-                log.write("GET", "/", Asked(Caller(address, internal), "/" * 9000, Trace("r")), 403, 0, 0.0, b"")
+                log.write(
+                    "GET", "/", RequestContext(Caller(address, internal), "/" * 9000, Trace("r")), 403, 0, 0.0, b""
+                )
         return [line for line in logged if line["log_level"] != "debug"]
 
     mock_clock.jump(1000)

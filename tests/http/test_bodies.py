@@ -17,11 +17,11 @@ from slimjobs.core.configuration.environments import REFERENCES
 from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS
 from slimjobs.core.configuration.readers import MAX_TEXT_BYTES
 from slimjobs.core.configuration.strict_json import MAX_VALUES
-from slimjobs.core.decide.refusals import Problem
+from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleId
 from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, NamedTrigger, read_batch, read_plan, read_trigger
-from slimjobs.projections.backups import BackedSchedule, Backup
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
 
 def problems_of(body: bytes | Any) -> dict[str, str]:
@@ -257,7 +257,7 @@ Json = st.recursive(
 @example(b'{"Environments":[{"name":"A","valueFrom":{"secretKeyRef":{"\\ud800":"1"}}}]}')
 def test_any_body_is_read_or_refused_with_a_reason_that_can_be_encoded(body: bytes) -> None:
     for read in (read_trigger, read_batch):
-        problems: Sequence[Problem] | None = None
+        problems: Sequence[FieldError] | None = None
         try:
             read(body)
         except BadBody as refused:
@@ -331,5 +331,5 @@ def test_what_is_taken_as_a_schedule_comes_back_from_a_backup(plan: Mapping[str,
         planned = read_plan(json.dumps(plan).encode(), "UTC")
     except BadBody:
         return
-    backup = Backup("c1", 1, 2, (BackedSchedule(ScheduleId(b"schedule-1"), "fib", planned.plan, next_due=3),))
+    backup = Backup("c1", 1, 2, (BackupSchedule(ScheduleId(b"schedule-1"), "fib", planned.plan, next_due=3),))
     assert read_backup(read_head(document(head_of(backup)))) == backup

@@ -5,19 +5,19 @@ from __future__ import annotations
 import trio
 from hypercorn.typing import ASGIReceiveEvent
 
-from slimjobs.http.server.budgets import READ_AT_ONCE, Body, BodyBudget
+from slimjobs.http.server.budgets import MAX_CONCURRENT_PARSES, BodyBudget, BufferedBody
 
 
 # Two dozen batches that were complete at the same time once kept a leader from sending heartbeats for so long that it
 # was deposed.
 async def test_of_long_bodies_that_are_whole_at_once_one_is_read_and_then_all_others_have_their_turn() -> None:
-    room, happened = BodyBudget(10 * READ_AT_ONCE), list[str]()
+    room, happened = BodyBudget(10 * MAX_CONCURRENT_PARSES), list[str]()
 
     async def rest() -> ASGIReceiveEvent:
-        return {"type": "http.request", "body": b" " * READ_AT_ONCE, "more_body": False}
+        return {"type": "http.request", "body": b" " * MAX_CONCURRENT_PARSES, "more_body": False}
 
     async def read() -> None:
-        await Body(rest, room).receive()
+        await BufferedBody(rest, room).receive()
         happened.append("read")
 
     async with trio.open_nursery() as nursery:

@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 
 from slimjobs.core.decide.commands import RemoveMember, ResetClock, TransferLeadership
-from slimjobs.core.decide.refusals import NoLeader, NotPossible, OutcomeUnknown
-from tests.http.client import Client
-from tests.http.memory_service import MemoryService
+from slimjobs.core.decide.errors import NoLeader, NotPossible, OutcomeUnknown
+from tests.http.support.client import Client
+from tests.http.support.memory_service import MemoryService
 
 
 async def test_members_are_shown_with_how_far_each_is(inside: Client) -> None:

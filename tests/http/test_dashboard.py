@@ -6,7 +6,7 @@ import hashlib
 import re
 from base64 import b64encode
 
-from tests.http.client import Client
+from tests.http.support.client import Client
 
 
 async def test_the_policy_allows_what_is_in_the_page_and_nothing_else(outside: Client) -> None:

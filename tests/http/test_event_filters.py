@@ -7,7 +7,7 @@ import trio
 
 from slimjobs.core.event_feed import feed
 from slimjobs.eventlog.storage.pages import PageReader
-from tests.http.event_client import following
+from tests.http.support.event_client import open_event_stream
 from tests.http.test_events import client, events_of, node, stranger, trigger, types
 
 __all__ = ["client", "node", "stranger"]
@@ -53,7 +53,7 @@ async def test_time_filters_equal_a_scan_and_read_less(client, monkeypatch):
 async def test_live_stream_begins_at_since(client):
     before = await trigger(client)
     with trio.fail_after(10):
-        async with following(client, "/events?type=RunEnqueued&since=2001-01-01") as stream:
+        async with open_event_stream(client, "/events?type=RunEnqueued&since=2001-01-01") as stream:
             after = await trigger(client)
             assert [(await stream.event())["Id"], (await stream.event())["Id"]] == [before, after]
 

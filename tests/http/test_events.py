@@ -18,15 +18,15 @@ from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
+from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes import events
-from slimjobs.http.surface import SurfaceSettings
-from slimjobs.projections import run_tables
-from tests.deploy.nodes import slimjobs
-from tests.http.client import Client, Response, running
+from slimjobs.projections.runs import tables
+from tests.deploy.support.nodes import slimjobs
 from tests.http.conftest import LOOPBACK
-from tests.http.event_client import following
-from tests.http.live_node import node_on_disk
-from tests.http.memory_service import MemoryService
+from tests.http.support.client import Client, Response, running
+from tests.http.support.event_client import open_event_stream
+from tests.http.support.live_node import node_on_disk
+from tests.http.support.memory_service import MemoryService
 
 PUBLIC: Final = Definition(
     command=("fib",),
@@ -47,13 +47,13 @@ async def node(tmp_path: Path) -> AsyncIterator[Node]:
 
 @pytest.fixture
 async def client(node: Node) -> AsyncIterator[Client]:
-    async with running(node, SurfaceSettings(trusted_networks=LOOPBACK)) as client:
+    async with running(node, ApiSettings(trusted_networks=LOOPBACK)) as client:
         yield client
 
 
 @pytest.fixture
 async def stranger(node: Node) -> AsyncIterator[Client]:
-    async with running(node, SurfaceSettings()) as client:
+    async with running(node, ApiSettings()) as client:
         yield client
 
 
@@ -190,7 +190,7 @@ async def test_outsiders_are_told_of_public_jobs_only_and_no_values_of_variables
 
 async def test_who_follows_is_told_what_happens_from_then_on(client: Client) -> None:
     await trigger(client)
-    async with following(client) as followed:
+    async with open_event_stream(client) as followed:
         run = await trigger(client, "secret")
         told = await followed.event()
         while told.get("Job") != "secret":
@@ -203,7 +203,7 @@ async def test_a_stream_that_breaks_goes_on_with_the_next_event_each_time(client
     headers: dict[str, str] = {}
     for round_ in range(8):
         await trigger(client)
-        async with following(client, "/events?from=1", headers) as followed:
+        async with open_event_stream(client, "/events?from=1", headers) as followed:
             told += [await followed.event() for _ in range(1 + round_ % 3)]
             headers["Last-Event-ID"] = followed.last_id
     assert told == events_of(await client.get("/events"))[: len(told)]
@@ -213,7 +213,7 @@ async def test_a_silent_stream_shows_that_it_lives_and_where_to_go_on(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(events, "HEARTBEAT_SECONDS", 0.02)
-    async with following(client, "/events?job=secret") as followed:
+    async with open_event_stream(client, "/events?job=secret") as followed:
         begun = await followed.frame()
         assert begun is not None
         assert begun.fields.keys() == {"retry", "id"}
@@ -224,12 +224,12 @@ async def test_a_silent_stream_shows_that_it_lives_and_where_to_go_on(
             assert beat is not None
             assert beat.fields.keys() == {"id"}
     await trigger(client, "secret")
-    async with following(client, "/events?job=secret", {"Last-Event-ID": followed.last_id}) as followed:
+    async with open_event_stream(client, "/events?job=secret", {"Last-Event-ID": followed.last_id}) as followed:
         assert (await followed.event())["Type"] == "RunEnqueued"
 
 
 async def test_streams_end_well_when_the_node_stops(client: Client) -> None:
-    async with following(client) as followed, following(client, "/events?job=fib") as other:
+    async with open_event_stream(client) as followed, open_event_stream(client, "/events?job=fib") as other:
         await followed.frame()
         await other.frame()
         client.stop.set()
@@ -242,11 +242,11 @@ async def test_streams_end_well_when_the_node_stops(client: Client) -> None:
 async def test_there_are_so_many_streams_at_once_inside_and_outside(
     client: Client, stranger: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(events, "STREAMS_AT_ONCE", 2)
-    async with following(client), following(client):
+    monkeypatch.setattr(events, "MAX_STREAMS", 2)
+    async with open_event_stream(client), open_event_stream(client):
         refused = await client.get("/events")
         assert (refused.status, "retry-after" in refused.headers) == (503, True)
-        async with following(stranger):
+        async with open_event_stream(stranger):
             assert (await stranger.get("/events")).status == 200
     with trio.fail_after(10):
         while (await client.get("/events")).status == 503:
@@ -268,8 +268,8 @@ async def test_for_a_client_that_never_reads_nothing_piles_up(service: MemorySer
     async with await outside.connect() as stream:
         await stream.send_all(b"GET /events HTTP/1.1\r\nhost: test\r\naccept: text/event-stream\r\n\r\n")
         told = -1
-        while told < service.pages_told:
-            told = service.pages_told
+        while told < service.pages_sent:
+            told = service.pages_sent
             await trio.sleep(0.2)
         assert 0 < told < 200
         outside.stop.set()
@@ -278,7 +278,7 @@ async def test_for_a_client_that_never_reads_nothing_piles_up(service: MemorySer
 async def test_the_events_of_a_job_go_back_as_far_as_its_runs_are_remembered(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(run_tables, "DEPARTURES_KEPT", 5)
+    monkeypatch.setattr(tables, "DEPARTURES_KEPT", 5)
     for _ in range(10):
         await client.delete(f"/job/fib/{await trigger(client)}")
     gone = await client.get("/events?job=fib&from=1")
@@ -293,7 +293,7 @@ async def test_the_events_of_a_job_go_back_as_far_as_its_runs_are_remembered(
 
 @pytest.mark.parametrize("query", ["job=fib", "job=fib&from=0", "job=rare"])
 async def test_answer_without_the_older_events_says_so(client, monkeypatch, query):
-    monkeypatch.setattr(run_tables, "DEPARTURES_KEPT", 5)
+    monkeypatch.setattr(tables, "DEPARTURES_KEPT", 5)
     await trigger(client)
     assert "x-slimfaas-complete-from" not in (await client.get("/events?job=other")).headers
     for _ in range(10):
@@ -315,8 +315,8 @@ async def test_from_under_whom_the_log_is_removed_is_told_so_and_where_it_begins
     options = StorageOptions(Retention(bytes=0), segment_bytes=1_500_000)
     async with (
         node_on_disk(tmp_path, DEFINITIONS, settings, options) as node,
-        running(node, SurfaceSettings(trusted_networks=LOOPBACK)) as client,
-        following(client, "/events?from=1") as slow,
+        running(node, ApiSettings(trusted_networks=LOOPBACK)) as client,
+        open_event_stream(client, "/events?from=1") as slow,
     ):
         first = 0
         with trio.fail_after(60):
@@ -338,7 +338,7 @@ async def test_from_under_whom_the_log_is_removed_is_told_so_and_where_it_begins
 
 @pytest.mark.slow
 async def test_command_says_that_older_events_are_missing(client, monkeypatch):
-    monkeypatch.setattr(run_tables, "DEPARTURES_KEPT", 5)
+    monkeypatch.setattr(tables, "DEPARTURES_KEPT", 5)
     for _ in range(10):
         await client.delete(f"/job/fib/{await trigger(client)}")
     url = f"http://127.0.0.1:{client.port}"

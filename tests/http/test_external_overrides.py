@@ -8,11 +8,11 @@ import pytest
 import trio
 
 from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.node.configuring import proposal
+from slimjobs.core.node.configuration_task import proposal
 from slimjobs.core.orchestrators.ports import Create, OutputMissing, Rejected, Unavailable
-from slimjobs.http.surface import SurfaceSettings
-from tests.http.client import Client, running
-from tests.http.live_node import live_node
+from slimjobs.http.context import ApiSettings
+from tests.http.support.client import Client, running
+from tests.http.support.live_node import live_node
 
 INTERNAL, EXTERNAL = "127.0.0.2", "127.0.3.5"
 SECRET = {"secretKeyRef": {"name": "hidden-store", "key": "hidden-key"}}
@@ -41,7 +41,7 @@ class Service:
 
 @asynccontextmanager
 async def serving(job=JOB, schedules=()):
-    settings = SurfaceSettings(trusted_networks=(ip_network(f"{INTERNAL}/32"),))
+    settings = ApiSettings(trusted_networks=(ip_network(f"{INTERNAL}/32"),))
     async with live_node([]) as live, running(live.node, settings) as client:
         service = Service(live, client)
         await service.configure(job, schedules)

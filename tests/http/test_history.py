@@ -11,21 +11,21 @@ import msgspec
 import pytest
 import trio
 
-from slimjobs.core.decide.refusals import NoLeader
+from slimjobs.core.decide.errors import NoLeader
 from slimjobs.core.history import live
 from slimjobs.core.history.api import HistoryRefused, HistoryTimeout, HistoryUnavailable, NoHistory
 from slimjobs.core.history.reader import TOO_SLOW, HistoryReader
 from slimjobs.core.orchestrators.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes import history_lists
-from slimjobs.http.surface import SurfaceSettings
-from slimjobs.projections import run_tables
 from slimjobs.projections.history.views import HistoryStart
-from tests.http.client import Client, running, until_closed
-from tests.http.live_node import Objects, node_with_history
+from slimjobs.projections.runs import tables
+from tests.http.support.client import Client, running, until_closed
+from tests.http.support.live_node import FakeOrchestrator, node_with_history
 
-INSIDE = SurfaceSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
+INSIDE = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
 DEFINITIONS = [
     ("default", Definition()),
     ("brief", Definition(image="a:1", visibility=Visibility.PUBLIC, ttl_seconds_after_finished=0)),
@@ -37,12 +37,12 @@ NDJSON = {"accept": "application/x-ndjson"}
 
 @pytest.fixture
 def objects():
-    return Objects()
+    return FakeOrchestrator()
 
 
 @pytest.fixture
 async def node(tmp_path, objects, monkeypatch):
-    monkeypatch.setattr(run_tables, "SHOWN_SECONDS", 0)  # a TTL of 0 then takes effect at once
+    monkeypatch.setattr(tables, "SHOWN_SECONDS", 0)  # a TTL of 0 then takes effect at once
     async with node_with_history(tmp_path / "data", DEFINITIONS, objects) as started:
         yield started
 

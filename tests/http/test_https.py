@@ -16,16 +16,16 @@ from hyperframe.frame import ContinuationFrame, HeadersFrame
 
 from slimjobs.core.decide.commands import Trigger
 from slimjobs.http.application import create_app
+from slimjobs.http.context import ApiSettings
 from slimjobs.http.server import CertificateUnusable, ConnectionLimits, ServerCertificate, listen, port_of, serve
 from slimjobs.http.server.adapter_http2 import GOAWAY_SECONDS, RESETS
 from slimjobs.http.server.client_stream import HANDSHAKE_SECONDS, WRITE_SECONDS
 from slimjobs.http.server.listener import GRACE_SECONDS
 from slimjobs.http.server.strict_h11 import HEAD_BYTES
-from slimjobs.http.surface import SurfaceSettings
-from tests.eventlog.transport.certificates import Authority, openssl
-from tests.http.client import Client, exchange, until_closed
+from tests.eventlog.transport.support.certificates import Authority, openssl
 from tests.http.conftest import LOOPBACK
-from tests.http.http2_client import Http2Client
+from tests.http.support.client import Client, exchange, until_closed
+from tests.http.support.http2_client import Http2Client
 from tests.http.test_server import HELLO, MANY, answer, endless, fails_midway, hello
 
 
@@ -351,7 +351,7 @@ async def test_http2_malformed_request_ends_only_its_stream(https, method, path,
 
 
 async def test_http2_api_limits_a_body_without_a_length(https, service):
-    settings = SurfaceSettings(trusted_networks=LOOPBACK)
+    settings = ApiSettings(trusted_networks=LOOPBACK)
     async with https(create_app(service, settings)) as client, client.http2() as http2:
         for path in ("/job/fibonacci", "/job-schedules/fibonacci"):
             refused = await http2.request("POST", path, b" " * settings.max_body_bytes + b"{}")
@@ -373,7 +373,7 @@ async def test_http2_api_limits_a_body_without_a_length(https, service):
 )
 async def test_callers_are_classified_alike_in_both_protocols(https, service, host, headers, internal):
     lines = "".join(f"{name}: {value}\r\n" for name, value in {"host": host, **headers}.items())
-    async with https(create_app(service, SurfaceSettings(trusted_networks=LOOPBACK))) as client:
+    async with https(create_app(service, ApiSettings(trusted_networks=LOOPBACK))) as client:
         async with client.http2() as http2:
             await http2.request("POST", "/job/fibonacci", b"{}", headers.items(), authority=host)
         async with await client.secure() as stream:

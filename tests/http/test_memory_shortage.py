@@ -7,24 +7,24 @@ import pytest
 import trio
 
 from slimjobs.core.node.memory_budget import MemoryBudget
-from slimjobs.http.answers import PIECE_BYTES, Answer, json_array_answer
-from slimjobs.http.meters import MEMORY, Meters
+from slimjobs.http.context import ApiSettings
+from slimjobs.http.metrics.process import MEMORY, ProcessMetrics
+from slimjobs.http.responses import PIECE_BYTES, HttpResponse, json_array_answer
 from slimjobs.http.server.budgets import MINIMUM_BODY_BYTES, MINIMUM_CONNECTIONS, MINIMUM_UNSENT_BYTES, ResponseBudget
-from slimjobs.http.surface import SurfaceSettings
-from tests.http.client import Client, exchange, running, until_closed
 from tests.http.conftest import LOOPBACK
+from tests.http.support.client import Client, exchange, running, until_closed
 
 PLENTY, NONE_LEFT = 1 << 50, 1
 
 
 @pytest.fixture
 def meters():
-    return Meters(memory=MemoryBudget(NONE_LEFT))
+    return ProcessMetrics(memory=MemoryBudget(NONE_LEFT))
 
 
 @pytest.fixture
 async def client(service, meters):
-    async with running(service, SurfaceSettings(trusted_networks=LOOPBACK), meters) as client:
+    async with running(service, ApiSettings(trusted_networks=LOOPBACK), meters) as client:
         yield client
 
 
@@ -102,6 +102,6 @@ async def test_unread_responses_above_the_minimum_cut_off_the_slowest(meters):
 @pytest.mark.parametrize("items", [[], ["a", 1], ["x" * (PIECE_BYTES - 4)], ["x" * (PIECE_BYTES - 3)], ["y"] * 10**5])
 async def test_json_array_is_the_same_in_pieces(items):
     answer = json_array_answer(iter(items), 1)
-    pieces = [answer.body] if isinstance(answer, Answer) else [piece async for piece in answer.pieces]
+    pieces = [answer.body] if isinstance(answer, HttpResponse) else [piece async for piece in answer.chunks]
     assert json.loads(b"".join(pieces)) == items
     assert max(map(len, pieces)) < PIECE_BYTES + 10

@@ -10,25 +10,25 @@ import trio
 from prometheus_client.parser import text_string_to_metric_families
 
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.decide.refusals import NoLeader
-from slimjobs.core.machine.queries import ShowMeasures
+from slimjobs.core.decide.errors import NoLeader
+from slimjobs.core.machine.requests.queries import ShowGauges
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.histogram import histogram
-from slimjobs.http.meters import Meters
+from slimjobs.http.context import ApiSettings
+from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.metrics.table import LIMITS, METRICS, PREFIX
-from slimjobs.http.routes.table import NOWHERE, route_of
+from slimjobs.http.routes.table import UNMATCHED, route_of
 from slimjobs.http.server import ConnectionLimits
-from slimjobs.http.surface import SurfaceSettings
-from slimjobs.projections.tallies import HIDDEN
-from tests.http.client import Client, exchange, running
+from slimjobs.projections.metrics.counters import HIDDEN
 from tests.http.conftest import LOOPBACK
-from tests.http.live_node import LiveNode, live_node
-from tests.http.memory_service import MemoryService
+from tests.http.support.client import Client, exchange, running
+from tests.http.support.live_node import LiveNode, live_node
+from tests.http.support.memory_service import MemoryService
 
 PUBLIC = Definition(image="a:1", visibility=Visibility.PUBLIC, number_parallel_job=2)
 SECRET = Definition(image="a:1")
 LIMITED = Limits(queued_jobs=3)
-INSIDE = SurfaceSettings(trusted_networks=LOOPBACK)
+INSIDE = ApiSettings(trusted_networks=LOOPBACK)
 
 Values = Mapping[tuple[str, frozenset[tuple[str, str]]], float]
 
@@ -63,7 +63,7 @@ async def live() -> AsyncIterator[LiveNode]:
 
 
 async def test_runs_are_told_by_definition_from_their_trigger_on(live: LiveNode) -> None:
-    async with running(live.node, INSIDE, Meters(LIMITED)) as client:
+    async with running(live.node, INSIDE, ProcessMetrics(LIMITED)) as client:
         assert [(await client.post("/job/fibonacci")).status for _ in range(6)] == [202] * 5 + [429]
         values = await told(client)
         of_fibonacci = {"definition": "fibonacci"}
@@ -82,7 +82,7 @@ async def test_runs_are_told_by_definition_from_their_trigger_on(live: LiveNode)
 
 
 async def test_a_stranger_sees_what_is_private_as_one_and_no_name_of_it(live: LiveNode) -> None:
-    async with running(live.node, INSIDE) as client, running(live.node, SurfaceSettings()) as stranger:
+    async with running(live.node, INSIDE) as client, running(live.node, ApiSettings()) as stranger:
         for name in ("secret", "secret", "unheard-of", "fibonacci"):
             await client.post(f"/job/{name}")
         assert b"secret" in (await client.get("/metrics")).body
@@ -105,7 +105,7 @@ async def test_every_limit_is_there_from_the_beginning_with_how_often_it_refused
 
 async def test_nothing_is_told_that_is_not_in_the_table(service: MemoryService, tmp_path: Path) -> None:
     calls = {("get", "2xx"): histogram((1,))}
-    meters = Meters(syncs=histogram((1,)), calls=calls, directory=tmp_path)
+    meters = ProcessMetrics(syncs=histogram((1,)), calls=calls, directory=tmp_path)
     async with running(service, INSIDE, meters) as client:
         await told(client)
         values = await told(client)
@@ -122,7 +122,7 @@ async def test_counters_of_the_log_are_told_by_who_has_caught_up_and_never_go_ba
     async with running(service, INSIDE) as client:
         service.index, service.not_ready = 5, "this node is catching up"
         assert "problems" not in names(await told(client))
-        assert not any(isinstance(query, ShowMeasures) for query in service.queries)
+        assert not any(isinstance(query, ShowGauges) for query in service.queries)
         service.not_ready = ""
         assert "problems" in names(await told(client))
         service.not_ready = "no leader is known"  # it still has its state
@@ -133,7 +133,7 @@ async def test_counters_of_the_log_are_told_by_who_has_caught_up_and_never_go_ba
 
 
 async def test_a_node_that_cannot_answer_for_the_log_answers_for_itself(service: MemoryService) -> None:
-    service.measures = NoLeader()
+    service.gauges = NoLeader()
     async with running(service, INSIDE) as client:
         values = await told(client)
     assert "problems" not in names(values)
@@ -145,7 +145,7 @@ async def test_whatever_is_asked_for_there_are_as_many_routes_as_there_are(servi
         for path in ("/nowhere", "/%00", "/metrics/1", "/job//"):
             await client.get(path)
         values = await told(client)
-    assert value(values, "http_requests_total", route=NOWHERE, method="GET", status="404") == 4
+    assert value(values, "http_requests_total", route=UNMATCHED, method="GET", status="404") == 4
 
 
 @pytest.mark.parametrize(
@@ -157,7 +157,7 @@ async def test_whatever_is_asked_for_there_are_as_many_routes_as_there_are(servi
         ("GET", "/job/a/aaaa/logs", "/job/{name}/{id}/logs"),
         ("GET", "/jobs/status", "/jobs/status"),
         ("GET", "/job/a\n", "/job/{name}"),
-        ("GET", "/job/a/b/c", NOWHERE),
+        ("GET", "/job/a/b/c", UNMATCHED),
     ],
 )
 def test_a_path_is_of_a_route(method: str, path: str, route: str) -> None:
@@ -166,7 +166,7 @@ def test_a_path_is_of_a_route(method: str, path: str, route: str) -> None:
 
 async def test_connections_are_told_by_their_number_and_by_who_was_one_too_many(service: MemoryService) -> None:
     limits = ConnectionLimits(total=3, per_address=2)
-    async with running(service, SurfaceSettings(connections=limits)) as client, await client.connect() as first:
+    async with running(service, ApiSettings(connections=limits)) as client, await client.connect() as first:
         await exchange(first, "GET", "/health")
         async with await client.connect() as second, await client.connect() as third:
             await exchange(second, "GET", "/health")

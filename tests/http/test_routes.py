@@ -14,38 +14,38 @@ import structlog.testing
 import trio
 import trio.testing
 
-from slimjobs.core.configuration.place import Place
+from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.settings import read_settings
 from slimjobs.core.decide.commands import DeleteRun, Trigger
-from slimjobs.core.decide.refusals import (
+from slimjobs.core.decide.errors import (
+    DiskFull,
+    FieldError,
     Forbidden,
     Invalid,
     KeyReused,
     NoLeader,
-    NoRoom,
     OutcomeUnknown,
-    Problem,
     QueueFull,
     Refusal,
     TooManyKeys,
 )
-from slimjobs.core.machine.queries import ListRuns, Query, ShowRun
+from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowRun
 from slimjobs.core.node.service import Reply
 from slimjobs.core.orchestrators.ports import OutputUnavailable
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.http.context import MAX_CONCURRENT_VIEWS, ApiSettings, api_settings
 from slimjobs.http.framework import BODY_SECONDS
-from slimjobs.http.problems import KINDS
+from slimjobs.http.problems import PROBLEM_TYPES
 from slimjobs.http.routes.parameters import MAX_UNKNOWN
-from slimjobs.http.routes.runs import SILENT_SECONDS
+from slimjobs.http.routes.runs import IDLE_SECONDS
 from slimjobs.http.schemas.requests import MAX_BATCH
 from slimjobs.http.server import ConnectionLimits
-from slimjobs.http.server.budgets import ROOM_BYTES
-from slimjobs.http.surface import VIEWS_AT_ONCE, SurfaceSettings, surface_settings
+from slimjobs.http.server.budgets import BODY_BUDGET_BYTES
 from slimjobs.projections.views import RunStatus
-from tests.http.client import Client, Response, exchange, running, until_closed
 from tests.http.conftest import LOOPBACK
-from tests.http.memory_service import MemoryService
+from tests.http.support.client import Client, Response, exchange, running, until_closed
+from tests.http.support.memory_service import MemoryService
 
 UNKNOWN = "a" * 16
 
@@ -150,7 +150,7 @@ async def test_a_path_that_a_variable_cannot_hold_is_refused(inside: Client) -> 
 
 @pytest.mark.parametrize("chunked", [False, True], ids=["announced", "chunked"])
 async def test_a_body_above_its_limit_is_413(service: MemoryService, chunked: bool) -> None:
-    settings = SurfaceSettings(trusted_networks=LOOPBACK, max_body_bytes=1000, max_batch_bytes=2000)
+    settings = ApiSettings(trusted_networks=LOOPBACK, max_body_bytes=1000, max_batch_bytes=2000)
     async with running(service, settings) as client:
         for target, limit in (("/job/fibonacci", 1000), ("/jobs", 2000)):
             for length in (limit + 1, 10 * limit):
@@ -161,7 +161,7 @@ async def test_a_body_above_its_limit_is_413(service: MemoryService, chunked: bo
 
 
 async def test_a_body_that_does_not_arrive_is_408_in_time(service: MemoryService, clock: trio.abc.Clock) -> None:
-    async with running(service, SurfaceSettings(trusted_networks=LOOPBACK)) as client:
+    async with running(service, ApiSettings(trusted_networks=LOOPBACK)) as client:
         for framing in (b"content-length: 10", b"transfer-encoding: chunked"):
             async with await client.connect() as stream:
                 await stream.send_all(b"POST /job/fibonacci HTTP/1.1\r\nhost: x\r\n" + framing + b"\r\n\r\n")
@@ -186,7 +186,7 @@ async def unfinished(client: Client, what: str = "POST /jobs") -> AsyncIterator[
             await trio.sleep_forever()
 
     async with trio.open_nursery() as nursery:
-        for _ in range(ROOM_BYTES // LONG):
+        for _ in range(BODY_BUDGET_BYTES // LONG):
             nursery.start_soon(begin)
         await trio.testing.wait_all_tasks_blocked(0.05)
         yield
@@ -203,7 +203,7 @@ async def test_long_bodies_that_nobody_finishes_leave_room_for_short_ones(inside
 
 
 async def test_long_bodies_of_strangers_take_no_room_of_insiders(service: MemoryService) -> None:
-    async with running(service, SurfaceSettings(trusted_networks=(ip_network("127.0.0.1/32"),))) as client:
+    async with running(service, ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))) as client:
         stranger = Client(client.port, client.stop, address="127.0.0.2")
         async with unfinished(stranger):
             assert (await stranger.post("/jobs", LONG_BATCH)).status == 503
@@ -231,22 +231,22 @@ async def test_so_many_long_answers_are_made_at_once_inside_and_outside(target: 
     async def ask(client: Client) -> None:
         statuses.append((await client.get(target)).status)
 
-    async with running(service, SurfaceSettings(trusted_networks=(ip_network("127.0.0.1/32"),))) as client:
+    async with running(service, ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))) as client:
         stranger = Client(client.port, client.stop, address="127.0.0.2")
         async with trio.open_nursery() as nursery:
-            for each in (client, stranger) * (VIEWS_AT_ONCE + 5):
+            for each in (client, stranger) * (MAX_CONCURRENT_VIEWS + 5):
                 nursery.start_soon(ask, each)
             await trio.testing.wait_all_tasks_blocked(0.05)
-            assert service.waiting == 2 * VIEWS_AT_ONCE
+            assert service.waiting == 2 * MAX_CONCURRENT_VIEWS
             service.door.set()
-    assert len(statuses) == 2 * (VIEWS_AT_ONCE + 5)
+    assert len(statuses) == 2 * (MAX_CONCURRENT_VIEWS + 5)
     assert 503 not in statuses
 
 
 async def test_who_asks_for_a_long_answer_is_not_kept_waiting_by_others_for_ever(clock: trio.abc.Clock) -> None:
     service = Slow()
-    async with running(service, SurfaceSettings(trusted_networks=LOOPBACK)) as client, trio.open_nursery() as nursery:
-        for _ in range(VIEWS_AT_ONCE):
+    async with running(service, ApiSettings(trusted_networks=LOOPBACK)) as client, trio.open_nursery() as nursery:
+        for _ in range(MAX_CONCURRENT_VIEWS):
             nursery.start_soon(client.get, "/job/fibonacci")
         await trio.testing.wait_all_tasks_blocked(0.05)
         refused = await client.get("/job/fibonacci")
@@ -257,8 +257,8 @@ async def test_who_asks_for_a_long_answer_is_not_kept_waiting_by_others_for_ever
 
 async def test_who_takes_what_there_is_does_not_wait_behind_those_who_ask_a_leader_that_is_not_there() -> None:
     service = Slow()
-    async with running(service, SurfaceSettings(trusted_networks=LOOPBACK)) as client, trio.open_nursery() as nursery:
-        for _ in range(VIEWS_AT_ONCE + 1):
+    async with running(service, ApiSettings(trusted_networks=LOOPBACK)) as client, trio.open_nursery() as nursery:
+        for _ in range(MAX_CONCURRENT_VIEWS + 1):
             nursery.start_soon(client.get, "/job/fibonacci")
         await trio.testing.wait_all_tasks_blocked(0.05)
         asked = service.waiting
@@ -367,7 +367,7 @@ async def test_a_batch_with_bad_lines_is_refused_as_a_whole_with_their_numbers(
 
 
 async def test_what_the_node_refuses_of_a_batch_has_its_line_too(service: MemoryService, inside: Client) -> None:
-    service.refusal = Invalid((Problem("/1/Image", "not allowed"),))
+    service.refusal = Invalid((FieldError("/1/Image", "not allowed"),))
     answer = await inside.post("/jobs", b'{"Name": "fibonacci"}\n\n{"Name": "other", "Image": "x"}')
     assert answer.json["errors"] == [{"pointer": "/1/Image", "detail": "not allowed", "line": 3}]
 
@@ -394,7 +394,7 @@ async def test_a_key_goes_with_method_path_and_verdict_and_with_what_the_body_me
     assert same_body == body
     assert (await digests(service, inside, target + "/path", b'{"Args": ["1"], "BackoffLimit": 2}', "k"))[0] != key
     assert (await digests(service, inside, target, b"", "k")) != (key, body)
-    async with running(service, SurfaceSettings()) as outside:
+    async with running(service, ApiSettings()) as outside:
         assert (await digests(service, outside, target, b'{"Args": ["1"], "BackoffLimit": 2}', "k"))[0] != key
 
 
@@ -420,13 +420,13 @@ async def test_a_key_that_is_none_is_refused(service: MemoryService, inside: Cli
 @pytest.mark.parametrize(
     ("refusal", "status", "retry_after"),
     [
-        (Invalid((Problem("/Image", "not allowed"),)), 400, None),
-        (Forbidden("not for you", (Problem("/Environments/0", "no"),)), 403, None),
+        (Invalid((FieldError("/Image", "not allowed"),)), 400, None),
+        (Forbidden("not for you", (FieldError("/Environments/0", "no"),)), 403, None),
         (KeyReused(), 422, None),
         (QueueFull("full", 7), 429, "7"),
         (TooManyKeys(10), 429, "60"),
         (NoLeader(), 503, "1"),
-        (NoRoom(), 507, "5"),
+        (DiskFull(), 507, "5"),
     ],
     ids=lambda value: type(value).__name__ if isinstance(value, Refusal) else None,
 )
@@ -480,8 +480,8 @@ async def test_an_unknown_outcome_of_a_deletion_says_which_run_it_was(service: M
 
 
 def test_every_refusal_that_there_is_has_its_status() -> None:
-    assert set(KINDS) == set(get_args(Refusal))
-    assert len({kind.slug for kind in KINDS.values()}) == len(KINDS)
+    assert set(PROBLEM_TYPES) == set(get_args(Refusal))
+    assert len({kind.slug for kind in PROBLEM_TYPES.values()}) == len(PROBLEM_TYPES)
 
 
 # Lists and runs -----------------------------------------------------------------------------------------------------
@@ -632,14 +632,14 @@ async def test_the_pages_of_a_stale_list_are_stale(inside: Client) -> None:
 
 
 async def test_output_is_passed_through_as_it_is(service: MemoryService, inside: Client) -> None:
-    service.output_pieces = [b"\xff\x00", b"<script>", b""]
+    service.output_chunks = [b"\xff\x00", b"<script>", b""]
     location = (await inside.post("/job/fibonacci")).headers["location"]
     answer = await inside.get(location + "/logs?tail=10&attempt=2")
     assert (answer.status, answer.body) == (200, b"\xff\x00<script>")
     assert answer.headers["content-type"].startswith("text/plain")
     assert answer.headers["x-content-type-options"] == "nosniff"
-    assert service.output_asked == (2, 10, False)
-    service.output_pieces = []
+    assert service.output_requests == (2, 10, False)
+    service.output_chunks = []
     assert (await inside.get(location + "/logs")).body == b""
 
 
@@ -666,7 +666,7 @@ async def test_followed_output_comes_as_it_is_written_and_ends_with_its_reader(
         assert not service.output_ended.is_set()
     with trio.fail_after(5):
         await service.output_ended.wait()
-    assert service.output_asked == (None, None, True)
+    assert service.output_requests == (None, None, True)
 
 
 async def test_who_follows_a_job_that_writes_nothing_yet_is_answered_and_misses_nothing(
@@ -676,7 +676,7 @@ async def test_who_follows_a_job_that_writes_nothing_yet_is_answered_and_misses_
     job, service.output_to_come = trio.open_memory_channel[bytes](0)
     async with await inside.connect() as stream:
         await stream.send_all(f"GET {location}/logs?follow=true HTTP/1.1\r\nhost: x\r\n\r\n".encode())
-        with trio.fail_after(SILENT_SECONDS + 0.5):
+        with trio.fail_after(IDLE_SECONDS + 0.5):
             assert (await stream.receive_some()).startswith(b"HTTP/1.1 200 ")
         async with job:
             for piece in (b"one\n", b"two\n"):
@@ -721,7 +721,7 @@ async def test_asking_only_for_the_head_of_the_output_follows_nothing(service: M
     location = (await inside.post("/job/fibonacci")).headers["location"]
     service.gate = trio.Event()
     assert (await inside.request("HEAD", location + "/logs?follow=true")).body == b""
-    assert service.output_asked == (None, None, False)
+    assert service.output_requests == (None, None, False)
 
 
 # Visibility ---------------------------------------------------------------------------------------------------------
@@ -765,7 +765,7 @@ async def test_a_forwarded_request_is_external_where_no_proxy_is_trusted(
 
 
 async def test_an_external_address_asks_only_so_often(service: MemoryService) -> None:
-    async with running(service, SurfaceSettings(external_requests_per_second=0.001)) as client:
+    async with running(service, ApiSettings(external_requests_per_second=0.001)) as client:
         assert (await client.get("/jobs/status")).status == 200
         answer = await client.post("/job/fibonacci")
         assert is_problem(answer, 429, "/job/fibonacci")
@@ -774,8 +774,8 @@ async def test_an_external_address_asks_only_so_often(service: MemoryService) ->
 
 
 async def test_a_body_of_the_longest_that_is_set_always_finds_room(service: MemoryService) -> None:
-    long = 2 * ROOM_BYTES
-    async with running(service, SurfaceSettings(trusted_networks=LOOPBACK, max_batch_bytes=long)) as client:
+    long = 2 * BODY_BUDGET_BYTES
+    async with running(service, ApiSettings(trusted_networks=LOOPBACK, max_batch_bytes=long)) as client:
         assert (await client.post("/jobs", b'[{"Name": "fib"}]'.ljust(long))).status == 202
 
 
@@ -858,9 +858,9 @@ async def test_a_mistake_of_ours_is_500_without_what_is_nobodys_business(
 
 def test_the_settings_of_a_node_are_those_of_its_surface() -> None:
     environment = {"SlimFaas__Orchestrator": "Process", "SlimFaas__MaxConnections": "500"}
-    settings = read_settings(environment, {}, Place("host")).settings
+    settings = read_settings(environment, {}, Environment("host")).settings
     assert settings is not None
     loopback = (ip_network("127.0.0.0/8"), ip_network("::1/128"))
     connections = ConnectionLimits(total=500)
-    expected = SurfaceSettings(trusted_networks=loopback, names=frozenset({"host"}), connections=connections)
-    assert surface_settings(settings) == expected
+    expected = ApiSettings(trusted_networks=loopback, names=frozenset({"host"}), connections=connections)
+    assert api_settings(settings) == expected

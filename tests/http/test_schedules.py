@@ -14,10 +14,10 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
-from slimjobs.http.surface import SurfaceSettings
-from tests.http.client import Client, Response, running
+from slimjobs.http.context import ApiSettings
 from tests.http.conftest import LOOPBACK
-from tests.http.live_node import LiveNode, live_node
+from tests.http.support.client import Client, Response, running
+from tests.http.support.live_node import LiveNode, live_node
 
 FIBONACCI: Final = Definition(
     image="fibonacci:1", images_whitelist=("fibonacci:*",), visibility=Visibility.PUBLIC, number_parallel_job=2
@@ -59,13 +59,13 @@ async def live(wall: Wall) -> AsyncIterator[LiveNode]:
 
 @pytest.fixture
 async def client(live: LiveNode) -> AsyncIterator[Client]:
-    async with running(live.node, SurfaceSettings(trusted_networks=LOOPBACK)) as client:
+    async with running(live.node, ApiSettings(trusted_networks=LOOPBACK)) as client:
         yield client
 
 
 @pytest.fixture
 async def stranger(live: LiveNode) -> AsyncIterator[Client]:
-    async with running(live.node, SurfaceSettings()) as client:
+    async with running(live.node, ApiSettings()) as client:
         yield client
 
 

@@ -30,7 +30,7 @@ from slimjobs.http.server.adapter import HEAD_SECONDS
 from slimjobs.http.server.budgets import STALLED_SECONDS, UNSENT_BYTES, ResponseBudget
 from slimjobs.http.server.client_stream import HALF_CLOSED_SECONDS, READ_BYTES, WRITE_SECONDS, ClientStream
 from slimjobs.http.server.listener import GRACE_SECONDS, SPARED_SECONDS
-from tests.http.client import Client, exchange, until_closed
+from tests.http.support.client import Client, exchange, until_closed
 
 HELLO = b"hello"
 MANY = ConnectionLimits()
@@ -527,7 +527,7 @@ def test_who_goes_on_taking_its_answer_gets_all_of_it() -> None:
     assert cut == ["somebody", "stalled"]
     unsent.hold(late, 150, STALLED_SECONDS + 0.3)
     assert cut == ["somebody", "stalled", "somebody", "slow"]  # above twice the limit nobody is spared
-    unsent.let_go(late)
+    unsent.release(late)
     assert unsent.taken == 0
 
 

@@ -8,12 +8,12 @@ import pytest
 import structlog.testing
 import trio.testing
 
-from slimjobs.core.decide.commands import Requested, Trigger
+from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides
-from slimjobs.http.routes.table import NOWHERE
-from slimjobs.http.tracing import Trace, trace_of
-from tests.http.client import Client
-from tests.http.memory_service import MemoryService
+from slimjobs.http.middleware.tracing import Trace, trace_of
+from slimjobs.http.routes.table import UNMATCHED
+from tests.http.support.client import Client
+from tests.http.support.memory_service import MemoryService
 
 TRACE, SPAN = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 PARENT = f"00-{TRACE}-{SPAN}-01"
@@ -89,7 +89,7 @@ async def test_the_line_of_a_request_says_who_asked_for_what_and_what_came_of_it
         ("/job/{name}/{id}", 202, 2, "debug"),
         ("/jobs", 202, 3, "debug"),
         ("/job/{name}", 403, 3, "info"),
-        (NOWHERE, 404, 3, "info"),
+        (UNMATCHED, 404, 3, "info"),
     ]
     assert {line["caller"] for line in lines} == {"external"}
     assert all(line["milliseconds"] >= 0 for line in lines)
@@ -135,5 +135,5 @@ async def test_a_request_that_is_repeated_in_another_trace_is_the_same(
     assert len({command.key for command in service.commands if isinstance(command, Trigger)}) == 1
 
 
-def triggered(service: MemoryService) -> list[Requested]:
+def triggered(service: MemoryService) -> list[RunRequest]:
     return [run for command in service.commands if isinstance(command, Trigger) for run in command.runs]

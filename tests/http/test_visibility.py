@@ -12,21 +12,21 @@ from typing import Any, Final, NamedTuple
 import pytest
 import trio
 
-from slimjobs.core.orchestrators.ports import NoInsiders
+from slimjobs.core.orchestrators.ports import NullAuthenticator
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
+from slimjobs.http.context import ApiSettings
 from slimjobs.http.routes.table import ROUTES
-from slimjobs.http.surface import SurfaceSettings
-from tests.http.client import Client, Response, running
-from tests.http.live_node import Objects, node_with_history
+from tests.http.support.client import Client, Response, running
+from tests.http.support.live_node import FakeOrchestrator, node_with_history
 
 NETWORK, POD, PROXY, STRANGER = "127.0.0.2", "127.0.1.3", "127.0.2.4", "127.0.3.5"
 TOKEN: Final = "of.an-insider"
-SETTINGS: Final = SurfaceSettings(
+SETTINGS: Final = ApiSettings(
     trusted_networks=(ip_network(f"{NETWORK}/32"),), trusted_proxies=(ip_network(f"{PROXY}/32"),)
 )
 
 
-class Insiders(NoInsiders):
+class Insiders(NullAuthenticator):
     """One pod and one token."""
 
     def has_address(self, address: str) -> bool:
@@ -144,7 +144,7 @@ async def insider(tmp_path) -> AsyncIterator[Client]:
     """A client in front of a node with one job that is open to everybody, and one that is not."""
     definitions = [("default", Definition()), ("open", OPEN), ("closed", CLOSED)]
     async with (
-        node_with_history(tmp_path / "data", definitions, Objects()) as node,
+        node_with_history(tmp_path / "data", definitions, FakeOrchestrator()) as node,
         running(node, SETTINGS, insiders=Insiders()) as client,
     ):
         client.address = NETWORK

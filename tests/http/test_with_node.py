@@ -13,10 +13,10 @@ from slimjobs.core.decide.decision import Limits
 from slimjobs.core.orchestrators.ports import ObservedAttempt, Phase
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Resources, Visibility
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
-from slimjobs.http.surface import SurfaceSettings
-from tests.http.client import Client, running
+from slimjobs.http.context import ApiSettings
 from tests.http.conftest import LOOPBACK
-from tests.http.live_node import LiveNode, live_node
+from tests.http.support.client import Client, running
+from tests.http.support.live_node import LiveNode, live_node
 
 FIBONACCI = Definition(
     image="fibonacci:1",
@@ -38,13 +38,13 @@ async def live() -> AsyncIterator[LiveNode]:
 
 @pytest.fixture
 async def client(live: LiveNode) -> AsyncIterator[Client]:
-    async with running(live.node, SurfaceSettings(trusted_networks=LOOPBACK)) as client:
+    async with running(live.node, ApiSettings(trusted_networks=LOOPBACK)) as client:
         yield client
 
 
 @pytest.fixture
 async def stranger(live: LiveNode) -> AsyncIterator[Client]:
-    async with running(live.node, SurfaceSettings()) as client:
+    async with running(live.node, ApiSettings()) as client:
         yield client
 
 
@@ -226,14 +226,14 @@ async def test_a_stranger_gets_403_of_what_is_private_and_does_not_see_its_name(
 async def test_a_full_queue_is_429_and_a_full_disk_507_and_reads_go_on() -> None:
     async with (
         live_node([("fibonacci", FIBONACCI)], Limits(queued_jobs=2)) as live,
-        running(live.node, SurfaceSettings(trusted_networks=LOOPBACK)) as client,
+        running(live.node, ApiSettings(trusted_networks=LOOPBACK)) as client,
     ):
         assert (await client.get("/ready")).status == 200
         assert [(await client.post("/job/fibonacci")).status for _ in range(4)] == [202] * 4
         full = await client.post("/job/fibonacci")
         assert (full.status, "retry-after" in full.headers) == (429, True)
         assert len((await client.get("/job/fibonacci")).json) == 4
-        live.disk.room = 0
+        live.disk.writable_bytes = 0
         [queued, *_] = (await client.get("/job/fibonacci?status=queued")).json
         await client.delete(f"/job/fibonacci/{queued['Id']}")
         assert (await client.post("/job/fibonacci")).status == 507

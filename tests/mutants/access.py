@@ -10,7 +10,7 @@ from tests.mutants.mutant import Mutant
 NEIGHBOURS: Final = "core/orchestrators/kubernetes/test_namespace_pods.py"
 TOKENS: Final = "core/orchestrators/kubernetes/test_tokens.py"
 HISTORY: Final = f"{NEIGHBOURS}::test_whoever_is_trusted_was_an_insider_less_than_half_a_minute_ago"
-WHOSE: Final = "core/event_feed/test_filtering.py"
+WHOSE: Final = "core/event_feed/test_filter.py"
 WORDS: Final = "core/event_feed/test_rendering.py"
 SMUGGLING: Final = "http/hostile/test_smuggling.py"
 MISREAD: Final = f"{SMUGGLING}::test_what_can_be_misread_is_refused_and_is_the_last_of_its_connection"
@@ -18,17 +18,17 @@ MISREAD: Final = f"{SMUGGLING}::test_what_can_be_misread_is_refused_and_is_the_l
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "outsiders-see-private-jobs",
-        "core/decide/triggering.py",
+        "core/decide/runs/trigger.py",
         "if internal or is_public(state, job):",
         "if True:",
-        ("core/decide/test_deleting.py::test_outsiders_may_not_delete_what_is_private_known_or_not",),
+        ("core/decide/test_deletion.py::test_outsiders_may_not_delete_what_is_private_known_or_not",),
     ),
     Mutant(
         "client-says-for-whom-its-proxy-asks",
-        "http/callers.py",
+        "http/middleware/trust.py",
         "            if node is not None:\n                return []\n",
         "",
-        ("http/test_callers.py::test_behind_trusted_proxies_the_address_that_the_nearest_saw_decides",),
+        ("http/test_trust.py::test_behind_trusted_proxies_the_address_that_the_nearest_saw_decides",),
     ),
     Mutant(
         "caller-names-a-secret",
@@ -57,16 +57,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "silent-watch-is-believed",
         "core/orchestrators/kubernetes/namespace_pods.py",
-        " if now - self._heard_at < SILENCE_SECONDS else None",
+        " if now - self._heard_at < MAX_STALE_SECONDS else None",
         "",
         (f"{NEIGHBOURS}::test_a_pod_that_never_was_heard_of_again_is_trusted_for_half_a_minute", HISTORY),
     ),
     Mutant(
         "broken-thread-counts-as-a-word",
-        "core/orchestrators/kubernetes/watching.py",
+        "core/orchestrators/kubernetes/watch.py",
         "                            change = self._change(line)\n                            self._heard()\n",
         "                            self._heard()\n                            change = self._change(line)\n",
-        ("core/orchestrators/kubernetes/test_insiders.py::test_a_thread_that_was_lost_confirms_nothing",),
+        ("core/orchestrators/kubernetes/test_authenticator.py::test_a_thread_that_was_lost_confirms_nothing",),
     ),
     Mutant(
         "pod-that-is-ending-is-trusted",
@@ -92,13 +92,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "who-makes-tokens-up-takes-all-turns",
         "core/orchestrators/kubernetes/tokens.py",
-        "is_busy and not self._of_each.take(address)",
+        "is_busy and not self._of_each.try_acquire(address)",
         "False",
         (f"{TOKENS}::test_who_makes_tokens_up_takes_no_turns_from_others",),
     ),
     Mutant(
         "address-that-nobody-vouches-for-is-believed",
-        "http/callers.py",
+        "http/middleware/trust.py",
         "if not hops or not self._is_proxy(peer):",
         "if not hops:",
         ("http/test_visibility.py::test_who_may_do_what",),
@@ -106,8 +106,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "bad-parameter-tells-that-a-job-is-there",
         "http/routes/declaration.py",
-        "hidden or refused(error.refusal, asked.path)",
-        "refused(error.refusal, asked.path)",
+        "hidden or refusal_response(error.refusal, asked.path)",
+        "refusal_response(error.refusal, asked.path)",
         ("http/test_visibility.py::test_who_may_do_what",),
     ),
     Mutant(
@@ -119,28 +119,28 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "external-overrides-are-trusted",
-        "core/decide/triggering.py",
+        "core/decide/runs/trigger.py",
         "internal=is_trusted",
         "internal=True",
         ("http/test_external_overrides.py::test_unsafe_variable_is_refused_on_every_route_for_external_callers_only",),
     ),
     Mutant(
         "external-schedule-fires-as-internal",
-        "core/machine/scheduling.py",
+        "core/machine/leader/scheduler.py",
         "internal=schedule.author is not Author.EXTERNAL",
         "internal=True",
         ("core/machine/test_schedule_authors.py::test_schedule_is_checked_with_its_authors_rights_at_every_firing",),
     ),
     Mutant(
         "metrics-tell-outsiders-what-is-private",
-        "projections/measures.py",
+        "projections/metrics/gauges.py",
         "(name != OTHERS and state.queues[name].is_public)",
         "(name != OTHERS)",
         ("http/test_metrics.py::test_a_stranger_sees_what_is_private_as_one_and_no_name_of_it",),
     ),
     Mutant(
         "what-was-private-is-told-once-its-name-is-free",
-        "core/event_feed/filtering.py",
+        "core/event_feed/filter.py",
         "(self._knowledge.is_public(owner.job) and not owner.private)",
         "self._knowledge.is_public(owner.job)",
         (f"{WHOSE}::test_what_was_private_stays_so_when_its_name_falls_back_to_a_public_default",),
@@ -206,10 +206,10 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "page-whose-name-leads-here-is-an-insider",
-        "http/callers.py",
+        "http/middleware/trust.py",
         "caller.internal and self._is_ours(_host(headers))",
         "caller.internal",
-        ("http/test_callers.py::test_a_page_that_had_its_name_lead_here_is_external",),
+        ("http/test_trust.py::test_a_page_that_had_its_name_lead_here_is_external",),
     ),
     Mutant(
         "external-callers-see-actors",
@@ -220,7 +220,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "user-header-is-believed-from-anybody",
-        "http/callers.py",
+        "http/middleware/trust.py",
         " in headers and self._is_proxy(peer):",
         " in headers:",
         ("http/test_actors.py::test_actor_has_pod_account_and_proxy_user",),

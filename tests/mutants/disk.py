@@ -13,7 +13,7 @@ DISKS: Final = "core/machine/test_cluster_disk_faults.py::test_promises_are_kept
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "persisted-is-told-before-the-sync",
-        "eventlog/storage/work.py",
+        "eventlog/storage/worker.py",
         "            self._storage.sync()",
         "            pass",
         ("eventlog/storage/test_disk_thread.py::test_what_waits_is_one_sync_and_one_answer",),
@@ -41,7 +41,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "hard-state-older-than-its-log-is-believed",
-        "eventlog/storage/start.py",
+        "eventlog/storage/recovery_point.py",
         "if last is not None and last.term > state.term:",
         "if False and last is not None:",
         ("eventlog/storage/test_slots.py::test_a_hard_state_older_than_the_log_is_damage",),
@@ -87,7 +87,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "full-disk-acknowledges-what-it-did-not-take",
-        "eventlog/storage/work.py",
+        "eventlog/storage/worker.py",
         "            now = self._clock()\n            if now >= self._retry_at:",
         "            self._written = self._held[-1].ticket\n            self._held.clear()\n"
         "            now = self._clock()\n            if now >= self._retry_at:",
@@ -125,11 +125,11 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "requests-put-off-the-making-of-room",
-        "eventlog/storage/work.py",
+        "eventlog/storage/worker.py",
         "            if now >= self._retry_at:",
         "            if True:",
         (
-            "eventlog/storage/test_work.py::"
+            "eventlog/storage/test_worker.py::"
             "test_history_gives_way_to_what_found_no_room_though_something_else_is_asked_all_the_time",
         ),
     ),

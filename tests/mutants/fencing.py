@@ -10,90 +10,91 @@ from tests.mutants.mutant import Mutant
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "key-is-not-in-the-record-that-enqueues",
-        "core/decide/triggering.py",
+        "core/decide/runs/trigger.py",
         "        events.append(key_used(state, command.key, packed, _key_owner(asked), limits))",
         "        pass",
-        ("core/decide/test_triggering.py::test_a_key_with_the_same_body_gives_the_first_answer_and_enqueues_nothing",),
+        ("core/decide/test_trigger.py::test_a_key_with_the_same_body_gives_the_first_answer_and_enqueues_nothing",),
     ),
     Mutant(
         "request-that-is-passed-on-twice-is-done-twice",
-        "core/decide/triggering.py",
+        "core/decide/runs/trigger.py",
         "if state.run_state(requested.run) is not None:",
         "if False:",
-        ("core/decide/test_triggering.py::test_the_same_ids_passed_on_twice_are_enqueued_once",),
+        ("core/decide/test_trigger.py::test_the_same_ids_passed_on_twice_are_enqueued_once",),
     ),
     Mutant(
         "bound-run-gives-its-slot-back-when-its-deletion-is-asked",
-        "core/decide/deleting.py",
+        "core/decide/runs/deletion.py",
         "if active is not None and not active.uid:",
         "if active is not None:",
-        ("core/decide/test_deleting.py::test_a_bound_run_holds_its_slot_until_its_object_is_gone",),
+        ("core/decide/test_deletion.py::test_a_bound_run_holds_its_slot_until_its_object_is_gone",),
     ),
     Mutant(
         "object-that-is-ending-is-bound",
-        "core/decide/observing.py",
+        "core/decide/runs/observation.py",
         "if job is not None and not seen.gone and not job.ending else",
         "if job is not None and not seen.gone else",
-        ("core/decide/test_observing.py::test_an_admitted_run_is_bound_to_the_object_that_is_there",),
+        ("core/decide/test_observation.py::test_an_admitted_run_is_bound_to_the_object_that_is_there",),
     ),
     Mutant(
         "run-is-bound-twice",
-        "core/decide/observing.py",
+        "core/decide/runs/observation.py",
         "    if not run.uid:",
         "    if not run.uid or (job is not None and job.uid != run.uid):",
-        ("core/decide/test_observing.py::test_a_bound_run_learns_from_its_own_object_only",),
+        ("core/decide/test_observation.py::test_a_bound_run_learns_from_its_own_object_only",),
     ),
     Mutant(
         "cap-is-counted-from-what-the-watch-has-shown",
-        "core/decide/triggering.py",
+        "core/decide/runs/trigger.py",
         "if queue.free > taken and",
         "shown = sum(1 for run in queue.holders if run in state.active and state.active[run].uid)\n"
         "        if queue.slots - shown > taken and",
-        ("core/decide/test_triggering.py::test_names_without_a_definition_share_one_queue_and_one_cap",),
+        ("core/decide/test_trigger.py::test_names_without_a_definition_share_one_queue_and_one_cap",),
     ),
     Mutant(
         "forgotten-run-is-enqueued-again",
-        "core/decide/triggering.py",
+        "core/decide/runs/trigger.py",
         "oldest = oldest_departure(state) if command.repeated else None",
         "oldest = None",
-        ("core/decide/test_triggering.py::test_one_that_is_passed_on_again_is_not_done_anew_if_it_may_be_forgotten",),
+        ("core/decide/test_trigger.py::test_one_that_is_passed_on_again_is_not_done_anew_if_it_may_be_forgotten",),
     ),
     Mutant(
         "run-is-released-before-its-binding-is-committed",
-        "core/machine/supervising.py",
+        "core/machine/leader/reconciler.py",
         '        if not self._journal.record(everything, "orchestrator", now.wall_ms):\n'
-        "            self._supervisor.look_later(run)",
+        "            self._supervisor.requeue(run)",
         '        if not self._journal.record(everything, "orchestrator", now.wall_ms):\n'
-        "            self._supervisor.look_later(run)\n"
+        "            self._supervisor.requeue(run)\n"
         "        else:\n"
-        "            from slimjobs.eventlog.events.record import Record\n\n"
+        "            from slimjobs.eventlog.events.record import Record\n"
+        "\n"
         '            self._supervisor.commit(Record(now.wall_ms, "", everything))',
         ("core/machine/test_machine.py::test_nothing_is_done_to_the_world_before_the_log_has_it",),
     ),
     Mutant(
         "orphan-is-swept-by-a-stale-read",
-        "core/machine/supervising.py",
+        "core/machine/leader/reconciler.py",
         "self._orphans[run] = self._answers.next_barrier()",
         "self._orphans[run] = 0",
-        ("core/machine/test_cluster_stories.py::test_a_leader_without_a_majority_sweeps_nothing",),
+        ("core/machine/test_cluster_scenarios.py::test_a_leader_without_a_majority_sweeps_nothing",),
     ),
     Mutant(
         "interruption-of-the-watch-is-passed-over",
-        "core/supervisor/mirror.py",
+        "core/supervisor/job_cache.py",
         "                self._since_list_began.clear()",
         "                pass",
-        ("core/supervisor/test_mirror.py::test_what_was_known_of_it_stays_known",),
+        ("core/supervisor/test_job_cache.py::test_what_was_known_of_it_stays_known",),
     ),
     Mutant(
         "list-that-began-before-an-object-was-there-takes-it-away",
-        "core/supervisor/mirror.py",
+        "core/supervisor/job_cache.py",
         "            if run in self.unlisted:",
         "            if False:",
-        ("core/supervisor/test_mirror.py::test_a_list_begun_before_an_object_was_created_does_not_make_it_vanish",),
+        ("core/supervisor/test_job_cache.py::test_a_list_begun_before_an_object_was_created_does_not_make_it_vanish",),
     ),
     Mutant(
         "news-of-an-object-that-was-there-before-the-bound-one-end-its-run",
-        "core/supervisor/mirror.py",
+        "core/supervisor/job_cache.py",
         "            self._ahead_of_watch.add(job.run)",
         "            pass",
         (
@@ -114,7 +115,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "what-came-and-went-before-the-list-is-never-asked-for-again",
         "core/supervisor/supervisor.py",
-        "            for run in self.mirror.unlisted:",
+        "            for run in self.cache.unlisted:",
         "            for run in ():",
         (
             "core/machine/test_machine.py"
@@ -123,10 +124,10 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "objects-of-another-cluster-are-listed-as-own",
-        "core/supervisor/mirror.py",
+        "core/supervisor/job_cache.py",
         "[job for job in jobs if job.cluster == cluster]",
         "list(jobs)",
-        ("core/supervisor/test_mirror.py::test_another_clusters_objects_are_not_seen",),
+        ("core/supervisor/test_job_cache.py::test_another_clusters_objects_are_not_seen",),
     ),
     Mutant(
         "what-an-earlier-watch-saw-is-believed",
@@ -138,14 +139,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "two-effects-of-one-run-at-once",
         "core/supervisor/supervisor.py",
-        "        if progress.under_way is not None:",
+        "        if progress.in_flight is not None:",
         "        if False:",
         ("core/supervisor/test_supervisor.py::test_only_one_effect_of_a_run_is_under_way",),
     ),
     Mutant(
         "leader-plans-before-it-has-seen-what-there-is",
         "core/supervisor/supervisor.py",
-        "        if not self.mirror.listed:\n            return\n",
+        "        if not self.cache.listed:\n            return\n",
         "",
         ("core/supervisor/test_supervisor.py::test_a_new_leader_does_nothing_before_it_has_seen_what_there_is",),
     ),
@@ -165,33 +166,33 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "time-to-live-is-set-before-the-end",
-        "projections/desired.py",
-        "                    self.runs[run] = DesiredRun(Wanted.RELEASED, uid)",
-        "                    self.runs[run] = DesiredRun(Wanted.EXPIRES, uid)",
+        "projections/runs/desired.py",
+        "                    self.runs[run] = DesiredRun(DesiredPhase.RELEASED, uid)",
+        "                    self.runs[run] = DesiredRun(DesiredPhase.EXPIRES, uid)",
         ("core/supervisor/test_supervisor.py::test_a_run_is_created_released_expired_and_forgotten",),
     ),
     Mutant(
         "expiry-is-never-requested",
-        "core/machine/supervising.py",
+        "core/machine/leader/reconciler.py",
         "self._start(run, Step.EXPIRE, now)",
         "pass",
         ("core/machine/test_cluster_chaos.py::test_promises_are_kept_whatever_happens",),
     ),
     Mutant(
         "readiness-seen-in-an-earlier-reign-admits",
-        "core/machine/services.py",
-        "        self.observed.clear()\n        self._picture = Picture()\n",
-        "        self.observed.update(self._journal.state.dependencies)\n        self._picture = Picture()\n",
+        "core/machine/leader/services.py",
+        "        self.observed.clear()\n        self._picture = ServiceCache()\n",
+        "        self.observed.update(self._journal.state.dependencies)\n        self._picture = ServiceCache()\n",
         (
             "core/machine/test_machine.py::test_a_run_starts_when_what_it_depends_on_is_ready_and_after_a_restart_only_when_seen_anew",
         ),
     ),
     Mutant(
         "end-of-an-object-shares-a-turn-with-its-successor",
-        "core/node/world_tasks.py",
+        "core/node/orchestrator_tasks.py",
         "if not isinstance(observation, Changed):",
         'if type(observation).__name__ not in ("Changed", "Vanished"):',
-        ("core/node/test_world_tasks.py::test_changes_share_a_turn_and_anything_else_ends_it",),
+        ("core/node/test_orchestrator_tasks.py::test_changes_share_a_turn_and_anything_else_ends_it",),
     ),
     Mutant(
         "job-is-deleted-while-its-pod-is-being-created",
@@ -205,11 +206,11 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "job-is-gone-though-its-pod-was-not-heard-of",
-        "core/orchestrators/kubernetes/view.py",
-        "        if live.told.phase not in FINAL and not live.knows_all_pods:",
+        "core/orchestrators/kubernetes/object_cache.py",
+        "        if live.reported.phase not in FINAL and not live.knows_all_pods:",
         "        if False:",
         (
-            "core/orchestrators/kubernetes/test_view.py"
+            "core/orchestrators/kubernetes/test_object_cache.py"
             "::test_a_job_that_is_gone_before_its_pod_was_heard_of_is_listed_anew",
         ),
     ),

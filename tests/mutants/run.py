@@ -25,39 +25,39 @@ from typing import Final, NamedTuple
 
 from tests.mutants.mutant import Mutant
 from tests.mutants.table import MUTANTS
-from tests.mutants.tree import HOUSE, Run, Tree, collect
+from tests.mutants.tree import PROJECT_ROOT, Run, Tree, collect
 
-AT_ONCE: Final = 2
+DEFAULT_JOBS: Final = 2
 INTERRUPTED: Final = 130
 
 
-class Verdict(NamedTuple):
+class MutantResult(NamedTuple):
     """The result for a fault: the test that found it, or none, or the reason why it could not be tried."""
 
     name: str
     found_by: str
     seconds: float
-    trouble: str = ""
+    error: str = ""
 
     def __str__(self) -> str:
-        if self.trouble:
-            return f"{self.name}: {self.trouble}"
+        if self.error:
+            return f"{self.name}: {self.error}"
         found = f"found by {self.found_by} in {self.seconds:.1f} s"
         return f"{self.name}: {found if self.found_by else 'survived'}"
 
 
-def judged(mutant: Mutant, tree: Tree, seeds: int) -> Verdict:
+def try_mutant(mutant: Mutant, tree: Tree, seeds: int) -> MutantResult:
     """Insert the fault, and run its finders until one fails."""
     seconds = 0.0
     with tree.faulty(mutant):
-        for run in looks(mutant, tree, seeds):
+        for run in finder_runs(mutant, tree, seeds):
             seconds += run.seconds
             if run.failed or run.broken:
-                return Verdict(mutant.name, run.failed, seconds, run.broken)
-    return Verdict(mutant.name, "", seconds)
+                return MutantResult(mutant.name, run.failed, seconds, run.broken)
+    return MutantResult(mutant.name, "", seconds)
 
 
-def looks(mutant: Mutant, tree: Tree, seeds: int) -> Iterator[Run]:
+def finder_runs(mutant: Mutant, tree: Tree, seeds: int) -> Iterator[Run]:
     """Run the finders of a fault, or this many seeds."""
     if seeds:
         yield tree.simulate(seeds)
@@ -65,23 +65,23 @@ def looks(mutant: Mutant, tree: Tree, seeds: int) -> Iterator[Run]:
         yield from (tree.run([finder]) for finder in mutant.finders)
 
 
-def unharmed(mutants: Sequence[Mutant], tree: Tree, seeds: int) -> Run:
+def baseline_run(mutants: Sequence[Mutant], tree: Tree, seeds: int) -> Run:
     """Run all finders, or the seeds, without a fault."""
     if seeds:
         return tree.simulate(seeds)
     return tree.run(sorted({finder for mutant in mutants for finder in mutant.finders}))
 
 
-def verdicts(mutants: Sequence[Mutant], trees: Sequence[Tree], seeds: int) -> Iterator[Verdict]:
+def results(mutants: Sequence[Mutant], trees: Sequence[Tree], seeds: int) -> Iterator[MutantResult]:
     """The results in the order in which they come. Each tree tries one fault at a time."""
     free: SimpleQueue[Tree] = SimpleQueue()
     for tree in trees:
         free.put(tree)
 
-    def judge(mutant: Mutant) -> Verdict:
+    def judge(mutant: Mutant) -> MutantResult:
         tree = free.get()
         try:
-            return judged(mutant, tree, seeds)
+            return try_mutant(mutant, tree, seeds)
         finally:
             free.put(tree)
 
@@ -97,17 +97,17 @@ def verdicts(mutants: Sequence[Mutant], trees: Sequence[Tree], seeds: int) -> It
             raise
 
 
-def find_stale(mutants: Sequence[Mutant], source: Path) -> list[Verdict]:
+def find_stale(mutants: Sequence[Mutant], source: Path) -> list[MutantResult]:
     """A verdict for each mutant that no longer fits the code or the tests."""
     tests = collect(source, (finder for mutant in mutants for finder in mutant.finders))
     return [
-        Verdict(mutant.name, "", 0.0, f"stale: {reason}")
+        MutantResult(mutant.name, "", 0.0, f"stale: {reason}")
         for mutant in mutants
         if (reason := mutant.stale_reason(source, tests))
     ]
 
 
-def try_all(mutants: Sequence[Mutant], source: Path, jobs: int, seeds: int) -> Generator[Verdict]:
+def try_all(mutants: Sequence[Mutant], source: Path, jobs: int, seeds: int) -> Generator[MutantResult]:
     """Try these faults in temporary copies of the source. Exits if a finder fails without any fault."""
     if not mutants:
         return
@@ -118,10 +118,10 @@ def try_all(mutants: Sequence[Mutant], source: Path, jobs: int, seeds: int) -> G
             trees.append(Tree(source, Path(folder)))
             cleanup.callback(trees[-1].stop)
         progress(f"running the finders of {len(mutants)} mutants without any fault ...")
-        sound = unharmed(mutants, trees[0], seeds)
+        sound = baseline_run(mutants, trees[0], seeds)
         if sound.failed or sound.broken:
             raise SystemExit(f"{sound.failed or sound.broken} does not pass without any fault: it can find none")
-        for count, verdict in enumerate(verdicts(mutants, trees, seeds), 1):
+        for count, verdict in enumerate(results(mutants, trees, seeds), 1):
             yield verdict
             progress(f"{count} of {len(mutants)}")
 
@@ -139,7 +139,7 @@ def progress(message: str) -> None:
     sys.stderr.flush()
 
 
-def report(results: Iterable[Verdict], *, as_json: bool) -> bool:
+def report(results: Iterable[MutantResult], *, as_json: bool) -> bool:
     """Print the results as they come, or as one document at the end. Returns whether all faults were found."""
     reported = []
     for verdict in results:
@@ -152,12 +152,14 @@ def report(results: Iterable[Verdict], *, as_json: bool) -> bool:
     return all(verdict.found_by for verdict in reported)
 
 
-def main(arguments: Sequence[str], table: Sequence[Mutant] = MUTANTS, source: Path = HOUSE) -> int:
+def main(arguments: Sequence[str], table: Sequence[Mutant] = MUTANTS, source: Path = PROJECT_ROOT) -> int:
     parser = argparse.ArgumentParser(prog="tests.mutants.run", description="Which test notices which deliberate fault.")
     parser.add_argument("names", nargs="*", metavar="NAME", help="faults to try; all without one")
     parser.add_argument("--check", action="store_true", help="only report stale mutants; run no test")
     parser.add_argument("--json", action="store_true", help="print one document at the end")
-    parser.add_argument("--jobs", type=int, default=AT_ONCE, choices=range(1, AT_ONCE + 1), help="how many at once")
+    parser.add_argument(
+        "--jobs", type=int, default=DEFAULT_JOBS, choices=range(1, DEFAULT_JOBS + 1), help="how many at once"
+    )
     parser.add_argument("--seeds", type=int, default=0, help="let so many seeds of the simulator look, and no tests")
     options = parser.parse_args(arguments)
     mutants = chosen(options.names, table)

@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 
 from tests.mutants.mutant import Mutant
 
-HOUSE: Final = Path(__file__).parents[2]
+PROJECT_ROOT: Final = Path(__file__).parents[2]
 ROOTS: Final = ("eventlog", "projections", "core", "http", "deploy")
 COPIED: Final = (*ROOTS, "tests", "pyproject.toml")
 LEFT_OUT: Final = shutil.ignore_patterns("__pycache__", ".*", "mutants")

@@ -3,16 +3,16 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from slimjobs.core.decide.giving_up import next_giving_up
-from slimjobs.core.decide.refusals import NoRoom
+from slimjobs.core.decide.errors import DiskFull
+from slimjobs.core.decide.runs.deadlines import next_pull_deadline
 from slimjobs.eventlog.events.cluster import ClockReset, LevelRaised, SightLost
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import ImageNotPulled, RunBound
 from slimjobs.projections.fold import apply
-from slimjobs.projections.listing import departure_of
+from slimjobs.projections.runs.listing import departure_of
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import queued_numbers, unpack_finished
-from tests.core.decide.chronicle import FIB, Chronicle
+from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.decide.test_any_history import indexes_are_right
 from tests.core.decide.test_firing import HOUR, NOON, Clock
 from tests.projections.test_fold import STEPS, history_of, image
@@ -32,7 +32,7 @@ def times(state):
         *(queued_numbers(packed).at for packed in state.queued.values()),
         *(time for run in runs for time in (run.enqueued_at, run.admitted_at, run.ended_at, run.without_image_since)),
         *(departure_of(state, run).at for run in state.departures),
-        *(each.since for each in (*state.dependencies.values(), *state.troubles.values())),
+        *(each.since for each in (*state.dependencies.values(), *state.conditions.values())),
         *(key.at for _, key in state.keys.level_1_rows()),
     ]
 
@@ -44,7 +44,7 @@ def test_reset_clamps_every_time_and_survives_a_snapshot(before, ahead, is_far):
     log.append((LevelRaised(2),))
     present = log.now + 1
     log.now += YEAR if is_far else 100_000
-    log.tell(ahead)
+    log.run_steps(ahead)
     log.append((SightLost("Jobs", "403"),))
     state, restored = log.state, restore(snapshot_frames(log.state))
     expected = [min(time, present) for time in times(state)]
@@ -57,24 +57,24 @@ def test_reset_clamps_every_time_and_survives_a_snapshot(before, ahead, is_far):
 
 
 def test_image_deadline_and_durations_count_from_the_reset():
-    log = Chronicle()
+    log = LogBuilder()
     log.configure({"fib": FIB})
     present = log.now
     log.now += YEAR
     first, _, _ = (log.enqueue("fib") for _ in range(3))
     log.append((LevelRaised(2), RunBound(first, "uid"), ImageNotPulled(first, "no such image")))
     reset(log.state, present)
-    assert next_giving_up(log.state) == present + 1000 * FIB.image_pull_deadline_seconds
+    assert next_pull_deadline(log.state) == present + 1000 * FIB.image_pull_deadline_seconds
     log.now = present + 700
-    log.see_nothing(first)
-    tally = log.state.queues["fib"].tally
+    log.observe_gone(first)
+    tally = log.state.queues["fib"].counters
     assert (tally.ran.total, tally.waited.total) == (700, 700)
 
 
 def test_refusal_of_a_future_instant_is_void_after_the_reset():
     clock = Clock()
     clock.add()
-    clock.asks = lambda _: NoRoom()
+    clock.asks = lambda _: DiskFull()
     clock.at(5 * HOUR).fire()
     assert clock.schedule.refused_at == NOON + 5 * HOUR
     reset(clock.log.state, NOON)

@@ -14,7 +14,7 @@ from slimjobs.eventlog.events.definitions import (
     RestartPolicy,
     Visibility,
 )
-from slimjobs.projections.effective import effective
+from slimjobs.projections.runs.effective import effective
 
 DEFINED = Definition(
     image="axaguildev/fibonacci-batch:latest",

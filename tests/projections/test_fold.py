@@ -16,15 +16,15 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import CHAIN_START, decode_record, extend_chain
 from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.projections.desired import Desired, desired_of
 from slimjobs.projections.fold import (
     HISTORY_HEAD,
     HISTORY_TAIL,
     apply,
     begin_record,
 )
-from slimjobs.projections.listing import departure_of, first_page, page_of_runs
-from slimjobs.projections.run_tables import DEPARTURES_KEPT
+from slimjobs.projections.runs.desired import Desired, desired_of
+from slimjobs.projections.runs.listing import departure_of, first_page, page_of_runs
+from slimjobs.projections.runs.tables import DEPARTURES_KEPT
 from slimjobs.projections.snapshot import (
     FRAME_BYTES,
     UnreadableSnapshot,
@@ -33,21 +33,21 @@ from slimjobs.projections.snapshot import (
     state_hash,
 )
 from slimjobs.projections.state import State
-from tests.core.decide.chronicle import CONFIGURATIONS, FIB, JOBS, Chronicle, Written
+from tests.core.decide.support.log_builder import CONFIGURATIONS, FIB, JOBS, LogBuilder, WrittenRecord
 from tests.core.decide.test_any_history import indexes_are_right
 
 SMALL = Limits(queued_jobs=12, queued_bytes=200, idempotency_keys=3, finished_jobs=3)
 STEPS = st.lists(st.tuples(st.integers(0, 13), st.integers(0, 20), st.integers(0, 20)), min_size=5, max_size=100)
 
 
-def history_of(steps: Iterable[tuple[int, int, int]]) -> Chronicle:
-    chronicle = Chronicle(SMALL)
+def history_of(steps: Iterable[tuple[int, int, int]]) -> LogBuilder:
+    chronicle = LogBuilder(SMALL)
     chronicle.configure(CONFIGURATIONS[0])
-    chronicle.tell(steps)
+    chronicle.run_steps(steps)
     return chronicle
 
 
-def fold(state: State, log: Iterable[Written]) -> State:
+def fold(state: State, log: Iterable[WrittenRecord]) -> State:
     for written in log:
         apply(state, written.index, written.payload, decode_record(written.payload))
     return state
@@ -122,7 +122,7 @@ def test_states_that_differ_in_anything_have_different_hashes() -> None:
 
 
 def full_state(queued: int) -> State:
-    chronicle = Chronicle(Limits(queued_jobs=queued, queued_bytes=1 << 30))
+    chronicle = LogBuilder(Limits(queued_jobs=queued, queued_bytes=1 << 30))
     chronicle.configure({"fib": FIB})
     for _ in range(queued // 100):
         chronicle.trigger(*("fib",) * 100, overrides=Overrides(args=("x" * 50,)))
@@ -138,7 +138,7 @@ def test_frames_are_at_most_64_kibibytes_and_full_but_for_the_last() -> None:
 
 # Forty runs with 200 KiB of arguments each made a node of 66 MiB one of 80 whenever it wrote a snapshot.
 def test_a_snapshot_of_long_runs_takes_little_memory() -> None:
-    chronicle = Chronicle(Limits(queued_jobs=100, queued_bytes=1 << 30))
+    chronicle = LogBuilder(Limits(queued_jobs=100, queued_bytes=1 << 30))
     chronicle.configure({"fib": FIB})
     for _ in range(50):
         chronicle.trigger("fib", overrides=Overrides(args=("x" * 100_000,)))
@@ -175,11 +175,11 @@ def test_a_stream_of_something_else_is_no_state() -> None:
 
 
 def test_a_run_that_is_tried_very_often_keeps_its_beginning_and_its_latest() -> None:
-    chronicle = Chronicle()
+    chronicle = LogBuilder()
     chronicle.configure({"fib": FIB})
     run = chronicle.enqueue("fib")
     for number in range(1, 200):
-        chronicle.see(run, Phase.RUNNING, ObservedAttempt(number, number))
+        chronicle.observe(run, Phase.RUNNING, ObservedAttempt(number, number))
     history = chronicle.state.active[run].history
     assert len(history) == HISTORY_HEAD + HISTORY_TAIL
     assert [type(each.event).__name__ for each in history[:3]] == ["RunEnqueued", "RunAdmitted", "RunBound"]
@@ -188,7 +188,7 @@ def test_a_run_that_is_tried_very_often_keeps_its_beginning_and_its_latest() -> 
 
 @pytest.mark.slow
 def test_departures_are_remembered_up_to_a_number_and_the_oldest_are_forgotten() -> None:
-    chronicle = Chronicle()
+    chronicle = LogBuilder()
     chronicle.configure({"fib": FIB})
     runs = [chronicle.enqueue("fib") for _ in range(DEPARTURES_KEPT + 1)]
     for run in runs:

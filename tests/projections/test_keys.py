@@ -6,7 +6,7 @@ import tracemalloc
 import pytest
 
 from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed
-from slimjobs.projections.keys import Key, Keys
+from slimjobs.projections.runs.idempotency_keys import Key, Keys
 from slimjobs.projections.snapshot import UnreadableSnapshot, restore, snapshot_frames
 from slimjobs.projections.state import State
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.order import CHUNK_SIZE, Lane, QueueOrder
+from slimjobs.projections.runs.order import CHUNK_SIZE, Lane, QueueOrder
 
 
 def run_of(ordinal: int) -> RunId:

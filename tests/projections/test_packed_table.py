@@ -5,7 +5,7 @@ import tracemalloc
 
 import pytest
 
-from slimjobs.projections.packed_table import CHUNK_BYTES, PackedTable
+from slimjobs.projections.runs.packed_table import CHUNK_BYTES, PackedTable
 
 
 # Ids of zeros and ones also occur across the borders of other ids, where a search must not find them.

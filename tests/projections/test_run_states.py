@@ -28,8 +28,8 @@ from slimjobs.eventlog.events.runs import (
 )
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.fold import BrokenLog, apply
-from slimjobs.projections.run_states import RUN_STATES, RunState
-from tests.core.decide.chronicle import FIB, Chronicle, run_of
+from slimjobs.projections.runs.states import RUN_STATES, RunState
+from tests.core.decide.support.log_builder import FIB, LogBuilder, run_of
 from tests.core.decide.test_any_history import indexes_are_right
 
 EVENTS: dict[type[Event], Callable[[RunId], Event]] = {
@@ -48,24 +48,24 @@ EVENTS: dict[type[Event], Callable[[RunId], Event]] = {
 }
 
 
-def in_state(state: RunState) -> tuple[Chronicle, RunId]:
+def in_state(state: RunState) -> tuple[LogBuilder, RunId]:
     """A history, and a run of it that is in this state."""
-    chronicle = Chronicle()
+    chronicle = LogBuilder()
     chronicle.configure({"fib": FIB})
     if state is RunState.QUEUED:
         chronicle.trigger("fib", "fib")
     run = chronicle.enqueue("fib")
     if state in (RunState.BOUND, RunState.ENDED, RunState.DELETED):
-        chronicle.see(run, Phase.SUSPENDED)
+        chronicle.observe(run, Phase.SUSPENDED)
     if state is RunState.ENDED:
-        chronicle.see(run, Phase.SUCCEEDED)
+        chronicle.observe(run, Phase.SUCCEEDED)
     if state in (RunState.DELETED, RunState.LEFT):
         chronicle.delete("fib", run)
     assert chronicle.state.run_state(run) is state
     return chronicle, run
 
 
-def fold(chronicle: Chronicle, event: Event) -> None:
+def fold(chronicle: LogBuilder, event: Event) -> None:
     record = Record(chronicle.now, "test", (event,))
     apply(chronicle.state, Index(chronicle.state.index + 1), encode_record(record), record)
 

@@ -27,7 +27,7 @@ from slimjobs.eventlog.events.schedules import (
 )
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.fold import BrokenLog, apply
-from slimjobs.projections.schedules import ROWS_KEPT, LedgerOutcome, LedgerRow, Schedule
+from slimjobs.projections.schedules.tables import ROWS_KEPT, LedgerOutcome, LedgerRow, Schedule
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import State
 

@@ -5,22 +5,22 @@ from __future__ import annotations
 from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.projections.runs.why import why_queued
 from slimjobs.projections.views import Why, WhyKind
-from slimjobs.projections.why import why_queued
-from tests.core.decide.chronicle import FIB, Chronicle
+from tests.core.decide.support.log_builder import FIB, LogBuilder
 
 DB, WEB, NOTHING = Overrides(depends_on=("db",)), Overrides(depends_on=("web",)), Overrides()
 
 
-def told(*overrides: Overrides) -> tuple[Chronicle, list[RunId]]:
+def told(*overrides: Overrides) -> tuple[LogBuilder, list[RunId]]:
     """Two runs hold the slots of fib. Then these are triggered."""
-    chronicle = Chronicle()
+    chronicle = LogBuilder()
     chronicle.configure({"fib": FIB})
     chronicle.trigger("fib", "fib")
     return chronicle, [chronicle.enqueue("fib", each) for each in overrides]
 
 
-def why(chronicle: Chronicle, run: RunId) -> list[Why]:
+def why(chronicle: LogBuilder, run: RunId) -> list[Why]:
     return list(why_queued(chronicle.state, run, chronicle.observed))
 
 
@@ -96,7 +96,7 @@ def test_all_dependencies_that_hold_back_are_told() -> None:
 
 def test_with_a_slot_free_only_the_dependency_is_told() -> None:
     chronicle, (run,) = told(DB)
-    chronicle.see(chronicle.runs[0][1], Phase.SUCCEEDED)
+    chronicle.observe(chronicle.runs[0][1], Phase.SUCCEEDED)
     assert [str(each.kind) for each in why(chronicle, run)] == ["Dependency"]
 
 
@@ -107,7 +107,7 @@ def test_a_deleted_run_whose_object_is_not_gone_is_among_the_holders_and_said_to
         ("1 by a run that was deleted and is still ending", "2 by runs that were deleted and are still ending"),
         strict=True,
     ):
-        chronicle.see(holder, Phase.RUNNING)
+        chronicle.observe(holder, Phase.RUNNING)
         chronicle.delete("fib", holder)
         (reason,) = why(chronicle, run)
         assert run_id_text(holder) in reason.ids

@@ -12,20 +12,20 @@ from typing import Final
 
 from slimjobs.core.machine.machine import Machine
 from slimjobs.projections.state import State
-from tests.core.machine.invariants import Checked, Invariant
+from tests.core.machine.support.invariants import CheckCounter, Invariant
 
 AT_REST: Final = 100
 """The most that any container of an idle machine may hold, beside the runs that the state knows."""
 
-_PACKAGES: Final = ("slimjobs.core.machine", "slimjobs.core.supervisor", "slimjobs.projections.desired")
+_PACKAGES: Final = ("slimjobs.core.machine", "slimjobs.core.supervisor", "slimjobs.projections.runs.desired")
 
 
-def judge_bounds(machine: Machine, checked: Checked) -> None:
+def check_bounds(machine: Machine, checked: CheckCounter) -> None:
     """Check every container that can be reached from the machine by its attributes."""
     state = machine.state
     most = AT_REST + len(state.finished) + len(state.active) + len(state.queued) + len(state.deleted)
     for name, size in sizes(machine):
-        checked.look(Invariant.BOUNDS)
+        checked.count(Invariant.BOUNDS)
         assert size <= most, f"{name} holds {size} at rest, more than {most}"
 
 

@@ -9,9 +9,9 @@ from slimjobs.core.decide.commands import ResetClock
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleFired
-from tests.core.machine.cluster_world import THE_YEAR_2023_MS
-from tests.core.machine.invariants import Invariant
-from tests.core.machine.timeline import MILLISECOND
+from tests.core.machine.support.cluster_world import THE_YEAR_2023_MS
+from tests.core.machine.support.invariants import Invariant
+from tests.core.machine.support.timeline import MILLISECOND
 
 if TYPE_CHECKING:
     from tests.simulation.simulation import Simulation
@@ -47,7 +47,7 @@ class ClockOperator:
         self._clocks_are_ahead, jump_ms = True, simulation.random.choice(JUMPS_MS)
         for host in world.hosts.values():
             host.clock.skew_ms += jump_ms
-        world.say("all clocks are ahead by", jump_ms, "ms")
+        world.record_line("all clocks are ahead by", jump_ms, "ms")
         simulation.later((500, 70_000), self.correct_clocks)
 
     def correct_clocks(self) -> None:
@@ -56,8 +56,8 @@ class ClockOperator:
             return
         self._clocks_are_ahead = False
         for host in world.hosts.values():
-            host.clock.set_right(world.timeline.now_ns)
-        world.say("all clocks are corrected")
+            host.clock.correct(world.timeline.now_ns)
+        world.record_line("all clocks are corrected")
         if not self._is_watching:
             self._is_watching = True
             self._watch()
@@ -65,7 +65,7 @@ class ClockOperator:
     # A record with the wrong time may be committed long after the clocks were corrected.
     def _watch(self) -> None:
         world = self._simulation.world
-        if not self._clocks_are_ahead and world.chronicle.state.at > self._true_ms + NOTICED_MS:
+        if not self._clocks_are_ahead and world.consistency.state.at > self._true_ms + NOTICED_MS:
             for _ in range(self._random.randint(1, 3)):
                 world.timeline.after(self._random.randint(0, 2000) * MILLISECOND, self._request_reset)
         world.timeline.after(self._random.randint(2000, 15_000) * MILLISECOND, self._watch)
@@ -77,20 +77,20 @@ class ClockOperator:
 
     def read(self, record: Record) -> None:
         """Check a committed record, before it is applied to the chronicle's state."""
-        chronicle = self._simulation.world.chronicle
+        chronicle = self._simulation.world.consistency
         for event in record.events:
             if isinstance(event, ClockReset):
-                chronicle.checked.look(Invariant.CLOCK_RESET)
+                chronicle.checked.count(Invariant.CLOCK_RESET)
                 assert (event.from_ms, event.to_ms) == (chronicle.state.at, record.at), f"{event} has other times"
                 assert event.from_ms - event.to_ms > 60_000, f"{event}: the log was not ahead"
                 self._reset_to = event.to_ms
             elif isinstance(event, ScheduleFired):
                 if (event.schedule, event.instant) in self._fired:
-                    chronicle.checked.look(Invariant.CLOCK_RESET)
+                    chronicle.checked.count(Invariant.CLOCK_RESET)
                     assert 0 < self._reset_to < event.instant, f"{event} was past at the reset, and fires again"
                 self._fired.add((event.schedule, event.instant))
 
-    def troubles(self) -> list[str]:
+    def unsettled(self) -> list[str]:
         """What should have ended, but has not."""
-        is_ahead = self._simulation.world.chronicle.state.at > self._true_ms + NOTICED_MS
+        is_ahead = self._simulation.world.consistency.state.at > self._true_ms + NOTICED_MS
         return ["the log's time is still ahead"] if is_ahead else []

@@ -14,9 +14,9 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemov
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Record
 from slimjobs.projections.state import State
-from tests.core.machine.invariants import Checked, Invariant
-from tests.core.machine.surroundings import SimulatedSurroundings
-from tests.core.machine.world import definition
+from tests.core.machine.support.discovery import SimulatedDiscovery
+from tests.core.machine.support.invariants import CheckCounter, Invariant
+from tests.core.machine.support.world import definition
 from tests.simulation.schedules import draw_plan
 
 OWN: Final = ("nightly", "import")
@@ -31,7 +31,7 @@ BROKEN: Final = ("SlimFaas/NumberParallelJob takes a whole number of at least 1,
 class CronJobs:
     """The annotated CronJobs of the namespace, each as a node reads it."""
 
-    def __init__(self, surroundings: SimulatedSurroundings, checked: Checked) -> None:
+    def __init__(self, surroundings: SimulatedDiscovery, checked: CheckCounter) -> None:
         self._surroundings = surroundings
         self._checked = checked
         self._ever: dict[str, list[FoundDefinition]] = {}
@@ -55,7 +55,7 @@ class CronJobs:
         self._surroundings.declare(found)
         return declared
 
-    def spoil(self, name: str) -> None:
+    def apply_invalid(self, name: str) -> None:
         """Apply a CronJob that cannot be read."""
         self._surroundings.declare(FoundDefinition(name, None, problems=BROKEN))
 
@@ -76,16 +76,16 @@ class CronJobs:
         for event in record.events:
             match event:
                 case DefinitionDeclared(_, name, Source.ANNOTATION, declared):
-                    self._checked.look(Invariant.DECLARED)
+                    self._checked.count(Invariant.DECLARED)
                     ever = [each.definition for each in self._ever.get(name, ())]
                     assert declared in ever, f"nobody has ever declared {declared} as {name}"
                 case DefinitionRemoved(name):
-                    self._checked.look(Invariant.DECLARED)
+                    self._checked.count(Invariant.DECLARED)
                     assert name in self._ever, f"{name} is removed, which no CronJob has ever declared"
 
-    def troubles(self, state: State, configured: frozenset[str]) -> list[str]:
+    def unsettled(self, state: State, configured: frozenset[str]) -> list[str]:
         """The differences between what the CronJobs declare and what is in force at the end."""
-        self._checked.look(Invariant.DECLARED)
+        self._checked.count(Invariant.DECLARED)
         there = {name: each for name, each in self._surroundings.declared.items() if name not in configured}
         wanted = {name: each.definition for name, each in there.items() if each.definition is not None}
         versions = {name: state.versions[number] for name, number in state.current.items()}

@@ -21,14 +21,14 @@ from slimjobs.eventlog.events.runs import job_object_name
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role, Term
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
-from tests.core.machine import chaos, disk_chaos
-from tests.core.machine.cluster_world import Host
-from tests.core.machine.network import FAIR
-from tests.core.machine.timeline import MILLISECOND
-from tests.core.machine.world import definition
+from tests.core.machine.support import chaos, disk_chaos
+from tests.core.machine.support.cluster_world import Host
+from tests.core.machine.support.network import HEALTHY
+from tests.core.machine.support.timeline import MILLISECOND
+from tests.core.machine.support.world import definition
 from tests.simulation.cron_jobs import NAMES as CRON_JOBS
+from tests.simulation.expiry_checker import TIMES_TO_LIVE
 from tests.simulation.predecessor import delete_left_job, leave_jobs
-from tests.simulation.shelf import TIMES_TO_LIVE
 from tests.simulation.small_disks import small_disk
 from tests.simulation.worlds import DEPENDENCIES, SCALING
 
@@ -59,36 +59,36 @@ class Fault(msgspec.Struct, frozen=True):
 # Network ------------------------------------------------------------------------------------------------------------
 
 
-def worsen(simulation: Simulation, **weather: object) -> None:
+def degrade_network(simulation: Simulation, **weather: object) -> None:
     """Change the network's `weather` for a while."""
     network = simulation.world.network
-    network.weather = msgspec.structs.replace(network.weather, **weather)
-    simulation.world.say("weather:", network.weather)
-    fair = {name: getattr(FAIR, name) for name in weather}
-    simulation.later((500, 20_000), partial(mend, simulation, fair))
+    network.conditions = msgspec.structs.replace(network.conditions, **weather)
+    simulation.world.record_line("weather:", network.conditions)
+    fair = {name: getattr(HEALTHY, name) for name in weather}
+    simulation.later((500, 20_000), partial(restore_network, simulation, fair))
 
 
-def mend(simulation: Simulation, fair: dict[str, object]) -> None:
+def restore_network(simulation: Simulation, fair: dict[str, object]) -> None:
     network = simulation.world.network
-    network.weather = msgspec.structs.replace(network.weather, **fair)
+    network.conditions = msgspec.structs.replace(network.conditions, **fair)
 
 
 def lose_messages(simulation: Simulation) -> None:
-    worsen(simulation, lost=simulation.random.choice([0.02, 0.2, 0.5]))
+    degrade_network(simulation, lost=simulation.random.choice([0.02, 0.2, 0.5]))
 
 
-def double_messages(simulation: Simulation) -> None:
-    worsen(simulation, doubled=simulation.random.choice([0.1, 0.5]))
+def duplicate_messages(simulation: Simulation) -> None:
+    degrade_network(simulation, duplicated=simulation.random.choice([0.1, 0.5]))
 
 
 def delay_messages(simulation: Simulation) -> None:
     longest_ms = simulation.random.choice([20, 200, 1000])
     late = simulation.random.choice([0.0, 0.01])
-    worsen(simulation, latency_ns=(50_000, longest_ms * MILLISECOND), late=late)
+    degrade_network(simulation, latency_ns=(50_000, longest_ms * MILLISECOND), late=late)
 
 
 def reorder_messages(simulation: Simulation) -> None:
-    worsen(simulation, in_order=False, latency_ns=(50_000, 20 * MILLISECOND))
+    degrade_network(simulation, in_order=False, latency_ns=(50_000, 20 * MILLISECOND))
 
 
 def cut_one_way(simulation: Simulation) -> None:
@@ -96,7 +96,7 @@ def cut_one_way(simulation: Simulation) -> None:
     if len(simulation.names) > 1:
         near, far = simulation.random.sample(simulation.names, 2)
         simulation.world.network.sever(near, far)
-        simulation.world.say("cut:", near, "->", far)
+        simulation.world.record_line("cut:", near, "->", far)
         simulation.later((100, 15_000), simulation.world.network.heal)
 
 
@@ -106,7 +106,7 @@ def partition(simulation: Simulation) -> None:
         shuffled = simulation.random.sample(simulation.names, len(simulation.names))
         size = simulation.random.randint(1, len(shuffled) - 1)
         simulation.world.network.split(set(shuffled[:size]), set(shuffled[size:]))
-        simulation.world.say("cut:", *shuffled[:size], "|", *shuffled[size:])
+        simulation.world.record_line("cut:", *shuffled[:size], "|", *shuffled[size:])
         simulation.later((100, 20_000), simulation.world.network.heal)
 
 
@@ -128,7 +128,7 @@ def upgrade(simulation: Simulation) -> None:
     for number, name in enumerate(simulation.names):
         delay_ms = 4000 * number
         simulation.later((delay_ms + 1, delay_ms + 2000), partial(upgrade_one, simulation, name, level))
-    simulation.world.say("all are upgraded to version", simulation.version)
+    simulation.world.record_line("all are upgraded to version", simulation.version)
 
 
 def upgrade_one(simulation: Simulation, name: str, more_levels: int) -> None:
@@ -138,8 +138,8 @@ def upgrade_one(simulation: Simulation, name: str, more_levels: int) -> None:
         host.settings, version=str(simulation.version), event_level=known + more_levels
     )
     if host.process is not None:
-        chaos.end(simulation, host, host.life)
-    elif host.said_it_is_too_old:
+        chaos.end(simulation, host, host.generation)
+    elif host.stopped_as_too_old:
         simulation.later((10, 3000), partial(simulation.boot, name))
     if simulation.random.random() < 0.3:
         reload(simulation)
@@ -148,20 +148,20 @@ def upgrade_one(simulation: Simulation, name: str, more_levels: int) -> None:
 def scale_down(simulation: Simulation) -> None:
     """Scale the cluster down for a while. The last nodes end, and come back with the disks that they had."""
     names = simulation.names
-    if not simulation.whole:
+    if not simulation.can_lose_disk:
         return
     count = simulation.random.randint(1, len(names) - 1)
-    simulation.world.say("there are to be", count, "nodes")
+    simulation.world.record_line("there are to be", count, "nodes")
     simulation.expect_nodes(count)
     for name in names[count:]:
         host = simulation.world.hosts[name]
-        simulation.world.tell(name, HandOver())
-        simulation.later((0, 3000), partial(simulation.stop, host, host.life))
+        simulation.world.deliver(name, HandOver())
+        simulation.later((0, 3000), partial(simulation.stop, host, host.generation))
     simulation.later((3000, 60_000), partial(scale_up, simulation))
 
 
 def scale_up(simulation: Simulation) -> None:
-    simulation.world.say("all nodes are to be there")
+    simulation.world.record_line("all nodes are to be there")
     simulation.expect_nodes(len(simulation.names))
     for name in simulation.names:
         simulation.later((0, 3000), partial(simulation.boot, name))
@@ -172,7 +172,7 @@ def drift(simulation: Simulation) -> None:
     host = simulation.world.hosts[simulation.random.choice(simulation.names)]
     ppm = simulation.random.choice([0, 500, -500, 20_000, -20_000])
     host.clock.drift(ppm, simulation.world.timeline.now_ns)
-    simulation.world.say("the clock of", host.name, "goes", ppm, "ppm too fast")
+    simulation.world.record_line("the clock of", host.name, "goes", ppm, "ppm too fast")
 
 
 def put_clocks_ahead(simulation: Simulation) -> None:
@@ -185,15 +185,15 @@ def put_clocks_ahead(simulation: Simulation) -> None:
 def roll_back(simulation: Simulation) -> None:
     """Copy a node's directory, and later replace the directory with that copy."""
     if (host := simulation.any_live()) is not None:
-        simulation.world.say("the directory of", host.name, "is copied")
+        simulation.world.record_line("the directory of", host.name, "is copied")
         end = partial(end_and_put_back, simulation, host, host.disk.node, host.disk.copied())
         simulation.later((1000, 60_000), end)
 
 
 def end_and_put_back(simulation: Simulation, host: Host, node: NodeId, put_back: Callable[[], None]) -> None:
-    if simulation.faults_go_on and simulation.whole and host.awake and host.disk.node == node:
+    if simulation.faults_active and simulation.can_lose_disk and host.awake and host.disk.node == node:
         term, last_index = host.raft.term, host.raft.last_index
-        simulation.stop(host, host.life)
+        simulation.stop(host, host.generation)
         simulation.later((4000, 8000), partial(come_back_with, simulation, host, put_back, term, last_index))
 
 
@@ -205,11 +205,11 @@ def come_back_with(
     if host.process is not None:
         return
     others = [each for each in simulation.world.hosts.values() if each is not host]
-    least = max(last_index, simulation.world.chronicle.last_index)
+    least = max(last_index, simulation.world.consistency.last_index)
     if all(each.awake and has_had(each.raft, term, least) for each in others):
-        simulation.world.say(host.name, "comes back with the copy of its directory")
+        simulation.world.record_line(host.name, "comes back with the copy of its directory")
         put_back()
-        host.told = Index(0)
+        host.log_messages = Index(0)
         simulation.catching_up[host.name] = least
     simulation.boot(host.name)
 
@@ -221,7 +221,7 @@ def has_had(raft: Raft, term: Term, index: Index) -> bool:
 
 def misdirect(simulation: Simulation) -> None:
     """Stop a node, and replace a sector of its files with another sector, or with zeros."""
-    if not simulation.whole or (host := simulation.any_live()) is None:
+    if not simulation.can_lose_disk or (host := simulation.any_live()) is None:
         return
     disk_chaos.stored(simulation).stop(host.name)
     files = disk_chaos.disk(simulation, host).files
@@ -235,7 +235,7 @@ def misdirect(simulation: Simulation) -> None:
         rotten = files.copy()
         rotten.replace(name, content[: len(contents[name])])
         if not disk_chaos.passes_for_torn(files.copy(), rotten):
-            simulation.world.say("of", host.name, "a sector of", name, "at", at, "is not what was written")
+            simulation.world.record_line("of", host.name, "a sector of", name, "at", at, "is not what was written")
             files.replace(name, content[: len(contents[name])])
     simulation.later((10, 3000), partial(simulation.boot, host.name))
 
@@ -247,7 +247,7 @@ def refuse(simulation: Simulation, *refusals: Outcome) -> None:
     """Give these outcomes to a share of the requests for a while."""
     world = simulation.world
     world.effects_refused, world.refusals = simulation.random.choice([0.1, 0.5, 1.0]), refusals
-    world.say("the orchestrator answers", *refusals, "to", world.effects_refused)
+    world.record_line("the orchestrator answers", *refusals, "to", world.effects_refused)
     simulation.later((1000, 30_000), partial(setattr, world, "effects_refused", 0.0))
 
 
@@ -289,20 +289,20 @@ def api_slow(simulation: Simulation) -> None:
     world = simulation.world
     slowest_ms = simulation.random.choice([300, 3000, 15_000])
     world.effect_delay_ns = (MILLISECOND, slowest_ms * MILLISECOND)
-    world.say("the orchestrator is slow, up to", slowest_ms, "ms")
+    world.record_line("the orchestrator is slow, up to", slowest_ms, "ms")
     simulation.later((1000, 30_000), partial(setattr, world, "effect_delay_ns", (MILLISECOND, 20 * MILLISECOND)))
 
 
-def lose_answers(simulation: Simulation) -> None:
+def lose_responses(simulation: Simulation) -> None:
     """Requests are carried out, but their answers are lost."""
     simulation.world.effects_lost = simulation.random.choice([0.2, 1.0])
-    simulation.world.say("answers of the orchestrator are lost:", simulation.world.effects_lost)
+    simulation.world.record_line("answers of the orchestrator are lost:", simulation.world.effects_lost)
     simulation.later((500, 20_000), partial(setattr, simulation.world, "effects_lost", 0.0))
 
 
 def delay_requests(simulation: Simulation) -> None:
     simulation.world.effects_late = simulation.random.choice([0.1, 0.5])
-    simulation.world.say("requests are late:", simulation.world.effects_late)
+    simulation.world.record_line("requests are late:", simulation.world.effects_late)
     simulation.later((500, 20_000), partial(setattr, simulation.world, "effects_late", 0.0))
 
 
@@ -310,7 +310,7 @@ def hold_requests(simulation: Simulation) -> None:
     """Requests arrive minutes later and in any order, whoever leads by then and whatever was deleted meanwhile."""
     world = simulation.world
     world.holds = simulation.random.choice([0.1, 0.5])
-    world.say("requests are held back:", world.holds)
+    world.record_line("requests are held back:", world.holds)
     simulation.later((500, 10_000), partial(setattr, world, "holds", 0.0))
     simulation.later((10_000, 200_000), world.release_held)
 
@@ -322,13 +322,13 @@ def end_watch(simulation: Simulation) -> None:
     """A watch ends (410, or a lost connection), and a new list follows."""
     name = simulation.random.choice(simulation.names)
     if name in simulation.server.watches:
-        simulation.world.say("the watch of", name, "ends")
+        simulation.world.record_line("the watch of", name, "ends")
         simulation.world.lose_watch(name)
 
 
 def stall_watch(simulation: Simulation) -> None:
     name = simulation.random.choice(simulation.names)
-    simulation.world.say("the watch of", name, "stalls")
+    simulation.world.record_line("the watch of", name, "stalls")
     simulation.server.silent.add(name)
     simulation.later((1000, 30_000), partial(unstall_watch, simulation, name))
 
@@ -342,21 +342,21 @@ def skip_versions(simulation: Simulation) -> None:
     """Watches stall, then continue with only the latest version of each object."""
     for name in simulation.names:
         if name in simulation.server.watches:
-            simulation.world.say("the watch of", name, "skips versions")
+            simulation.world.record_line("the watch of", name, "skips versions")
             simulation.server.silent.add(name)
-            simulation.later((500, 10_000), partial(go_on_later, simulation, name))
+            simulation.later((500, 10_000), partial(resume_later, simulation, name))
 
 
-def go_on_later(simulation: Simulation, name: str) -> None:
+def resume_later(simulation: Simulation, name: str) -> None:
     missed = simulation.server.skip(name)
-    simulation.world.harm["versions that a watch skipped"] += missed
+    simulation.world.fault_counts["versions that a watch skipped"] += missed
     unstall_watch(simulation, name)
 
 
 def delete_job(simulation: Simulation) -> None:
     if own := simulation.own_objects():
         name = simulation.random.choice(own)
-        simulation.world.say(name, "is deleted by hand")
+        simulation.world.record_line(name, "is deleted by hand")
         simulation.server.delete_by_hand(name)
         simulation.world.orchestrator_changed()
 
@@ -365,24 +365,24 @@ def vanish_job(simulation: Simulation) -> None:
     """A Job disappears at once, with everything that ran for it."""
     if own := simulation.own_objects():
         name = simulation.random.choice(own)
-        simulation.world.say(name, "vanishes")
+        simulation.world.record_line(name, "vanishes")
         simulation.world.vanish(name)
 
 
 def take_names(simulation: Simulation) -> None:
     """Another cluster creates Jobs under names that runs of ours need."""
-    state = simulation.world.chronicle.state
+    state = simulation.world.consistency.state
     runs = [*state.queued, *state.active]
     for run in simulation.random.sample(runs, min(2, len(runs))):
-        job = simulation.world.chronicle.log_checker.enqueued[run].job
+        job = simulation.world.consistency.log_checker.enqueued[run].job
         if simulation.server.take_name(job_object_name(job, run), run):
-            simulation.world.say("another cluster takes the name of", run.hex())
+            simulation.world.record_line("another cluster takes the name of", run.hex())
     simulation.world.orchestrator_changed()
-    simulation.later((5000, 60_000), partial(strangers_leave, simulation))
+    simulation.later((5000, 60_000), partial(remove_foreign_jobs, simulation))
 
 
-def strangers_leave(simulation: Simulation) -> None:
-    simulation.server.strangers_leave()
+def remove_foreign_jobs(simulation: Simulation) -> None:
+    simulation.server.remove_foreign_jobs()
     simulation.world.orchestrator_changed()
 
 
@@ -391,26 +391,28 @@ def hang(simulation: Simulation) -> None:
     under_way = [name for name in simulation.own_objects() if simulation.server.objects[name].phase is Phase.RUNNING]
     if under_way:
         name = simulation.random.choice(under_way)
-        simulation.world.say(name, "hangs")
+        simulation.world.record_line(name, "hangs")
         simulation.server.hanging.add(name)
-        simulation.later((5000, 60_000), partial(let_go, simulation, name))
+        simulation.later((5000, 60_000), partial(unhang, simulation, name))
 
 
-def let_go(simulation: Simulation, name: str) -> None:
+def unhang(simulation: Simulation, name: str) -> None:
     simulation.server.hanging.discard(name)
     simulation.world.orchestrator_changed()
 
 
-def trouble_pods(simulation: Simulation) -> None:
+def fail_pods(simulation: Simulation) -> None:
     """Attempts fail and are retried, or are lost with their nodes, or their images cannot be pulled."""
     server, random = simulation.server, simulation.random
-    server.retries, server.lost_pods, server.image_trouble = (random.choice([0.0, 0.3, 0.7]) for _ in range(3))
-    simulation.world.say("pods fail:", server.retries, "are lost:", server.lost_pods, "no image:", server.image_trouble)
-    simulation.later((1000, 30_000), partial(untrouble_pods, simulation))
+    server.retries, server.lost_pods, server.image_failures = (random.choice([0.0, 0.3, 0.7]) for _ in range(3))
+    simulation.world.record_line(
+        "pods fail:", server.retries, "are lost:", server.lost_pods, "no image:", server.image_failures
+    )
+    simulation.later((1000, 30_000), partial(stop_failing_pods, simulation))
 
 
-def untrouble_pods(simulation: Simulation) -> None:
-    simulation.server.retries = simulation.server.lost_pods = simulation.server.image_trouble = 0.0
+def stop_failing_pods(simulation: Simulation) -> None:
+    simulation.server.retries = simulation.server.lost_pods = simulation.server.image_failures = 0.0
 
 
 # Services, configuration and callers --------------------------------------------------------------------------------
@@ -418,44 +420,44 @@ def untrouble_pods(simulation: Simulation) -> None:
 
 def flap(simulation: Simulation) -> None:
     """A service that runs depend on is not ready for a while."""
-    services, name = simulation.world.surroundings, simulation.random.choice(DEPENDENCIES)
+    services, name = simulation.world.discovery, simulation.random.choice(DEPENDENCIES)
     if name in services.services and services.services[name].ready:
-        simulation.world.say(name, "is not ready")
+        simulation.world.record_line(name, "is not ready")
         services.change(name, ready=False, reason="no endpoint is ready")
-        simulation.world.surroundings_changed()
-        simulation.later((100, 30_000), partial(mend_service, simulation, name))
+        simulation.world.discovery_changed()
+        simulation.later((100, 30_000), partial(restore_service, simulation, name))
 
 
-def mend_service(simulation: Simulation, name: str) -> None:
+def restore_service(simulation: Simulation, name: str) -> None:
     """Make a service ready again if it is scaled up, or create it again if it was removed."""
-    services = simulation.world.surroundings
+    services = simulation.world.discovery
     if name not in services.services:
-        simulation.world.say(name, "is there again")
+        simulation.world.record_line(name, "is there again")
         services.put(name, scaling=SCALING if name == DEPENDENCIES[1] else None)
     elif (service := services.services[name]).replicas and not service.ready:
-        simulation.world.say(name, "is ready again")
+        simulation.world.record_line(name, "is ready again")
         services.change(name, ready=True, reason="")
-    simulation.world.surroundings_changed()
+    simulation.world.discovery_changed()
 
 
 def remove_service(simulation: Simulation) -> None:
     """Somebody removes a service that runs depend on, and creates it again later."""
-    services, name = simulation.world.surroundings, simulation.random.choice(DEPENDENCIES)
+    services, name = simulation.world.discovery, simulation.random.choice(DEPENDENCIES)
     if name in services.services:
-        simulation.world.say(name, "is removed")
+        simulation.world.record_line(name, "is removed")
         services.vanish(name)
-        simulation.world.surroundings_changed()
-        simulation.later((100, 60_000), partial(mend_service, simulation, name))
+        simulation.world.discovery_changed()
+        simulation.later((100, 60_000), partial(restore_service, simulation, name))
 
 
 def scale_by_hand(simulation: Simulation) -> None:
     """An autoscaler or a person scales the service that the cluster puts to sleep and wakes."""
-    services, name = simulation.world.surroundings, DEPENDENCIES[1]
+    services, name = simulation.world.discovery, DEPENDENCIES[1]
     if name in services.services:
         replicas = simulation.random.randint(0, 3)
-        simulation.world.say(name, "is scaled by hand to", replicas)
+        simulation.world.record_line(name, "is scaled by hand to", replicas)
         services.change(name, replicas=replicas, ready=False, reason="scaled by hand")
-        simulation.world.surroundings_changed()
+        simulation.world.discovery_changed()
 
 
 def change_cron_job(simulation: Simulation) -> None:
@@ -464,34 +466,34 @@ def change_cron_job(simulation: Simulation) -> None:
     name, roll = random.choice(CRON_JOBS), random.random()
     if roll < 0.2:
         cron_jobs.remove(name)
-        simulation.world.say("the CronJob", name, "is removed")
+        simulation.world.record_line("the CronJob", name, "is removed")
     elif roll < 0.4:
-        cron_jobs.spoil(name)
-        simulation.world.say("the CronJob", name, "is broken")
+        cron_jobs.apply_invalid(name)
+        simulation.world.record_line("the CronJob", name, "is broken")
     else:
         depends_on = random.choice([(), (), DEPENDENCIES[:1], DEPENDENCIES])
         applied = cron_jobs.apply(random, name, depends_on, scheduled=simulation.has_schedules)
         simulation.world.orchestrator.allow(name, applied.number_parallel_job)
-        simulation.world.say("the CronJob", name, "is applied with a cap of", applied.number_parallel_job)
-    simulation.world.surroundings_changed()
+        simulation.world.record_line("the CronJob", name, "is applied with a cap of", applied.number_parallel_job)
+    simulation.world.discovery_changed()
 
 
-def lose_sight_of_cron_jobs(simulation: Simulation) -> None:
+def fail_cron_job_watch(simulation: Simulation) -> None:
     """A node's watch on CronJobs fails, or it loses the right to see them for a moment."""
     name = simulation.random.choice(simulation.names)
-    if name in simulation.world.surroundings.sights:
-        simulation.world.say(name, "loses sight of CronJobs")
-        simulation.world.surroundings.lose_sight_of_declarations(name)
-        simulation.world.surroundings_changed()
+    if name in simulation.world.discovery.events:
+        simulation.world.record_line(name, "loses sight of CronJobs")
+        simulation.world.discovery.fail_cron_job_watch(name)
+        simulation.world.discovery_changed()
 
 
-def lose_sight(simulation: Simulation) -> None:
+def fail_service_watch(simulation: Simulation) -> None:
     """A node's watch on services fails."""
     name = simulation.random.choice(simulation.names)
-    if name in simulation.world.surroundings.sights:
-        simulation.world.say(name, "loses sight of services")
-        simulation.world.surroundings.lose_sight_of(name)
-        simulation.world.surroundings_changed()
+    if name in simulation.world.discovery.events:
+        simulation.world.record_line(name, "loses sight of services")
+        simulation.world.discovery.fail_watches(name)
+        simulation.world.discovery_changed()
 
 
 def reload(simulation: Simulation) -> None:
@@ -506,16 +508,16 @@ def reload(simulation: Simulation) -> None:
         for name in simulation.definitions
     }
     caps = {name: each.number_parallel_job for name, each in definitions.items()}
-    simulation.world.say("the configuration is read again:", caps)
+    simulation.world.record_line("the configuration is read again:", caps)
     simulation.world.reload(definitions)
 
 
-def spoil_configuration(simulation: Simulation) -> None:
+def break_configuration(simulation: Simulation) -> None:
     """The configuration cannot be read for a while. What is in force stays."""
     for name in simulation.names:
-        simulation.world.tell(name, ConfigurationRefused(("it is not YAML",)))
-        simulation.later((1000, 20_000), partial(simulation.world.tell, name, ConfigurationRefused(())))
-    simulation.world.say("the configuration cannot be read")
+        simulation.world.deliver(name, ConfigurationRefused(("it is not YAML",)))
+        simulation.later((1000, 20_000), partial(simulation.world.deliver, name, ConfigurationRefused(())))
+    simulation.world.record_line("the configuration cannot be read")
 
 
 def repeat_calls(simulation: Simulation) -> None:
@@ -528,13 +530,13 @@ def repeat_calls(simulation: Simulation) -> None:
 
 def abandon_calls(simulation: Simulation) -> None:
     """Half of the waiting callers give up."""
-    for token in list(simulation.world.promises.waiting):
+    for token in list(simulation.world.clients.waiting):
         if simulation.random.random() < 0.5 and not simulation.is_configuration(token):
             simulation.world.abandon(token)
 
 
 def storm(simulation: Simulation) -> None:
-    simulation.world.say("a storm of callers")
+    simulation.world.record_line("a storm of callers")
     for number in range(simulation.random.choice([10, 40])):
         simulation.world.timeline.after(number * 5 * MILLISECOND, simulation.call_once)
 
@@ -543,8 +545,8 @@ TABLE: Final = (
     Fault("crash", chaos.crash, 4, Disks.IN_MEMORY),
     Fault("crash-all", crash_all, 1, Disks.IN_MEMORY),
     Fault("wipe", chaos.wipe, 1),
-    Fault("pause", chaos.stand_still, 2),
-    Fault("restart", chaos.restart_politely, 2),
+    Fault("pause", chaos.suspend, 2),
+    Fault("restart", chaos.restart_gracefully, 2),
     Fault("upgrade", upgrade, 0.5),
     Fault("scale", scale_down, 1),
     Fault("transfer", chaos.transfer, 2),
@@ -554,7 +556,7 @@ TABLE: Final = (
     Fault("clock-drift", drift, 1),
     Fault("clock-ahead", put_clocks_ahead, 1),
     Fault("lose-messages", lose_messages, 2),
-    Fault("double-messages", double_messages, 1),
+    Fault("double-messages", duplicate_messages, 1),
     Fault("delay-messages", delay_messages, 2),
     Fault("reorder-messages", reorder_messages, 1),
     Fault("cut", chaos.cut, 2),
@@ -570,7 +572,7 @@ TABLE: Final = (
     Fault("no-space", disk_chaos.full_disk, 2, Disks.STORED),
     Fault("small-disk", small_disk, 4, Disks.STORED),
     Fault("old-copy", roll_back, 1),
-    Fault("rot", disk_chaos.rot, 2, Disks.STORED),
+    Fault("rot", disk_chaos.corrupt_byte, 2, Disks.STORED),
     Fault("misdirected-write", misdirect, 2, Disks.STORED),
     Fault("api-down", api_down, 2),
     Fault("api-slow", api_slow, 2),
@@ -578,7 +580,7 @@ TABLE: Final = (
     Fault("api-429", throttle, 1),
     Fault("api-500", err, 1),
     Fault("api-422", reject, 0.5),
-    Fault("lost-answers", lose_answers, 2),
+    Fault("lost-answers", lose_responses, 2),
     Fault("late-requests", delay_requests, 2),
     Fault("held-requests", hold_requests, 3),
     Fault("watch-ends", end_watch, 2),
@@ -589,15 +591,15 @@ TABLE: Final = (
     Fault("names-taken", take_names, 1),
     Fault("lost-log", delete_left_job, 1, prepare=leave_jobs),
     Fault("pods-hang", hang, 1),
-    Fault("pods-fail", trouble_pods, 2),
+    Fault("pods-fail", fail_pods, 2),
     Fault("dependency-flaps", flap, 2),
     Fault("dependency-removed", remove_service, 0.5),
     Fault("dependency-scaled-by-hand", scale_by_hand, 1),
-    Fault("sight-of-services-lost", lose_sight, 1),
+    Fault("sight-of-services-lost", fail_service_watch, 1),
     Fault("cron-jobs-change", change_cron_job, 2),
-    Fault("sight-of-cron-jobs-lost", lose_sight_of_cron_jobs, 1),
+    Fault("sight-of-cron-jobs-lost", fail_cron_job_watch, 1),
     Fault("reload", reload, 1),
-    Fault("configuration-spoiled", spoil_configuration, 0.5),
+    Fault("configuration-spoiled", break_configuration, 0.5),
     Fault("repeated-calls", repeat_calls, 3),
     Fault("abandoned-calls", abandon_calls, 2),
     Fault("storm", storm, 1),

@@ -7,12 +7,14 @@ from time import monotonic
 
 import msgspec
 
-from tests.simulation.scenario import Scenario, Told
+from tests.simulation.scenario import Scenario, ScenarioResult
 
 FEWEST_SECONDS = 5
 
 
-def minimised(told: Told, within_seconds: float, play: Callable[[Scenario], Told]) -> Told:
+def minimised(
+    told: ScenarioResult, within_seconds: float, play: Callable[[Scenario], ScenarioResult]
+) -> ScenarioResult:
     """The smallest failing scenario that is found within this time, or the original one.
 
     It may violate another rule than the original. That is accepted: a failure with less around it is understood sooner.
@@ -32,7 +34,7 @@ def minimised(told: Told, within_seconds: float, play: Callable[[Scenario], Told
     return smallest
 
 
-def smaller(told: Told) -> Iterator[Scenario]:
+def smaller(told: ScenarioResult) -> Iterator[Scenario]:
     """Smaller scenarios that may fail too, the greatest reductions first."""
     scenario = told.scenario
     failed_after = int(told.simulated_seconds) + 1

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Final
 
 from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.eventlog.events.runs import RunId, job_object_name
-from tests.core.machine.invariants import Invariant
-from tests.core.machine.orchestrator import FINAL
-from tests.core.machine.timeline import SECOND
-from tests.simulation.server import INSTALLATION, LONG_AGO_MS, is_under_way
+from tests.core.machine.support.invariants import Invariant
+from tests.core.machine.support.orchestrator import FINAL
+from tests.core.machine.support.timeline import SECOND
+from tests.simulation.server import INSTALLATION, LONG_AGO_MS, is_active
 
 if TYPE_CHECKING:
     from tests.simulation.simulation import Simulation
@@ -29,24 +29,24 @@ def leave_jobs(simulation: Simulation, random: Random) -> None:
             name, run = random.choice(list(simulation.definitions)), RunId(random.randbytes(10))
             server.left_behind[job_object_name(name, run)] = name
             job = server.add_foreign(name, run, cluster, phase, installation=installation, ended_at_ms=ended_at_ms)
-            server.strangers.add(job.uid)
+            server.foreign.add(job.uid)
             if phase is Phase.RUNNING:
                 seconds = random.randint(1, simulation.scenario.seconds + 20)
                 world.timeline.after(seconds * SECOND, partial(_finish, simulation, job.name))
-    world.say("the log is lost; Jobs left behind:", len(server.left_behind))
+    world.record_line("the log is lost; Jobs left behind:", len(server.left_behind))
 
 
 def delete_left_job(simulation: Simulation) -> None:
     """An operator deletes one of those Jobs."""
     if names := [name for name in simulation.server.left_behind if name in simulation.server.objects]:
         name = simulation.random.choice(names)
-        simulation.world.say(name, "of another cluster is deleted")
+        simulation.world.record_line(name, "of another cluster is deleted")
         simulation.world.vanish(name)
 
 
 def _finish(simulation: Simulation, name: str) -> None:
     if name in simulation.server.objects:
-        simulation.world.say(name, "of another cluster ends")
+        simulation.world.record_line(name, "of another cluster ends")
         simulation.server.finish_foreign(name, _now_ms(simulation))
         simulation.world.orchestrator_changed()
 
@@ -55,11 +55,11 @@ def _now_ms(simulation: Simulation) -> int:
     return next(iter(simulation.world.hosts.values())).clock.now(simulation.world.timeline.now_ns).wall_ms
 
 
-def foreign_job_troubles(simulation: Simulation) -> list[str]:
+def unsettled_foreign_jobs(simulation: Simulation) -> list[str]:
     """What is still missing at rest: TTLs of long-finished Jobs, and a true report in the log."""
-    server, state = simulation.server, simulation.world.chronicle.state
-    server.checked.look(Invariant.PREDECESSOR)
-    jobs = [job for job in server.objects.values() if job.uid in server.strangers]
+    server, state = simulation.server, simulation.world.consistency.state
+    server.checked.count(Invariant.PREDECESSOR)
+    jobs = [job for job in server.objects.values() if job.uid in server.foreign]
     troubles = [
         f"{job.name} of the predecessor never expires"
         for job in jobs
@@ -68,7 +68,7 @@ def foreign_job_troubles(simulation: Simulation) -> list[str]:
     expected = set()
     for cluster in {job.cluster for job in jobs} - {"neighbour"}:
         own = [job for job in jobs if job.cluster == cluster]
-        expected.add((cluster, cluster == "predecessor", len(own), sum(map(is_under_way, own))))
+        expected.add((cluster, cluster == "predecessor", len(own), sum(map(is_active, own))))
     reported = {(row.cluster, row.predecessor, row.jobs, row.running) for row in state.foreign_clusters}
     if state.level > 1 and reported != expected:
         troubles.append(f"{sorted(reported)} are reported instead of {sorted(expected)}")

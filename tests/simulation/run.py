@@ -22,14 +22,14 @@ import msgspec
 
 from tests.simulation.faults import NAMES
 from tests.simulation.minimise import minimised
-from tests.simulation.scenario import SECONDS, Scenario, Told
+from tests.simulation.scenario import SECONDS, Scenario, ScenarioResult
 from tests.simulation.simulation import play
 
 PROCESSES = 2
 SEEDS_OF_A_PROCESS = 100
 """A worker process is replaced after this many seeds, since each leaves a big reference cycle."""
 
-STORY_LINES = 60
+REPORTED_LINES = 60
 SECONDS_BETWEEN_LINES = 15
 
 
@@ -37,7 +37,7 @@ class Tier(NamedTuple):
     """A kind of simulation: the module that runs it, what plays a scenario, its default duration, and its faults."""
 
     runner: str
-    play: Callable[[Scenario], Told]
+    play: Callable[[Scenario], ScenarioResult]
     seconds: int
     faults: Sequence[str]
 
@@ -59,10 +59,10 @@ def main(arguments: Sequence[str] | None = None, tier: Tier = MACHINES) -> int:
             summary.add(told)
             summary.show_progress(len(scenarios))
             if told.failure:
-                tell(told, asked.minimise_seconds, tier.play)
+                report_failure(told, asked.minimise_seconds, tier.play)
                 break
     except KeyboardInterrupt:
-        say("\ninterrupted")
+        print_progress("\ninterrupted")
         sys.stdout.write(summary.text(as_json=asked.json) + "\n")
         return 130
     sys.stdout.write(summary.text(as_json=asked.json) + "\n")
@@ -91,7 +91,9 @@ def _fault_names(known: Sequence[str], text: str) -> str:
     return text
 
 
-def played(scenarios: Sequence[Scenario], processes: int, play: Callable[[Scenario], Told]) -> Iterator[Told]:
+def played(
+    scenarios: Sequence[Scenario], processes: int, play: Callable[[Scenario], ScenarioResult]
+) -> Iterator[ScenarioResult]:
     """Play all scenarios, and yield the results in order. With one process, they run in this one."""
     play_alone = partial(_play_alone, play)
     if processes == 1:
@@ -102,7 +104,7 @@ def played(scenarios: Sequence[Scenario], processes: int, play: Callable[[Scenar
         yield from pool.imap(play_alone, scenarios)
 
 
-def _play_alone(play: Callable[[Scenario], Told], scenario: Scenario) -> Told:
+def _play_alone(play: Callable[[Scenario], ScenarioResult], scenario: Scenario) -> ScenarioResult:
     """Play a scenario, and free its world."""
     told = play(scenario)
     gc.collect()
@@ -125,13 +127,13 @@ class Summary:
         self._counts: dict[str, Counter[str]] = {"world": Counter(), "fault": Counter(), "harm": Counter()}
         self._counts["invariant"] = Counter()
 
-    def add(self, told: Told) -> None:
+    def add(self, told: ScenarioResult) -> None:
         self.traces[told.scenario.seed] = told.trace
         self._simulated_seconds += told.simulated_seconds
         self._cpu_seconds += told.seconds
         self._counts["world"].update({f"{told.nodes} nodes": 1, "log entries": told.entries, "callers": told.calls})
         self._counts["fault"].update(told.faults)
-        self._counts["harm"].update(told.harm)
+        self._counts["harm"].update(told.fault_counts)
         self._counts["invariant"].update(told.checks)
         if told.failure:
             self.failed.append(told.scenario.command)
@@ -141,10 +143,10 @@ class Summary:
         done, passed = len(self.traces), monotonic() - self._began
         line = f"{done}/{of} seeds, {self._simulated_seconds / 3600:.1f} simulated hours, {done / passed:.2f} seeds/s"
         if sys.stderr.isatty():
-            say(f"\r{line}", end="\n" if done == of else "")
+            print_progress(f"\r{line}", end="\n" if done == of else "")
         elif done == of or passed >= self._told_after:
             self._told_after = passed + SECONDS_BETWEEN_LINES
-            say(line)
+            print_progress(line)
 
     def text(self, *, as_json: bool) -> str:
         return msgspec.json.encode(self._everything()).decode() if as_json else "\n".join(self._lines())
@@ -169,20 +171,20 @@ class Summary:
                 yield f"{kind:<12}{count:>12,}  {name}"
 
 
-def say(text: str, end: str = "\n") -> None:
+def print_progress(text: str, end: str = "\n") -> None:
     """Write to stderr at once."""
     sys.stderr.write(text + end)
     sys.stderr.flush()
 
 
-def tell(told: Told, minimise_seconds: float, play: Callable[[Scenario], Told]) -> None:
+def report_failure(told: ScenarioResult, minimise_seconds: float, play: Callable[[Scenario], ScenarioResult]) -> None:
     """Report a failure, reduce it while there is time, and print its story and the commands that repeat it."""
-    say(f"\nseed {told.scenario.seed} fails: {told.failure}")
-    say(f"to repeat it: {told.scenario.command}")
+    print_progress(f"\nseed {told.scenario.seed} fails: {told.failure}")
+    print_progress(f"to repeat it: {told.scenario.command}")
     smaller = minimised(told, minimise_seconds, play)
-    say(f"\nthe story ({smaller.failure}):")
-    say("\n".join(smaller.story[-STORY_LINES:]))
-    say(f"\nmade smaller, to repeat it: {smaller.scenario.command}")
+    print_progress(f"\nthe story ({smaller.failure}):")
+    print_progress("\n".join(smaller.event_lines[-REPORTED_LINES:]))
+    print_progress(f"\nmade smaller, to repeat it: {smaller.scenario.command}")
 
 
 def command(tier: Tier = MACHINES) -> NoReturn:

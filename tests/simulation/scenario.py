@@ -31,11 +31,11 @@ class Scenario(msgspec.Struct, frozen=True):
         return " ".join(words)
 
 
-class Told(msgspec.Struct, frozen=True):
-    """The result of a scenario. `failure` is empty if all was well, and `story` is there only after a failure.
+class ScenarioResult(msgspec.Struct, frozen=True):
+    """The result of a scenario. `failure` is empty if all was well, and `event_lines` is there only after a failure.
 
-    `seconds` is processor time. `faults` counts the injected faults by kind, `harm` their effects, and `checks` how
-    often each invariant was checked.
+    `seconds` is processor time. `faults` counts the injected faults by kind, `fault_counts` their effects, and `checks`
+    how often each invariant was checked.
     """
 
     scenario: Scenario
@@ -46,7 +46,7 @@ class Told(msgspec.Struct, frozen=True):
     entries: int
     calls: int
     faults: dict[str, int]
-    harm: dict[str, int]
+    fault_counts: dict[str, int]
     checks: dict[str, int]
     failure: str = ""
-    story: tuple[str, ...] = ()
+    event_lines: tuple[str, ...] = ()

@@ -26,21 +26,21 @@ from slimjobs.core.orchestrators.ports import (
     Vanished,
 )
 from slimjobs.eventlog.events.runs import RunId
-from tests.core.machine.invariants import Invariant
-from tests.core.machine.orchestrator import FINAL
-from tests.core.machine.shared_orchestrator import SharedOrchestrator
+from tests.core.machine.support.invariants import Invariant
+from tests.core.machine.support.orchestrator import FINAL
+from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
 
 ANOTHER_CLUSTER = "another-cluster"
 INSTALLATION = "simulated"
 LONG_AGO_MS = 1_600_000_000_000
 
 
-def is_under_way(job: ObservedJob) -> bool:
+def is_active(job: ObservedJob) -> bool:
     return job.phase is not Phase.SUSPENDED and job.phase not in FINAL
 
 
 class Server(SharedOrchestrator):
-    """`hanging` objects make no progress. `retries`, `lost_pods` and `image_trouble` are shares of all steps.
+    """`hanging` objects make no progress. `retries`, `lost_pods` and `image_failures` are shares of all steps.
 
     `holds_slot` and `queue_of` give what the log says of a run. `left_behind`: the job name of each object that
     was there before this cluster was founded.
@@ -51,7 +51,7 @@ class Server(SharedOrchestrator):
         self.hanging: set[str] = set()
         self.retries = 0.0
         self.lost_pods = 0.0
-        self.image_trouble = 0.0
+        self.image_failures = 0.0
         self.holds_slot: Callable[[RunId], bool] = lambda run: True
         self.queue_of: Callable[[RunId], str] = lambda run: ""
         self.left_behind: dict[str, str] = {}
@@ -65,7 +65,7 @@ class Server(SharedOrchestrator):
             return super().perform(effect)
         if (job := self.objects.get(effect.name)) is None:
             return Missing()
-        self.checked.look(Invariant.PREDECESSOR)
+        self.checked.count(Invariant.PREDECESSOR)
         assert (job.installation, job.ended_at_ms) == (INSTALLATION, LONG_AGO_MS), f"{job} gets a TTL"
         self._change(msgspec.structs.replace(job, ttl_seconds=effect.ttl_seconds))
         return Accepted()
@@ -74,10 +74,10 @@ class Server(SharedOrchestrator):
         super()._release(job)
         if job.ending or job.phase is not Phase.SUSPENDED:
             return
-        queue, under_way = self._jobs[job.name], list(filter(is_under_way, self.objects.values()))
+        queue, under_way = self._jobs[job.name], list(filter(is_active, self.objects.values()))
         old = sum(each.installation == INSTALLATION and self.left_behind[each.name] == queue for each in under_way)
         if old:
-            self.checked.look(Invariant.PREDECESSOR)
+            self.checked.count(Invariant.PREDECESSOR)
             own = sum(self._jobs[each.name] == queue for each in under_way)
             assert own + old <= self._caps[queue], f"{job.name} starts above the cap, beside {old} of the predecessor"
 
@@ -96,7 +96,7 @@ class Server(SharedOrchestrator):
         job = self.objects[name]
         if job.ending or job.phase in FINAL:
             super().move(name, well=well)
-        elif job.phase is Phase.PENDING and self._random.random() < self.image_trouble:
+        elif job.phase is Phase.PENDING and self._random.random() < self.image_failures:
             self._change(msgspec.structs.replace(job, phase=Phase.WAITING_FOR_IMAGE, detail="ImagePullBackOff"))
         elif job.phase in (Phase.PENDING, Phase.WAITING_FOR_IMAGE):
             self._change(msgspec.structs.replace(job, phase=Phase.RUNNING, attempts=_another(job.attempts, 1)))
@@ -109,17 +109,17 @@ class Server(SharedOrchestrator):
             attempts = _ended(job.attempts, 0 if well else 1, "")
             self._change(msgspec.structs.replace(job, phase=phase, attempts=attempts, reason=reason))
 
-    def calm(self) -> None:
+    def end_faults(self) -> None:
         """End all trouble with pods and watches."""
         self.hanging.clear()
         self.silent.clear()
-        self.retries = self.lost_pods = self.image_trouble = 0.0
+        self.retries = self.lost_pods = self.image_failures = 0.0
 
     def _judge_caps(self) -> None:
         super()._judge_caps()
         for job in self.objects.values():
-            if is_under_way(job) and job.name not in self.left_behind:
-                self.checked.look(Invariant.CAP)
+            if is_active(job) and job.name not in self.left_behind:
+                self.checked.count(Invariant.CAP)
                 assert self.holds_slot(job.run), f"{job.name} is under way, and the log gives it no slot"
 
     def _queue_of(self, asked: Job) -> str:
@@ -137,16 +137,16 @@ class Server(SharedOrchestrator):
             return False
         stranger = ObservedJob(name, self._new_uid(), ANOTHER_CLUSTER, run, Phase.SUSPENDED)
         self._jobs[name] = ANOTHER_CLUSTER
-        self.strangers.add(stranger.uid)
+        self.foreign.add(stranger.uid)
         self._change(stranger)
         return True
 
-    def strangers_leave(self) -> None:
+    def remove_foreign_jobs(self) -> None:
         for name in [name for name in self.objects if self._is_stranger(name) and name not in self.left_behind]:
             self.vanish(name)
 
     def _is_stranger(self, name: str) -> bool:
-        return self.objects[name].uid in self.strangers
+        return self.objects[name].uid in self.foreign
 
     def vanish(self, name: str) -> None:
         """An object disappears: at the end of its deletion, when its TTL is over, or by somebody's hand."""

@@ -21,20 +21,20 @@ from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.raft import Index
-from tests.core.machine.chaos import Chaos, calm, run_of
-from tests.core.machine.cluster_world import Host
-from tests.core.machine.stored_world import StoredWorld
-from tests.core.machine.timeline import MILLISECOND, SECOND
-from tests.core.machine.world import definition
-from tests.simulation.bounds import judge_bounds
+from tests.core.machine.support.chaos import Chaos, restore_disk, run_of
+from tests.core.machine.support.cluster_world import Host
+from tests.core.machine.support.stored_world import StoredWorld
+from tests.core.machine.support.timeline import MILLISECOND, SECOND
+from tests.core.machine.support.world import definition
+from tests.simulation.bounds import check_bounds
 from tests.simulation.clock_reset import ClockOperator
 from tests.simulation.cron_jobs import OWN, CronJobs
-from tests.simulation.faults import TABLE, Disks, Fault, mend_service
-from tests.simulation.predecessor import foreign_job_troubles
-from tests.simulation.scenario import ELECTION_SECONDS, Scenario, Told
+from tests.simulation.expiry_checker import TIMES_TO_LIVE, ExpiryChecker
+from tests.simulation.faults import TABLE, Disks, Fault, restore_service
+from tests.simulation.predecessor import unsettled_foreign_jobs
+from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals
 from tests.simulation.server import INSTALLATION, Server
-from tests.simulation.shelf import TIMES_TO_LIVE, Shelf
 from tests.simulation.small_disks import SmallDisks
 from tests.simulation.worlds import DEPENDENCIES, SimulatedStoredWorld, SimulatedWorld
 
@@ -69,17 +69,17 @@ class Simulation(Chaos):
         self.random = chance
         self._draw(chance)
         self.table = self._draw_faults(Random(f"{scenario.seed} faults"))
-        self.server.holds_slot = self.world.chronicle.log_checker.holds_slot
-        self.server.queue_of = self.world.chronicle.log_checker.queue_of
+        self.server.holds_slot = self.world.consistency.log_checker.holds_slot
+        self.server.queue_of = self.world.consistency.log_checker.queue_of
         self.schedules = Random(f"{scenario.seed} schedules")
         self.has_schedules = self.schedules.random() < 0.5
         if self.has_schedules:
             self.world.plans = draw_declared(self.schedules, list(self.definitions))
-        self.cron_jobs = CronJobs(self.world.surroundings, self.world.chronicle.checked)
-        self.shelf = Shelf(self.world.chronicle.checked, self.most_kept)
+        self.cron_jobs = CronJobs(self.world.discovery, self.world.consistency.checked)
+        self.expiry_checker = ExpiryChecker(self.world.consistency.checked, self.most_kept)
         self.clock_operator = ClockOperator(self)
         self.small_disks = SmallDisks(self)
-        self.world.chronicle.on_read = self._read
+        self.world.consistency.on_read = self._read
         self._overdue: dict[ScheduleId, int] = {}
         self._last_trigger: Trigger | None = None
         self._harms = 0
@@ -97,13 +97,13 @@ class Simulation(Chaos):
 
     def _read(self, record: Record) -> None:
         self.cron_jobs.read(record)
-        self.shelf.read(record)
+        self.expiry_checker.read(record)
         self.clock_operator.read(record)
 
     def _draw(self, chance: Random) -> None:
         election_seconds = chance.choice(ELECTION_SECONDS)
         self.settling_seconds = 10 * election_seconds
-        self.patience_seconds = 120 + 60 * election_seconds
+        self.timeout_seconds = 120 + 60 * election_seconds
         self.load_ns = chance.choice([1000, 3000, 8000]) * MILLISECOND
         self.calm_ns = chance.choice([1500, 5000, 15_000]) * MILLISECOND
         self.world.moves_ms = chance.choice([(1, 60), (50, 1500), (500, 8000)])
@@ -123,10 +123,12 @@ class Simulation(Chaos):
         return drawn or {possible[0]: 1.0}
 
     @property
-    def whole(self) -> bool:
+    def can_lose_disk(self) -> bool:
         """Whether one disk may be lost: every node is there, and has everything that it ever had."""
         hosts = self.world.hosts
-        return super().whole and all(hosts[each].raft.log.persisted >= at for each, at in self.catching_up.items())
+        return super().can_lose_disk and all(
+            hosts[each].raft.log.persisted >= at for each, at in self.catching_up.items()
+        )
 
     @property
     def server(self) -> Server:
@@ -142,10 +144,10 @@ class Simulation(Chaos):
         self.world.timeline.after(0, self._call_again)
         self.world.timeline.after(0, self._harm_again)
         self.world.run_for(self.scenario.seconds)
-        self.faults_go_on = False
+        self.faults_active = False
         self._end_faults()
         if self.small_disks.size:
-            self.small_disks.judge()
+            self.small_disks.check()
             self._wait_for_rest()
         self._judge()
 
@@ -161,14 +163,14 @@ class Simulation(Chaos):
 
     def _call_about_schedules(self, name: str) -> None:
         run = run_of(len(self.triggered) + 1)
-        command = draw_command(self.schedules, self.world.chronicle.state, list(self.definitions), run)
+        command = draw_command(self.schedules, self.world.consistency.state, list(self.definitions), run)
         if isinstance(command, RunSchedule):
             self.triggered.append((command.job, run))
         self.world.call(name, command)
 
     def call_once(self) -> None:
         """A single call to a random node."""
-        if self.faults_go_on and (live := self.world.live):
+        if self.faults_active and (live := self.world.live):
             self._call(self.random.choice(live).name)
 
     def _trigger(self) -> Trigger:
@@ -176,7 +178,7 @@ class Simulation(Chaos):
         if (
             not trigger.key
             and self.schedules.random() < OF_CRON_JOBS
-            and not self.world.surroundings.declared.keys().isdisjoint(OWN)
+            and not self.world.discovery.declared.keys().isdisjoint(OWN)
         ):
             trigger = self._of_cron_job(trigger)
         self._last_trigger = trigger
@@ -202,11 +204,11 @@ class Simulation(Chaos):
 
     def is_configuration(self, token: Token) -> bool:
         """Whether the caller is a node that proposes its configuration. It never gives up."""
-        return isinstance(self.world.promises.waiting[token].said, Configure)
+        return isinstance(self.world.clients.waiting[token].message, Configure)
 
     def own_objects(self) -> list[str]:
         """The names of this cluster's objects that are not being deleted."""
-        strangers = self.server.strangers
+        strangers = self.server.foreign
         return [name for name, job in self.server.objects.items() if job.uid not in strangers and not job.ending]
 
     # Faults ---------------------------------------------------------------------------------------------------------
@@ -223,24 +225,24 @@ class Simulation(Chaos):
 
     def _hear_of_nodes(self, host: Host, peers: dict[str, str]) -> None:
         if host.settings.peers == peers:
-            self.world.tell(host.name, PeersExpected(peers))
+            self.world.deliver(host.name, PeersExpected(peers))
 
     def stop(self, host: Host, life: int) -> None:
         """End the host's process, if it is still the one of that life."""
-        if host.life == life and host.process is not None:
+        if host.generation == life and host.process is not None:
             self.world.crash(host.name, done=1000)
 
     def _harm_again(self) -> None:
-        if not self.faults_go_on:
+        if not self.faults_active:
             return
         self._harms += 1
         callers, self.random = self.random, Random(f"{self.scenario.seed} fault {self._harms}")
         fault = self.random.choices(list(self.table), list(self.table.values()))[0]
         self.world.timeline.after(self.random.randint(1, 2 * self.calm_ns), self._harm_again)
         if self.scenario.faults is None or fault.name in self.scenario.faults:
-            before = self.world.said
+            before = self.world.log_texts
             fault.inject(self)
-            self.injected[fault.name] += self.world.said > before
+            self.injected[fault.name] += self.world.log_texts > before
         self.random = callers
 
     # After the faults -----------------------------------------------------------------------------------------------
@@ -248,16 +250,16 @@ class Simulation(Chaos):
     def _end_faults(self) -> None:
         self.expect_nodes(len(self.names))
         self.clock_operator.correct_clocks()
-        self.server.calm()
-        self.server.strangers_leave()
+        self.server.end_faults()
+        self.server.remove_foreign_jobs()
         self.world.effect_delay_ns = (MILLISECOND, 20 * MILLISECOND)
         self.world.moves_ms = (1, 60)
         for name in DEPENDENCIES:
-            mend_service(self, name)
+            restore_service(self, name)
         for host in self.world.hosts.values():
             host.clock.drift(0, self.world.timeline.now_ns)
         self.world.orchestrator_changed()
-        self.world.surroundings_changed()
+        self.world.discovery_changed()
         if self.has_schedules:
             self.world.timeline.after(SCHEDULES_GO_ON_NS, self._end_schedules)
         super()._end_faults()
@@ -267,12 +269,12 @@ class Simulation(Chaos):
         if not self._all_fired():
             self.world.timeline.after(5 * SECOND, self._end_schedules)
             return
-        state = self.world.chronicle.state
+        state = self.world.consistency.state
         if self.world.plans:
             self.world.plans = {}
             self.world.reload({name: each for name, each in self.world.definitions.items() if name != "default"})
         self.cron_jobs.end_schedules()
-        self.world.surroundings_changed()
+        self.world.discovery_changed()
         for removal in removals(state):
             self.world.call(self.random.choice(self.world.live).name, removal)
         if state.schedules.by_id:
@@ -283,37 +285,37 @@ class Simulation(Chaos):
         leader, now_ns = self.world.leader, self.world.timeline.now_ns
         if leader is None or not self.world.live:
             return False
-        late = self.world.chronicle.schedule_checker.overdue(leader.clock.now(now_ns).wall_ms - OVERDUE_MS)
+        late = self.world.consistency.schedule_checker.overdue(leader.clock.now(now_ns).wall_ms - OVERDUE_MS)
         self._overdue = {schedule: self._overdue.get(schedule, now_ns) for schedule in late}
         stuck = [schedule.hex() for schedule, since in self._overdue.items() if now_ns - since > STUCK_NS]
         assert not stuck, f"schedules are due and nothing comes of it: {stuck}"
         return not late
 
-    def troubles(self) -> list[str]:
+    def unsettled(self) -> list[str]:
         """What should have ended, but has not."""
-        state = self.world.chronicle.state
+        state = self.world.consistency.state
         troubles = [f"schedule {each.hex()} goes on" for each in state.schedules.by_id]
         if (leader := self.world.leader) is not None:
             at = leader.clock.now(self.world.timeline.now_ns).wall_ms - OVERDUE_MS
-            troubles += [f"{run.hex()} is kept beyond its time" for run in self.shelf.overdue(at)]
-        troubles += foreign_job_troubles(self)
-        troubles += self.clock_operator.troubles()
-        return super().troubles() + troubles + self.cron_jobs.troubles(state, frozenset(self.world.definitions))
+            troubles += [f"{run.hex()} is kept beyond its time" for run in self.expiry_checker.overdue(at)]
+        troubles += unsettled_foreign_jobs(self)
+        troubles += self.clock_operator.unsettled()
+        return super().unsettled() + troubles + self.cron_jobs.unsettled(state, frozenset(self.world.definitions))
 
     def heal_disk(self, host: Host) -> None:
         """Let a host's disk work without faults. A small volume stays small."""
         if isinstance(self.world, StoredWorld):
-            calm(host)
+            restore_disk(host)
             disk = self.world.disk_of(host.name)
             disk.files.capacity = None
             self.small_disks.resize(host)
-            disk.syncs_well()
+            disk.stop_failing_syncs()
         else:
             super().heal_disk(host)
 
-    def strangers(self) -> list[Host]:
+    def removed_hosts(self) -> list[Host]:
         """The hosts whose node was removed. None with real storage, where a node may set its directory aside."""
-        return [] if self.is_stored else super().strangers()
+        return [] if self.is_stored else super().removed_hosts()
 
     def _judge(self) -> None:
         super()._judge()
@@ -321,11 +323,11 @@ class Simulation(Chaos):
             self.world.run_for(1)
             self.world.judge_disks()
         for host in self.world.hosts.values():
-            judge_bounds(host.machine, self.world.chronicle.checked)
+            check_bounds(host.machine, self.world.consistency.checked)
         self.world.seal()
 
 
-def play(scenario: Scenario) -> Told:
+def play(scenario: Scenario) -> ScenarioResult:
     """Play a scenario. Whatever goes wrong becomes part of the result."""
     began = process_time()
     simulation = Simulation(scenario)
@@ -335,25 +337,25 @@ def play(scenario: Scenario) -> Told:
     except Exception as error:  # noqa: BLE001 - any exception is a finding of the scenario
         failure = _described(simulation, error)
     world = simulation.world
-    return Told(
+    return ScenarioResult(
         scenario,
         world.trace,
         world.timeline.now_ns / SECOND,
         process_time() - began,
         len(world.hosts),
-        len(world.chronicle.entries),
+        len(world.consistency.entries),
         simulation.calls,
         dict(simulation.injected),
-        dict(world.harm + world.network.harm),
-        {invariant.value: count for invariant, count in world.chronicle.checked.counts.items()},
+        dict(world.fault_counts + world.network.fault_counts),
+        {invariant.value: count for invariant, count in world.consistency.checked.counts.items()},
         failure,
-        tuple(world.story) if failure else (),
+        tuple(world.event_lines) if failure else (),
     )
 
 
 def _described(simulation: Simulation, error: Exception) -> str:
     if isinstance(error, AssertionError):
-        checked = simulation.world.chronicle.checked.last
+        checked = simulation.world.consistency.checked.last
         at = traceback.extract_tb(error.__traceback__)[-1]
         rule = f" [{checked.value}]" if checked is not None else ""
         return f"{error} ({at.filename.rpartition('/')[2]}:{at.lineno}){rule}"

@@ -5,15 +5,15 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from slimjobs.core.decide.commands import Accepted, Requested, Trigger
-from slimjobs.core.decide.refusals import NoRoom
+from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.errors import DiskFull
 from slimjobs.eventlog.events.definitions import Overrides
-from tests.core.machine import disk_chaos
-from tests.core.machine.chaos import run_of
-from tests.core.machine.invariants import Invariant
+from tests.core.machine.support import disk_chaos
+from tests.core.machine.support.chaos import run_of
+from tests.core.machine.support.invariants import Invariant
 
 if TYPE_CHECKING:
-    from tests.core.machine.cluster_world import Host
+    from tests.core.machine.support.cluster_world import Host
     from tests.simulation.simulation import Simulation
 
 VOLUME_BYTES: Final = (6 << 20, 10 << 20)
@@ -38,11 +38,11 @@ class SmallDisks:
             return
         self._bursts += 1
         self.size = self.size or simulation.random.choice(VOLUME_BYTES)
-        simulation.shelf.is_space_short = True
+        simulation.expiry_checker.is_space_short = True
         for host in simulation.world.hosts.values():
             self.resize(host)
         count, within_ms = simulation.random.choice([20, 60]), simulation.random.choice([100, 5000, 20_000])
-        simulation.world.say("every volume has", self.size, "bytes, and", count, "large triggers come")
+        simulation.world.record_line("every volume has", self.size, "bytes, and", count, "large triggers come")
         for _ in range(count):
             simulation.later((0, within_ms), partial(self._call, simulation.random.choice(simulation.names)))
 
@@ -53,25 +53,25 @@ class SmallDisks:
             aside = sum(files.size_of(path) for folder in files.folders() for path in files.paths(folder))
             files.volume_bytes = self.size + aside
 
-    def judge(self) -> None:
+    def check(self) -> None:
         """Once the queue has drained, a large trigger must be accepted on the volumes that are still small."""
         world = self._simulation.world
         for _ in range(RECOVERY_SECONDS):
-            answer = world.told(self._simulation.names[0], self._trigger())
-            if not isinstance(answer, NoRoom):
+            answer = world.request(self._simulation.names[0], self._trigger())
+            if not isinstance(answer, DiskFull):
                 break
             world.run_for(1)
-        world.chronicle.checked.look(Invariant.SPACE)
-        assert isinstance(answer, Accepted), f"with an empty queue, a trigger gets {answer}"
+        world.consistency.checked.count(Invariant.SPACE)
+        assert isinstance(answer, RunsAccepted), f"with an empty queue, a trigger gets {answer}"
 
     def _call(self, name: str) -> None:
-        if self._simulation.faults_go_on and self._simulation.world.hosts[name].process is not None:
+        if self._simulation.faults_active and self._simulation.world.hosts[name].process is not None:
             self._simulation.world.call(name, self._trigger())
 
     def _trigger(self) -> Trigger:
         run = run_of(len(self._simulation.triggered) + 1)
         self._simulation.triggered.append(("fib", run))
-        return Trigger((Requested(run, "fib", LARGE),), True)
+        return Trigger((RunRequest(run, "fib", LARGE),), True)
 
 
 def small_disk(simulation: Simulation) -> None:

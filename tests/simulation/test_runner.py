@@ -12,7 +12,7 @@ from slimjobs.core.orchestrators.ports import Effect, Outcome
 from tests.simulation import run
 from tests.simulation.faults import NAMES, TABLE
 from tests.simulation.minimise import minimised
-from tests.simulation.scenario import Scenario, Told
+from tests.simulation.scenario import Scenario, ScenarioResult
 from tests.simulation.server import Server
 from tests.simulation.simulation import Simulation, play
 
@@ -58,7 +58,7 @@ def test_a_violation_names_its_rule_and_tells_a_story() -> None:
     told = play(Scenario(1, SHORT))
     assert "two objects of one run were released" in told.failure
     assert "[at most one object of a run is released" in told.failure
-    assert told.story
+    assert told.event_lines
 
 
 @pytest.mark.usefixtures("a_server_that_releases_twice")
@@ -95,13 +95,13 @@ def test_a_fault_that_is_not_there_is_refused() -> None:
         run.main(["--faults", "earthquake"])
 
 
-def fails_with_two_faults(scenario: Scenario) -> Told:
+def fails_with_two_faults(scenario: Scenario) -> ScenarioResult:
     """Fails if both `crash` and `reload` occur and it lasts at least 30 s."""
     faults = ("crash", "cut", "pause", "reload", "storm") if scenario.faults is None else scenario.faults
     fails = {"crash", "reload"} <= set(faults) and scenario.seconds >= 30
     calls = 50 if scenario.calls is None else scenario.calls
     nothing: dict[str, int] = {}
-    told = Told(scenario, "", 31.5, 0.1, 3, 10, calls, dict.fromkeys(faults, 1), nothing, nothing)
+    told = ScenarioResult(scenario, "", 31.5, 0.1, 3, 10, calls, dict.fromkeys(faults, 1), nothing, nothing)
     return msgspec.structs.replace(told, failure="it fails") if fails else told
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from slimjobs.core.machine.peer_messages import PeerMessage
+from slimjobs.core.machine.cluster.messages import PeerMessage
 from slimjobs.core.orchestrators.ports import Scaling
 from slimjobs.eventlog.events.definitions import Definition
-from tests.core.machine.cluster_world import ClusterWorld
-from tests.core.machine.stored_world import StoredWorld
-from tests.core.machine.surroundings import SLEEPS
+from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.core.machine.support.discovery import SLEEPS
+from tests.core.machine.support.stored_world import StoredWorld
 from tests.simulation.server import Server
 
 DEPENDENCIES: Final = ("db", "cache")
@@ -25,8 +25,8 @@ class SimulatedWorld(ClusterWorld):
     def __init__(self, names: Sequence[str], definitions: dict[str, Definition], seed: int = 0) -> None:
         super().__init__(names, definitions, seed)
         own, sleepy = DEPENDENCIES
-        self.surroundings.put(own)
-        self.surroundings.put(sleepy, ready=False, replicas=0, reason=SLEEPS, scaling=SCALING)
+        self.discovery.put(own)
+        self.discovery.put(sleepy, ready=False, replicas=0, reason=SLEEPS, scaling=SCALING)
 
     def new_orchestrator(self, caps: dict[str, int]) -> Server:
         return Server(caps, self.random)

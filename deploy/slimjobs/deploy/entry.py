@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 import sys
 
-from slimjobs.deploy.exits import Exit
+from slimjobs.deploy.exits import ExitCode
 
 
 def main() -> None:
@@ -15,6 +15,6 @@ def main() -> None:
 
         run()
     except KeyboardInterrupt:
-        sys.exit(Exit.INTERRUPTED)
+        sys.exit(ExitCode.INTERRUPTED)
     finally:
         signal.signal(signal.SIGINT, signal.SIG_DFL)  # another ctrl-C during the interpreter's shutdown ends it at once

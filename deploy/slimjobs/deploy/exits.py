@@ -5,22 +5,22 @@ from __future__ import annotations
 import enum
 
 
-class Exit(enum.IntEnum):
+class ExitCode(enum.IntEnum):
     """Exit codes. `slimjobs --help` explains them."""
 
-    DONE = 0
-    NO = 1
+    OK = 0
+    FAILED = 1
     USAGE = 2
-    TAKEN = 3
+    IN_USE = 3
     DAMAGE = 4
-    DIFFERS = 5
+    DIVERGED = 5
     INTERRUPTED = 130
     """The code that shells use for ctrl-C: 128 + SIGINT."""
 
 
-class Ended(Exception):
+class CommandError(Exception):
     """Ends the command: the message goes to stderr as it is, the code to the shell."""
 
-    def __init__(self, code: Exit, *lines: str) -> None:
+    def __init__(self, code: ExitCode, *lines: str) -> None:
         super().__init__("\n".join(lines))
         self.code = code

@@ -12,8 +12,8 @@ import socket
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.orchestrators.addresses import parse_address
-from slimjobs.http.sidecars import LOCAL_TOKEN_HEADER
+from slimjobs.core.addresses import parse_address
+from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER
 
 FILE_NAME: Final = "local-token"
 

@@ -40,7 +40,7 @@ def complete_streams() -> None:
 
 # Does not use sys.stderr: what remains in its buffer is written again when the interpreter exits, and if that fails,
 # the exit code becomes 120.
-def tell(message: str) -> None:
+def print_stderr(message: str) -> None:
     """Write a line to stderr. It is dropped or cut off if nobody reads it or the disk is full."""
     clear_progress()
     _write(f"{message}\n")

@@ -12,30 +12,30 @@ import structlog
 import trio
 from hypercorn.typing import ASGIFramework, ASGIReceiveCallable, ASGISendCallable, ASGISendEvent, HTTPScope, Scope
 
+from slimjobs.core.addresses import host_of
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
-from slimjobs.core.node.service import Service
-from slimjobs.core.orchestrators.addresses import host_of
-from slimjobs.core.orchestrators.ports import Insiders, NoInsiders
-from slimjobs.core.orchestrators.rates import RateOfEach
-from slimjobs.http.accepting import coded
-from slimjobs.http.answers import Answer
-from slimjobs.http.callers import Judge
-from slimjobs.http.framework import ASKED, BODY_SECONDS, DETAILS, Framework
-from slimjobs.http.meters import EXTERNAL_REQUESTS, MEMORY, Meters
+from slimjobs.core.node.service import NodeService
+from slimjobs.core.orchestrators.ports import Authenticator, NullAuthenticator
+from slimjobs.core.rate_limit import KeyedRateLimiter
+from slimjobs.http.context import ApiContext, ApiSettings, RequestContext
+from slimjobs.http.framework import BODY_SECONDS, DETAILS, REQUEST_CONTEXT, Framework
+from slimjobs.http.metrics.process import EXTERNAL_REQUESTS, MEMORY, ProcessMetrics
+from slimjobs.http.middleware.negotiation import reject_encoded
+from slimjobs.http.middleware.request_log import RequestLog
+from slimjobs.http.middleware.tracing import REQUEST_ID, trace_of
+from slimjobs.http.middleware.trust import TrustPolicy
 from slimjobs.http.problems import plain_problem, too_large
-from slimjobs.http.request_log import RequestLog
+from slimjobs.http.responses import HttpResponse
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.declaration import Route
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import route_of
-from slimjobs.http.server.budgets import MINIMUM_CONNECTIONS, REQUEST_BYTES, ROOM_BYTES, Body, BodyBudget
-from slimjobs.http.surface import Asked, Surface, SurfaceSettings
-from slimjobs.http.tracing import REQUEST_ID, trace_of
+from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, MINIMUM_CONNECTIONS, REQUEST_BYTES, BodyBudget, BufferedBody
 
 # Health checks come from any address, and must never be answered with 429.
 PROBES: Final = frozenset({"/health", "/ready"})
 
-NO_ROOM: Final = "Too many large request bodies are being read; nothing was done. Try again."
+BODY_BUDGET_EXCEEDED: Final = "Too many large request bodies are being read; nothing was done. Try again."
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
@@ -43,29 +43,29 @@ Headers = dict[bytes, bytes]
 
 
 def create_app(
-    service: Service,
-    settings: SurfaceSettings,
+    service: NodeService,
+    settings: ApiSettings,
     stop: trio.Event | None = None,
-    meters: Meters | None = None,
-    insiders: Insiders | None = None,
+    meters: ProcessMetrics | None = None,
+    insiders: Authenticator | None = None,
 ) -> ASGIFramework:
     """The REST API of a node, as an ASGI application for `server.serve`.
 
     It shares `stop` and `meters` with the server. `insiders` are internal callers besides those of trusted networks.
     """
-    surface = Surface(service, settings, trio.Event() if stop is None else stop, meters or Meters())
-    return Application(surface, insiders or NoInsiders())
+    surface = ApiContext(service, settings, trio.Event() if stop is None else stop, meters or ProcessMetrics())
+    return Application(surface, insiders or NullAuthenticator())
 
 
 class Application:
     """The ASGI application."""
 
-    def __init__(self, surface: Surface, insiders: Insiders) -> None:
+    def __init__(self, surface: ApiContext, insiders: Authenticator) -> None:
         self._surface = surface
         self._framework = Framework(surface)
         self._requests = RequestLog()
         settings = surface.settings
-        self._judge = Judge(
+        self._judge = TrustPolicy(
             settings.trusted_networks,
             settings.trusted_proxies,
             insiders,
@@ -73,12 +73,12 @@ class Application:
             settings.local_token,
             settings.user_header,
         )
-        room = max(ROOM_BYTES, self._framework.longest_body)
-        memory = surface.meters.memory
-        self._inside, self._outside = surface.meters.bodies = BodyBudget(room, memory), BodyBudget(room, memory)
+        room = max(BODY_BUDGET_BYTES, self._framework.longest_body)
+        memory = surface.metrics.memory
+        self._inside, self._outside = surface.metrics.bodies = BodyBudget(room, memory), BodyBudget(room, memory)
         self._in_progress = 0
         per_second = settings.external_requests_per_second
-        self._rate = RateOfEach(per_second, max(1.0, per_second)) if per_second else None
+        self._rate = KeyedRateLimiter(per_second, max(1.0, per_second)) if per_second else None
 
     async def __call__(self, scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
         """Answer one request, count it and log it."""
@@ -88,63 +88,70 @@ class Application:
         headers = _joined(scope)
         peer = scope["client"][0] if scope["client"] else ""
         local = scope["server"][0] if scope["server"] else ""
-        asked = Asked(await self._judge.judge(peer, headers, local, scope["scheme"]), scope["path"], trace_of(headers))
-        reply = _Reply(send, self._surface, asked)
+        asked = RequestContext(
+            await self._judge.classify(peer, headers, local, scope["scheme"]), scope["path"], trace_of(headers)
+        )
+        reply = _Responder(send, self._surface, asked)
         try:
             await self._answer(scope, headers, asked, receive, reply)
         finally:
             route, seconds = route_of(scope["method"], asked.path), trio.current_time() - started
-            self._surface.meters.answered(route, scope["method"], reply.status, seconds)
+            self._surface.metrics.count_response(route, scope["method"], reply.status, seconds)
             self._requests.write(scope["method"], route, asked, reply.status, reply.index, seconds, reply.problem)
 
     async def _answer(
-        self, scope: HTTPScope, headers: Headers, asked: Asked, receive: ASGIReceiveCallable, reply: _Reply
+        self, scope: HTTPScope, headers: Headers, asked: RequestContext, receive: ASGIReceiveCallable, reply: _Responder
     ) -> None:
-        refusal = self._too_often(asked) or self._without_memory(asked) or coded(headers, asked.path)
+        refusal = self._too_often(asked) or self._without_memory(asked) or reject_encoded(headers, asked.path)
         if refusal is not None:
-            await reply.give(refusal)
+            await reply.send_response(refusal)
             return
         room = self._inside if asked.caller.internal else self._outside
-        body = Body(receive, room if scope["method"] == "POST" else None)
+        body = BufferedBody(receive, room if scope["method"] == "POST" else None)
         self._in_progress += 1
         try:
             if scope["method"] == "POST" and (trigger := triggers.match(asked.path)) is not None:
                 if (answer := await self._trigger(*trigger, headers, asked, body.receive)) is not None:
-                    await reply.give(answer)
+                    await reply.send_response(answer)
             else:
-                ASKED.set((asked, headers))
-                await self._framework(scope, body.receive, reply.pass_on)
+                REQUEST_CONTEXT.set((asked, headers))
+                await self._framework(scope, body.receive, reply.forward)
             if body.exceeded and not reply.status:
-                await reply.give(self._unavailable(body.exceeded, asked))
+                await reply.send_response(self._unavailable(body.exceeded, asked))
         finally:
             self._in_progress -= 1
-            body.let_go()
+            body.release()
 
-    def _without_memory(self, asked: Asked) -> Answer | None:
+    def _without_memory(self, asked: RequestContext) -> HttpResponse | None:
         """The 503 for a request above the minimum while memory is short; None if the request may go on."""
         if self._in_progress < MINIMUM_CONNECTIONS * (2 if asked.path in PROBES else 1):
             return None
-        return None if self._surface.meters.memory.allows(REQUEST_BYTES) else self._unavailable(MEMORY, asked)
+        return None if self._surface.metrics.memory.allows(REQUEST_BYTES) else self._unavailable(MEMORY, asked)
 
-    def _unavailable(self, limit: str, asked: Asked) -> Answer:
-        self._surface.meters.refusals[limit] += 1
+    def _unavailable(self, limit: str, asked: RequestContext) -> HttpResponse:
+        self._surface.metrics.refusals[limit] += 1
         return plain_problem(
-            503, REQUEST_REFUSED if limit == MEMORY else NO_ROOM, asked.path, ((b"retry-after", b"1"),)
+            503, REQUEST_REFUSED if limit == MEMORY else BODY_BUDGET_EXCEEDED, asked.path, ((b"retry-after", b"1"),)
         )
 
-    def _too_often(self, asked: Asked) -> Answer | None:
+    def _too_often(self, asked: RequestContext) -> HttpResponse | None:
         """The 429 for an external caller above its rate; None if the request may go on."""
         if self._rate is None or asked.caller.internal or asked.path in PROBES:
             return None
-        if self._rate.take(host_of(asked.caller.address)):
+        if self._rate.try_acquire(host_of(asked.caller.address)):
             return None
-        self._surface.meters.refusals[EXTERNAL_REQUESTS] += 1
+        self._surface.metrics.refusals[EXTERNAL_REQUESTS] += 1
         detail = "This address sends too many requests (SlimFaas__ExternalRequestsPerSecond)."
         return plain_problem(429, detail, asked.path, ((b"retry-after", b"1"),))
 
     async def _trigger(
-        self, route: Route, path_values: dict[str, str], headers: Headers, asked: Asked, receive: ASGIReceiveCallable
-    ) -> Answer | None:
+        self,
+        route: Route,
+        path_values: dict[str, str],
+        headers: Headers,
+        asked: RequestContext,
+        receive: ASGIReceiveCallable,
+    ) -> HttpResponse | None:
         """Read the body of a trigger and call its route. None if the client left before the body was complete."""
         limit, announced = route.body_limit(self._surface.settings), headers.get(b"content-length", b"")
         if announced.isdigit() and int(announced) > limit:
@@ -158,17 +165,17 @@ class Application:
             return too_large(limit, asked.path)
         try:
             answer = await route.respond(self._surface, asked, RawRequest("POST", path_values, {}, headers, body))
-            assert isinstance(answer, Answer)
+            assert isinstance(answer, HttpResponse)
             return answer
         except Exception:  # the client must get an answer whatever went wrong
             log.exception("a trigger failed", path=asked.path)
             return plain_problem(500, DETAILS[500], asked.path)
 
 
-class _Reply:
+class _Responder:
     """Sends the answer to a request, and remembers its status, the log index that it reflects and a refusal's body."""
 
-    def __init__(self, send: ASGISendCallable, surface: Surface, asked: Asked) -> None:
+    def __init__(self, send: ASGISendCallable, surface: ApiContext, asked: RequestContext) -> None:
         self._send = send
         self._surface = surface
         self._name = REQUEST_ID, asked.trace.request.encode()
@@ -176,7 +183,7 @@ class _Reply:
         self.index = 0
         self.problem = b""
 
-    async def give(self, answer: Answer) -> None:
+    async def send_response(self, answer: HttpResponse) -> None:
         """Send a complete answer."""
         self.status, newest = answer.status, self._surface.newest_index
         self.index = newest if answer.index is None else answer.index
@@ -185,7 +192,7 @@ class _Reply:
         await self._send({"type": "http.response.start", "status": answer.status, "headers": headers})
         await self._send({"type": "http.response.body", "body": answer.body, "more_body": False})
 
-    async def pass_on(self, event: ASGISendEvent) -> None:
+    async def forward(self, event: ASGISendEvent) -> None:
         """Send a part of an answer that comes from the framework."""
         if event["type"] == "http.response.start":
             self.status, self.index = event["status"], self._surface.newest_index

@@ -15,17 +15,17 @@ from quart_trio.wrappers import TrioResponse
 from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
 from werkzeug.routing import PathConverter
 
-from slimjobs.http.answers import NO_CONTENT, Answer, Header, StreamedAnswer
+from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import plain_problem, too_large
+from slimjobs.http.responses import NO_CONTENT, Header, HttpResponse, StreamingResponse
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.declaration import Route
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import ROUTES
-from slimjobs.http.surface import Asked, Surface
 
 BODY_SECONDS: Final = 30
 
-ASKED: Final[ContextVar[tuple[Asked, dict[bytes, bytes]]]] = ContextVar("asked")
+REQUEST_CONTEXT: Final[ContextVar[tuple[RequestContext, dict[bytes, bytes]]]] = ContextVar("asked")
 """The caller and the headers of the request, in the task that answers it. `application` sets it."""
 
 DETAILS: Final = {
@@ -50,7 +50,7 @@ class AnyPath(PathConverter):
 class Framework(QuartTrio):
     """The web framework, without static files, sessions and timeouts of answers."""
 
-    def __init__(self, surface: Surface) -> None:
+    def __init__(self, surface: ApiContext) -> None:
         super().__init__("slimjobs.http", static_folder=None)
         self._surface = surface
         self.url_map.merge_slashes = False  # the path behind a job's name belongs to the caller
@@ -73,14 +73,14 @@ class Framework(QuartTrio):
         """Answer OPTIONS with the methods that the path supports."""
         adapter = request_ctx.url_adapter
         methods = adapter.allowed_methods() if adapter is not None else ()
-        return self._response(Answer(NO_CONTENT, b"", headers=((b"allow", ", ".join(sorted(methods)).encode()),)))
+        return self._response(HttpResponse(NO_CONTENT, b"", headers=((b"allow", ", ".join(sorted(methods)).encode()),)))
 
     def log_exception(self, exception_info: ExceptionInfo) -> None:
         """Log an unexpected exception of a route, with its cause."""
         log.error("a route failed", method=request.method, path=request.path, exc_info=exception_info)
 
     async def _dispatch(self, route: Route, **path_values: str) -> Response:
-        asked, headers = ASKED.get()
+        asked, headers = REQUEST_CONTEXT.get()
         body = b""
         if route.method == "POST":
             limit = route.body_limit(self._surface.settings)
@@ -92,7 +92,7 @@ class Framework(QuartTrio):
         return self._response(await route.respond(self._surface, asked, raw))
 
     async def _http_problem(self, error: HTTPException) -> Response:
-        status, path = error.code or 500, ASKED.get()[0].path
+        status, path = error.code or 500, REQUEST_CONTEXT.get()[0].path
         if status == 413:
             return self._response(too_large(self.longest_body, path))
         allow: tuple[Header, ...] = ()
@@ -100,10 +100,10 @@ class Framework(QuartTrio):
             allow = ((b"allow", ", ".join(sorted(error.valid_methods)).encode()),)
         return self._response(plain_problem(status, DETAILS.get(status) or error.description or "", path, allow))
 
-    def _response(self, answer: Answer | StreamedAnswer) -> Response:
+    def _response(self, answer: HttpResponse | StreamingResponse) -> Response:
         headers = {name.decode(): value.decode() for name, value in answer.header_list(self._surface.newest_index)}
-        if isinstance(answer, StreamedAnswer):
-            return TrioResponse(answer.pieces, 200, headers)
+        if isinstance(answer, StreamingResponse):
+            return TrioResponse(answer.chunks, 200, headers)
         response = TrioResponse(answer.body, answer.status, headers)
         if answer.status == NO_CONTENT:
             del response.headers["Content-Type"], response.headers["Content-Length"]  # the framework adds them

@@ -1,4 +1,4 @@
-"""Refusals as problem documents (RFC 9457). The table `KINDS` maps each to its status."""
+"""Refusals as problem documents (RFC 9457). The table `PROBLEM_TYPES` maps each to its status."""
 
 from __future__ import annotations
 
@@ -8,17 +8,17 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.refusals import (
+from slimjobs.core.decide.errors import (
     DeclaredElsewhere,
+    DiskFull,
     EventsGone,
+    FieldError,
     Forbidden,
     Invalid,
     KeyReused,
     NoLeader,
-    NoRoom,
     NotPossible,
     OutcomeUnknown,
-    Problem,
     QueueFull,
     Refusal,
     TooManyKeys,
@@ -27,14 +27,14 @@ from slimjobs.core.decide.refusals import (
 )
 from slimjobs.core.history.api import HistoryError, HistoryRefused, HistoryTooLarge
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.http.answers import Answer, Header
+from slimjobs.http.responses import Header, HttpResponse
 
 PROBLEM_JSON: Final = b"application/problem+json"
 
 Member = str | int | Sequence[Mapping[str, str | int]] | Sequence[str]
 
 
-class Kind(msgspec.Struct, frozen=True):
+class ProblemType(msgspec.Struct, frozen=True):
     """A kind of problem: status, type (the end of a URN) and title, which are always the same."""
 
     status: int
@@ -42,60 +42,62 @@ class Kind(msgspec.Struct, frozen=True):
     title: str
 
 
-KINDS: Final[Mapping[type[Refusal], Kind]] = {
-    Invalid: Kind(400, "invalid", "The request is invalid"),
-    Forbidden: Kind(403, "forbidden", "The caller may not do this"),
-    UnknownRun: Kind(404, "unknown-run", "The run does not exist"),
-    UnknownSchedule: Kind(404, "unknown-schedule", "The schedule does not exist"),
-    DeclaredElsewhere: Kind(409, "declared-elsewhere", "The schedule is declared by the configuration or a CronJob"),
-    EventsGone: Kind(410, "events-gone", "The requested events are no longer available"),
-    NotPossible: Kind(409, "not-possible", "The current state of the cluster does not allow this"),
-    KeyReused: Kind(422, "key-reused", "The Idempotency-Key was used with another body"),
-    QueueFull: Kind(429, "queue-full", "A limit on queued runs or schedules is reached"),
-    TooManyKeys: Kind(429, "too-many-keys", "The limit on idempotency keys is reached"),
-    NoLeader: Kind(503, "no-leader", "The service is temporarily unavailable"),
-    OutcomeUnknown: Kind(504, "outcome-unknown", "The outcome is unknown"),
-    NoRoom: Kind(507, "no-room", "The log's disk is full"),
+PROBLEM_TYPES: Final[Mapping[type[Refusal], ProblemType]] = {
+    Invalid: ProblemType(400, "invalid", "The request is invalid"),
+    Forbidden: ProblemType(403, "forbidden", "The caller may not do this"),
+    UnknownRun: ProblemType(404, "unknown-run", "The run does not exist"),
+    UnknownSchedule: ProblemType(404, "unknown-schedule", "The schedule does not exist"),
+    DeclaredElsewhere: ProblemType(
+        409, "declared-elsewhere", "The schedule is declared by the configuration or a CronJob"
+    ),
+    EventsGone: ProblemType(410, "events-gone", "The requested events are no longer available"),
+    NotPossible: ProblemType(409, "not-possible", "The current state of the cluster does not allow this"),
+    KeyReused: ProblemType(422, "key-reused", "The Idempotency-Key was used with another body"),
+    QueueFull: ProblemType(429, "queue-full", "A limit on queued runs or schedules is reached"),
+    TooManyKeys: ProblemType(429, "too-many-keys", "The limit on idempotency keys is reached"),
+    NoLeader: ProblemType(503, "no-leader", "The service is temporarily unavailable"),
+    OutcomeUnknown: ProblemType(504, "outcome-unknown", "The outcome is unknown"),
+    DiskFull: ProblemType(507, "no-room", "The log's disk is full"),
 }
 
 
-def refused(refusal: Refusal, instance: str, lines: Sequence[int] | None = None) -> Answer:
+def refusal_response(refusal: Refusal, instance: str, lines: Sequence[int] | None = None) -> HttpResponse:
     """The answer to a refused request. For an NDJSON body, `lines` are the line numbers to show with its errors."""
-    kind = KINDS[type(refusal)]
+    kind = PROBLEM_TYPES[type(refusal)]
     members: dict[str, Member] = {}
     headers: list[Header] = []
     if isinstance(refusal, Invalid | Forbidden) and refusal.problems:
         members["errors"] = [_error(problem, lines) for problem in refusal.problems]
     if isinstance(refusal, EventsGone):
         members["Oldest"] = refusal.oldest
-    if isinstance(refusal, QueueFull | TooManyKeys | NoRoom | NoLeader):
+    if isinstance(refusal, QueueFull | TooManyKeys | DiskFull | NoLeader):
         headers.append((b"retry-after", str(refusal.retry_after_seconds).encode()))
     return problem(kind, refusal.detail, instance, members, headers)
 
 
-def history_problem(error: HistoryError, instance: str) -> Answer:
+def history_problem(error: HistoryError, instance: str) -> HttpResponse:
     """The answer to a history query that has no result."""
     if isinstance(error, HistoryRefused):
-        return refused(error.refusal, instance)
+        return refusal_response(error.refusal, instance)
     if isinstance(error, HistoryTooLarge):
-        return refused(Invalid((Problem("", str(error)),)), instance)
+        return refusal_response(Invalid((FieldError("", str(error)),)), instance)
     return plain_problem(503, str(error), instance, ((b"retry-after", b"5"),))
 
 
-def unknown_outcome(detail: str, job: str, run: RunId, instance: str) -> Answer:
+def unknown_outcome(detail: str, job: str, run: RunId, instance: str) -> HttpResponse:
     """The answer if one run may have been triggered or deleted: says where to look it up."""
     place = run_location(job, run)
     members: dict[str, Member] = {"Id": run_id_text(run), "Location": place}
-    return problem(KINDS[OutcomeUnknown], detail, instance, members, [(b"location", place.encode())])
+    return problem(PROBLEM_TYPES[OutcomeUnknown], detail, instance, members, [(b"location", place.encode())])
 
 
-def unknown_outcomes(detail: str, runs: Sequence[tuple[str, RunId]], instance: str) -> Answer:
+def unknown_outcomes(detail: str, runs: Sequence[tuple[str, RunId]], instance: str) -> HttpResponse:
     """The same for a batch, even of one. `runs` are (job, id) in the order of its triggers."""
     members: dict[str, Member] = {
         "Ids": [run_id_text(run) for _, run in runs],
         "Locations": [run_location(job, run) for job, run in runs],
     }
-    return problem(KINDS[OutcomeUnknown], detail, instance, members)
+    return problem(PROBLEM_TYPES[OutcomeUnknown], detail, instance, members)
 
 
 def run_location(job: str, run: RunId) -> str:
@@ -103,22 +105,22 @@ def run_location(job: str, run: RunId) -> str:
     return f"/job/{job}/{run_id_text(run)}"
 
 
-def plain_problem(status: int, detail: str, instance: str, headers: Sequence[Header] = ()) -> Answer:
+def plain_problem(status: int, detail: str, instance: str, headers: Sequence[Header] = ()) -> HttpResponse:
     """A problem that needs no type of its own: the HTTP status says what it is."""
     return problem(_http_kind(status), detail, instance, {}, headers)
 
 
-def too_large(limit: int, instance: str) -> Answer:
+def too_large(limit: int, instance: str) -> HttpResponse:
     """The 413 for a body above its limit. The rest of the body is not read, so the connection ends."""
     setting = "a batch: SlimFaas__MaxBatchBytes, else SlimFaas__MaxBodyBytes"
     return plain_problem(413, f"The body is larger than the limit of {limit} bytes ({setting}).", instance)
 
 
 def problem(
-    kind: Kind, detail: str, instance: str, members: Mapping[str, Member], headers: Sequence[Header] = ()
-) -> Answer:
+    kind: ProblemType, detail: str, instance: str, members: Mapping[str, Member], headers: Sequence[Header] = ()
+) -> HttpResponse:
     """An answer with a problem document; `members` are added to the document."""
-    return Answer(kind.status, _encoded(kind, detail, instance, members), PROBLEM_JSON, tuple(headers))
+    return HttpResponse(kind.status, _encoded(kind, detail, instance, members), PROBLEM_JSON, tuple(headers))
 
 
 def problem_body(status: int, detail: str) -> bytes:
@@ -126,12 +128,12 @@ def problem_body(status: int, detail: str) -> bytes:
     return _encoded(_http_kind(status), detail, "", {})
 
 
-def _http_kind(status: int) -> Kind:
+def _http_kind(status: int) -> ProblemType:
     """RFC 9457 §4.2.1: `about:blank` means no more than the status code, and its title is the status phrase."""
-    return Kind(status, "", HTTPStatus(status).phrase)
+    return ProblemType(status, "", HTTPStatus(status).phrase)
 
 
-def _encoded(kind: Kind, detail: str, instance: str, members: Mapping[str, Member]) -> bytes:
+def _encoded(kind: ProblemType, detail: str, instance: str, members: Mapping[str, Member]) -> bytes:
     document: dict[str, Member] = {
         "type": f"urn:slimjobs:problem:{kind.slug}" if kind.slug else "about:blank",
         "title": kind.title,
@@ -143,7 +145,7 @@ def _encoded(kind: Kind, detail: str, instance: str, members: Mapping[str, Membe
     return msgspec.json.encode({**document, **members})
 
 
-def _error(problem: Problem, lines: Sequence[int] | None) -> Mapping[str, str | int]:
+def _error(problem: FieldError, lines: Sequence[int] | None) -> Mapping[str, str | int]:
     error: dict[str, str | int] = {"pointer": problem.pointer, "detail": problem.detail}
     if lines is not None and problem.pointer:
         error["line"] = lines[int(problem.pointer.split("/", 2)[1])]

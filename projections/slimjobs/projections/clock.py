@@ -14,10 +14,10 @@ import msgspec
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, encode
 from slimjobs.eventlog.events.schedules import BackupRestored
-from slimjobs.projections.run_tables import expiry_of, keep_finished
-from slimjobs.projections.schedules import SCHEDULE_FOLDS
+from slimjobs.projections.runs.tables import expiry_of, keep_finished
+from slimjobs.projections.schedules.tables import SCHEDULE_FOLDS
 from slimjobs.projections.state import (
-    Clock,
+    ClockState,
     Departure,
     Run,
     State,
@@ -32,21 +32,21 @@ _decode_departure = msgspec.msgpack.Decoder(Departure).decode
 def apply_clock_reset(state: State, event: ClockReset) -> None:
     """Rebase the state to the time of the reset."""
     at = event.to_ms
-    state.clock = Clock(state.clock.resets + 1)
+    state.clock = ClockState(state.clock.resets + 1)
     state.keys.rebase(at)
     state.schedules.rebase(at)
     _rebase_runs(state, at)
     for name, dependency in state.dependencies.items():
         state.dependencies[name] = msgspec.structs.replace(dependency, since=min(dependency.since, at))
-    for name, trouble in state.troubles.items():
-        state.troubles[name] = msgspec.structs.replace(trouble, since=min(trouble.since, at))
+    for name, trouble in state.conditions.items():
+        state.conditions[name] = msgspec.structs.replace(trouble, since=min(trouble.since, at))
 
 
 def apply_backup_restored(state: State, event: BackupRestored) -> None:
     """Remember the time of a backup from the future. Its schedules wait for that time, or for a reset."""
     expected = state.schedules.expected
     if state.level > FIRST_LEVEL and expected is not None and expected.at > state.at:
-        state.clock = Clock(state.clock.resets, expected.at)
+        state.clock = ClockState(state.clock.resets, expected.at)
     SCHEDULE_FOLDS[BackupRestored](state.schedules, event, state.at)
 
 

@@ -1,6 +1,6 @@
 """The fold: what each event does to the state. It handles every log that `decide` wrote; any other log is broken.
 
-There is one function per event, and a table of them. `run_tables` has those that move runs between tables. Nothing here
+There is one function per event, and a table of them. `tables` has those that move runs between tables. Nothing here
 knows a clock, a setting or a rule about what is allowed, which was decided before the event was written. Only one thing
 happens by time alone: an idempotency key expires at the end of its lifetime, by the log's time.
 """
@@ -50,8 +50,9 @@ from slimjobs.eventlog.events.runs import (
 from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleFired, ScheduleId, ScheduleSkipped
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.clock import apply_backup_restored, apply_clock_reset
-from slimjobs.projections.run_states import RUN_STATES, RunState
-from slimjobs.projections.run_tables import (
+from slimjobs.projections.metrics.counters import DELETED, OTHER, REASONS, SUCCEEDED
+from slimjobs.projections.runs.states import RUN_STATES, RunState
+from slimjobs.projections.runs.tables import (
     count_names,
     depart,
     drop_version_if_unused,
@@ -65,9 +66,10 @@ from slimjobs.projections.run_tables import (
     leave_lists,
     leave_queue,
 )
-from slimjobs.projections.schedules import LATE_MS, SCHEDULE_FOLDS, Schedules
+from slimjobs.projections.schedules.tables import LATE_MS, SCHEDULE_FOLDS, Schedules
 from slimjobs.projections.state import (
     EFFECTS,
+    Condition,
     DeletedRun,
     Dependency,
     HistoryEvent,
@@ -75,12 +77,10 @@ from slimjobs.projections.state import (
     QueuedRun,
     Run,
     State,
-    Trouble,
     Version,
     pack_queued,
     unpack_finished,
 )
-from slimjobs.projections.tallies import DELETED, OTHER, REASONS, SUCCEEDED
 from slimjobs.projections.views import FireOutcome, RunStatus
 
 FORMER_MEMBERS_KEPT = 1_000
@@ -189,8 +189,8 @@ def _declared(state: State, event: DefinitionDeclared) -> None:
     state.configured = True
     queue = state.queues.get(event.name)
     if queue is None:
-        state.tallies.begin(event.name)
-        queue = state.queues[event.name] = Queue(event.name, state.tallies.of(event.name))
+        state.counters.begin(event.name)
+        queue = state.queues[event.name] = Queue(event.name, state.counters.of(event.name))
     queue.slots = event.definition.number_parallel_job
     queue.limit = event.definition.max_queued_jobs
     _show_or_hide(state, queue, is_public=event.definition.visibility is Visibility.PUBLIC)
@@ -202,9 +202,9 @@ def _declared(state: State, event: DefinitionDeclared) -> None:
 
 def _show_or_hide(state: State, queue: Queue, *, is_public: bool) -> None:
     if is_public and not queue.is_public:
-        state.tallies.show(queue.name)
+        state.counters.show(queue.name)
     elif queue.is_public and not is_public:
-        state.tallies.hide(queue.name)
+        state.counters.hide(queue.name)
     queue.is_public = is_public
 
 
@@ -234,11 +234,11 @@ def _discovery_refused(state: State, event: DiscoveryRefused) -> None:
 
 
 def _sight_lost(state: State, event: SightLost) -> None:
-    state.troubles[event.what] = Trouble(event.detail, state.at)
+    state.conditions[event.what] = Condition(event.detail, state.at)
 
 
 def _effects_failing(state: State, event: EffectsFailing) -> None:
-    state.troubles[EFFECTS] = Trouble(event.detail, state.at)
+    state.conditions[EFFECTS] = Condition(event.detail, state.at)
 
 
 def _foreign_jobs_changed(state: State, event: ForeignJobsChanged) -> None:
@@ -258,7 +258,7 @@ def _enqueued(state: State, event: RunEnqueued) -> None:
     queued = QueuedRun(event.job, event.overrides, event.path)
     version = state.versions[event.definition]
     queue = state.queues[version.name]
-    queue.tally.accepted += 1
+    queue.counters.accepted += 1
     ordinal = queue.order.next_ordinal
     packed = pack_queued(ordinal, state.at, state.index, event.definition, queued)
     enter_queue(state, event.run, ordinal, version, queued, packed)
@@ -280,7 +280,7 @@ def _admitted(state: State, event: RunAdmitted) -> None:
     enqueued = RunEnqueued(event.run, queued.job, numbers.definition, queued.overrides, queued.path)
     run.history = [HistoryEvent(numbers.index, numbers.at, enqueued), HistoryEvent(state.index, state.at, event)]
     state.next_admission += 1
-    state.queue_of(numbers.definition).tally.waited.add(state.at - numbers.at)
+    state.queue_of(numbers.definition).counters.waited.add(state.at - numbers.at)
     enter_active(state, run)
 
 
@@ -362,8 +362,8 @@ def _end(state: State, run: Run, status: RunStatus, reason: str, detail: str) ->
     leave_active(state, run)
     queue = state.queue_of(run.definition)
     del queue.holders[run.run]
-    queue.tally.ran.add(state.at - run.admitted_at)
-    _count(queue.tally.outcomes, _outcome(status, reason))
+    queue.counters.ran.add(state.at - run.admitted_at)
+    _count(queue.counters.outcomes, _outcome(status, reason))
     state.schedules.finished(run.run)
     enter_finished(state, run)
 
@@ -375,7 +375,7 @@ def _deleted(state: State, event: RunDeleted) -> None:
     state.schedules.finished(event.run)
     if event.run in state.queued:
         numbers, queued = leave_queue(state, event.run)
-        _count(state.queue_of(numbers.definition).tally.outcomes, DELETED)
+        _count(state.queue_of(numbers.definition).counters.outcomes, DELETED)
         depart(state, event.run, queued.job, numbers.definition, deleted=True)
         return
     run = state.left_queue(event.run)
@@ -385,7 +385,7 @@ def _deleted(state: State, event: RunDeleted) -> None:
     queue = state.queue_of(run.definition)
     if held_slot:
         leave_active(state, run)
-        _count(queue.tally.outcomes, DELETED)
+        _count(queue.counters.outcomes, DELETED)
     if run.uid:
         enter_deleted(state, DeletedRun(run.run, run.job, queue.name, run.uid, held_slot))
     elif held_slot:
@@ -424,7 +424,7 @@ def _skipped(state: State, event: ScheduleSkipped) -> None:
 def _count_due(state: State, schedule: ScheduleId, outcome: str, count: int) -> None:
     version = state.definition_for(state.schedules.by_id[schedule].job)
     if version is not None:
-        _count(state.queues[version.name].tally.instants, outcome, count)
+        _count(state.queues[version.name].counters.instants, outcome, count)
 
 
 def _of_schedules(fold: Callable[[Schedules, Any, int], None]) -> Callable[[State, Any], None]:

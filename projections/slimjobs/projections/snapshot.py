@@ -28,25 +28,25 @@ from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, added, can
 from slimjobs.eventlog.events.runs import KeyUsed, RunEnqueued, RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.raft.types import Index, NodeId
-from slimjobs.projections.keys import ChunkRow, Key
-from slimjobs.projections.run_tables import count_names, enter_active, enter_deleted, enter_finished, enter_queue
-from slimjobs.projections.schedules import Schedule, from_snapshot, to_snapshot
+from slimjobs.projections.metrics.counters import DefinitionCounters
+from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
+from slimjobs.projections.runs.tables import count_names, enter_active, enter_deleted, enter_finished, enter_queue
+from slimjobs.projections.schedules.tables import Schedule, from_snapshot, to_snapshot
 from slimjobs.projections.state import (
-    Clock,
+    ClockState,
+    Condition,
     DeletedRun,
     Dependency,
     HistoryEvent,
     Queue,
     Run,
     State,
-    Trouble,
     Version,
     decode_run,
     encoded_finished,
     queued_numbers,
     unpack_queued,
 )
-from slimjobs.projections.tallies import Tally
 
 FRAME_BYTES = 64 * 1024
 _BLOCK_ROWS = 64
@@ -100,7 +100,7 @@ class _Counters(msgspec.Struct, array_like=True):
     former_members: list[NodeId]
     expected: BackupExpected | None
     restored: BackupRestored | None
-    balance: Tally
+    balance: DefinitionCounters
     checks_peer_addresses: bool = False
 
 
@@ -184,7 +184,7 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
     for table, rows in (
         (_Table.VERSION, _version_rows(state)),
         (_Table.DEPENDENCY, (_DependencyRow(name, state.dependencies[name]) for name in sorted(state.dependencies))),
-        (_Table.TALLY, state.tallies.by_name.items()),
+        (_Table.TALLY, state.counters.by_name.items()),
         (_Table.QUEUE, _queue_rows(state)),
     ):
         yield from _cut(table, rows)
@@ -195,10 +195,10 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
     yield from _cut(_Table.DEPARTURE, state.departures.rows())
     yield from _cut(_Table.KEY, state.keys.level_1_rows())
     yield from _cut(_Table.KEY_CHUNK, state.keys.chunk_rows(), 1)
-    if state.clock != Clock():
+    if state.clock != ClockState():
         yield _Table.CLOCK, (state.clock,)
     yield from _cut(_Table.REFUSED, sorted(state.refused.items()))
-    yield from _cut(_Table.TROUBLE, sorted(state.troubles.items()))
+    yield from _cut(_Table.TROUBLE, sorted(state.conditions.items()))
     yield from _cut(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)
     yield from _cut(_Table.FOREIGN_CLUSTER, state.foreign_clusters)
     yield from _cut(_Table.HELD_SLOTS, sorted(state.held_slots().items()))
@@ -238,7 +238,7 @@ def _counters_of(state: State) -> _Counters:
         list(state.former_members),
         state.schedules.expected,
         state.schedules.restored,
-        state.tallies.balance,
+        state.counters.balance,
         state.checks_peer_addresses,
     )
 
@@ -331,7 +331,7 @@ def _counters(state: State, counters: _Counters) -> None:
     state.former_members = dict.fromkeys(counters.former_members)
     state.schedules.expected, state.schedules.restored = counters.expected, counters.restored
     state.schedules.removed_at = state.schedules.snapshot_at = counters.at
-    state.tallies.balance = counters.balance
+    state.counters.balance = counters.balance
     state.checks_peer_addresses = counters.checks_peer_addresses
 
 
@@ -346,12 +346,12 @@ def _dependency(state: State, dependency: _DependencyRow) -> None:
     state.dependencies[dependency.name] = dependency.dependency
 
 
-def _tally(state: State, row: tuple[str, Tally]) -> None:
-    state.tallies.by_name[row[0]] = row[1]
+def _tally(state: State, row: tuple[str, DefinitionCounters]) -> None:
+    state.counters.by_name[row[0]] = row[1]
 
 
 def _queue(state: State, saved: _QueueRow) -> None:
-    queue = state.queues[saved.name] = Queue(saved.name, state.tallies.of(saved.name), saved.first_ordinal)
+    queue = state.queues[saved.name] = Queue(saved.name, state.counters.of(saved.name), saved.first_ordinal)
     queue.slots, queue.limit = saved.slots, saved.limit
     queue.order.next_ordinal = saved.next_ordinal
     queue.is_public = saved.is_public
@@ -388,7 +388,7 @@ def _key_chunk(state: State, row: ChunkRow) -> None:
     state.keys.restore_chunk(row)
 
 
-def _clock(state: State, clock: Clock) -> None:
+def _clock(state: State, clock: ClockState) -> None:
     state.clock = clock
 
 
@@ -396,8 +396,8 @@ def _refused(state: State, row: tuple[str, tuple[str, ...]]) -> None:
     state.refused[row[0]] = row[1]
 
 
-def _trouble(state: State, row: tuple[str, Trouble]) -> None:
-    state.troubles[row[0]] = row[1]
+def _trouble(state: State, row: tuple[str, Condition]) -> None:
+    state.conditions[row[0]] = row[1]
 
 
 def _schedule(state: State, schedule: Schedule) -> None:
@@ -432,7 +432,7 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.COUNTERS: _rows_of(_Counters, _counters),
     _Table.VERSION: _rows_of(_VersionRow, _version),
     _Table.DEPENDENCY: _rows_of(_DependencyRow, _dependency),
-    _Table.TALLY: _rows_of(tuple[str, Tally], _tally),
+    _Table.TALLY: _rows_of(tuple[str, DefinitionCounters], _tally),
     _Table.QUEUE: _rows_of(_QueueRow, _queue),
     _Table.QUEUED: _rows_of(tuple[bytes, bytes], _queued),
     _Table.ACTIVE: _rows_of(Run, _active),
@@ -441,10 +441,10 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.DEPARTURE: _rows_of(tuple[bytes, bytes], _departure),
     _Table.KEY: _rows_of(tuple[bytes, Key], _key),
     _Table.KEY_CHUNK: _rows_of(ChunkRow, _key_chunk),
-    _Table.CLOCK: _rows_of(Clock, _clock),
+    _Table.CLOCK: _rows_of(ClockState, _clock),
     _Table.HISTORY_DROPPED: _rows_of(tuple[str, int], _history_dropped),
     _Table.REFUSED: _rows_of(tuple[str, tuple[str, ...]], _refused),
-    _Table.TROUBLE: _rows_of(tuple[str, Trouble], _trouble),
+    _Table.TROUBLE: _rows_of(tuple[str, Condition], _trouble),
     _Table.SCHEDULE: _rows_of(Schedule, _schedule),
     _Table.FOREIGN_CLUSTER: _rows_of(ForeignCluster, _foreign_cluster),
     _Table.HELD_SLOTS: _rows_of(tuple[str, int], _held_slots),

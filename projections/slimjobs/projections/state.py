@@ -19,12 +19,12 @@ from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.record import CHAIN_START, Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index, NodeId
-from slimjobs.projections.keys import Keys
-from slimjobs.projections.order import Lane, QueueOrder
-from slimjobs.projections.packed_table import PackedTable
-from slimjobs.projections.run_states import RunState
-from slimjobs.projections.schedules import Schedules
-from slimjobs.projections.tallies import Tallies, Tally
+from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
+from slimjobs.projections.runs.idempotency_keys import Keys
+from slimjobs.projections.runs.order import Lane, QueueOrder
+from slimjobs.projections.runs.packed_table import PackedTable
+from slimjobs.projections.runs.states import RunState
+from slimjobs.projections.schedules.tables import Schedules
 from slimjobs.projections.views import RunStatus
 
 DEFAULT_DEFINITION = "default"
@@ -62,7 +62,7 @@ _NUMBERS = struct.Struct("<QQQI")
 _NO_OVERRIDES: Final = Overrides()
 
 
-def chosen_bytes(overrides: Overrides, path: str) -> int:
+def caller_bytes(overrides: Overrides, path: str) -> int:
     """The number of bytes in a queued run that its caller chose."""
     chosen = len(encode(overrides)) if overrides != _NO_OVERRIDES else 0
     return chosen + len(path.encode()) if path else chosen
@@ -185,10 +185,10 @@ class Dependency(msgspec.Struct, frozen=True, array_like=True):
 
 
 EFFECTS = "Effects"
-"""The key in `State.troubles` of requests to the orchestrator that keep failing."""
+"""The key in `State.conditions` of requests to the orchestrator that keep failing."""
 
 
-class Trouble(msgspec.Struct, frozen=True, array_like=True):
+class Condition(msgspec.Struct, frozen=True, array_like=True):
     """Why a part of the world cannot be observed or changed, and since when. An empty detail means that it can be."""
 
     detail: str
@@ -196,7 +196,7 @@ class Trouble(msgspec.Struct, frozen=True, array_like=True):
 
 
 @added(2)
-class Clock(msgspec.Struct, frozen=True, array_like=True):
+class ClockState(msgspec.Struct, frozen=True, array_like=True):
     """How often the log's time was reset, and the time of a backup from the future that was restored since (or 0)."""
 
     resets: int = 0
@@ -212,6 +212,7 @@ class Queue:
     """
 
     __slots__ = (
+        "counters",
         "finished",
         "finished_bytes",
         "holders",
@@ -222,10 +223,9 @@ class Queue:
         "order",
         "predecessors",
         "slots",
-        "tally",
     )
 
-    def __init__(self, name: str, tally: Tally, first_ordinal: int = 0) -> None:
+    def __init__(self, name: str, tally: DefinitionCounters, first_ordinal: int = 0) -> None:
         self.name = name
         self.slots = 1
         self.predecessors = 0
@@ -236,7 +236,7 @@ class Queue:
         self.finished: dict[RunId, None] = {}
         self.finished_bytes = 0
         self.is_public = False
-        self.tally = tally
+        self.counters = tally
 
     @property
     def taken(self) -> int:
@@ -270,7 +270,7 @@ class State:
 
     - `level`: the highest event level that may be written
     - `members`, `former_members`: the node that a name belongs to, and the nodes that lost theirs
-    - `refused`: the problems of CronJobs; `troubles`: what cannot be observed, and why `EFFECTS` fail
+    - `refused`: the problems of CronJobs; `conditions`: what cannot be observed, and why `EFFECTS` fail
     - `foreign_clusters`: the Jobs of other clusters that the leader reports
     - `history_dropped`: for each member that has dropped history, the last index that it has dropped
     - `needed`: for each dependency, the number of lanes and of active runs that need it
@@ -282,7 +282,7 @@ class State:
     def __init__(self) -> None:
         self.index = Index(0)
         self.at = 0
-        self.clock = Clock()
+        self.clock = ClockState()
         self.chain = CHAIN_START
         self.cluster = ""
         self.level = FIRST_LEVEL
@@ -296,7 +296,7 @@ class State:
         self.current: dict[str, int] = {}
         self.dependencies: dict[str, Dependency] = {}
         self.refused: dict[str, tuple[str, ...]] = {}
-        self.troubles: dict[str, Trouble] = {}
+        self.conditions: dict[str, Condition] = {}
         self.foreign_clusters: tuple[ForeignCluster, ...] = ()
         self.history_dropped: dict[str, int] = {}
         self.needed: dict[str, int] = {}
@@ -313,7 +313,7 @@ class State:
         self.keys = Keys()
         self.expiries: list[tuple[int, RunId]] = []
         self.schedules = Schedules()
-        self.tallies = Tallies()
+        self.counters = Counters()
         self.restored_from = Index(0), b""
 
     def definition_for(self, job: str) -> Version | None:

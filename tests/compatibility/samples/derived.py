@@ -6,18 +6,18 @@ would be refused or run twice, and a declared schedule would be replaced or fire
 
 import trio
 
-from slimjobs.core.decide.refusals import NoLeader
-from slimjobs.core.decide.scheduling import decide_declared, run_of
-from slimjobs.core.machine.timetables import Timetables
+from slimjobs.core.decide.errors import NoLeader
+from slimjobs.core.decide.schedules.management import decide_declared, run_id_for_instant
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import ids_of_batch, packed_ids
-from slimjobs.http.callers import Caller
-from slimjobs.http.meters import Meters
+from slimjobs.http.context import ApiContext, ApiSettings, RequestContext
+from slimjobs.http.metrics.process import ProcessMetrics
+from slimjobs.http.middleware.tracing import trace_of
+from slimjobs.http.middleware.trust import Caller
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import ROUTES
-from slimjobs.http.surface import Asked, Surface, SurfaceSettings
-from slimjobs.http.tracing import trace_of
 from slimjobs.projections.state import State
 from tests.compatibility.samples.common import AT, DAILY, EXCLUSIVE, PLAN, RUN, SCHEDULE
 
@@ -45,8 +45,8 @@ class RecordingService:
 def key_digests(name, body=b"", *, internal=False, id=""):
     """The digests of the key and of the body, as this route puts them into its command."""
     service = RecordingService()
-    surface = Surface(service, SurfaceSettings(), trio.Event(), Meters())
-    request = Asked(Caller("127.0.0.1", internal), "/", trace_of({}))
+    surface = ApiContext(service, ApiSettings(), trio.Event(), ProcessMetrics())
+    request = RequestContext(Caller("127.0.0.1", internal), "/", trace_of({}))
     [route] = [each for each in ROUTES if each.name == name]
     trio.run(
         route.respond,
@@ -59,7 +59,7 @@ def key_digests(name, body=b"", *, internal=False, id=""):
 
 def declared_ids(source, *plans):
     """The ids that these schedules get when they are declared for one job."""
-    return b"".join(added.schedule for added in decide_declared(State(), source, {"fib": plans}, Timetables(), AT))
+    return b"".join(added.schedule for added in decide_declared(State(), source, {"fib": plans}, TimetableCache(), AT))
 
 
 DERIVED = {
@@ -73,7 +73,7 @@ DERIVED = {
     "schedule-id/configuration": lambda: declared_ids(Source.CONFIGURATION, DAILY, EXCLUSIVE, PLAN),
     "schedule-id/annotation": lambda: declared_ids(Source.ANNOTATION, DAILY),
     "schedule-id/identical-entries": lambda: declared_ids(Source.CONFIGURATION, DAILY, DAILY),
-    "run-id/scheduled": lambda: run_of("c1", SCHEDULE, AT),
+    "run-id/scheduled": lambda: run_id_for_instant("c1", SCHEDULE, AT),
     "run-id/batch": lambda: b"".join(ids_of_batch(RUN, 3)),
     "run-id/batch/packed": lambda: packed_ids(ids_of_batch(RUN, 3)),
 }

@@ -1,12 +1,11 @@
 """Samples of what nodes send to each other, by the label of their line in golden/peers.txt or golden/greetings.txt."""
 
 from slimjobs.core.decide.commands import (
-    Accepted,
     AddSchedule,
     ClockResetResult,
     Configure,
     Configured,
-    Declared,
+    DeclaredDefinition,
     Deleted,
     DeleteRun,
     IdempotencyKey,
@@ -14,46 +13,47 @@ from slimjobs.core.decide.commands import (
     Removed,
     RemoveMember,
     RemoveSchedule,
-    Requested,
     ResetClock,
     RestoreBackup,
     Restored,
+    RunRequest,
+    RunsAccepted,
     RunSchedule,
-    ScheduleMade,
-    ScheduleSet,
+    ScheduleCreated,
+    ScheduleUpdated,
     TransferLeadership,
     Transferred,
     Trigger,
 )
-from slimjobs.core.decide.refusals import (
+from slimjobs.core.decide.errors import (
     DeclaredElsewhere,
+    DiskFull,
     EventsGone,
+    FieldError,
     Forbidden,
     Invalid,
     KeyReused,
     NoLeader,
-    NoRoom,
     NotPossible,
     OutcomeUnknown,
-    Problem,
     QueueFull,
     QueueLimit,
     TooManyKeys,
     UnknownRun,
     UnknownSchedule,
 )
-from slimjobs.core.machine.peer_messages import (
-    Answered,
+from slimjobs.core.machine.cluster.messages import (
     BackfillRequest,
     BackfillResponse,
-    Forwarded,
-    NotLeading,
-    Piece,
-    PieceWanted,
-    Report,
-    Withdrawn,
+    ChunkRequest,
+    ForwardedRequest,
+    ForwardedResponse,
+    MemberReport,
+    NotLeader,
+    RequestCancelled,
+    SnapshotChunk,
 )
-from slimjobs.core.machine.queries import (
+from slimjobs.core.machine.requests.queries import (
     ClusterView,
     ListFires,
     ListRuns,
@@ -62,7 +62,7 @@ from slimjobs.core.machine.queries import (
     MemberRow,
     ShowBackup,
     ShowCluster,
-    ShowMeasures,
+    ShowGauges,
     ShowRun,
     ShowStatus,
 )
@@ -73,24 +73,24 @@ from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.raft.membership import encode_membership
 from slimjobs.eventlog.raft.messages import (
     Append,
-    AppendAnswer,
+    AppendResponse,
     CommitNotice,
     Heartbeat,
-    HeartbeatAnswer,
-    PreVoteAnswer,
+    HeartbeatResponse,
     PreVoteRequest,
-    ReadAnswer,
+    PreVoteResponse,
     ReadRequest,
+    ReadResponse,
     SnapshotOffer,
     TimeoutNow,
-    VoteAnswer,
     VoteRequest,
+    VoteResponse,
 )
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Membership
-from slimjobs.eventlog.transport.greeting import Greeting
-from slimjobs.projections.backups import BackedSchedule, Backup, BackupView
-from slimjobs.projections.measures import DefinitionMeasures, Measures
-from slimjobs.projections.tallies import Tally
+from slimjobs.eventlog.transport.hello import Hello
+from slimjobs.projections.metrics.counters import DefinitionCounters
+from slimjobs.projections.metrics.gauges import DefinitionGauges, Gauges
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule, BackupView
 from slimjobs.projections.views import (
     DefinitionStatus,
     Fire,
@@ -128,8 +128,8 @@ HEAD = {**ROUTE, "term": 3}
 MEMBERSHIP = Membership(voters=(SENDER, RECEIVER), learners=(4,))
 
 GREETINGS = {
-    "backup-cluster": Greeting(1, "", "node-1", SENDER, True, False, 2, "0.2.0", backup=(AT, 50), backup_cluster="c0"),
-    "peer": Greeting(
+    "backup-cluster": Hello(1, "", "node-1", SENDER, True, False, 2, "0.2.0", backup=(AT, 50), backup_cluster="c0"),
+    "peer": Hello(
         protocol=1,
         cluster="c1",
         name="node-1",
@@ -143,11 +143,11 @@ GREETINGS = {
         votes_by=(3, 60),
         wall_ms=AT + 1,
     ),
-    "empty": Greeting(
+    "empty": Hello(
         protocol=1, cluster="", name="node-2", node=RECEIVER, empty=True, guest=False, level=1, version="0.1.0"
     ),
-    "guest": Greeting(protocol=1, cluster="", name="client", node=5, empty=False, guest=True, level=7, version="0.1.0"),
-    "checks_addresses": Greeting(1, "c1", "node-1", SENDER, False, False, 2, "0.2.0", checks_addresses=True),
+    "guest": Hello(protocol=1, cluster="", name="client", node=5, empty=False, guest=True, level=7, version="0.1.0"),
+    "checks_addresses": Hello(1, "c1", "node-1", SENDER, False, False, 2, "0.2.0", checks_addresses=True),
     "refusal": "it belongs to another cluster",
 }
 
@@ -159,53 +159,53 @@ ENTRIES = (
 
 RAFT = {
     "1": PreVoteRequest(**HEAD, last_index=10, last_term=2),
-    "2": PreVoteAnswer(**HEAD, granted=True),
+    "2": PreVoteResponse(**HEAD, granted=True),
     "3": VoteRequest(**HEAD, last_index=10, last_term=2, forced=True),
     "3/defaults": VoteRequest(**HEAD, last_index=10, last_term=2),
-    "4": VoteAnswer(**HEAD, granted=True),
+    "4": VoteResponse(**HEAD, granted=True),
     "5": Append(**HEAD, prev_index=10, prev_term=2, commit=9, entries=ENTRIES),
     "5/defaults": Append(**HEAD, prev_index=10, prev_term=2, commit=9),
-    "6": AppendAnswer(**HEAD, accepted=False, index=10, hint_index=8, hint_term=1),
-    "6/defaults": AppendAnswer(**HEAD, accepted=True, index=10),
+    "6": AppendResponse(**HEAD, accepted=False, index=10, hint_index=8, hint_term=1),
+    "6/defaults": AppendResponse(**HEAD, accepted=True, index=10),
     "7": Heartbeat(**HEAD, commit=9, round=5, leader_commit=12),
     "7/defaults": Heartbeat(**HEAD, commit=9),
-    "8": HeartbeatAnswer(**HEAD, round=5),
+    "8": HeartbeatResponse(**HEAD, round=5),
     "9": CommitNotice(**HEAD, commit=9),
     "10": SnapshotOffer(**HEAD, index=50_000, snapshot_term=2, membership=MEMBERSHIP),
     "11": TimeoutNow(**HEAD),
     "12": ReadRequest(**HEAD, read=77),
-    "13": ReadAnswer(**HEAD, read=77, index=9),
+    "13": ReadResponse(**HEAD, read=77, index=9),
 }
 
 KEY = IdempotencyKey(key=b"k" * 16, body=b"b" * 16)
-PROBLEMS = (Problem(pointer="/Argz", detail="unknown key"),)
+PROBLEMS = (FieldError(pointer="/Argz", detail="unknown key"),)
 EXPECTED = BackupExpected(node="node-1", at=AT, index=50)
 BACKUP = Backup(
     cluster="c1",
     index=50,
     at=AT,
     schedules=(
-        BackedSchedule(
+        BackupSchedule(
             schedule=SCHEDULE, job="fib", plan=PLAN, next_due=AT + 3, last_fired=AT + 1, paused_since=AT + 2
         ),
-        BackedSchedule(schedule=SCHEDULE, job="fib", plan=DAILY, next_due=AT),
+        BackupSchedule(schedule=SCHEDULE, job="fib", plan=DAILY, next_due=AT),
     ),
 )
 
 REQUESTS = {
     "Trigger": Trigger(
-        runs=(Requested(run=RUN, job="fib", overrides=OVERRIDES, path="a/path", pointer="/0"),),
+        runs=(RunRequest(run=RUN, job="fib", overrides=OVERRIDES, path="a/path", pointer="/0"),),
         internal=False,
         key=KEY,
         problems=PROBLEMS,
         repeated=True,
     ),
-    "Trigger/defaults": Trigger(runs=(Requested(run=RUN, job="fib"),), internal=True),
+    "Trigger/defaults": Trigger(runs=(RunRequest(run=RUN, job="fib"),), internal=True),
     "DeleteRun": DeleteRun(job="fib", run=RUN, internal=False, repeated=True),
     "Configure": Configure(
         definitions={
-            "fib": Declared(definition=DEFINITION, source=Source.CONFIGURATION),
-            "default": Declared(definition=Definition(), source=Source.BUILT_IN),
+            "fib": DeclaredDefinition(definition=DEFINITION, source=Source.CONFIGURATION),
+            "default": DeclaredDefinition(definition=Definition(), source=Source.BUILT_IN),
         },
         schedules={"fib": (PLAN, EXCLUSIVE)},
         only_first=True,
@@ -221,10 +221,10 @@ REQUESTS = {
     "RestoreBackup": RestoreBackup(backup=BACKUP, expected=EXPECTED),
     "RestoreBackup/part": RestoreBackup(backup=BACKUP, expected=EXPECTED, has_more=True, restored_before=400),
     "RestoreBackup/authors": RestoreBackup(
-        Backup("c1", 50, AT, tuple(BackedSchedule(SCHEDULE, "fib", DAILY, AT, author=author) for author in Author))
+        Backup("c1", 50, AT, tuple(BackupSchedule(SCHEDULE, "fib", DAILY, AT, author=author) for author in Author))
     ),
-    "Configure/allowed-overrides": Configure({"fib": Declared(RESTRICTED, Source.CONFIGURATION)}),
-    "Configure/kept-output": Configure({"fib": Declared(WITHOUT_KEPT_OUTPUT, Source.CONFIGURATION)}),
+    "Configure/allowed-overrides": Configure({"fib": DeclaredDefinition(RESTRICTED, Source.CONFIGURATION)}),
+    "Configure/kept-output": Configure({"fib": DeclaredDefinition(WITHOUT_KEPT_OUTPUT, Source.CONFIGURATION)}),
     "TransferLeadership": TransferLeadership("node-2"),
     "RemoveMember": RemoveMember("node-2"),
     "ResetClock": ResetClock(),
@@ -235,16 +235,16 @@ REQUESTS = {
     "ListFires": ListFires(job="fib", schedule=SCHEDULE, internal=True, from_ms=AT, to_ms=AT + 1, limit=50),
     "ShowStatus": ShowStatus(True),
     "ShowBackup": ShowBackup(),
-    "ShowMeasures": ShowMeasures(True),
+    "ShowMeasures": ShowGauges(True),
     "ShowCluster": ShowCluster(),
 }
 
 RESULTS = {
-    "Accepted": Accepted(runs=(RUN, OTHER_RUN), replayed=True),
-    "Accepted/defaults": Accepted(runs=(RUN,)),
+    "Accepted": RunsAccepted(runs=(RUN, OTHER_RUN), replayed=True),
+    "Accepted/defaults": RunsAccepted(runs=(RUN,)),
     "Deleted": Deleted(True),
-    "ScheduleMade": ScheduleMade(schedule=SCHEDULE, replayed=True),
-    "ScheduleSet": ScheduleSet(),
+    "ScheduleMade": ScheduleCreated(schedule=SCHEDULE, replayed=True),
+    "ScheduleSet": ScheduleUpdated(),
     "Restored": Restored(schedules=3, known=1),
     "Configured": Configured(True),
     "Transferred": Transferred("node-2"),
@@ -291,7 +291,7 @@ FAILED = RunRow(
 SCHEDULE_ROW = ScheduleRow(
     id="id", job="fib", source=Source.API, plan=PLAN, next_due=AT + 1, last_fired=AT, paused=True
 )
-TALLY = Tally(
+TALLY = DefinitionCounters(
     accepted=7,
     waited=Histogram(bounds=(100, 1000), counts=[1, 2, 3], total=9000),
     ran=Histogram(bounds=(100,), counts=[0, 0]),
@@ -361,9 +361,9 @@ VIEWS = {
     "BackupView": BackupView(
         backup=BACKUP, expected=EXPECTED, restored=BackupRestored(cluster="c0", index=40, schedules=3)
     ),
-    "Measures": Measures(
+    "Measures": Gauges(
         definitions=(
-            DefinitionMeasures(
+            DefinitionGauges(
                 definition="fib",
                 tally=TALLY,
                 queued=9,
@@ -385,7 +385,7 @@ VIEWS = {
         most_schedules=9,
         problems=10,
     ),
-    "Measures/most_keys": Measures((), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, most_keys=4),
+    "Measures/most_keys": Gauges((), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, most_keys=4),
     "ClusterView/level": ClusterView("c1", "node-1", 3, (), "node-2", event_level=2),
     "ClusterView": ClusterView(
         cluster_id="c1",
@@ -417,7 +417,7 @@ REFUSALS = {
     "TooManyKeys": TooManyKeys(limit=10_000, retry_after_seconds=7),
     "TooManyKeys/definition": TooManyKeys(limit=50_000, retry_after_seconds=7, definition="fib"),
     "KeyReused": KeyReused(),
-    "NoRoom": NoRoom(7),
+    "NoRoom": DiskFull(7),
     "NoLeader": NoLeader(why="an election", retry_after_seconds=7),
     "OutcomeUnknown": OutcomeUnknown((RUN,)),
     "EventsGone": EventsGone(oldest=501, why="compacted"),
@@ -427,23 +427,25 @@ REFUSALS = {
 MESSAGES = {
     **RAFT,
     **{
-        f"32/{label}": Forwarded(**ROUTE, token=7, said=request, cause="internal", term=3, session=8)
+        f"32/{label}": ForwardedRequest(**ROUTE, token=7, payload=request, cause="internal", term=3, session=8)
         for label, request in REQUESTS.items()
     },
     **{
-        f"32/actor/{actor.kind}": Forwarded(**ROUTE, token=7, said=ResetClock(), cause="internal", actor=actor)
+        f"32/actor/{actor.kind}": ForwardedRequest(
+            **ROUTE, token=7, payload=ResetClock(), cause="internal", actor=actor
+        )
         for actor in ACTORS
     },
-    "32/defaults": Forwarded(**ROUTE, token=7, said=ShowCluster(), cause="external"),
+    "32/defaults": ForwardedRequest(**ROUTE, token=7, payload=ShowCluster(), cause="external"),
     **{
-        f"33/{label}": Answered(**ROUTE, token=7, index=9, value=value)
+        f"33/{label}": ForwardedResponse(**ROUTE, token=7, index=9, value=value)
         for label, value in (RESULTS | VIEWS | REFUSALS).items()
     },
-    "34": NotLeading(**ROUTE, token=7),
-    "35": Withdrawn(**ROUTE, token=7),
-    "36": PieceWanted(**ROUTE, index=50_000, offset=1024),
-    "37": Piece(**ROUTE, index=50_000, offset=1024, size=4096, content=b"snapshot"),
-    "38": Report(
+    "34": NotLeader(**ROUTE, token=7),
+    "35": RequestCancelled(**ROUTE, token=7),
+    "36": ChunkRequest(**ROUTE, index=50_000, offset=1024),
+    "37": SnapshotChunk(**ROUTE, index=50_000, offset=1024, size=4096, content=b"snapshot"),
+    "38": MemberReport(
         **HEAD,
         wall_ms=AT,
         last_index=12,
@@ -455,7 +457,7 @@ MESSAGES = {
         is_full=True,
     ),
     **{
-        f"38/dropped-{reason}": Report(
+        f"38/dropped-{reason}": MemberReport(
             **HEAD,
             wall_ms=AT,
             last_index=12,
@@ -472,7 +474,7 @@ MESSAGES = {
     "91": BackfillRequest(HEAD["sender"], HEAD["to"], 7, b"request"),
     "92": BackfillResponse(HEAD["sender"], HEAD["to"], 7, b"chunk"),
     "92/error": BackfillResponse(HEAD["sender"], HEAD["to"], 7, b"", "the history is being rebuilt"),
-    "38/memory": Report(
+    "38/memory": MemberReport(
         **HEAD,
         wall_ms=AT,
         last_index=12,

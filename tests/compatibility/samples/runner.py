@@ -11,6 +11,7 @@ from slimjobs.core.orchestrators.ports import (
     Created,
     DefinitionsFound,
     Delete,
+    DiscoveryUnavailable,
     Expire,
     FoundDefinition,
     GiveUp,
@@ -27,29 +28,28 @@ from slimjobs.core.orchestrators.ports import (
     ServiceChanged,
     ServicesListed,
     ServiceVanished,
-    SurroundingsUnobserved,
     Unavailable,
     Unobserved,
     Vanished,
 )
 from slimjobs.core.orchestrators.process.states import Program, RunObject, Stage
 from slimjobs.core.orchestrators.shared.protocol import (
-    Answer,
-    Ask,
-    End,
+    DeclareServices,
+    EffectRequest,
+    EffectResponse,
     ForEffects,
     ForObservations,
     ForOutput,
     ForServices,
-    Hello,
+    HelloAccepted,
+    HelloRejected,
+    KeepAlive,
     ListPart,
-    Look,
     Next,
     NoOutput,
-    Piece,
-    Refused,
-    Waiting,
-    Welcome,
+    OutputChunk,
+    OutputEnd,
+    RunnerHello,
 )
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
@@ -73,15 +73,15 @@ EFFECTS = {
 }
 
 REQUESTS = {
-    "Hello/ForEffects": Hello(protocol=2, purpose=ForEffects()),
-    "Hello/ForObservations": Hello(protocol=2, purpose=ForObservations()),
-    "Hello/ForOutput": Hello(
+    "Hello/ForEffects": RunnerHello(protocol=2, purpose=ForEffects()),
+    "Hello/ForObservations": RunnerHello(protocol=2, purpose=ForObservations()),
+    "Hello/ForOutput": RunnerHello(
         protocol=2, purpose=ForOutput(name="fib-1", uid="uid", attempt=1, tail_lines=100, follow=True)
     ),
-    "Hello/ForServices": Hello(protocol=2, purpose=ForServices()),
-    **{f"Ask/{label}": Ask(number=7, effect=effect) for label, effect in EFFECTS.items()},
+    "Hello/ForServices": RunnerHello(protocol=2, purpose=ForServices()),
+    **{f"Ask/{label}": EffectRequest(number=7, effect=effect) for label, effect in EFFECTS.items()},
     "Next": Next(),
-    "Look": Look(
+    "Look": DeclareServices(
         {
             "db": Service(command=("postgres",), ready_port=5432, replicas_at_start=2, sleep_after_seconds=60),
             "cache": Service(command=("redis",), ready_port=6379),
@@ -135,10 +135,10 @@ OUTCOMES = {
 }
 
 REPLIES = {
-    "Welcome": Welcome(),
-    "Refused": Refused("another protocol"),
-    **{f"Answer/{label}": Answer(number=7, outcome=outcome) for label, outcome in OUTCOMES.items()},
-    "Waiting": Waiting(),
+    "Welcome": HelloAccepted(),
+    "Refused": HelloRejected("another protocol"),
+    **{f"Answer/{label}": EffectResponse(number=7, outcome=outcome) for label, outcome in OUTCOMES.items()},
+    "Waiting": KeepAlive(),
     "ListPart": ListPart(
         jobs=(
             ObservedJob(**IDENTITY, phase=Phase.PENDING),
@@ -152,8 +152,8 @@ REPLIES = {
     "Changed/installation": Changed(ObservedJob(**IDENTITY, phase=Phase.FAILED, installation="blue", ended_at_ms=AT)),
     "Vanished": Vanished(FAILED),
     "Unobserved": Unobserved("restarting"),
-    "Piece": Piece(b"output\n"),
-    "End": End(),
+    "Piece": OutputChunk(b"output\n"),
+    "End": OutputEnd(),
     "NoOutput": NoOutput(reason="collected", unknown=True),
     "ServicesListed": ServicesListed((SERVICE, ObservedService(name="web", ready=True))),
     "ServiceChanged": ServiceChanged(SERVICE),
@@ -167,8 +167,8 @@ REPLIES = {
     ),
     "DefinitionsFound/allowed-overrides": DefinitionsFound((FoundDefinition("fib", RESTRICTED),)),
     "DefinitionsFound/kept-output": DefinitionsFound((FoundDefinition("fib", WITHOUT_KEPT_OUTPUT),)),
-    "SurroundingsUnobserved/services": SurroundingsUnobserved(what="services", detail="restarting"),
-    "SurroundingsUnobserved/definitions": SurroundingsUnobserved(what="definitions", detail="restarting"),
+    "SurroundingsUnobserved/services": DiscoveryUnavailable(what="services", detail="restarting"),
+    "SurroundingsUnobserved/definitions": DiscoveryUnavailable(what="definitions", detail="restarting"),
 }
 
 

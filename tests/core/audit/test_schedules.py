@@ -7,29 +7,29 @@ from datetime import UTC, datetime
 
 import pytest
 
-from slimjobs.core.audit.schedules import Audit, Line, Verdict
-from slimjobs.core.decide.refusals import UnknownSchedule
-from slimjobs.core.machine.timetables import Timetables
+from slimjobs.core.audit.schedules import AuditLine, InstantOutcome, ScheduleAudit
+from slimjobs.core.decide.errors import UnknownSchedule
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleFired, ScheduleRemoved, ScheduleSkipped, SkipReason
-from slimjobs.projections.schedules import Schedules
+from slimjobs.projections.schedules.tables import Schedules
 from tests.core.decide.test_firing import HOUR, ID, MINUTE, NOON, Clock
 
 END = int(datetime(2030, 1, 1, tzinfo=UTC).timestamp() * 1000)
 RUN = RunId(b"0123456789")
 
 
-def audited(clock: Clock, *more: Record, begun: Schedules | None = None) -> list[Line]:
-    audit = Audit(begun or Schedules())
+def audited(clock: Clock, *more: Record, begun: Schedules | None = None) -> list[AuditLine]:
+    audit = ScheduleAudit(begun or Schedules())
     for written in clock.log.log:
         audit.read(written.record)
     for record in more:
         audit.read(record)
-    return list(audit.lines(0, END, Timetables()))
+    return list(audit.lines(0, END, TimetableCache()))
 
 
-def short(lines: list[Line]) -> Iterator[tuple[int, int, str]]:
+def short(lines: list[AuditLine]) -> Iterator[tuple[int, int, str]]:
     return ((line.instant - NOON, line.count, line.reason or str(line.verdict)) for line in lines)
 
 
@@ -57,21 +57,25 @@ def test_why_a_run_was_refused_is_told(clock: Clock) -> None:
     clock.asks = lambda _: UnknownSchedule("fib", ID)
     clock.at(HOUR).fire()
     [line] = audited(clock)
-    assert (line.verdict, line.reason, line.detail) == (Verdict.SKIPPED, "Refused", UnknownSchedule("fib", ID).detail)
+    assert (line.verdict, line.reason, line.detail) == (
+        InstantOutcome.SKIPPED,
+        "Refused",
+        UnknownSchedule("fib", ID).detail,
+    )
 
 
 def test_an_instant_that_nothing_is_said_of_is_found(clock: Clock) -> None:
     clock.at(HOUR).fire()
     skips_one = ScheduleFired(ID, NOON + 3 * HOUR, RUN, NOON + 4 * HOUR)
     [_, missing, _] = audited(clock, Record(NOON + 3 * HOUR, "", (skips_one,)))
-    assert (missing.instant, missing.verdict) == (NOON + 2 * HOUR, Verdict.UNACCOUNTED)
+    assert (missing.instant, missing.verdict) == (NOON + 2 * HOUR, InstantOutcome.UNACCOUNTED)
 
 
 def test_an_instant_that_fired_twice_is_found(clock: Clock) -> None:
     clock.at(HOUR).fire()
     again = ScheduleFired(ID, NOON + HOUR, RUN, NOON + 2 * HOUR)
     [line] = audited(clock, Record(NOON + HOUR, "", (again,)))
-    assert line.verdict is Verdict.TWICE
+    assert line.verdict is InstantOutcome.TWICE
 
 
 def test_what_is_due_after_the_log_ends_is_no_matter(clock: Clock) -> None:
@@ -104,22 +108,22 @@ def test_what_was_due_when_a_schedule_was_paused_or_removed_is_accounted_for(clo
 
 def test_a_log_that_begins_with_a_snapshot_is_audited_from_there(clock: Clock) -> None:
     clock.at(HOUR).fire()
-    audit = Audit(clock.log.state.schedules)
+    audit = ScheduleAudit(clock.log.state.schedules)
     before = len(clock.log.log)
     clock.at(2 * HOUR).fire()
     clock.at(3 * HOUR).fire()
     for written in clock.log.log[before:]:
         audit.read(written.record)
-    assert list(short(list(audit.lines(0, END, Timetables())))) == [(2 * HOUR, 1, "Fired"), (3 * HOUR, 1, "Fired")]
+    assert list(short(list(audit.lines(0, END, TimetableCache())))) == [(2 * HOUR, 1, "Fired"), (3 * HOUR, 1, "Fired")]
 
 
 def test_a_period_shows_only_its_own(clock: Clock) -> None:
     for hour in range(1, 6):
         clock.at(hour * HOUR).fire()
-    audit = Audit(Schedules())
+    audit = ScheduleAudit(Schedules())
     for written in clock.log.log:
         audit.read(written.record)
-    found = list(audit.lines(NOON + 2 * HOUR, NOON + 3 * HOUR, Timetables()))
+    found = list(audit.lines(NOON + 2 * HOUR, NOON + 3 * HOUR, TimetableCache()))
     assert list(short(found)) == [(2 * HOUR, 1, "Fired"), (3 * HOUR, 1, "Fired")]
 
 

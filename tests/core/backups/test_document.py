@@ -8,10 +8,19 @@ import random
 import msgspec
 import pytest
 
-from slimjobs.core.backups.document import FORMAT, Head, UnusableBackup, checksum, document, head_of, read, read_head
+from slimjobs.core.backups.document import (
+    FORMAT,
+    BackupHead,
+    UnusableBackup,
+    checksum,
+    document,
+    head_of,
+    read,
+    read_head,
+)
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleId, schedule_id_text
-from slimjobs.projections.backups import BackedSchedule, Backup
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
 ID = ScheduleId(b"schedule-1")
 EVERYTHING = Overrides(
@@ -28,7 +37,7 @@ EVERYTHING = Overrides(
     ttl_seconds_after_finished=7,
     restart_policy=RestartPolicy.ON_FAILURE,
 )
-FULL = BackedSchedule(
+FULL = BackupSchedule(
     ID,
     "fib",
     Plan("*/5 8-18 * * MON-FRI", "Europe/Berlin", EVERYTHING, ConcurrencyPolicy.REPLACE, 30),
@@ -36,11 +45,11 @@ FULL = BackedSchedule(
     last_fired=1_699_999_800_000,
     paused_since=1_700_000_000_000,
 )
-PLAIN = BackedSchedule(ScheduleId(b"schedule-2"), "web", Plan("@daily", "UTC"), next_due=1_700_006_400_000)
+PLAIN = BackupSchedule(ScheduleId(b"schedule-2"), "web", Plan("@daily", "UTC"), next_due=1_700_006_400_000)
 BACKUP = Backup("c1", 77, 1_700_000_000_500, (FULL, PLAIN))
 
 
-def lines_of(head: Head) -> list[str]:
+def lines_of(head: BackupHead) -> list[str]:
     return document(head).decode().splitlines()
 
 
@@ -148,7 +157,7 @@ def test_everything_that_is_wrong_with_its_schedules_is_told() -> None:
     ]
     raw = [msgspec.Raw(each) for each in schedules]
     with pytest.raises(UnusableBackup) as refused:
-        read(Head(1, "c1", 1, 1, checksum(raw), raw))
+        read(BackupHead(1, "c1", 1, 1, checksum(raw), raw))
     said = str(refused.value)
     for problem in ("$.Schedules[0].Id: expected an id", "$.Schedules[1].Job", "$.Schedules[1].Schedule", "NextDue"):
         assert problem in said
@@ -159,4 +168,4 @@ def test_everything_that_is_wrong_with_its_schedules_is_told() -> None:
 def test_duplicate_key_names_its_schedule():
     raw = [msgspec.Raw(b'{"Id":"aaaaaaaaaaaaaaaa","Job":"web","Job":"web","Schedule":"@daily"}')]
     with pytest.raises(UnusableBackup, match=r"^\$\.Schedules\[0\]\.Job: the key is given twice"):
-        read(Head(1, "c1", 1, 1, checksum(raw), raw))
+        read(BackupHead(1, "c1", 1, 1, checksum(raw), raw))

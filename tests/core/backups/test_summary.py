@@ -8,20 +8,20 @@ import pytest
 
 from slimjobs.core.backups.document import UnusableBackup, document, head_of, read_head
 from slimjobs.core.backups.folder import BackupFolder
-from slimjobs.core.backups.summary import Summary, read_summary
+from slimjobs.core.backups.summary import BackupSummary, read_summary
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan
-from slimjobs.projections.backups import BackedSchedule, Backup
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
 
 def backup(count, argument="x", index=7):
     plan = Plan("* * * * *", "UTC", Overrides(args=(argument,)))
-    return Backup("c1", index, 1000, tuple(BackedSchedule(each.to_bytes(10), "fib", plan, 1) for each in range(count)))
+    return Backup("c1", index, 1000, tuple(BackupSchedule(each.to_bytes(10), "fib", plan, 1) for each in range(count)))
 
 
 def summary_of_whole(content):
     head = read_head(content)
-    return Summary(head.cluster, head.index, head.time, head.sha256, len(head.schedules))
+    return BackupSummary(head.cluster, head.index, head.time, head.sha256, len(head.schedules))
 
 
 def outcome(read, content):
@@ -45,10 +45,10 @@ def test_summary_agrees_with_reading_the_whole_file_after_any_damage(count):
 def test_replacing_a_large_backup_takes_little_memory(tmp_path):
     folder = BackupFolder(tmp_path)
     old, new = backup(500, "x" * 8000), backup(500, "y" * 8000, index=8)
-    folder.keep(head_of(old), None)
+    folder.save(head_of(old), None)
     tracemalloc.start()
     try:
-        assert folder.keep(head_of(new), None) == ""
+        assert folder.save(head_of(new), None) == ""
         _, peak = tracemalloc.get_traced_memory()
     finally:
         tracemalloc.stop()

@@ -11,7 +11,7 @@ from itertools import islice
 import pytest
 
 from slimjobs.core.configuration.cron import CronExpression, Timetable, parse_cron
-from tests.core.configuration.wall_clock import looked_at, ms
+from tests.core.configuration.support.wall_clock import brute_force_instants, ms
 
 
 def utc(text: str) -> int:
@@ -125,7 +125,7 @@ def test_it_is_due_when_a_wall_clock_says_so(zone: str) -> None:
         for expression in islice(expressions(len(zone)), 12):
             timetable = Timetable(expression, zone)
             found = list(timetable.upto(ms(begin) - 1, ms(end) - 1))
-            assert found == list(looked_at(expression, zone, begin, end)), (expression.text, zone, day)
+            assert found == list(brute_force_instants(expression, zone, begin, end)), (expression.text, zone, day)
             for first, last in ((0, -1), (len(found) // 3, -2), (len(found) // 4, len(found) // 2)):
                 if found[first:last]:
                     counted = timetable.count(found[first], found[last])

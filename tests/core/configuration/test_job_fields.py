@@ -22,8 +22,8 @@ from slimjobs.core.configuration.strict_json import BodyDocument, parse_body
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, addition_of
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
-from slimjobs.projections.backups import BackedSchedule, Backup
-from slimjobs.projections.effective import effective
+from slimjobs.projections.runs.effective import effective
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
 # For each field a value in canonical form that is not its default.
 SAMPLES = {
@@ -115,7 +115,7 @@ def test_override_is_read_merged_and_backed_up(field):
     assert effective(Definition(), overrides) == Definition(**changes)
 
     backup = Backup(
-        "c1", 1, 2, (BackedSchedule(ScheduleId(b"schedule-1"), "job", Plan("@daily", "UTC", overrides), 3),)
+        "c1", 1, 2, (BackupSchedule(ScheduleId(b"schedule-1"), "job", Plan("@daily", "UTC", overrides), 3),)
     )
     head = read_head(document(head_of(backup)))
     assert read(head) == backup

@@ -7,27 +7,27 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.core.configuration.place import Place, find_place
-from slimjobs.core.configuration.setting_kinds import LoopbackAddress, Peer, UnixAddress
+from slimjobs.core.configuration.host import Environment, detect_environment
+from slimjobs.core.configuration.setting_types import LoopbackAddress, Peer, UnixAddress
 from slimjobs.core.configuration.settings import (
     SETTINGS,
     LogFormat,
     LogLevel,
-    Orchestrator,
+    OrchestratorKind,
     Settings,
-    SettingsReading,
+    SettingsResult,
     read_settings,
 )
 
-LAPTOP = Place(host_name="laptop", on_terminal=True)
-POD = Place(host_name="slimfaas-0", in_pod=True, namespace="slimfaas-demo")
+LAPTOP = Environment(host_name="laptop", on_terminal=True)
+POD = Environment(host_name="slimfaas-0", in_pod=True, namespace="slimfaas-demo")
 
 
-def reading(place: Place = LAPTOP, flags: dict[str, str] | None = None, /, **environment: str) -> SettingsReading:
+def reading(place: Environment = LAPTOP, flags: dict[str, str] | None = None, /, **environment: str) -> SettingsResult:
     return read_settings(environment, flags or {}, place)
 
 
-def settings(place: Place = LAPTOP, flags: dict[str, str] | None = None, /, **environment: str) -> Settings:
+def settings(place: Environment = LAPTOP, flags: dict[str, str] | None = None, /, **environment: str) -> Settings:
     read = reading(place, flags, **environment)
     assert read.problems == ()
     assert read.settings is not None
@@ -46,7 +46,7 @@ def test_defaults_on_a_laptop_run_processes_for_this_machine_alone() -> None:
         jobs_configuration_file=None,
         namespace="default",
         installation=None,
-        orchestrator=Orchestrator.PROCESS,
+        orchestrator=OrchestratorKind.PROCESS,
         http_host="127.0.0.1",
         http_port=5000,
         log_level=LogLevel.INFO,
@@ -98,7 +98,7 @@ def test_defaults_on_a_laptop_run_processes_for_this_machine_alone() -> None:
 
 def test_defaults_in_a_pod_are_kubernetes_on_all_addresses_and_trust_no_network() -> None:
     inside = settings(POD)
-    assert inside.orchestrator is Orchestrator.KUBERNETES
+    assert inside.orchestrator is OrchestratorKind.KUBERNETES
     assert (inside.namespace, inside.node_name) == ("slimfaas-demo", "slimfaas-0")
     assert inside.http_host is None
     assert inside.trusted_networks == ()
@@ -106,7 +106,7 @@ def test_defaults_in_a_pod_are_kubernetes_on_all_addresses_and_trust_no_network(
 
 
 def test_a_given_kubeconfig_means_kubernetes() -> None:
-    assert settings(Place("laptop", kubeconfig_given=True)).orchestrator is Orchestrator.KUBERNETES
+    assert settings(Environment("laptop", kubeconfig_given=True)).orchestrator is OrchestratorKind.KUBERNETES
 
 
 def test_defaults_follow_the_orchestrator_that_was_asked_for() -> None:
@@ -250,14 +250,14 @@ def test_every_setting_has_a_flag_a_default_and_a_meaning() -> None:
         assert each.flag.startswith("--")
         assert each.meaning
         assert each.default_text
-        assert each.kind.takes
+        assert each.kind.description
 
 
 def test_a_place_is_found_by_looking_around(tmp_path: Path) -> None:
-    outside = find_place({}, tmp_path)
+    outside = detect_environment({}, tmp_path)
     assert outside.host_name
     assert (outside.in_pod, outside.kubeconfig_given, outside.namespace) == (False, False, None)
     (tmp_path / "namespace").write_text("slimfaas-demo\n")
     (tmp_path / "token").write_text("")
-    inside = find_place({"KUBERNETES_SERVICE_HOST": "10.96.0.1", "KUBECONFIG": "/k"}, tmp_path)
+    inside = detect_environment({"KUBERNETES_SERVICE_HOST": "10.96.0.1", "KUBECONFIG": "/k"}, tmp_path)
     assert (inside.in_pod, inside.kubeconfig_given, inside.namespace) == (True, True, "slimfaas-demo")

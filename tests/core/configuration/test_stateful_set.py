@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from slimjobs.core.configuration.setting_kinds import PEERS, Peer
-from slimjobs.core.configuration.stateful_set import StatefulSet, is_scaled_away, numbered, peers_of, why_no_peers
+from slimjobs.core.configuration.setting_types import PEERS, Peer
+from slimjobs.core.configuration.stateful_set import StatefulSet, is_scaled_away, parse_pod_name, peers_of, why_no_peers
 
 THREE = StatefulSet("slimjobs", "demo", "nodes", 3)
 
@@ -24,7 +24,7 @@ def names(stateful_set: StatefulSet, ordinal: int) -> list[str]:
     ],
 )
 def test_a_pod_is_named_after_its_stateful_set_and_its_ordinal(pod: str, of: tuple[str, int]) -> None:
-    assert numbered(pod) == of
+    assert parse_pod_name(pod) == of
 
 
 @pytest.mark.parametrize(
@@ -42,7 +42,7 @@ def test_a_pod_is_named_after_its_stateful_set_and_its_ordinal(pod: str, of: tup
     ],
 )
 def test_a_pod_of_another_name_is_of_no_stateful_set(pod: str) -> None:
-    assert numbered(pod) is None
+    assert parse_pod_name(pod) is None
 
 
 def test_the_peers_are_all_pods_at_the_names_that_the_headless_service_gives_them() -> None:

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 from slimjobs.core.decide.decision import Limits
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
-from tests.core.decide.chronicle import CONFIGURATIONS, Chronicle
+from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
 
 SMALL = Limits(queued_jobs=12, queued_bytes=200, idempotency_keys=3, finished_jobs=3)
 STEPS = st.lists(st.tuples(st.integers(0, 13), st.integers(0, 20), st.integers(0, 20)), min_size=5, max_size=120)
@@ -25,12 +25,12 @@ STEPS = st.lists(st.tuples(st.integers(0, 13), st.integers(0, 20), st.integers(0
 @settings(max_examples=150, deadline=None)
 @given(STEPS)
 def test_every_record_keeps_the_cap_and_the_order_and_ends_a_run_once(steps: list[tuple[int, int, int]]) -> None:
-    chronicle = Chronicle(SMALL)
+    chronicle = LogBuilder(SMALL)
     chronicle.configure(CONFIGURATIONS[0])
     for step in steps:
-        chronicle.tell([step])
+        chronicle.run_steps([step])
         assert not list(chronicle.log_checker.idle_slots(chronicle.observed)), "somebody waits who could start"
-        chronicle.log_checker.agrees_with(chronicle.state)
+        chronicle.log_checker.assert_matches(chronicle.state)
         indexes_are_right(chronicle.state)
 
 
@@ -39,9 +39,9 @@ def test_every_record_keeps_the_cap_and_the_order_and_ends_a_run_once(steps: lis
 def test_when_the_world_is_well_every_accepted_run_ends_in_exactly_one_outcome(
     steps: list[tuple[int, int, int]],
 ) -> None:
-    chronicle = Chronicle(SMALL)
+    chronicle = LogBuilder(SMALL)
     chronicle.configure(CONFIGURATIONS[0])
-    chronicle.tell(steps)
+    chronicle.run_steps(steps)
     chronicle.drain()
     log_checker = chronicle.log_checker
     assert set(log_checker.outcomes) == set(log_checker.enqueued)
@@ -51,10 +51,10 @@ def test_when_the_world_is_well_every_accepted_run_ends_in_exactly_one_outcome(
 @settings(max_examples=100, deadline=None)
 @given(STEPS)
 def test_limits_are_never_exceeded(steps: list[tuple[int, int, int]]) -> None:
-    chronicle = Chronicle(SMALL)
+    chronicle = LogBuilder(SMALL)
     chronicle.configure(CONFIGURATIONS[2])
     for step in steps:
-        chronicle.tell([step])
+        chronicle.run_steps([step])
         state = chronicle.state
         assert len(state.queued) <= SMALL.queued_jobs
         assert state.queued_bytes <= SMALL.queued_bytes
@@ -64,12 +64,12 @@ def test_limits_are_never_exceeded(steps: list[tuple[int, int, int]]) -> None:
 
 @pytest.mark.parametrize("seed", range(25))
 def test_a_long_history_keeps_everything_right(seed: int) -> None:
-    chronicle, chance = Chronicle(SMALL), random.Random(seed)
+    chronicle, chance = LogBuilder(SMALL), random.Random(seed)
     chronicle.configure(CONFIGURATIONS[0])
     for _ in range(400):
-        chronicle.tell([(chance.randrange(14), chance.randrange(21), chance.randrange(21))])
+        chronicle.run_steps([(chance.randrange(14), chance.randrange(21), chance.randrange(21))])
         assert not list(chronicle.log_checker.idle_slots(chronicle.observed))
-        chronicle.log_checker.agrees_with(chronicle.state)
+        chronicle.log_checker.assert_matches(chronicle.state)
     indexes_are_right(chronicle.state)
     chronicle.drain()
     assert set(chronicle.log_checker.outcomes) == set(chronicle.log_checker.enqueued)

@@ -6,9 +6,9 @@ import pytest
 
 from slimjobs.core.configuration.job_fields import OVERRIDE_FIELDS
 from slimjobs.core.configuration.jobs import read_configuration
-from slimjobs.core.decide.overrides import NO_VIOLATIONS, check
-from slimjobs.core.decide.unsafe_variables import UNSAFE
-from slimjobs.core.decide.violations import OverrideNotListed, VariableRule
+from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
+from slimjobs.core.decide.overrides.unsafe_variables import UNSAFE
+from slimjobs.core.decide.overrides.violations import OverrideNotListed, VariableRule
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.http.schemas.requests import read_trigger
 

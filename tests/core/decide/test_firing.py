@@ -10,20 +10,19 @@ import msgspec
 import pytest
 
 from slimjobs.core.decide.commands import (
-    Accepted,
     AddSchedule,
     IdempotencyKey,
     PauseSchedule,
     RemoveSchedule,
-    Requested,
+    RunRequest,
+    RunsAccepted,
     RunSchedule,
-    ScheduleMade,
-    ScheduleSet,
+    ScheduleCreated,
+    ScheduleUpdated,
     Trigger,
 )
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.firing import Ask, Due, decide_due, to_be_replaced
-from slimjobs.core.decide.refusals import (
+from slimjobs.core.decide.errors import (
     DeclaredElsewhere,
     Forbidden,
     Invalid,
@@ -34,17 +33,18 @@ from slimjobs.core.decide.refusals import (
     TooManyKeys,
     UnknownSchedule,
 )
-from slimjobs.core.decide.scheduling import (
-    WHY_REMOVED,
-    decide_addition,
+from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS, decide_trigger, is_public
+from slimjobs.core.decide.schedules.firing import FiringContext, RunFactory, decide_due, runs_to_replace
+from slimjobs.core.decide.schedules.management import (
+    REMOVAL_DETAIL,
+    decide_add_schedule,
     decide_declared,
     decide_pause,
-    decide_removal_of_schedule,
-    run_of,
+    decide_remove_schedule,
+    run_id_for_instant,
     trigger_of,
 )
-from slimjobs.core.decide.triggering import REPEATED_WITHIN_MS, decide_trigger, is_public
-from slimjobs.core.machine.timetables import Timetables
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
 from slimjobs.eventlog.events.runs import RunId, run_id_text
@@ -61,9 +61,9 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleSkipped,
     SkipReason,
 )
-from slimjobs.projections.schedules import Schedule
+from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.snapshot import restore, snapshot_frames
-from tests.core.decide.chronicle import CLUSTER, Chronicle
+from tests.core.decide.support.log_builder import CLUSTER, LogBuilder
 
 HOURLY = Plan("0 * * * *", "UTC")
 WITH_ARGUMENTS = Plan("0 * * * *", "UTC", Overrides(args=("43",)))
@@ -80,12 +80,12 @@ class Clock:
     """
 
     def __init__(self, limits: Limits | None = None) -> None:
-        self.log = Chronicle(limits or Limits())
+        self.log = LogBuilder(limits or Limits())
         self.log.now = NOON
         self.log.configure({"fib": FIB, "private": msgspec.structs.replace(FIB, visibility=Visibility.PRIVATE)})
         self.led_since = NOON
-        self.calendar = Timetables()
-        self.asks: Ask = self.trigger
+        self.calendar = TimetableCache()
+        self.asks: RunFactory = self.trigger
 
     def at(self, after_noon_ms: int) -> Clock:
         self.log.now = NOON + after_noon_ms
@@ -98,13 +98,15 @@ class Clock:
 
     def add(self, plan: Plan = HOURLY, **more: object) -> Decision | Refusal:
         command = msgspec.structs.replace(AddSchedule(ID, "fib", plan, internal=True), **more)
-        return self.take(decide_addition(self.log.state, command, self.log.limits, self.calendar, False, self.log.now))
+        return self.take(
+            decide_add_schedule(self.log.state, command, self.log.limits, self.calendar, False, self.log.now)
+        )
 
     def remove(
         self, job: str = "fib", schedule: ScheduleId = ID, internal: bool = True, repeated: bool = False
     ) -> Decision | Refusal:
         command = RemoveSchedule(job, schedule, internal, repeated)
-        return self.take(decide_removal_of_schedule(self.log.state, command, self.calendar, self.log.now))
+        return self.take(decide_remove_schedule(self.log.state, command, self.calendar, self.log.now))
 
     def pause(self, paused: bool, schedule: ScheduleId = ID) -> Decision | Refusal:
         command = PauseSchedule("fib", schedule, paused, internal=True)
@@ -114,7 +116,7 @@ class Clock:
     def schedule(self) -> Schedule:
         return self.log.state.schedules.by_id[ID]
 
-    def trigger(self, requested: Requested) -> Decision | Refusal:
+    def trigger(self, requested: RunRequest) -> Decision | Refusal:
         trigger = Trigger((requested,), internal=True)
         return decide_trigger(self.log.state, trigger, self.log.limits, self.log.observed, False, self.log.now)
 
@@ -123,8 +125,11 @@ class Clock:
         said: list[ScheduleFired | ScheduleSkipped] = []
         while (due := self.log.state.schedules.next_due()) is not None and due[0] <= self.log.now:
             schedule = self.log.state.schedules.by_id[due[1]]
-            now, timetable = Due(self.log.state.cluster, self.log.now, self.led_since), self.calendar(schedule.plan)
-            replaced = to_be_replaced(schedule, timetable, now, self.asks)
+            now, timetable = (
+                FiringContext(self.log.state.cluster, self.log.now, self.led_since),
+                self.calendar(schedule.plan),
+            )
+            replaced = runs_to_replace(schedule, timetable, now, self.asks)
             for run in replaced:
                 assert isinstance(self.log.delete(schedule.job, run), Decision)
             events = decide_due(schedule, timetable, now, self.asks, replaced)
@@ -212,7 +217,7 @@ def test_a_schedule_with_a_key_is_refused_when_no_more_keys_can_be_remembered() 
 def test_a_schedule_is_due_at_the_next_instant_after_it_was_made(clock: Clock) -> None:
     made = clock.at(30 * MINUTE).add()
     added = ScheduleAdded(ID, "fib", Source.API, HOURLY, NOON + HOUR, author=Author.INTERNAL)
-    assert made == Decision(ScheduleMade(ID), (added,))
+    assert made == Decision(ScheduleCreated(ID), (added,))
     assert clock.schedule.added_at == NOON + 30 * MINUTE
 
 
@@ -223,20 +228,20 @@ def test_one_that_is_made_at_its_very_instant_is_due_at_the_one_after_it(clock: 
 
 def test_the_same_request_again_makes_nothing_new(clock: Clock) -> None:
     clock.add()
-    assert clock.add() == Decision(ScheduleMade(ID))
+    assert clock.add() == Decision(ScheduleCreated(ID))
 
 
 def test_a_key_with_the_same_body_is_answered_as_before(clock: Clock) -> None:
     key = IdempotencyKey(b"k" * 16, b"b" * 16)
     clock.add(key=key)
     again = ScheduleId(b"schedule-2")
-    assert clock.add(key=key, schedule=again) == Decision(ScheduleMade(ID, replayed=True))
+    assert clock.add(key=key, schedule=again) == Decision(ScheduleCreated(ID, replayed=True))
     assert clock.add(key=IdempotencyKey(b"k" * 16, b"other body")) == KeyReused()
 
 
 def test_overrides_are_judged_when_it_is_made_as_those_of_a_trigger(clock: Clock) -> None:
     refused = clock.add(Plan("0 * * * *", "UTC", Overrides(image="not/whitelisted")))
-    asked = clock.trigger(Requested(RunId(ID), "fib", Overrides(image="not/whitelisted")))
+    asked = clock.trigger(RunRequest(RunId(ID), "fib", Overrides(image="not/whitelisted")))
     assert isinstance(refused, Invalid)
     assert refused == asked
 
@@ -271,10 +276,10 @@ def test_a_schedule_is_known_by_its_job_and_its_id(clock: Clock) -> None:
 
 def test_a_removed_one_is_due_no_more_and_removing_it_twice_is_told(clock: Clock) -> None:
     clock.add()
-    assert clock.remove() == Decision(ScheduleSet(), (ScheduleRemoved(ID, "fib"),))
+    assert clock.remove() == Decision(ScheduleUpdated(), (ScheduleRemoved(ID, "fib"),))
     assert clock.at(5 * HOUR).fire() == []
     assert clock.remove() == UnknownSchedule("fib", ID)
-    assert clock.remove(repeated=True) == Decision(ScheduleSet())
+    assert clock.remove(repeated=True) == Decision(ScheduleUpdated())
 
 
 def test_one_that_is_passed_on_again_does_not_come_back_after_somebody_removed_it(clock: Clock) -> None:
@@ -288,14 +293,14 @@ def test_one_that_is_passed_on_again_does_not_come_back_after_somebody_removed_i
 
 def test_what_is_due_during_a_pause_is_skipped_as_one_when_it_is_over(clock: Clock) -> None:
     clock.add()
-    assert clock.at(MINUTE).pause(True) == Decision(ScheduleSet(), (SchedulePaused(ID, "fib"),))
-    assert clock.pause(True) == Decision(ScheduleSet())
+    assert clock.at(MINUTE).pause(True) == Decision(ScheduleUpdated(), (SchedulePaused(ID, "fib"),))
+    assert clock.pause(True) == Decision(ScheduleUpdated())
     assert clock.at(3 * HOUR + MINUTE).fire() == []
     resumed = clock.pause(False)
     assert isinstance(resumed, Decision)
     skip = ScheduleSkipped(ID, NOON + HOUR, NOON + 3 * HOUR, 3, SkipReason.PAUSED, NOON + 4 * HOUR, "", "fib")
     assert resumed.events == (skip, ScheduleResumed(ID, NOON + 4 * HOUR, "fib"))
-    assert clock.pause(False) == Decision(ScheduleSet())
+    assert clock.pause(False) == Decision(ScheduleUpdated())
     assert list(short(clock.at(4 * HOUR).fire())) == [4 * HOUR]
 
 
@@ -311,7 +316,7 @@ def test_run_now_is_a_trigger_with_what_the_schedule_overrides(clock: Clock) -> 
     clock.add(Plan("0 * * * *", "UTC", Overrides(args=("43",))))
     run = RunId(b"0123456789")
     assert trigger_of(clock.log.state, RunSchedule("fib", ID, run, internal=True), NOON) == Trigger(
-        (Requested(run, "fib", Overrides(args=("43",))),), internal=True
+        (RunRequest(run, "fib", Overrides(args=("43",))),), internal=True
     )
 
 
@@ -322,7 +327,7 @@ def test_who_ran_a_schedule_that_was_removed_meanwhile_is_told_that_it_was_done(
     assert isinstance(trigger, Trigger)
     clock.take(clock.trigger(trigger.runs[0]))
     clock.remove()
-    assert trigger_of(clock.log.state, command, NOON) == Decision(Accepted((command.run,)))
+    assert trigger_of(clock.log.state, command, NOON) == Decision(RunsAccepted((command.run,)))
     another = msgspec.structs.replace(command, run=RunId(b"another one"[:10]))
     assert trigger_of(clock.log.state, another, NOON) == UnknownSchedule("fib", ID)
 
@@ -373,7 +378,7 @@ def test_who_changes_the_arguments_of_a_schedule_while_nobody_leads_loses_no_ins
     clock.led_since = NOON + HOUR + MINUTE
     skip, *_ = declare(clock.at(HOUR + MINUTE), WITH_ARGUMENTS)
     at = NOON + HOUR
-    assert skip == ScheduleSkipped(before, at, at, 1, SkipReason.NO_LEADER, at + HOUR, WHY_REMOVED, "fib")
+    assert skip == ScheduleSkipped(before, at, at, 1, SkipReason.NO_LEADER, at + HOUR, REMOVAL_DETAIL, "fib")
     assert list(short(clock.fire())) == [HOUR]
     declare(clock.at(2 * HOUR + MINUTE), Plan("30 * * * *", "UTC"))
     assert list(short(clock.fire())) == [], "it is due at other times"
@@ -409,7 +414,7 @@ def test_it_fires_at_its_instant_in_one_record_with_its_run(clock: Clock) -> Non
     assert clock.at(HOUR - 1).fire() == []
     before = len(clock.log.log)
     assert list(short(clock.at(HOUR).fire())) == [HOUR]
-    run = run_of(CLUSTER, ID, NOON + HOUR)
+    run = run_id_for_instant(CLUSTER, ID, NOON + HOUR)
     assert len(clock.log.log) == before + 1
     assert clock.log.state.active[run].overrides == Overrides(args=("42",))
     assert clock.fire() == []
@@ -417,8 +422,17 @@ def test_it_fires_at_its_instant_in_one_record_with_its_run(clock: Clock) -> Non
 
 
 def test_the_run_of_an_instant_is_the_same_whoever_of_the_cluster_fires_it() -> None:
-    assert run_id_text(run_of("c1", ID, NOON)) == "bsvs7rjtfvy2uduk"
-    assert len({run_of("c1", ID, NOON), run_of("c1", ID, NOON + HOUR), run_of("c2", ID, NOON)}) == 3
+    assert run_id_text(run_id_for_instant("c1", ID, NOON)) == "bsvs7rjtfvy2uduk"
+    assert (
+        len(
+            {
+                run_id_for_instant("c1", ID, NOON),
+                run_id_for_instant("c1", ID, NOON + HOUR),
+                run_id_for_instant("c2", ID, NOON),
+            }
+        )
+        == 3
+    )
 
 
 def test_after_a_time_without_leader_the_latest_instant_fires_and_those_before_it_are_accounted_for(
@@ -461,7 +475,7 @@ def test_while_an_earlier_run_goes_on_forbid_skips(clock: Clock) -> None:
     clock.add(Plan("0 * * * *", "UTC", concurrency=ConcurrencyPolicy.FORBID))
     clock.at(HOUR).fire()
     assert list(short(clock.at(2 * HOUR).fire())) == [skipped(2 * HOUR, 2 * HOUR, 1, SkipReason.OVERLAP)]
-    clock.log.see(run_of(CLUSTER, ID, NOON + HOUR), Phase.SUCCEEDED)
+    clock.log.observe(run_id_for_instant(CLUSTER, ID, NOON + HOUR), Phase.SUCCEEDED)
     assert list(short(clock.at(3 * HOUR).fire())) == [3 * HOUR]
 
 
@@ -470,10 +484,12 @@ def test_while_an_earlier_run_goes_on_replace_deletes_it_and_fires(clock: Clock)
     clock.at(HOUR).fire()
     [fired] = clock.at(2 * HOUR).fire()
     assert isinstance(fired, ScheduleFired)
-    assert fired.replaced == (run_of(CLUSTER, ID, NOON + HOUR),)
-    assert clock.log.state.job_of(run_of(CLUSTER, ID, NOON + HOUR)) is None
-    assert clock.schedule.unfinished == [run_of(CLUSTER, ID, NOON + 2 * HOUR)]
-    assert run_of(CLUSTER, ID, NOON + 2 * HOUR) in clock.log.state.active, "the slot that was given back is its own"
+    assert fired.replaced == (run_id_for_instant(CLUSTER, ID, NOON + HOUR),)
+    assert clock.log.state.job_of(run_id_for_instant(CLUSTER, ID, NOON + HOUR)) is None
+    assert clock.schedule.unfinished == [run_id_for_instant(CLUSTER, ID, NOON + 2 * HOUR)]
+    assert run_id_for_instant(CLUSTER, ID, NOON + 2 * HOUR) in clock.log.state.active, (
+        "the slot that was given back is its own"
+    )
 
 
 def test_nothing_is_deleted_for_a_run_that_would_be_refused() -> None:
@@ -485,7 +501,7 @@ def test_nothing_is_deleted_for_a_run_that_would_be_refused() -> None:
     assert isinstance(said, ScheduleSkipped)
     assert said.reason is SkipReason.REFUSED
     assert "MaxQueuedJobs" in said.detail
-    assert clock.log.state.job_of(run_of(CLUSTER, ID, NOON + HOUR)) == "fib"
+    assert clock.log.state.job_of(run_id_for_instant(CLUSTER, ID, NOON + HOUR)) == "fib"
 
 
 def test_who_misspells_the_job_of_a_schedule_is_told_what_is_near() -> None:
@@ -509,7 +525,9 @@ def test_one_that_is_refused_is_skipped_with_the_reason_and_stops_no_other() -> 
 def test_over_two_years_every_instant_is_accounted_for_once(zone: str, text: str) -> None:
     clock = Clock()
     clock.add(Plan(text, zone))
-    clock.asks = lambda requested: Decision(Accepted((requested.run,)))  # accepted without a run: only instants matter
+    clock.asks = lambda requested: Decision(
+        RunsAccepted((requested.run,))
+    )  # accepted without a run: only instants matter
     timetable = clock.calendar(clock.schedule.plan)
     end = 2 * 365 * 24 * HOUR
     expected = list(timetable.upto(NOON, NOON + end))

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from slimjobs.core.decide.images import image_allowed, pattern_pieces, pieces_match
+from slimjobs.core.decide.overrides.images import image_allowed, pattern_pieces, pieces_match
 from slimjobs.eventlog.events.definitions import Definition
 
 

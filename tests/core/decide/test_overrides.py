@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.readers import MAX_INTEGER
-from slimjobs.core.decide.overrides import NO_VIOLATIONS, Violations, check
-from slimjobs.core.decide.violations import (
+from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, Violations, check
+from slimjobs.core.decide.overrides.violations import (
     ImageNotAllowed,
     NoImage,
     NumberOutOfRange,
@@ -23,7 +23,7 @@ from slimjobs.core.decide.violations import (
     Violation,
 )
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources, RestartPolicy
-from slimjobs.projections.effective import effective
+from slimjobs.projections.runs.effective import effective
 
 IMAGE = "axaguildev/fibonacci-batch:latest"
 WHITELIST = ("axaguildev/fibonacci-batch:*",)

@@ -7,18 +7,18 @@ import pytest
 import trio
 import trio.testing
 
-from slimjobs.core.decide.commands import Configure, Declared, Requested, Trigger
-from slimjobs.core.decide.refusals import EventsGone
-from slimjobs.core.event_feed.feed import PULSE_SECONDS, EventFeed
-from slimjobs.core.event_feed.places import OLDEST, EventPage, Place, Wanted
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RunRequest, Trigger
+from slimjobs.core.decide.errors import EventsGone
+from slimjobs.core.event_feed.cursor import OLDEST, Cursor, EventPage, EventQuery
+from slimjobs.core.event_feed.feed import WAKE_INTERVAL_SECONDS, EventFeed
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.raft import Index
-from slimjobs.eventlog.storage.pages import BatchPosition, Gone, Page
-from tests.core.decide.chronicle import run_of
-from tests.core.machine.world import World
-from tests.http.live_node import live_node
+from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
+from tests.core.decide.support.log_builder import run_of
+from tests.core.machine.support.world import World
+from tests.http.support.live_node import live_node
 
-EVERYTHING = Wanted(None, internal=True)
+EVERYTHING = EventQuery(None, internal=True)
 READERS = 20
 
 
@@ -30,7 +30,7 @@ def clock() -> trio.testing.MockClock:
 
 async def test_those_who_wait_are_told_the_same_page_which_is_read_once(clock: trio.testing.MockClock) -> None:
     async with live_node([("default", Definition(command=("run",)))]) as live:
-        end = Place(Index(len(live.disk.entries) + 1))
+        end = Cursor(Index(len(live.disk.entries) + 1))
         pages: list[EventPage] = []
 
         async def follow() -> None:
@@ -43,10 +43,10 @@ async def test_those_who_wait_are_told_the_same_page_which_is_read_once(clock: t
                 nursery.start_soon(follow)
             await trio.testing.wait_all_tasks_blocked(0.01)
             assert not pages
-            await live.node.command(Trigger((Requested(run_of(1), "default"),), True))
+            await live.node.command(Trigger((RunRequest(run_of(1), "default"),), True))
             await trio.testing.wait_all_tasks_blocked(0.01)
             assert not pages
-            clock.jump(PULSE_SECONDS)
+            clock.jump(WAKE_INTERVAL_SECONDS)
         assert len(pages) == READERS
         assert all(page is pages[0] for page in pages)
         assert live.disk.reads == 1
@@ -56,11 +56,11 @@ async def test_outsiders_are_told_by_what_is_committed_and_not_by_what_the_leade
     private = Definition(command=("run",), visibility=Visibility.PRIVATE)
     world = World({"web": private})
     world.settle()
-    world.told(Trigger((Requested(run_of(1), "web"),), True))
+    world.request(Trigger((RunRequest(run_of(1), "web"),), True))
     world.settle()
     waits, may_go_on = trio.Event(), trio.Event()
 
-    def read(index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Gone:
+    def read(index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
         entries = [world.disk.history[Index(each)] for each in range(index, through + 1)]
         return Page(entries, BatchPosition("", 0))
 
@@ -71,12 +71,15 @@ async def test_outsiders_are_told_by_what_is_committed_and_not_by_what_the_leade
     teller, pages = EventFeed(world.machine, read, turned), list[EventPage | EventsGone]()
 
     async def ask() -> None:
-        pages.append(await teller.events(OLDEST, Wanted("web", internal=False)))
+        pages.append(await teller.events(OLDEST, EventQuery("web", internal=False)))
 
     public = msgspec.structs.replace(private, visibility=Visibility.PUBLIC)
     world.call(
         Configure(
-            {name: Declared(each, Source.CONFIGURATION) for name, each in {**world.definitions, "web": public}.items()}
+            {
+                name: DeclaredDefinition(each, Source.CONFIGURATION)
+                for name, each in {**world.definitions, "web": public}.items()
+            }
         )
     )
     async with trio.open_nursery() as nursery:

@@ -6,20 +6,20 @@ import json
 
 import pytest
 
-from slimjobs.core.event_feed.places import OLDEST, Place, id_before, parse_place, place_after
-from slimjobs.core.event_feed.rendering import in_words, text_of
+from slimjobs.core.event_feed.cursor import OLDEST, Cursor, cursor_after, id_before, parse_cursor
+from slimjobs.core.event_feed.rendering import format_event, render_event
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.raft.types import Index
 from tests.eventlog.events.test_record import AT, EVENTS, RUN
 
-HERE = Place(Index(7), 1)
+HERE = Cursor(Index(7), 1)
 
 
 def words_of(event: Event, cause: str = "internal", *, internal: bool = True) -> str:
     """An event of the job `fib` as JSON."""
-    return text_of(in_words(HERE, Record(AT, cause, (event,)), event, "fib", internal=internal), as_json=True)
+    return format_event(render_event(HERE, Record(AT, cause, (event,)), event, "fib", internal=internal), as_json=True)
 
 
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: type(event).__name__)
@@ -54,7 +54,7 @@ def test_outsiders_see_no_arguments_that_may_be_of_a_pod_template() -> None:
 def test_a_line_for_people_names_the_run_as_commands_take_it() -> None:
     events = {type(event).__name__: event for event in EVENTS}
     lines = [
-        text_of(in_words(HERE, Record(AT, "time", (events[name],)), events[name], job), as_json=False)
+        format_event(render_event(HERE, Record(AT, "time", (events[name],)), events[name], job), as_json=False)
         for name, job in (("AttemptEnded", "fib"), ("RunAdmitted", None), ("LevelRaised", None), ("RunsExpired", None))
     ]
     assert lines == [
@@ -67,13 +67,13 @@ def test_a_line_for_people_names_the_run_as_commands_take_it() -> None:
 
 
 def test_a_reader_comes_back_to_where_it_was() -> None:
-    assert [parse_place(text) for text in ("7", "7.1", "", "7.", ".1", "-7", "7.1.1")] == [
-        Place(Index(7)),
+    assert [parse_cursor(text) for text in ("7", "7.1", "", "7.", ".1", "-7", "7.1.1")] == [
+        Cursor(Index(7)),
         HERE,
         *[None] * 5,
     ]
-    assert place_after("7.0") == HERE
-    assert place_after("7") == Place(Index(7))
-    assert place_after("x.1") is None
-    for place in (HERE, Place(Index(7)), OLDEST):
-        assert place_after(id_before(place)) == place
+    assert cursor_after("7.0") == HERE
+    assert cursor_after("7") == Cursor(Index(7))
+    assert cursor_after("x.1") is None
+    for place in (HERE, Cursor(Index(7)), OLDEST):
+        assert cursor_after(id_before(place)) == place

@@ -18,9 +18,9 @@ from slimjobs.core.history.tables import Tables
 from slimjobs.core.history.trimming import trim_by_age, trim_by_size
 from slimjobs.projections.history import mapping
 from slimjobs.projections.history.views import HistoryStart, RunFilter
-from tests.core.decide.chronicle import CONFIGURATIONS, Chronicle
-from tests.core.history.logs import Follower, LoggedDirectory
-from tests.core.history.oracle import all_pages, assert_equals_fold
+from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
+from tests.core.history.support.logs import Follower, LoggedDirectory
+from tests.core.history.support.oracle import all_pages, assert_equals_fold
 from tests.seeds import seeds
 
 LIMITS = Limits(queued_jobs=12, finished_jobs=3)
@@ -98,7 +98,7 @@ FAULTS = (
 
 
 def play(rounds):
-    chronicle = Chronicle(LIMITS)
+    chronicle = LogBuilder(LIMITS)
     chronicle.configure(CONFIGURATIONS[0])
     with (
         tempfile.TemporaryDirectory() as place,
@@ -106,7 +106,7 @@ def play(rounds):
         patch.object(mapping, "SLICE_EVENTS", 5),
     ):
         for steps, fault, number in rounds:
-            chronicle.tell(steps)
+            chronicle.run_steps(steps)
             FAULTS[fault % len(FAULTS)](log, number)
             if (
                 log.store.writer is not None
@@ -142,12 +142,12 @@ def test_store_equals_fold_of_long_history(seed):
 
 @pytest.mark.parametrize("seed", seeds(10, fast=2))
 def test_backfill_gives_the_history_of_the_whole_log(tmp_path, seed):
-    chance, chronicle = random.Random(seed), Chronicle(LIMITS)
+    chance, chronicle = random.Random(seed), LogBuilder(LIMITS)
     chronicle.configure(CONFIGURATIONS[0])
     with closing(LoggedDirectory(tmp_path, chronicle)) as log:
-        chronicle.tell(random_steps(chance, 150))
+        chronicle.run_steps(random_steps(chance, 150))
         first = log.snapshot() + 1
-        chronicle.tell(random_steps(chance, 30))
+        chronicle.run_steps(random_steps(chance, 30))
         with log.history() as reader:
             whole = [reader.run(row.id).value for row in all_pages(reader.runs, RunFilter())]
         log.store.remove()

@@ -4,7 +4,7 @@ import trio
 
 from slimjobs.core.history.api import HistoryUnavailable
 from slimjobs.core.history.backfill import MAX_RETRY_SECONDS, QUEUED_REQUESTS, Backfill
-from slimjobs.core.machine.peer_messages import BackfillRequest, BackfillResponse
+from slimjobs.core.machine.cluster.messages import BackfillRequest, BackfillResponse
 
 
 class Store:

@@ -12,7 +12,7 @@ from slimjobs.core.history.api import HistoryTimeout, HistoryUnavailable
 from slimjobs.core.history.schema import STORE_NAME
 from slimjobs.core.history.writer import HistoryWriter
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.queries import ShowStatus
+from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.projections.history.views import RunFilter
 from tests.bench.callers import running_node, trigger
 from tests.core.history.test_offline import SPOILERS, damage_runs, remove

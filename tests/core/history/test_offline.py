@@ -18,16 +18,16 @@ from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.raft import Entry, EntryKind
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.projections.history.views import RunFilter
-from tests.core.decide.chronicle import FIB, Chronicle
-from tests.core.history.logs import LoggedDirectory
-from tests.core.history.oracle import all_pages, assert_equals_fold
+from tests.core.decide.support.log_builder import FIB, LogBuilder
+from tests.core.history.support.logs import LoggedDirectory
+from tests.core.history.support.oracle import all_pages, assert_equals_fold
 
 RELEASED = Path(__file__).parents[2] / "compatibility" / "released"
 
 
 @pytest.fixture
 def log(tmp_path):
-    chronicle = Chronicle()
+    chronicle = LogBuilder()
     chronicle.configure({"fib": FIB})
     with closing(LoggedDirectory(tmp_path / "data", chronicle)) as log:
         chronicle.trigger(*["fib"] * 30)
@@ -84,7 +84,7 @@ def change_schema(path):
 
 
 def replace_by_foreign(path):
-    with closing(LoggedDirectory(path.parent.with_name("other"), Chronicle())) as other:
+    with closing(LoggedDirectory(path.parent.with_name("other"), LogBuilder())) as other:
         other.store.catch_up(other.write())
     shutil.copy(other.store.path, path)
 

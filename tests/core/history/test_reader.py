@@ -20,7 +20,7 @@ from slimjobs.projections.fold import apply
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
 from slimjobs.projections.history.views import (
     ChangeFilter,
-    ChangeKind,
+    ChangeSubject,
     HistoryAttempt,
     HistoryOutput,
     HistoryStatus,
@@ -28,9 +28,9 @@ from slimjobs.projections.history.views import (
     RunFilter,
     StatsFilter,
 )
-from tests.core.decide.chronicle import FIB, Chronicle, Written
-from tests.core.history.logs import LoggedDirectory
-from tests.core.history.oracle import all_pages
+from tests.core.decide.support.log_builder import FIB, LogBuilder, WrittenRecord
+from tests.core.history.support.logs import LoggedDirectory
+from tests.core.history.support.oracle import all_pages
 
 ALICE = Actor(ActorKind.INTERNAL, "10.0.0.1", "request-1", "api-0", user="Alice")
 SCHEDULE = b"schedule-1"
@@ -40,7 +40,7 @@ PRIVATE = msgspec.structs.replace(FIB, visibility=Visibility.PRIVATE)
 
 @pytest.fixture
 def chronicle():
-    chronicle = Chronicle()
+    chronicle = LogBuilder()
     chronicle.append((LevelRaised(2),))
     chronicle.configure({"fib": FIB})
     return chronicle
@@ -56,19 +56,19 @@ def amend(chronicle, *events, actor=None):
     """Add events or an actor to the last record."""
     last = chronicle.log.pop()
     record = Record(last.record.at, "internal", last.record.events + events, ((0, actor),) if actor else ())
-    chronicle.log.append(Written(last.index, encode_record(record), record))
+    chronicle.log.append(WrittenRecord(last.index, encode_record(record), record))
 
 
 def reset_clock(chronicle, at):
     record = Record(at, "internal", (ClockReset(chronicle.state.at, at),))
-    chronicle.log.append(Written(chronicle.state.index + 1, encode_record(record), record))
+    chronicle.log.append(WrittenRecord(chronicle.state.index + 1, encode_record(record), record))
     apply(chronicle.state, chronicle.state.index + 1, encode_record(record), record)
     chronicle.now = at
 
 
 def finish(chronicle, run, phase=Phase.SUCCEEDED, seconds=1):
     chronicle.wait(seconds)
-    chronicle.see(run, phase, ObservedAttempt(1, 10, 20, *((0,) if phase is Phase.SUCCEEDED else (3, "Error"))))
+    chronicle.observe(run, phase, ObservedAttempt(1, 10, 20, *((0,) if phase is Phase.SUCCEEDED else (3, "Error"))))
     return run
 
 
@@ -275,14 +275,14 @@ def test_changes_are_listed_field_by_field(log, chronicle):
 
         fields = {"Environments.MODE.value": ("fast", "slow"), "Resources.Limits.cpu": (None, "1")}
         assert changes(caller="alice") == [("Changed", fields)]
-        assert changes(kind=ChangeKind.DEFINITION, from_ms=chronicle.now) == [("Changed", fields)]
-        removed, paused, added = changes(kind=ChangeKind.SCHEDULE, job="fib")
+        assert changes(kind=ChangeSubject.DEFINITION, from_ms=chronicle.now) == [("Changed", fields)]
+        removed, paused, added = changes(kind=ChangeSubject.SCHEDULE, job="fib")
         assert (removed[1]["Expression"], added[1]["Expression"]) == (("0 * * * *", None), (None, "0 * * * *"))
         assert paused == ("Paused", {"Paused": (False, True)})
-        assert changes(kind=ChangeKind.MEMBER) == [("Removed", {"Node": (7, None)}), ("Added", {"Node": (None, 7)})]
+        assert changes(kind=ChangeSubject.MEMBER) == [("Removed", {"Node": (7, None)}), ("Added", {"Node": (None, 7)})]
     with log.history(public=public_jobs(chronicle.state)) as history:
         shown = all_pages(history.changes, ChangeFilter())
-        assert {each.kind for each in shown} == {ChangeKind.DEFINITION, ChangeKind.SCHEDULE}
+        assert {each.kind for each in shown} == {ChangeSubject.DEFINITION, ChangeSubject.SCHEDULE}
         assert not any(text in repr(shown) for text in ("slow", "fast", "Alice"))
 
 

@@ -6,9 +6,9 @@ import pytest
 
 from slimjobs.core.history import transfer
 from slimjobs.projections.history.views import HistoryStart, RunFilter
-from tests.core.decide.chronicle import CONFIGURATIONS, Chronicle
-from tests.core.history.logs import Follower, LoggedDirectory
-from tests.core.history.oracle import all_pages, assert_equals_fold
+from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
+from tests.core.history.support.logs import Follower, LoggedDirectory
+from tests.core.history.support.oracle import all_pages, assert_equals_fold
 
 RUNS, HOUR_MS = 30, 3_600_000
 
@@ -18,7 +18,7 @@ def log(tmp_path, monkeypatch):
     """A log with a deleted run in each hour and a snapshot after every tenth. Its own store begins at the last one."""
     monkeypatch.setattr(transfer, "CHUNK_BYTES", 300)
     monkeypatch.setattr(transfer, "SCAN_ROWS", 4)
-    chronicle = Chronicle()
+    chronicle = LogBuilder()
     chronicle.configure(CONFIGURATIONS[0])
     job = next(name for name in chronicle.state.current if name != "default")
     with closing(LoggedDirectory(tmp_path, chronicle)) as log:

@@ -16,10 +16,10 @@ from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.history.views import RunFilter
-from tests.core.decide.chronicle import FIB, Chronicle
-from tests.core.history.logs import LoggedDirectory, UnsyncedDirectory
-from tests.core.history.month import write_month
-from tests.core.history.oracle import all_pages, assert_equals_fold
+from tests.core.decide.support.log_builder import FIB, LogBuilder
+from tests.core.history.support.logs import LoggedDirectory, UnsyncedDirectory
+from tests.core.history.support.month import write_month
+from tests.core.history.support.oracle import all_pages, assert_equals_fold
 
 MIB = 1 << 20
 
@@ -88,7 +88,7 @@ def test_old_runs_are_dropped_once_the_log_has_dropped_them(tmp_path, monkeypatc
 
 @pytest.mark.slow
 def test_record_with_more_runs_than_fit_stays_within_the_limit(tmp_path):
-    chronicle = Chronicle()
+    chronicle = LogBuilder()
     chronicle.configure({"fib": FIB})
     chronicle.trigger(*["fib"] * 10_000)
     with closing(LoggedDirectory(tmp_path, chronicle)) as logged:

@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import RemoveMember, Requested, TransferLeadership, Transferred, Trigger
-from slimjobs.core.machine.inputs import Called, SurroundingsObserved, Token
-from slimjobs.core.machine.peer_messages import Forwarded, malformed
+from slimjobs.core.decide.commands import RemoveMember, RunRequest, TransferLeadership, Transferred, Trigger
+from slimjobs.core.machine.cluster.messages import ForwardedRequest, validate_message
+from slimjobs.core.machine.inputs import CommandRequest, DiscoveryObserved, Token
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import DefinitionsFound, FoundDefinition
 from slimjobs.eventlog.events.actors import Actor, ActorKind
@@ -15,9 +15,9 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared, LeaderTransferR
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.raft import EntryKind
-from tests.core.machine.test_cluster_stories import three_nodes
+from tests.core.machine.support.world import World, definition
+from tests.core.machine.test_cluster_scenarios import three_nodes
 from tests.core.machine.test_kept_output import run_id, wait, work
-from tests.core.machine.world import World, definition
 
 
 def attributed(entries, kind):
@@ -39,7 +39,7 @@ def started():
 
 
 def trigger(*numbers):
-    return Trigger(tuple(Requested(run_id(number), "job") for number in numbers), True)
+    return Trigger(tuple(RunRequest(run_id(number), "job") for number in numbers), True)
 
 
 def test_triggers_in_one_record_keep_their_actors():
@@ -47,8 +47,10 @@ def test_triggers_in_one_record_keep_their_actors():
     world.call(trigger(0))
     ada, bob = Actor(ActorKind.INTERNAL, user="ada"), Actor(ActorKind.INTERNAL, user="bob")
     commands = [(trigger(1, 2), ada), (trigger(3), bob), (trigger(4), None)]
-    world.turn(*(Called(Token(90 + at), command, "test", actor) for at, (command, actor) in enumerate(commands)))
-    world.asked.update((Token(90 + at), command) for at, (command, _) in enumerate(commands))
+    world.turn(
+        *(CommandRequest(Token(90 + at), command, "test", actor) for at, (command, actor) in enumerate(commands))
+    )
+    world.queries.update((Token(90 + at), command) for at, (command, _) in enumerate(commands))
     work(world)
     indices, _, actors = zip(*attributed(world.disk.history.values(), RunEnqueued)[1:], strict=True)
     assert actors == (ada, ada, bob, None)
@@ -58,7 +60,7 @@ def test_triggers_in_one_record_keep_their_actors():
 def test_discovered_definitions_name_their_cron_job():
     world = started()
     found = DefinitionsFound((FoundDefinition("first", definition(1)), FoundDefinition("second", definition(1))))
-    world.turn(SurroundingsObserved(world.watch_number, found))
+    world.turn(DiscoveryObserved(world.watch_number, found))
     work(world)
     declared = attributed(world.disk.history.values(), DefinitionDeclared)[-2:]
     assert [actor for _, _, actor in declared] == [Actor(ActorKind.CRON_JOB, name=name) for name in ("first", "second")]
@@ -67,18 +69,18 @@ def test_discovered_definitions_name_their_cron_job():
 @pytest.mark.parametrize("level", [1, 2])
 def test_forwarded_cluster_commands_record_their_actor(level):
     world = three_nodes(MachineSettings(event_level=level))
-    leader = next(name for name, host in world.hosts.items() if host.machine.leads)
+    leader = next(name for name, host in world.hosts.items() if host.machine.is_leader)
     successor, other = (name for name in world.hosts if name != leader)
     token = world.call(other, TransferLeadership(successor))
-    world.run_until(lambda: world.hosts[successor].machine.leads and token in world.promises.answers)
-    assert world.promises.answers[token].value == Transferred(successor)
+    world.run_until(lambda: world.hosts[successor].machine.is_leader and token in world.clients.responses)
+    assert world.clients.responses[token].value == Transferred(successor)
     token = world.call(other, RemoveMember(leader))
-    world.run_until(lambda: token in world.promises.answers)
-    transfers = attributed(world.chronicle.entries, LeaderTransferRequested)
-    [(_, _, remover)] = attributed(world.chronicle.entries, MemberDropped)
+    world.run_until(lambda: token in world.clients.responses)
+    transfers = attributed(world.consistency.entries, LeaderTransferRequested)
+    [(_, _, remover)] = attributed(world.consistency.entries, MemberDropped)
     if level == 1:
         assert (transfers, remover) == ([], None)
-        assert not any(message.actor for message in world.messages if type(message) is Forwarded)
+        assert not any(message.actor for message in world.messages if type(message) is ForwardedRequest)
     else:
         [(_, event, actor)] = transfers
         assert event == LeaderTransferRequested(leader, successor)
@@ -88,5 +90,7 @@ def test_forwarded_cluster_commands_record_their_actor(level):
 @pytest.mark.parametrize("fields", [{"user": "x" * 257}, {"pod": "a\nb"}, {"schedule": b"short"}])
 def test_forwarded_actor_must_be_within_bounds(fields):
     actor = Actor(ActorKind.INTERNAL, "10.0.0.1", "r" * 128, user="u" * 256)
-    assert not malformed(Forwarded(1, 2, 3, trigger(1), "internal", actor=actor))
-    assert malformed(Forwarded(1, 2, 3, trigger(1), "internal", actor=msgspec.structs.replace(actor, **fields)))
+    assert not validate_message(ForwardedRequest(1, 2, 3, trigger(1), "internal", actor=actor))
+    assert validate_message(
+        ForwardedRequest(1, 2, 3, trigger(1), "internal", actor=msgspec.structs.replace(actor, **fields))
+    )

@@ -5,16 +5,16 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import AddSchedule, RestoreBackup, Restored, ScheduleMade
-from slimjobs.core.machine.queries import ListSchedules, ShowBackup, ShowStatus
+from slimjobs.core.decide.commands import AddSchedule, RestoreBackup, Restored, ScheduleCreated
+from slimjobs.core.machine.requests.queries import ListSchedules, ShowBackup, ShowStatus
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored, Plan, ScheduleId
 from slimjobs.eventlog.raft import EntryKind
-from slimjobs.eventlog.transport.greeting import BackupMark
-from slimjobs.projections.backups import Backup, BackupView
+from slimjobs.eventlog.transport.hello import BackupMark
+from slimjobs.projections.schedules.backups import Backup, BackupView
 from slimjobs.projections.views import ScheduleList, Status
-from tests.core.machine.cluster_world import ClusterWorld
-from tests.core.machine.world import definition
+from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.core.machine.support.world import definition
 
 NAMES = ("node-0", "node-1", "node-2")
 DEFINITIONS = {"fib": definition(cap=2)}
@@ -39,19 +39,19 @@ def is_ready(world: ClusterWorld) -> bool:
 
 
 def view(world: ClusterWorld, name: str) -> BackupView:
-    found = world.told(name, ShowBackup())
+    found = world.request(name, ShowBackup())
     assert isinstance(found, BackupView)
     return found
 
 
 def restorations(world: ClusterWorld) -> list[BackupRestored]:
-    records = [entry.payload for entry in world.chronicle.entries if entry.kind is EntryKind.RECORD]
+    records = [entry.payload for entry in world.consistency.entries if entry.kind is EntryKind.RECORD]
     events = [event for payload in records for event in decode_record(payload).events]
     return [event for event in events if isinstance(event, BackupRestored)]
 
 
 def problems(world: ClusterWorld) -> tuple[str, ...]:
-    shown = world.told("node-0", ShowStatus(internal=True))
+    shown = world.request("node-0", ShowStatus(internal=True))
     assert isinstance(shown, Status)
     return shown.problems
 
@@ -61,8 +61,8 @@ def backups() -> tuple[Backup, Backup]:
     """An older and a newer backup of one cluster. The schedule has fired in between."""
     world = world_of(1)
     world.run_until(lambda: is_ready(world))
-    made = world.told("node-1", AddSchedule(ID, "fib", MINUTELY, internal=True))
-    assert isinstance(made, ScheduleMade)
+    made = world.request("node-1", AddSchedule(ID, "fib", MINUTELY, internal=True))
+    assert isinstance(made, ScheduleCreated)
     world.run_for(2)
     older = view(world, "node-2").backup
     world.run_for(130)
@@ -94,7 +94,7 @@ def test_the_newest_is_restored_once_through_changes_of_leader(backups: tuple[Ba
         world.run_until(lambda: view(world, "node-2").expected is None)
     assert restorations(world) == [BackupRestored(newer.cluster, newer.index, 1)]
     [schedule] = newer.schedules
-    listed = world.told("node-1", ListSchedules("fib", internal=True))
+    listed = world.request("node-1", ListSchedules("fib", internal=True))
     assert isinstance(listed, ScheduleList)
     assert [(row.plan, row.last_fired) for row in listed.rows] == [(schedule.plan, schedule.last_fired)]
     assert problems(world) == ()
@@ -106,11 +106,11 @@ def test_what_fired_before_never_fires_again_and_it_goes_on(backups: tuple[Backu
     world = world_of(3, node_1=older)  # nobody knows what fired after this backup
     world.run_until(lambda: is_ready(world))
     world.run_for(200)
-    restored = world.told("node-1", RestoreBackup(older, view(world, "node-1").expected))
+    restored = world.request("node-1", RestoreBackup(older, view(world, "node-1").expected))
     assert restored == Restored(1, 0)
-    at = world.chronicle.state.at
+    at = world.consistency.state.at
     world.run_for(150)
-    fired = sorted(instant for _, instant in world.chronicle.schedule_checker.fired)
+    fired = sorted(instant for _, instant in world.consistency.schedule_checker.fired)
     assert len(fired) >= 2
     assert fired[0] > max(at, newer.schedules[0].last_fired)
 
@@ -120,7 +120,7 @@ def test_an_older_one_that_comes_late_is_not_taken(backups: tuple[Backup, Backup
     world = world_of(4, node_0=older, node_2=newer)
     world.run_until(lambda: is_ready(world))
     stale = BackupExpected("node-0", older.at, older.index)
-    assert world.told("node-0", RestoreBackup(older, stale)) == Restored(0, 0)
+    assert world.request("node-0", RestoreBackup(older, stale)) == Restored(0, 0)
     assert view(world, "node-0").expected is not None
 
 
@@ -140,7 +140,7 @@ def test_a_founder_that_is_interrupted_meets_all_again_before_it_founds(backups:
     world.crash("node-2")
     world.boot("node-0")
     world.run_for(5)
-    assert not world.chronicle.state.cluster or world.chronicle.state.schedules.expected is not None
+    assert not world.consistency.state.cluster or world.consistency.state.schedules.expected is not None
     world.boot("node-2")
     world.run_until(lambda: is_ready(world))
     assert view(world, "node-0").expected == BackupExpected("node-2", newer.at, newer.index)

@@ -3,40 +3,40 @@
 import msgspec
 import pytest
 
-from slimjobs.core.audit.schedules import Audit, Verdict
+from slimjobs.core.audit.schedules import InstantOutcome, ScheduleAudit
 from slimjobs.core.decide.commands import (
-    Accepted,
     AddSchedule,
     ClockResetResult,
     IdempotencyKey,
     PauseSchedule,
     RemoveSchedule,
-    Requested,
     ResetClock,
     RestoreBackup,
-    ScheduleSet,
+    RunRequest,
+    RunsAccepted,
+    ScheduleUpdated,
     Trigger,
 )
-from slimjobs.core.decide.refusals import NotPossible
-from slimjobs.core.decide.scheduling import decide_declared
-from slimjobs.core.machine.inputs import Called, Now, Tick, Token
-from slimjobs.core.machine.queries import ShowStatus
-from slimjobs.core.machine.timetables import Timetables
+from slimjobs.core.decide.errors import NotPossible
+from slimjobs.core.decide.schedules.management import decide_declared
+from slimjobs.core.machine.inputs import CommandRequest, Now, Tick, Token
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleFired, ScheduleId, ScheduleSkipped
-from slimjobs.projections.backups import BackedSchedule, Backup
-from slimjobs.projections.schedules import Schedules
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from slimjobs.projections.schedules.tables import Schedules
 from tests.core.decide.test_firing import NOON, WITH_ARGUMENTS, Clock
-from tests.core.machine.invariants import Checked
-from tests.core.machine.schedule_checker import ScheduleChecker
+from tests.core.machine.support.invariants import CheckCounter
+from tests.core.machine.support.schedule_checker import ScheduleChecker
+from tests.core.machine.support.timeline import MILLISECOND
+from tests.core.machine.support.world import World, definition
 from tests.core.machine.test_backups import is_ready, problems, world_of
-from tests.core.machine.test_cluster_stories import NAMES, all_ready, followers, the_leader, three_nodes
+from tests.core.machine.test_cluster_scenarios import NAMES, all_ready, followers, the_leader, three_nodes
 from tests.core.machine.test_level_gate import upgraded
 from tests.core.machine.test_schedules import records_of
-from tests.core.machine.timeline import MILLISECOND
-from tests.core.machine.world import World, definition
 from tests.projections.test_clock import reset
 
 MINUTE, HOUR, DAY = 60_000, 3_600_000, 86_400_000
@@ -66,12 +66,12 @@ def fired_hours(world):
 
 def audit(world):
     """Checks the log, and returns the hour, count and verdict of each line of its audit."""
-    world.judge_log()
-    audit, checker = Audit(Schedules()), ScheduleChecker(Checked())
+    world.check_log()
+    audit, checker = ScheduleAudit(Schedules()), ScheduleChecker(CheckCounter())
     for record in records_of(world.disk.history.values()):
         audit.read(record)
         checker.read(record)
-    return [((x.instant - MIDNIGHT) / HOUR, x.count, x.verdict) for x in audit.lines(0, 1 << 50, Timetables())]
+    return [((x.instant - MIDNIGHT) / HOUR, x.count, x.verdict) for x in audit.lines(0, 1 << 50, TimetableCache())]
 
 
 @pytest.fixture
@@ -80,7 +80,7 @@ def world():
     world = World({"fib": definition(cap=9, ttl_seconds=10 * 3600)})
     world.settle()
     set_clock(world, MINUTE)
-    world.told(AddSchedule(ID, "fib", HOURLY, internal=True))
+    world.request(AddSchedule(ID, "fib", HOURLY, internal=True))
     for hour in (1, 4, 5):
         set_clock(world, hour * HOUR)
     set_clock(world, 150 * MINUTE)
@@ -88,16 +88,16 @@ def world():
 
 
 def test_problem_names_the_command_until_the_reset(world):
-    [problem] = world.told(ShowStatus(True)).problems
+    [problem] = world.request(ShowStatus(True)).problems
     assert "slimjobs cluster reset-clock" in problem
     assert any("slimjobs cluster reset-clock" in message for message in world.messages)
-    assert world.told(ResetClock()) == ClockResetResult(True, MIDNIGHT + 5 * HOUR, world.now.wall_ms)
-    assert world.told(ShowStatus(True)).problems == ()
+    assert world.request(ResetClock()) == ClockResetResult(True, MIDNIGHT + 5 * HOUR, world.now.wall_ms)
+    assert world.request(ShowStatus(True)).problems == ()
 
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_future_instants_fire_under_new_ids_and_past_ones_do_not(world, restarts):
-    world.told(ResetClock())
+    world.request(ResetClock())
     if restarts:
         world.crash()
     for minutes in (1, 29, 60, 60):
@@ -105,36 +105,40 @@ def test_future_instants_fire_under_new_ids_and_past_ones_do_not(world, restarts
     assert fired_hours(world) == [1, 4, 5, 3, 4, 5]
     assert len({event.run for event in events(world.disk.history.values(), ScheduleFired)}) == 6
     assert len(world.machine.state.finished) == 6
-    assert audit(world) == [(1, 1, Verdict.FIRED), (2, 1, Verdict.SKIPPED), *((n, 1, Verdict.FIRED) for n in (3, 4, 5))]
+    assert audit(world) == [
+        (1, 1, InstantOutcome.FIRED),
+        (2, 1, InstantOutcome.SKIPPED),
+        *((n, 1, InstantOutcome.FIRED) for n in (3, 4, 5)),
+    ]
 
 
 def test_second_reset_gives_new_ids_again(world):
-    world.told(ResetClock())
+    world.request(ResetClock())
     set_clock(world, 4 * HOUR)
     set_clock(world, 170 * MINUTE)
-    world.told(ResetClock())
+    world.request(ResetClock())
     set_clock(world, 4 * HOUR)
     assert fired_hours(world) == [1, 4, 5, 4, 4]
     assert len(world.machine.state.finished) == 5
 
 
 def test_reset_of_a_log_that_is_not_ahead_writes_nothing(world):
-    world.told(ResetClock())
+    world.request(ResetClock())
     wait(world, 1000)
     state, index = world.machine.state, world.machine.state.index
     world.now = Now(world.now.wall_ms - 30_000, world.now.monotonic_ns)
-    assert world.told(ResetClock()) == ClockResetResult(False, state.at, state.at)
+    assert world.request(ResetClock()) == ClockResetResult(False, state.at, state.at)
     assert state.index == index
 
 
 @pytest.mark.parametrize("command", [PauseSchedule("fib", ID, True, True), RemoveSchedule("fib", ID, True)])
 def test_command_in_the_batch_of_the_reset_skips_no_instant(world, command):
-    calls = [Called(Token(900), ResetClock(), "test"), Called(Token(901), command, "test")]
-    world.asked |= {call.token: call.command for call in calls}
+    calls = [CommandRequest(Token(900), ResetClock(), "test"), CommandRequest(Token(901), command, "test")]
+    world.queries |= {call.token: call.command for call in calls}
     world.turn(*calls)
     wait(world, 1000)
-    assert world.value_of(Token(901)) == ScheduleSet()
-    assert audit(world) == [(1, 1, Verdict.FIRED), (2, 1, Verdict.SKIPPED)]
+    assert world.value_of(Token(901)) == ScheduleUpdated()
+    assert audit(world) == [(1, 1, InstantOutcome.FIRED), (2, 1, InstantOutcome.SKIPPED)]
 
 
 def test_declared_schedule_replaced_before_its_retiming_starts_at_an_instant():
@@ -151,12 +155,12 @@ def test_declared_schedule_replaced_before_its_retiming_starts_at_an_instant():
 
 
 def test_schedule_paused_in_the_future_resumes_by_the_present_clock(world):
-    world.told(PauseSchedule("fib", ID, True, True))
-    world.told(ResetClock())
+    world.request(PauseSchedule("fib", ID, True, True))
+    world.request(ResetClock())
     wait(world, HOUR)
-    assert world.told(PauseSchedule("fib", ID, False, True, repeated=True)) == ScheduleSet()
+    assert world.request(PauseSchedule("fib", ID, False, True, repeated=True)) == ScheduleUpdated()
     wait(world, 30 * MINUTE)
-    assert audit(world)[2:] == [(3, 1, Verdict.SKIPPED), (4, 1, Verdict.FIRED)]
+    assert audit(world)[2:] == [(3, 1, InstantOutcome.SKIPPED), (4, 1, InstantOutcome.FIRED)]
 
 
 def test_instant_missed_after_the_reset_is_not_blamed_on_a_missing_leader(world):
@@ -164,22 +168,22 @@ def test_instant_missed_after_the_reset_is_not_blamed_on_a_missing_leader(world)
     world.crash()
     world.settle()
     set_clock(world, 150 * MINUTE)
-    world.told(ResetClock())
+    world.request(ResetClock())
     wait(world, 1000)
     wait(world, HOUR)
     assert events(world.disk.history.values(), ScheduleSkipped)[-1].reason == "Deadline"
 
 
 def test_runs_that_ended_in_the_future_expire_after_their_ttl_from_the_reset(world):
-    world.told(RemoveSchedule("fib", ID, True))
-    world.told(ResetClock())
+    world.request(RemoveSchedule("fib", ID, True))
+    world.request(ResetClock())
     for milliseconds, kept in ((510 * MINUTE - 1, 3), (1, 2), (90 * MINUTE - 1, 2), (1, 0)):
         wait(world, milliseconds)
         assert len(world.machine.state.finished) == kept
 
 
 def keyed(number, name):
-    return Trigger((Requested(RunId(number.to_bytes(10)), "fib"),), True, IdempotencyKey(name * 16, bytes(16)))
+    return Trigger((RunRequest(RunId(number.to_bytes(10)), "fib"),), True, IdempotencyKey(name * 16, bytes(16)))
 
 
 def test_keys_live_their_whole_lifetime_across_a_reset():
@@ -187,14 +191,14 @@ def test_keys_live_their_whole_lifetime_across_a_reset():
     world.settle()
     for number, (hour, name) in enumerate([(0, b"a"), (20, b"b")]):
         set_clock(world, hour * HOUR)
-        world.told(keyed(number, name))
+        world.request(keyed(number, name))
     set_clock(world, HOUR)
-    world.told(ResetClock())
+    world.request(ResetClock())
     steps = [(DAY - 1, b"a", True), (DAY, b"a", False), (DAY + HOUR - 1, b"b", True), (DAY + HOUR, b"b", False)]
     for number, (time, name, replayed) in enumerate(steps, 2):
         set_clock(world, time)
-        answer = world.told(keyed(number, name))
-        assert (type(answer), answer.replayed) == (Accepted, replayed)
+        answer = world.request(keyed(number, name))
+        assert (type(answer), answer.replayed) == (RunsAccepted, replayed)
 
 
 # Clusters -----------------------------------------------------------------------------------------------------------
@@ -209,50 +213,50 @@ def move_clocks(world, milliseconds):
 
 def put_log_ahead(world):
     move_clocks(world, DAY)
-    world.told(NAMES[0], AddSchedule(ID, "fib", Plan("* * * * *", "UTC"), internal=True))
+    world.request(NAMES[0], AddSchedule(ID, "fib", Plan("* * * * *", "UTC"), internal=True))
     move_clocks(world, -DAY)
 
 
 def test_doubled_and_repeated_requests_reset_once():
     world = three_nodes()
     put_log_ahead(world)
-    world.network.weather = msgspec.structs.replace(world.network.weather, doubled=1.0)
+    world.network.conditions = msgspec.structs.replace(world.network.conditions, duplicated=1.0)
     tokens = [world.call(name, ResetClock()) for name in NAMES]
     world.run_for(1)
     assert all(isinstance(world.value_of(token), ClockResetResult) for token in tokens)
     world.crash(the_leader(world).name)
-    world.run_until(lambda: bool(world.chronicle.schedule_checker.fired), 70)
-    assert not world.told(world.live[0].name, ResetClock()).changed
-    assert len(events(world.chronicle.entries, ClockReset)) == 1
+    world.run_until(lambda: bool(world.consistency.schedule_checker.fired), 70)
+    assert not world.request(world.live[0].name, ResetClock()).changed
+    assert len(events(world.consistency.entries, ClockReset)) == 1
 
 
 def test_leader_whose_own_clock_is_behind_resets_nothing():
     world = three_nodes()
     leader = the_leader(world)
     leader.clock.skew_ms -= DAY
-    assert not world.told(leader.name, ResetClock()).changed
+    assert not world.request(leader.name, ResetClock()).changed
 
 
 def test_reset_is_refused_at_level_1():
     world = upgraded(hold_event_level=True)
     put_log_ahead(world)
     for host in (the_leader(world), followers(world)[0]):
-        refused = world.told(host.name, ResetClock())
+        refused = world.request(host.name, ResetClock())
         assert isinstance(refused, NotPossible)
         assert refused.detail.startswith("Event level 2 is required for resetting the clock")
-    assert not events(world.chronicle.entries, ClockReset)
+    assert not events(world.consistency.entries, ClockReset)
 
 
 def test_reset_frees_schedules_from_a_backup_of_the_future():
     future = MIDNIGHT + DAY
-    backup = Backup("old", 7, future, (BackedSchedule(ID, "fib", Plan("* * * * *", "UTC"), future + MINUTE, future),))
+    backup = Backup("old", 7, future, (BackupSchedule(ID, "fib", Plan("* * * * *", "UTC"), future + MINUTE, future),))
     world = world_of(1, node_0=backup)
     world.run_until(lambda: is_ready(world))
-    world.told("node-0", RestoreBackup(backup, BackupExpected("node-0", future, 7)))
+    world.request("node-0", RestoreBackup(backup, BackupExpected("node-0", future, 7)))
     [problem] = problems(world)
     assert "slimjobs cluster reset-clock" in problem
-    assert world.told("node-0", ResetClock()).changed
-    world.run_until(lambda: bool(world.chronicle.schedule_checker.fired), 70)
+    assert world.request("node-0", ResetClock()).changed
+    world.run_until(lambda: bool(world.consistency.schedule_checker.fired), 70)
     assert problems(world) == ()
 
 
@@ -260,4 +264,4 @@ def test_reset_frees_schedules_from_a_backup_of_the_future():
 def test_backups_of_one_cluster_are_ordered_by_index(cluster, newest):
     world = world_of(1, node_1=Backup("old", 7, MIDNIGHT + DAY, ()), node_2=Backup(cluster, 8, MIDNIGHT, ()))
     world.run_until(lambda: is_ready(world))
-    assert world.chronicle.state.schedules.expected.node == newest
+    assert world.consistency.state.schedules.expected.node == newest

@@ -10,9 +10,9 @@ import os
 
 import pytest
 
-from tests.core.machine.chaos import DEFINITIONS, FAULTS, NAMES, Chaos
-from tests.core.machine.cluster_world import ClusterWorld
-from tests.core.machine.telling import run_or_tell, traces
+from tests.core.machine.support.chaos import DEFINITIONS, FAULTS, NAMES, Chaos
+from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.core.machine.support.reporting import run_or_report, traces
 from tests.seeds import seeds
 
 SEEDS = 5_000 if os.environ.get("SLIMJOBS_SOAK") else 10
@@ -20,7 +20,7 @@ SEEDS = 5_000 if os.environ.get("SLIMJOBS_SOAK") else 10
 
 def tell_the_story(seed: int) -> Chaos:
     chaos = Chaos(ClusterWorld(NAMES, dict(DEFINITIONS), seed), FAULTS)
-    run_or_tell(chaos, f"{os.path.relpath(__file__)}::test_promises_are_kept_whatever_happens[{seed}]")
+    run_or_report(chaos, f"{os.path.relpath(__file__)}::test_promises_are_kept_whatever_happens[{seed}]")
     return chaos
 
 

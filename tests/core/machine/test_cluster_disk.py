@@ -6,19 +6,19 @@ from slimjobs.core.machine.outputs import SaveSnapshot
 from slimjobs.eventlog.events.record import CHAIN_START
 from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Index, Membership, NodeId, Term, encode_membership
 from slimjobs.eventlog.storage.requests import (
-    DiskAnswer,
+    ChunkLoaded,
+    ChunkSaved,
     DiskRequest,
+    DiskResponse,
     InstallSnapshot,
     Load,
+    LoadChunk,
     Loaded,
-    LoadPiece,
     LoadState,
     Persist,
     Persisted,
-    PieceLoaded,
-    PieceSaved,
     PublishSnapshot,
-    SavePiece,
+    SaveChunk,
     SnapshotHeader,
     SnapshotInstalled,
     SnapshotPublished,
@@ -27,7 +27,7 @@ from slimjobs.eventlog.storage.requests import (
 )
 from slimjobs.projections.snapshot import snapshot_frames
 from slimjobs.projections.state import State
-from tests.core.machine.cluster_disk import ClusterDisk, Snapshot
+from tests.core.machine.support.cluster_disk import ClusterDisk, Snapshot
 
 MEMBERS = Membership((NodeId(1), NodeId(2)))
 
@@ -42,7 +42,7 @@ def disk_with(*requests: DiskRequest) -> ClusterDisk:
     return disk
 
 
-def done(disk: ClusterDisk, *requests: DiskRequest) -> list[DiskAnswer]:
+def done(disk: ClusterDisk, *requests: DiskRequest) -> list[DiskResponse]:
     for request in requests:
         disk.take(request)
     return disk.carry_out(len(requests))
@@ -69,7 +69,7 @@ def test_one_answer_covers_writes_that_follow_each_other() -> None:
     answers = done(
         disk, Persist(Ticket(1), entries(1, 2)), Persist(Ticket(2), entries(3, 3)), Load(Index(2), Index(3), 9)
     )
-    assert answers == [Persisted(Ticket(2), disk.room), Loaded(entries(2, 3))]
+    assert answers == [Persisted(Ticket(2), disk.writable_bytes), Loaded(entries(2, 3))]
 
 
 def test_a_start_tells_terms_and_memberships_of_the_log() -> None:
@@ -113,10 +113,10 @@ def test_a_snapshot_travels_in_pieces_and_the_log_begins_anew_behind_it() -> Non
     snapshot = published(here, 9)
     offset = 0
     while True:
-        (piece,) = done(here, LoadPiece(Index(9), offset, 10))
-        assert isinstance(piece, PieceLoaded)
+        (piece,) = done(here, LoadChunk(Index(9), offset, 10))
+        assert isinstance(piece, ChunkLoaded)
         offset += len(piece.content)
-        assert done(there, SavePiece(Index(9), piece.offset, piece.content)) == [PieceSaved(Index(9), offset)]
+        assert done(there, SaveChunk(Index(9), piece.offset, piece.content)) == [ChunkSaved(Index(9), offset)]
         if offset == piece.size:
             break
     assert done(there, InstallSnapshot(Index(9))) == [SnapshotInstalled(snapshot.header)]
@@ -130,9 +130,9 @@ def test_a_snapshot_travels_in_pieces_and_the_log_begins_anew_behind_it() -> Non
 
 
 def test_a_snapshot_that_is_gone_has_no_size() -> None:
-    assert done(ClusterDisk(NodeId(1)), LoadPiece(Index(9), 0, 10)) == [PieceLoaded(Index(9), 0, 0, b"")]
+    assert done(ClusterDisk(NodeId(1)), LoadChunk(Index(9), 0, 10)) == [ChunkLoaded(Index(9), 0, 0, b"")]
 
 
 def test_pieces_that_leave_a_hole_are_not_kept() -> None:
-    disk = disk_with(SavePiece(Index(9), 0, b"abc"))
-    assert done(disk, SavePiece(Index(9), 5, b"x")) == [PieceSaved(Index(9), 3)]
+    disk = disk_with(SaveChunk(Index(9), 0, b"abc"))
+    assert done(disk, SaveChunk(Index(9), 5, b"x")) == [ChunkSaved(Index(9), 3)]

@@ -15,12 +15,12 @@ from collections.abc import Callable, Iterator
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import Accepted
-from slimjobs.core.decide.refusals import NoRoom
-from slimjobs.core.machine.peer_messages import Piece
+from slimjobs.core.decide.commands import RunsAccepted
+from slimjobs.core.decide.errors import DiskFull
+from slimjobs.core.machine.cluster.messages import SnapshotChunk
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.raft import Index, Role
-from slimjobs.eventlog.raft.messages import Append, PreVoteRequest, VoteAnswer
+from slimjobs.eventlog.raft.messages import Append, PreVoteRequest, VoteResponse
 from slimjobs.eventlog.storage import snapshots
 from slimjobs.eventlog.storage.identity import IDENTITY
 from slimjobs.eventlog.storage.requests import DiskRequest, SnapshotRefused
@@ -28,12 +28,13 @@ from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, SLOT_OFFSETS
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.projections.views import RunDetail
-from tests.core.machine.chaos import DEFINITIONS, NAMES
-from tests.core.machine.cluster_world import ClusterWorld, Host
-from tests.core.machine.disk_chaos import DiskChaos
-from tests.core.machine.stored_world import StoredWorld
-from tests.core.machine.telling import run_or_tell, traces
-from tests.core.machine.test_cluster_stories import (
+from tests.core.machine.support.chaos import DEFINITIONS, NAMES
+from tests.core.machine.support.cluster_world import ClusterWorld, Host
+from tests.core.machine.support.disk_chaos import DiskChaos
+from tests.core.machine.support.reporting import run_or_report, traces
+from tests.core.machine.support.stored_world import StoredWorld
+from tests.core.machine.support.timeline import SECOND
+from tests.core.machine.test_cluster_scenarios import (
     BIG,
     OFTEN,
     agree,
@@ -49,8 +50,7 @@ from tests.core.machine.test_cluster_stories import (
     the_leader,
     trigger,
 )
-from tests.core.machine.timeline import SECOND
-from tests.eventlog.storage.simulated_files import SimulatedFiles
+from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 from tests.seeds import seeds
 
 SEEDS = 2_000 if os.environ.get("SLIMJOBS_SOAK") else 10
@@ -80,7 +80,7 @@ def three_nodes(settings: MachineSettings = SELDOM, seed: int = 0) -> StoredWorl
 def accept(world: StoredWorld, at: Host, *runs: int, big: bool = False) -> None:
     """Trigger these runs one after the other. All must be accepted."""
     for run in runs:
-        assert world.told(at.name, trigger(run, overrides=BIG if big else None)) == Accepted((run_of(run),))
+        assert world.request(at.name, trigger(run, overrides=BIG if big else None)) == RunsAccepted((run_of(run),))
 
 
 def come_to_rest(world: StoredWorld, *acknowledged: int) -> None:
@@ -88,9 +88,9 @@ def come_to_rest(world: StoredWorld, *acknowledged: int) -> None:
     agree(world)
     for name in NAMES:
         for run in acknowledged:
-            assert isinstance(world.told(name, show(run)), RunDetail)
+            assert isinstance(world.request(name, show(run)), RunDetail)
     world.run_until(lambda: level(world) and not any(host.disk.pending for host in world.hosts.values()))
-    world.judge_disks()
+    world.check_disks()
 
 
 def fill(world: StoredWorld, host: Host, left: int = 0) -> SimulatedFiles:
@@ -131,7 +131,7 @@ def test_a_cluster_forms_whichever_of_its_first_writes_is_cut_short(
         world.crash(name, parts=parts)
         world.boot(name)
         agree(world)
-        assert len(world.chronicle.membership.voters) == 3
+        assert len(world.consistency.membership.voters) == 3
     assert number > 3
 
 
@@ -145,7 +145,7 @@ def test_a_leader_whose_sync_fails_is_gone_at_once_and_comes_back_with_what_is_d
     accept(world, asked, 1)
     world.disk_of(leader.name).fail_sync(after)
     token = world.call(asked.name, trigger(2))
-    world.run_until(lambda: leader.name in world.failures and token in world.promises.answers)
+    world.run_until(lambda: leader.name in world.failures and token in world.clients.responses)
     come_to_rest(world, 1, 2)
 
 
@@ -156,13 +156,13 @@ def test_what_a_node_read_after_a_failed_sync_outlives_the_next_power_loss(seed:
     world.disk_of(one.name).fail_sync()
     world.crash(other.name)
     token = world.call(leader.name, trigger(1))
-    world.run_until(lambda: token in world.promises.answers)  # so one node is back, and has acknowledged the entry
-    assert world.value_of(token) == Accepted((run_of(1),))
+    world.run_until(lambda: token in world.clients.responses)  # so one node is back, and has acknowledged the entry
+    assert world.value_of(token) == RunsAccepted((run_of(1),))
     world.crash(leader.name)
     world.crash(one.name)
     world.boot(other.name)
     world.boot(one.name)
-    world.run_until(lambda: one.process is not None and one.machine.leads)
+    world.run_until(lambda: one.process is not None and one.machine.is_leader)
     assert not world.set_aside
     world.boot(leader.name)
     come_to_rest(world, 1)
@@ -176,7 +176,7 @@ def test_a_leader_whose_disk_stalls_resigns_and_another_one_goes_on() -> None:
     assert seconds_until(world, another_leads(world, leader.name)) < 4
     assert leader.process is not None
     assert leader.raft.role is not Role.LEADER
-    world.run_until(lambda: token in world.promises.answers)
+    world.run_until(lambda: token in world.clients.responses)
     accept(world, asked, 2)
     leader.disk_delay_ns = (100_000, 1_000_000)
     come_to_rest(world, 1, 2)
@@ -187,7 +187,7 @@ def test_a_follower_whose_disk_stalls_holds_up_nobody() -> None:
     leader, slow = the_leader(world), followers(world)[0]
     slow.disk_delay_ns = (5 * SECOND, 5 * SECOND)
     token = world.call(leader.name, trigger(1))
-    assert seconds_until(world, lambda: token in world.promises.answers) < 0.1
+    assert seconds_until(world, lambda: token in world.clients.responses) < 0.1
     slow.disk_delay_ns = (100_000, 1_000_000)
     come_to_rest(world, 1)
     assert the_leader(world) is leader
@@ -230,12 +230,12 @@ def test_where_no_disk_has_room_new_work_is_refused_and_what_there_is_comes_to_i
     full = [fill(world, host) for host in world.hosts.values()]
     answers: list[object] = []
     for run in range(1, 1000):
-        answers.append(world.told(leader.name, trigger(run, overrides=BIG)))
-        if answers[-1] == NoRoom():
+        answers.append(world.request(leader.name, trigger(run, overrides=BIG)))
+        if answers[-1] == DiskFull():
             break
     accepted = range(1, len(answers))
     assert accepted
-    world.run_until(lambda: not world.chronicle.state.queued and not world.chronicle.state.active, 120)
+    world.run_until(lambda: not world.consistency.state.queued and not world.consistency.state.active, 120)
     leader = the_leader(world)  # perhaps another one: within a second, the others learn that a disk is full
     term = leader.raft.term
     world.run_for(10)
@@ -281,7 +281,7 @@ def test_pieces_of_a_snapshot_that_find_no_room_come_again() -> None:
     accept(world, leader, *range(1, 60), big=True)
     files = fill(world, away, left=2_000_000)
     world.boot(away.name)
-    world.run_until(lambda: any(isinstance(message, Piece) for message in world.messages))
+    world.run_until(lambda: any(isinstance(message, SnapshotChunk) for message in world.messages))
     files.capacity = files.used
     world.run_for(5)
     assert away.raft.commit < leader.raft.commit
@@ -295,7 +295,7 @@ def take_another_snapshot(world: StoredWorld, first_run: int) -> None:
     before = snapshot_indices(files)
     for run in range(first_run, first_run + 100):
         accept(world, the_leader(world), run)
-        world.run_until(lambda: not world.chronicle.state.queued and not world.chronicle.state.active)
+        world.run_until(lambda: not world.consistency.state.queued and not world.consistency.state.active)
         world.run_for(0.2)
         if snapshot_indices(files) != before:
             return
@@ -316,7 +316,7 @@ def test_a_snapshot_that_is_refused_while_the_same_was_to_be_fetched_is_not_the_
     world.boot(short.name)  # its log now begins after the newest snapshot
     world.run_until(lambda: short.machine.ready)
     led_by(world, short.name)
-    world.network.loses = lambda message: isinstance(message, Piece)
+    world.network.loses = lambda message: isinstance(message, SnapshotChunk)
     world.boot(away.name)
     world.run_for(1)
     with monkeypatch.context() as patch:
@@ -363,7 +363,7 @@ def test_a_vote_whose_write_runs_out_of_room_halfway_is_not_given(slot: int, mon
         patch.setattr(files, "write", write_half)
         world.run_until(lambda: full.process is None)
     assert other.raft.role is Role.CANDIDATE
-    assert not any(isinstance(each, VoteAnswer) and each.term == other.raft.term for each in world.messages)
+    assert not any(isinstance(each, VoteResponse) and each.term == other.raft.term for each in world.messages)
     world.boot(leader.name)
     come_to_rest(world, 1)
     assert not world.set_aside
@@ -405,8 +405,8 @@ def test_a_damaged_node_sets_its_directory_aside_and_is_replaced(rots: Callable[
     assert [name for name, _ in world.set_aside] == [damaged.name]
     assert damaged.disk.node != before
     come_to_rest(world, *range(1, 30))
-    assert damaged.disk.node in world.chronicle.membership.voters
-    assert before not in world.chronicle.membership.voters
+    assert damaged.disk.node in world.consistency.membership.voters
+    assert before not in world.consistency.membership.voters
     assert files.folders() == ["damaged-1"]
 
 
@@ -455,7 +455,7 @@ def with_an_old_copy_of_when_it_was_alone() -> tuple[StoredWorld, Host]:
     led_by(world, "node-1")
     world.crash(old.name)
     accept(world, the_leader(world), 2)
-    world.disk_of(old.name).files, old.told = copy, Index(0)
+    world.disk_of(old.name).files, old.log_messages = copy, Index(0)
     return world, old
 
 
@@ -479,10 +479,10 @@ def test_who_leaves_it_to_others_to_lead_helps_the_next_when_a_leader_falls_sile
     world.network.loses = lambda message: isinstance(message, Append) and message.to == old.disk.node
     world.boot(old.name)
     world.run_until(lambda: old.raft.leader not in (0, old.raft.id))
-    world.put_to_sleep("node-1")
+    world.suspend("node-1")
     world.network.loses = lambda _: False
     world.run_until(another_leads(world, "node-1"))
-    world.wake("node-1")
+    world.resume("node-1")
     come_to_rest(world, 1, 2)
 
 
@@ -491,7 +491,7 @@ def test_who_leaves_it_to_others_to_lead_helps_the_next_when_a_leader_falls_sile
 
 def tell_the_story(seed: int) -> DiskChaos:
     chaos = DiskChaos(StoredWorld(NAMES, dict(DEFINITIONS), seed))
-    run_or_tell(chaos, f"{os.path.relpath(__file__)}::test_promises_are_kept_whatever_disks_do[{seed}]")
+    run_or_report(chaos, f"{os.path.relpath(__file__)}::test_promises_are_kept_whatever_disks_do[{seed}]")
     return chaos
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from slimjobs.core.machine.queries import ClusterView, ShowCluster
-from tests.core.machine.cluster_world import ClusterWorld
-from tests.core.machine.world import definition
+from slimjobs.core.machine.requests.queries import ClusterView, ShowCluster
+from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.core.machine.support.world import definition
 
 NAMES = ("node-0", "node-1", "node-2")
 LONGEST_ELECTION_SECONDS = 2.0
@@ -29,8 +29,8 @@ def test_a_leader_that_falls_silent_is_missed_within_an_election_timeout(seed: i
     silent = world.leader
     assert silent is not None
     begun = world.timeline.now_ns
-    world.put_to_sleep(silent.name)
-    world.run_until(lambda: any(host.machine.leads for host in world.live if host is not silent))
+    world.suspend(silent.name)
+    world.run_until(lambda: any(host.machine.is_leader for host in world.live if host is not silent))
     assert (world.timeline.now_ns - begun) / 1e9 < LONGEST_ELECTION_SECONDS + VOTING_SECONDS
 
 
@@ -38,9 +38,9 @@ def test_a_follower_shows_the_cluster_as_it_sees_it_if_that_is_asked_for() -> No
     world = idle_world(0)
     leader = world.leader
     assert leader is not None
-    world.put_to_sleep(leader.name)
+    world.suspend(leader.name)
     follower = next(host.name for host in world.live if host is not leader)
-    asked = world.ask(follower, ShowCluster(), stale=True)
+    asked = world.query(follower, ShowCluster(), stale=True)
     world.run_for(0.01)
     view = world.value_of(asked)
     assert isinstance(view, ClusterView)

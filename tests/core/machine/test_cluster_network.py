@@ -6,14 +6,14 @@ from random import Random
 
 import pytest
 
+from slimjobs.core.machine.cluster.messages import ForwardedRequest
 from slimjobs.core.machine.inputs import Input
-from slimjobs.core.machine.peer_messages import Forwarded
-from slimjobs.core.machine.queries import ShowCluster
+from slimjobs.core.machine.requests.queries import ShowCluster
 from slimjobs.eventlog.raft import Index, NodeId, Term
 from slimjobs.eventlog.raft.messages import CommitNotice
-from slimjobs.eventlog.transport.greeting import Greeting, PeerConnected, PeerDisconnected
-from tests.core.machine.network import Door, Network, Weather
-from tests.core.machine.timeline import MILLISECOND, SECOND, Timeline
+from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
+from tests.core.machine.support.network import Endpoint, Network, NetworkConditions
+from tests.core.machine.support.timeline import MILLISECOND, SECOND, Timeline
 
 
 class Pair:
@@ -29,7 +29,7 @@ class Pair:
 
     def open(self, name: str, node: int) -> None:
         heard = self.heard[name] = []
-        self.network.open(name, Door(lambda: greeting(name, node), heard.append))
+        self.network.open(name, Endpoint(lambda: greeting(name, node), heard.append))
 
     def send(self, count: int) -> None:
         """Send this many messages from a to b, numbered by their index."""
@@ -45,8 +45,8 @@ class Pair:
         return [each for each in self.heard[name] if isinstance(each, PeerDisconnected)]
 
 
-def greeting(name: str, node: int) -> Greeting:
-    return Greeting(1, "", name, NodeId(node), True, False, 1, "1")
+def greeting(name: str, node: int) -> Hello:
+    return Hello(1, "", name, NodeId(node), True, False, 1, "1")
 
 
 @pytest.fixture
@@ -70,15 +70,15 @@ def test_letters_to_a_node_that_nobody_is_any_more_are_lost(pair: Pair) -> None:
 
 
 def test_in_bad_weather_they_overtake_each_other_double_and_get_lost(pair: Pair) -> None:
-    pair.network.weather = Weather((0, 50 * MILLISECOND), lost=0.2, doubled=0.2, in_order=False)
+    pair.network.conditions = NetworkConditions((0, 50 * MILLISECOND), lost=0.2, duplicated=0.2, in_order=False)
     pair.send(100)
     assert pair.arrived != sorted(pair.arrived)
     assert len(set(pair.arrived)) < min(100, len(pair.arrived))
 
 
 def test_a_request_is_never_doubled(pair: Pair) -> None:
-    pair.network.weather = Weather(doubled=1.0)
-    pair.network.send("a", Forwarded(NodeId(1), NodeId(2), 1, ShowCluster(), "test"))
+    pair.network.conditions = NetworkConditions(duplicated=1.0)
+    pair.network.send("a", ForwardedRequest(NodeId(1), NodeId(2), 1, ShowCluster(), "test"))
     pair.timeline.run_for(SECOND)
     assert len(pair.heard["b"]) == 2
 
@@ -105,13 +105,13 @@ def test_a_process_that_ends_is_missed_and_its_address_refuses(pair: Pair) -> No
 
 
 def test_a_process_that_stands_still_stays_connected_and_is_not_met_anew(pair: Pair) -> None:
-    pair.network.sleep("b")
+    pair.network.suspend("b")
     pair.send(2)
     assert (pair.arrived, pair.lost("a")) == ([1, 2], [])
     pair.network.close("a")
     pair.open("a", 1)
     pair.timeline.run_for(SECOND)
     assert not pair.heard["a"]
-    pair.network.wake("b")
+    pair.network.resume("b")
     pair.timeline.run_for(SECOND)
     assert pair.heard["a"] == [PeerConnected(greeting("b", 2))]

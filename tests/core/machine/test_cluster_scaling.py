@@ -7,11 +7,11 @@ from functools import partial
 import msgspec
 
 from slimjobs.core.configuration.stateful_set import StatefulSet, peers_of
-from slimjobs.core.decide.commands import Accepted, Requested, TransferLeadership, Transferred, Trigger
+from slimjobs.core.decide.commands import RunRequest, RunsAccepted, TransferLeadership, Transferred, Trigger
 from slimjobs.core.machine.machine import Machine
 from slimjobs.eventlog.events.runs import RunId
-from tests.core.machine.cluster_world import ClusterWorld
-from tests.core.machine.world import definition
+from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.core.machine.support.world import definition
 
 DEFINITIONS = {"fib": definition(cap=2)}
 
@@ -51,8 +51,8 @@ def is_ready(world: ClusterWorld, ordinal: int) -> bool:
 
 
 def voters(world: ClusterWorld) -> set[str]:
-    named = {node: member for member, node in world.chronicle.state.members.items()}
-    return {named.get(node, "nobody") for node in world.chronicle.membership.voters}
+    named = {node: member for member, node in world.consistency.state.members.items()}
+    return {named.get(node, "nobody") for node in world.consistency.membership.voters}
 
 
 def pods(*ordinals: int) -> set[str]:
@@ -68,7 +68,7 @@ def cluster_of(pod_count: int) -> ClusterWorld:
 
 def takes_triggers(world: ClusterWorld, ordinal: int) -> bool:
     run = RunId(ordinal.to_bytes(10, "big"))
-    return world.told(name(ordinal), Trigger((Requested(run, "fib"),), internal=True)) == Accepted((run,))
+    return world.request(name(ordinal), Trigger((RunRequest(run, "fib"),), internal=True)) == RunsAccepted((run,))
 
 
 def test_more_replicas_are_more_voters() -> None:
@@ -106,11 +106,11 @@ def test_who_is_beyond_the_replicas_is_dropped_when_it_is_gone_and_the_others_kn
 def test_a_pod_that_is_being_removed_drops_nobody_who_was_there_before_it() -> None:
     world = cluster_of(5)
     restart(world, 3, 4)
-    assert world.told(name(0), TransferLeadership(name(4))) == Transferred(name(4))
-    world.run_until(lambda: machine(world, 4).leads)
+    assert world.request(name(0), TransferLeadership(name(4))) == Transferred(name(4))
+    world.run_until(lambda: machine(world, 4).is_leader)
     world.crash(name(3))
     world.run_for(10)
-    assert machine(world, 4).leads
+    assert machine(world, 4).is_leader
     assert voters(world) == pods(0, 1, 2, 3, 4)
 
 
@@ -119,6 +119,6 @@ def test_a_pod_beyond_the_replicas_never_founds_a_cluster_of_its_own() -> None:
     start(world, 0, 2)
     start(world, 1, 1)
     world.run_for(30)
-    assert not world.chronicle.entries
+    assert not world.consistency.entries
     start(world, 3, 0)
     world.run_until(lambda: voters(world) == pods(0, 1, 2))

@@ -4,13 +4,13 @@ import itertools
 
 import pytest
 
-from slimjobs.core.decide.commands import Accepted
-from slimjobs.core.decide.refusals import NoRoom
-from slimjobs.core.machine.queries import ShowStatus
+from slimjobs.core.decide.commands import RunsAccepted
+from slimjobs.core.decide.errors import DiskFull
+from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.storage.snapshots import snapshot_indices
 from tests.core.machine.test_cluster_disk_faults import three_nodes
-from tests.core.machine.test_cluster_stories import agree, delete, followers, level, the_leader, trigger
+from tests.core.machine.test_cluster_scenarios import agree, delete, followers, level, the_leader, trigger
 
 pytestmark = pytest.mark.slow
 
@@ -28,16 +28,16 @@ def run_successively(world, count):
     """Each run is triggered when the one before has ended, and must be accepted within 20 s. Returns the last one."""
     for _ in range(count):
         for run in itertools.islice(RUN_NUMBERS, 20):
-            if not isinstance(answer := world.told(the_leader(world).name, trigger(run, overrides=LARGE)), NoRoom):
+            if not isinstance(answer := world.request(the_leader(world).name, trigger(run, overrides=LARGE)), DiskFull):
                 break
             world.run_for(1)
-        assert isinstance(answer, Accepted), (run, answer)
-        world.run_until(lambda: not world.chronicle.state.queued and not world.chronicle.state.active)
+        assert isinstance(answer, RunsAccepted), (run, answer)
+        world.run_until(lambda: not world.consistency.state.queued and not world.consistency.state.active)
     return run
 
 
 def problems(world):
-    return world.told(the_leader(world).name, ShowStatus(True)).problems
+    return world.request(the_leader(world).name, ShowStatus(True)).problems
 
 
 def test_follower_with_a_smaller_volume_compacts_by_itself():
@@ -46,11 +46,11 @@ def test_follower_with_a_smaller_volume_compacts_by_itself():
     shrink(world, [small])
     for _ in range(55):
         run = run_successively(world, 1)
-        world.told(the_leader(world).name, delete(run))
+        world.request(the_leader(world).name, delete(run))
     agree(world)
     assert snapshot_indices(world.disk_of(small.name).files)
     assert not snapshot_indices(world.disk_of(the_leader(world).name).files)
-    world.judge_disks()
+    world.check_disks()
 
 
 def test_leader_with_a_large_volume_expires_runs_that_fill_its_followers():
@@ -58,7 +58,7 @@ def test_leader_with_a_large_volume_expires_runs_that_fill_its_followers():
     shrink(world, followers(world))
     run_successively(world, 30)
     world.run_until(lambda: level(world), 60)
-    assert world.chronicle.expired
+    assert world.consistency.expired
 
 
 def test_node_that_was_away_receives_the_largest_snapshot():
@@ -94,9 +94,12 @@ def test_request_that_can_never_fit_is_refused_without_expiring_runs():
     shrink(world, world.hosts.values())
     run_successively(world, 2)
     world.run_for(2)
-    assert world.told(the_leader(world).name, trigger(*itertools.islice(RUN_NUMBERS, 20), overrides=LARGE)) == NoRoom()
+    assert (
+        world.request(the_leader(world).name, trigger(*itertools.islice(RUN_NUMBERS, 20), overrides=LARGE))
+        == DiskFull()
+    )
     world.run_for(2)
-    assert not world.chronicle.expired
+    assert not world.consistency.expired
     assert not problems(world)
     run_successively(world, 1)
 
@@ -107,7 +110,7 @@ def test_blocked_snapshot_asks_for_space_until_it_is_taken():
     files = world.disk_of(full.name).files
     shrink(world, [full])
     for _ in range(8):
-        world.told(the_leader(world).name, delete(run_successively(world, 1)))
+        world.request(the_leader(world).name, delete(run_successively(world, 1)))
     assert not full.machine.lacks_space_for_snapshot
     files.replace("history.sqlite", bytes(files.volume().free))
     run_successively(world, 1)

@@ -6,14 +6,14 @@ import random
 
 import pytest
 
-from slimjobs.core.decide.commands import Accepted, Deleted, DeleteRun, IdempotencyKey, Requested, Trigger
+from slimjobs.core.decide.commands import Deleted, DeleteRun, IdempotencyKey, RunRequest, RunsAccepted, Trigger
 from slimjobs.core.machine.inputs import Token
-from slimjobs.core.machine.queries import ListRuns, ShowRun
+from slimjobs.core.machine.requests.queries import ListRuns, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Unavailable
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.storage.requests import Persist
-from tests.core.machine.world import World, definition, runs_in
+from tests.core.machine.support.world import World, definition, runs_in
 from tests.seeds import seeds
 
 DEFINITIONS = {"fib": definition(cap=2), "web": definition(cap=1)}
@@ -25,7 +25,7 @@ def run_of(number: int) -> RunId:
 
 
 def trigger(*runs: int, job: str = "fib", key: str = "") -> Trigger:
-    asked = tuple(Requested(run_of(run), job) for run in runs)
+    asked = tuple(RunRequest(run_of(run), job) for run in runs)
     return Trigger(asked, True, IdempotencyKey(key.encode().ljust(16), bytes(16)) if key else None)
 
 
@@ -89,14 +89,14 @@ def test_without_a_crash_everybody_is_told_and_everything_ends() -> None:
     tokens = tell_the_story(world, Power(world, 10**9, durable=True))
     values = [world.value_of(token) for token in tokens]
     assert values[:4] == [
-        Accepted((run_of(1),)),
-        Accepted((run_of(2), run_of(3), run_of(4))),
-        Accepted((run_of(5),)),
-        Accepted((run_of(5),), replayed=True),
+        RunsAccepted((run_of(1),)),
+        RunsAccepted((run_of(2), run_of(3), run_of(4))),
+        RunsAccepted((run_of(5),)),
+        RunsAccepted((run_of(5),), replayed=True),
     ]
     assert values[4] == Deleted(promised=True)
-    assert not world.asked
-    world.judge()
+    assert not world.queries
+    world.check()
     assert len(world.disk.history) > 20
 
 
@@ -110,7 +110,7 @@ def test_a_crash_at_any_write_loses_and_repeats_nothing(settings: MachineSetting
         power = Power(world, writes, durable=durable)
         tell_the_story(world, power)
         keys_enqueued_once(world)
-        world.judge()
+        world.check()
         if power.writes > 0:
             break
     assert writes > 25, "every write of the story was tried"
@@ -122,7 +122,7 @@ def test_crashes_one_after_another_still_come_to_an_end(between: int) -> None:
     for round_ in range(12):
         tell_the_story_of_one(world, 10 * round_, Power(world, between, durable=bool(round_ % 2)))
     world.settle()
-    world.judge()
+    world.check()
 
 
 def tell_the_story_of_one(world: World, first: int, power: Power) -> None:
@@ -140,7 +140,7 @@ def test_snapshots_are_taken_and_started_from() -> None:
     assert world.disk.published.header.index > 100
     world.crash()
     world.settle()
-    world.judge()
+    world.check()
 
 
 def test_a_refused_snapshot_leaves_the_older_one_and_is_tried_again() -> None:
@@ -157,7 +157,7 @@ def test_a_refused_snapshot_leaves_the_older_one_and_is_tried_again() -> None:
     assert world.disk.published is not None
     world.crash()
     world.settle()
-    world.judge()
+    world.check()
 
 
 class Chance:
@@ -184,7 +184,7 @@ class Chance:
             self._call()
         elif roll < 0.2 and world.acknowledged:
             run, job = self.dice.choice(list(world.acknowledged.items()))
-            world.ask(ShowRun(job, run, True) if self.dice.random() < 0.5 else ListRuns(job, True))
+            world.query(ShowRun(job, run, True) if self.dice.random() < 0.5 else ListRuns(job, True))
         elif things := world.possible():
             self.dice.choice(things)()
 
@@ -221,4 +221,4 @@ def test_whatever_happens_in_whatever_order_promises_are_kept(block: int) -> Non
         chance.world.settle()
         for _, runs in chance.keys.values():
             assert len(runs_in(chance.world, runs)) <= 1, f"seed {seed}: a key was enqueued twice"
-        chance.world.judge()
+        chance.world.check()

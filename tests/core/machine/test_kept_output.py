@@ -5,17 +5,17 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import DeleteRun, Requested, Trigger
+from slimjobs.core.decide.commands import DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.core.supervisor.output_reads import QUEUE_SECONDS, READ_TRIES, READS_AT_ONCE, RETRY_SECONDS, OutputRead
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import OutputKept, RunFailed, RunId
 from slimjobs.eventlog.raft import EntryKind
-from slimjobs.eventlog.storage.requests import Room
+from slimjobs.eventlog.storage.requests import FreeSpace
 from slimjobs.projections.snapshot import snapshot_frames
-from tests.core.machine.orchestrator import output_of
-from tests.core.machine.world import KEPT, World, definition
+from tests.core.machine.support.orchestrator import output_of
+from tests.core.machine.support.world import KEPT, World, definition
 
 SECOND = 10**9
 
@@ -51,7 +51,7 @@ def failed(runs=1, ttl=KEPT, settings=None, **fields):
     world = World({"job": msgspec.structs.replace(definition(1, ttl), **fields)}, settings)
     work(world)
     wait(world, 1)
-    world.call(Trigger(tuple(Requested(run_id(number), "job") for number in range(runs)), True))
+    world.call(Trigger(tuple(RunRequest(run_id(number), "job") for number in range(runs)), True))
     work(world)
     return world
 
@@ -153,8 +153,8 @@ def test_nothing_is_read_when_off_or_at_level_1(case):
 
 def test_short_disk_skips_output():
     world = failed(runs=2)
-    world.disk.room = 1 << 19
-    world.turn(Room(world.disk.room))
+    world.disk.writable_bytes = 1 << 19
+    world.turn(FreeSpace(world.disk.writable_bytes))
     finish_reads(world)
     wait(world, 8)
     assert not logged(world, OutputKept)

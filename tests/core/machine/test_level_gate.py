@@ -5,16 +5,16 @@ import pytest
 
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.schedules import DeclaredSchedule
-from slimjobs.core.decide.commands import AddSchedule, RemoveMember, RestoreBackup, Restored, ScheduleMade
-from slimjobs.core.decide.refusals import NotPossible
-from slimjobs.core.machine.peer_messages import Forwarded
-from slimjobs.core.machine.queries import ShowCluster, ShowStatus
+from slimjobs.core.decide.commands import AddSchedule, RemoveMember, RestoreBackup, Restored, ScheduleCreated
+from slimjobs.core.decide.errors import NotPossible
+from slimjobs.core.machine.cluster.messages import ForwardedRequest
+from slimjobs.core.machine.requests.queries import ShowCluster, ShowStatus
 from slimjobs.core.orchestrators.ports import FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibility
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, added
 from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleId
-from slimjobs.projections.backups import BackedSchedule, Backup
-from tests.core.machine.test_cluster_stories import (
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from tests.core.machine.test_cluster_scenarios import (
     NAMES,
     OLDER,
     all_ready,
@@ -55,7 +55,9 @@ def upgraded(count=3, **settings):
 
 
 def forwarded(world):
-    return [each for each in world.messages if type(each) is Forwarded and isinstance(each.said, RemoveMember)]
+    return [
+        each for each in world.messages if type(each) is ForwardedRequest and isinstance(each.payload, RemoveMember)
+    ]
 
 
 @pytest.mark.parametrize("hold", [False, True])
@@ -64,8 +66,8 @@ def test_new_cluster_is_founded_at_the_highest_level(hold):
     for host in world.hosts.values():
         host.settings = msgspec.structs.replace(host.settings, hold_event_level=hold)
     world.boot_all()
-    world.run_until(lambda: bool(world.chronicle.state.cluster))
-    assert world.chronicle.state.level == EVENT_LEVEL
+    world.run_until(lambda: bool(world.consistency.state.cluster))
+    assert world.consistency.state.level == EVENT_LEVEL
     world.run_until(lambda: all_ready(world))
 
 
@@ -76,7 +78,7 @@ def test_new_cluster_with_an_old_node_is_founded_at_its_level():
     world.boot_all()
     world.run_until(lambda: all_ready(world))
     world.run_for(3)
-    assert (world.chronicle.state.level, old.stopped) == (1, None)
+    assert (world.consistency.state.level, old.stopped) == (1, None)
 
 
 @pytest.mark.parametrize("holder_leads", [False, True])
@@ -87,9 +89,9 @@ def test_hold_on_one_node_keeps_the_level_until_it_is_unset(holder_leads):
     while (the_leader(world).name == NAMES[0]) != holder_leads:
         restart(world, the_leader(world).name)
     world.run_for(5)
-    assert world.chronicle.state.level == 1
+    assert world.consistency.state.level == 1
     restart(world, NAMES[0], hold_event_level=False)
-    world.run_until(lambda: world.chronicle.state.level == 2)
+    world.run_until(lambda: world.consistency.state.level == 2)
 
 
 def test_holding_node_joins_a_cluster_whose_level_has_risen():
@@ -122,7 +124,7 @@ def test_level_does_not_rise_on_the_last_report_of_a_node_that_is_being_rolled_b
     world.boot(NAMES[2])
     world.run_for(5)
     assert (the_leader(world), leader.raft.term) == (leader, term)
-    assert world.chronicle.state.level == 1
+    assert world.consistency.state.level == 1
     world.boot(rolled_back.name)
     world.run_until(lambda: all_ready(world))
 
@@ -133,7 +135,7 @@ def test_request_above_the_level_is_refused_where_it_arrives_and_names_the_old_n
     while (the_leader(world).name == NAMES[0]) != at_leader:
         restart(world, the_leader(world).name)
     world.run_for(1)
-    assert world.told(NAMES[0], EVICT) == NotPossible(f"{REFUSED}Nodes still to be upgraded: node-1, node-2.")
+    assert world.request(NAMES[0], EVICT) == NotPossible(f"{REFUSED}Nodes still to be upgraded: node-1, node-2.")
     assert forwarded(world) == []
 
 
@@ -142,19 +144,19 @@ def test_refusal_names_members_that_are_not_connected():
     world.crash(NAMES[2])
     world.run_for(5)
     expected = f"{REFUSED}Nodes that must be connected and upgraded, or removed: node-2."
-    assert world.told(NAMES[0], EVICT) == NotPossible(expected)
+    assert world.request(NAMES[0], EVICT) == NotPossible(expected)
 
 
 def test_refusal_names_the_setting_when_all_nodes_are_upgraded():
     world = upgraded(hold_event_level=True)
     for name in NAMES:
-        assert "SlimData__HoldEventLevel" in world.told(name, EVICT).detail
+        assert "SlimData__HoldEventLevel" in world.request(name, EVICT).detail
 
 
 def test_request_is_decided_at_every_node_once_the_level_has_risen():
     world = upgraded()
     for name in NAMES:
-        assert DECIDED in world.told(name, EVICT).detail
+        assert DECIDED in world.request(name, EVICT).detail
     assert len(forwarded(world)) == 2
 
 
@@ -164,19 +166,19 @@ def test_restarted_follower_waits_for_its_log_instead_of_refusing():
     world.crash(name)
     world.boot(name)
     assert world.hosts[name].machine.state.level == 1
-    assert DECIDED in world.told(name, EVICT).detail
+    assert DECIDED in world.request(name, EVICT).detail
 
 
 @pytest.mark.parametrize(("hold", "level"), [(True, 1), (False, 2)])
 def test_every_node_shows_the_level(hold, level):
     world = upgraded(hold_event_level=hold)
-    assert [world.told(name, ShowCluster()).event_level for name in NAMES] == [level] * 3
+    assert [world.request(name, ShowCluster()).event_level for name in NAMES] == [level] * 3
 
 
 def recorded_authors(world):
     """The schedule's author in the log, and in the state of every node."""
     world.run_for(1)
-    events = [event for record in records_of(world.chronicle.entries) for event in record.events]
+    events = [event for record in records_of(world.consistency.entries) for event in record.events]
     [event] = [event for event in events if isinstance(event, ScheduleAdded)]
     return {event.author, *(host.machine.state.schedules.by_id[SCHEDULE].author for host in world.hosts.values())}
 
@@ -187,31 +189,35 @@ def test_optional_field_is_left_out_of_the_record_below_its_level(hold, author):
     command = AddSchedule(SCHEDULE, "fib", YEARLY, internal=False)
     world.reload({"fib": Definition(command=("run",), visibility=Visibility.PUBLIC)})
     world.run_for(1)
-    assert world.told(followers(world)[0].name, command) == ScheduleMade(SCHEDULE)
+    assert world.request(followers(world)[0].name, command) == ScheduleCreated(SCHEDULE)
     assert recorded_authors(world) == {author}
 
 
 @pytest.mark.parametrize(("hold", "author"), [(True, None), (False, Author.EXTERNAL)])
 def test_optional_field_is_left_out_of_the_forwarded_request_below_its_level(hold, author):
     world = upgraded(hold_event_level=hold)
-    at = world.chronicle.state.at
-    backup = Backup("old", 1, at, (BackedSchedule(SCHEDULE, "fib", YEARLY, at, author=Author.EXTERNAL),))
-    assert world.told(followers(world)[0].name, RestoreBackup(backup)) == Restored(1, 0)
-    [sent] = [each.said for each in world.messages if type(each) is Forwarded and type(each.said) is RestoreBackup]
+    at = world.consistency.state.at
+    backup = Backup("old", 1, at, (BackupSchedule(SCHEDULE, "fib", YEARLY, at, author=Author.EXTERNAL),))
+    assert world.request(followers(world)[0].name, RestoreBackup(backup)) == Restored(1, 0)
+    [sent] = [
+        each.payload
+        for each in world.messages
+        if type(each) is ForwardedRequest and type(each.payload) is RestoreBackup
+    ]
     assert sent.backup.schedules[0].author is author
     assert recorded_authors(world) == {author}
 
 
 def apply_cron_job(world, definition, expression):
     schedules = (DeclaredSchedule(parse_cron(expression), Overrides()),)
-    world.surroundings.declare(FoundDefinition("cron", definition, schedules))
-    world.surroundings_changed()
+    world.discovery.declare(FoundDefinition("cron", definition, schedules))
+    world.discovery_changed()
     world.run_for(1)
 
 
 def cron_job_in_force(world):
     """The CronJob's definition, its schedules, and all problems."""
-    status = world.told(NAMES[0], ShowStatus(internal=True))
+    status = world.request(NAMES[0], ShowStatus(internal=True))
     found = next((each for each in status.definitions if each.name == "cron"), None)
     if found is None:
         return None, [], status.problems

@@ -11,16 +11,16 @@ from collections.abc import Callable, Iterable, Mapping
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import Configure, Declared, Requested, Trigger
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RunRequest, Trigger
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.machine.inputs import Called, EffectEnded, Input, Now, Observed, Started, Tick, Token
+from slimjobs.core.machine.inputs import CommandRequest, EffectEnded, Input, JobObserved, Now, Started, Tick, Token
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.outputs import Observe, StartEffect
 from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject, PodObject
-from slimjobs.core.orchestrators.kubernetes.outcomes import of_creation
-from slimjobs.core.orchestrators.kubernetes.phases import seen_job, seen_pod
-from slimjobs.core.orchestrators.kubernetes.view import View
+from slimjobs.core.orchestrators.kubernetes.outcomes import create_outcome
+from slimjobs.core.orchestrators.kubernetes.phases import summarize_job, summarize_pod
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     Create,
@@ -36,9 +36,9 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.eventlog.storage.requests import Persist, Persisted
 from slimjobs.projections.state import State
-from tests.core.machine.disk import SimulatedDisk
-from tests.core.machine.world import DEFAULT, definition
-from tests.core.orchestrators.kubernetes.objects import (
+from tests.core.machine.support.disk import SimulatedDisk
+from tests.core.machine.support.world import DEFAULT, definition
+from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
     NAME,
     RUN,
@@ -73,14 +73,14 @@ class Leader:
         start, _ = SimulatedDisk().start(seed=1)
         settings = MachineSettings(limits=Limits(finished_jobs=10_000), snapshot_interval_bytes=ROOM)
         self.machine = Machine(start, State(), ROOM, CLUSTER, settings, blank=True)
-        self.view = View()
+        self.view = ObjectCache()
         self.watch = 0
         self.now = Now(1_700_000_000_000, 0)
         self.chance = random.Random(1)
         self.turn(Started())
         definitions = {"default": DEFAULT, "fibonacci": definition(AT_ONCE)}
-        declared = {name: Declared(each, Source.CONFIGURATION) for name, each in definitions.items()}
-        self.turn(Called(Token(0), Configure(declared), "test"))
+        declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in definitions.items()}
+        self.turn(CommandRequest(Token(0), Configure(declared), "test"))
         self.sees([Unobserved(""), self.view.listed()])
 
     def turn(self, *inputs: Input) -> Mapping[int, Effect]:
@@ -95,7 +95,7 @@ class Leader:
 
     def sees(self, news: Iterable[Observation | None]) -> Mapping[int, Effect]:
         """Pass these observations to the machine."""
-        return self.turn(*[Observed(self.watch, each) for each in news if each is not None])
+        return self.turn(*[JobObserved(self.watch, each) for each in news if each is not None])
 
     def end(
         self, effects: Mapping[int, Effect], kind: type[Effect], outcome: Callable[[Effect], Outcome]
@@ -117,20 +117,20 @@ class Leader:
 
         def created(effect: Effect) -> Outcome:
             assert isinstance(effect, Create)
-            outcome = of_creation(effect.job.name, 201, written(effect.job.run, job_json(suspend=True)))
+            outcome = create_outcome(effect.job.name, 201, written(effect.job.run, job_json(suspend=True)))
             assert outcome is not None
             return outcome
 
         def jobs_are(json: Json) -> Mapping[int, Effect]:
-            seen = (seen_job(msgspec.json.decode(written(run, json), type=JobObject)) for run in uids)
-            return self.sees([self.view.job_is(each) for each in seen if each is not None])
+            seen = (summarize_job(msgspec.json.decode(written(run, json), type=JobObject)) for run in uids)
+            return self.sees([self.view.put_job(each) for each in seen if each is not None])
 
         def pods_are(json: Json) -> Mapping[int, Effect]:
-            seen = (seen_pod(msgspec.json.decode(written(run, json), type=PodObject)) for run in uids)
-            return self.sees([self.view.pod_is(each) for each in seen if each is not None])
+            seen = (summarize_pod(msgspec.json.decode(written(run, json), type=PodObject)) for run in uids)
+            return self.sees([self.view.put_pod(each) for each in seen if each is not None])
 
-        asked = Trigger(tuple(Requested(run, "fibonacci") for run in uids), internal=True)
-        to_release = self.end(self.turn(Called(Token(0), asked, "test")), Create, created)
+        asked = Trigger(tuple(RunRequest(run, "fibonacci") for run in uids), internal=True)
+        to_release = self.end(self.turn(CommandRequest(Token(0), asked, "test")), Create, created)
         self.end(to_release, Release, lambda _: Accepted())
         jobs_are(RELEASED)
         pods_are(RUNS)

@@ -3,24 +3,24 @@
 import pytest
 
 from slimjobs.core.decide.commands import (
-    Accepted,
     AddSchedule,
     Deleted,
     IdempotencyKey,
-    Requested,
-    ScheduleMade,
+    RunRequest,
+    RunsAccepted,
+    ScheduleCreated,
     Trigger,
 )
-from slimjobs.core.decide.refusals import NoLeader, QueueFull
+from slimjobs.core.decide.errors import NoLeader, QueueFull
 from slimjobs.core.machine import memory_gauge
 from slimjobs.core.machine.inputs import MemoryMeasured, Tick
-from slimjobs.core.machine.queries import ListRuns, ShowStatus
+from slimjobs.core.machine.requests.queries import ListRuns, ShowStatus
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
-from slimjobs.projections.schedules import LedgerOutcome
+from slimjobs.projections.schedules.tables import LedgerOutcome
 from slimjobs.projections.views import RunPage
-from tests.core.machine.test_cluster_stories import OLDER, delete, followers, run_of, the_leader, three_nodes, trigger
-from tests.core.machine.world import World, definition
+from tests.core.machine.support.world import World, definition
+from tests.core.machine.test_cluster_scenarios import OLDER, delete, followers, run_of, the_leader, three_nodes, trigger
 
 SHORT, PLENTY = MemoryMeasured(-1), MemoryMeasured(20 << 20)
 BLOCKED = Overrides(depends_on=("absent",))
@@ -38,7 +38,7 @@ def blocked(*runs):
 
 
 def keyed(run):
-    return Trigger((Requested(run_of(run), "fib", BLOCKED),), True, key=IdempotencyKey(bytes([run]) * 16, bytes(16)))
+    return Trigger((RunRequest(run_of(run), "fib", BLOCKED),), True, key=IdempotencyKey(bytes([run]) * 16, bytes(16)))
 
 
 def one_node():
@@ -54,36 +54,36 @@ def is_refused(value):
 def test_new_work_is_refused_above_the_minimum_until_memory_is_free():
     world = one_node()
     world.turn(SHORT)
-    assert isinstance(world.told(blocked(1, 2, 3)), Accepted)
-    assert is_refused(world.told(blocked(4)))
-    assert is_refused(world.told(AddSchedule(SCHEDULE, "fib", Plan("@yearly", "UTC"), internal=True)))
-    assert [each for each in world.told(ShowStatus(True)).problems if "Memory is short" in each]
+    assert isinstance(world.request(blocked(1, 2, 3)), RunsAccepted)
+    assert is_refused(world.request(blocked(4)))
+    assert is_refused(world.request(AddSchedule(SCHEDULE, "fib", Plan("@yearly", "UTC"), internal=True)))
+    assert [each for each in world.request(ShowStatus(True)).problems if "Memory is short" in each]
     world.turn(PLENTY)
-    assert isinstance(world.told(blocked(4)), Accepted)
-    assert not [each for each in world.told(ShowStatus(True)).problems if "Memory" in each]
+    assert isinstance(world.request(blocked(4)), RunsAccepted)
+    assert not [each for each in world.request(ShowStatus(True)).problems if "Memory" in each]
 
 
 def test_deletes_make_room_although_no_memory_is_returned():
     world = one_node()
-    world.told(blocked(1, 2, 3))
+    world.request(blocked(1, 2, 3))
     world.turn(SHORT)
-    assert isinstance(world.told(delete(1)), Deleted)
-    assert isinstance(world.told(blocked(4)), Accepted)
+    assert isinstance(world.request(delete(1)), Deleted)
+    assert isinstance(world.request(blocked(4)), RunsAccepted)
 
 
 def test_known_key_is_replayed_and_new_key_is_refused():
     world = one_node()
-    world.told(keyed(1))
+    world.request(keyed(1))
     world.turn(SHORT)
-    assert world.told(keyed(1)).replayed
-    assert is_refused(world.told(keyed(2)))
+    assert world.request(keyed(1)).replayed
+    assert is_refused(world.request(keyed(2)))
 
 
 def test_ledger_counts_as_full_and_refused_instant_is_skipped():
     world = one_node()
-    world.told(blocked(1, 2, 3))
-    made = world.told(AddSchedule(SCHEDULE, "fib", Plan("* * * * *", "UTC"), internal=True))
-    assert isinstance(made, ScheduleMade)
+    world.request(blocked(1, 2, 3))
+    made = world.request(AddSchedule(SCHEDULE, "fib", Plan("* * * * *", "UTC"), internal=True))
+    assert isinstance(made, ScheduleCreated)
     world.turn(MemoryMeasured(100))
     world.pass_time(60 * 10**9)
     world.settle_node()
@@ -96,7 +96,7 @@ def test_ended_runs_stop_growing(monkeypatch):
     for run in range(12):
         if run == 4:
             world.turn(SHORT)
-        world.told(trigger(run))
+        world.request(trigger(run))
         world.settle()
     assert 4 <= len(world.machine.state.finished) <= 6
     assert run_of(11) in world.machine.state.finished
@@ -105,7 +105,7 @@ def test_ended_runs_stop_growing(monkeypatch):
 def test_burst_of_long_lists_is_refused_but_one_at_a_time_is_served(monkeypatch):
     monkeypatch.setattr(memory_gauge, "MINIMUM_VIEW_BYTES", 0)
     world, query = one_node(), ListRuns("fib", True, None, 1000, None)
-    world.told(blocked(*range(20)))
+    world.request(blocked(*range(20)))
     for _ in range(2):
         world.turn(SHORT)
         tokens = world.call_together([query, query, ShowStatus(True)])
@@ -121,23 +121,23 @@ def test_burst_of_long_lists_is_refused_but_one_at_a_time_is_served(monkeypatch)
 def test_short_follower_stops_new_work(end):
     world = three_nodes()
     leader, follower = the_leader(world).name, followers(world)[0].name
-    world.told(leader, blocked(1, 2, 3))
-    world.tell(follower, SHORT, Tick())
+    world.request(leader, blocked(1, 2, 3))
+    world.deliver(follower, SHORT, Tick())
     world.run_for(1)
-    refusal = world.told(follower, blocked(4))
+    refusal = world.request(follower, blocked(4))
     assert is_refused(refusal)
     assert follower in refusal.detail
-    world.tell(follower, PLENTY) if end == "recovers" else world.crash(follower)
+    world.deliver(follower, PLENTY) if end == "recovers" else world.crash(follower)
     world.run_for(4)
-    assert isinstance(world.told(leader, blocked(5)), Accepted)
+    assert isinstance(world.request(leader, blocked(5)), RunsAccepted)
 
 
 def test_refusal_reaches_a_node_of_level_1():
     world = three_nodes(OLDER)
     leader = the_leader(world).name
-    world.told(leader, blocked(1, 2, 3))
-    world.tell(leader, SHORT)
-    refusal = world.told(followers(world)[0].name, blocked(4))
+    world.request(leader, blocked(1, 2, 3))
+    world.deliver(leader, SHORT)
+    refusal = world.request(followers(world)[0].name, blocked(4))
     assert "Memory is short" in refusal.detail
     assert not refusal.memory
 
@@ -145,7 +145,7 @@ def test_refusal_reaches_a_node_of_level_1():
 def test_batch_is_refused_if_a_follower_lacks_memory_for_its_copies():
     world = three_nodes()
     leader, long = the_leader(world).name, Overrides(args=("x" * 1000,), depends_on=("absent",))
-    world.tell(followers(world)[0].name, MemoryMeasured(50_000), Tick())
+    world.deliver(followers(world)[0].name, MemoryMeasured(50_000), Tick())
     world.run_for(1)
-    assert is_refused(world.told(leader, trigger(*range(20), overrides=long)))
-    assert isinstance(world.told(leader, trigger(*range(20, 25), overrides=long)), Accepted)
+    assert is_refused(world.request(leader, trigger(*range(20), overrides=long)))
+    assert isinstance(world.request(leader, trigger(*range(20, 25), overrides=long)), RunsAccepted)

@@ -4,18 +4,24 @@ from __future__ import annotations
 
 import pytest
 
-from slimjobs.core.decide.commands import DIGEST_BYTES, Accepted, IdempotencyKey, Requested, Trigger
-from slimjobs.core.decide.refusals import NoRoom, Problem
-from slimjobs.core.machine.arrivals import Arrivals
+from slimjobs.core.decide.commands import DIGEST_BYTES, IdempotencyKey, RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.errors import DiskFull, FieldError
+from slimjobs.core.machine.cluster.messages import (
+    ForwardedRequest,
+    MemberReport,
+    NotLeader,
+    PeerMessage,
+    validate_message,
+)
+from slimjobs.core.machine.cluster.reports import CheckpointHash, MemberReports
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.outbox import Outbox
-from slimjobs.core.machine.peer_messages import Forwarded, NotLeading, PeerMessage, Report, malformed
-from slimjobs.core.machine.reports import CheckpointHash, Reports
+from slimjobs.core.machine.requests.forwarded_order import ForwardedOrder
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.cluster import CheckpointAgreed
 from slimjobs.eventlog.events.definitions import Overrides, Resources
 from slimjobs.eventlog.raft import Index, NodeId, Term
-from tests.core.machine.test_cluster_stories import (
+from tests.core.machine.test_cluster_scenarios import (
     followers,
     full_disks,
     hold_back_the_first,
@@ -24,19 +30,19 @@ from tests.core.machine.test_cluster_stories import (
     three_nodes,
     trigger,
 )
-from tests.eventlog.raft.alone import ME, A, B, lead, node_with
+from tests.eventlog.raft.support.single_node import ME, A, B, lead, node_with
 
 AT = Index(7)
 
 
 def test_the_same_request_is_welcome_once_as_long_as_it_waits() -> None:
     outbox = Outbox(ME)
-    guest = outbox.welcome(A, 1)
+    guest = outbox.register_forwarded(A, 1)
     assert guest is not None
-    assert outbox.welcome(A, 1) is None
-    assert outbox.welcome(B, 1) is not None
-    outbox.dismiss(guest)
-    assert outbox.welcome(A, 1) is not None
+    assert outbox.register_forwarded(A, 1) is None
+    assert outbox.register_forwarded(B, 1) is not None
+    outbox.unregister_forwarded(guest)
+    assert outbox.register_forwarded(A, 1) is not None
 
 
 def test_a_request_that_was_meant_for_an_earlier_reign_is_sent_back_and_not_done() -> None:
@@ -45,33 +51,35 @@ def test_a_request_that_was_meant_for_an_earlier_reign_is_sent_back_and_not_done
     sent_back: list[PeerMessage] = []
 
     def overhears(message: PeerMessage) -> bool:
-        sent_back.extend([message] if isinstance(message, NotLeading) else [])
+        sent_back.extend([message] if isinstance(message, NotLeader) else [])
         return False
 
     world.network.loses = overhears
     earlier = Term(leader.raft.term - 1)
-    world.tell(leader.name, Forwarded(sender.raft.id, leader.raft.id, 99, trigger(1), "", earlier))
+    world.deliver(leader.name, ForwardedRequest(sender.raft.id, leader.raft.id, 99, trigger(1), "", earlier))
     world.run_for(5)
-    assert sent_back == [NotLeading(leader.raft.id, sender.raft.id, 99)]
-    assert run_of(1) not in world.chronicle.enqueued
+    assert sent_back == [NotLeader(leader.raft.id, sender.raft.id, 99)]
+    assert run_of(1) not in world.consistency.enqueued
 
 
 def test_a_request_that_its_repetition_has_overtaken_is_not_done_after_that_was_refused() -> None:
     world = three_nodes()
     leader, asked = the_leader(world), followers(world)[0]
     with full_disks(world):
-        delayed = hold_back_the_first(world, Forwarded)
-        assert world.told(asked.name, trigger(1)) == NoRoom()
-    assert isinstance(world.told(leader.name, trigger(2)), Accepted)
-    world.tell(leader.name, delayed[0])
+        delayed = hold_back_the_first(world, ForwardedRequest)
+        assert world.request(asked.name, trigger(1)) == DiskFull()
+    assert isinstance(world.request(leader.name, trigger(2)), RunsAccepted)
+    world.deliver(leader.name, delayed[0])
     world.run_for(1)
-    assert run_of(1) not in world.chronicle.enqueued
+    assert run_of(1) not in world.consistency.enqueued
 
 
 def test_each_process_of_a_follower_has_its_own_order() -> None:
-    arrivals = Arrivals()
+    arrivals = ForwardedOrder()
     came = [(500, 502), (100, 102), (500, 503), (100, 101), (0, 2), (0, 1)]
-    taken = [arrivals.admit(Forwarded(A, ME, token, trigger(1), "", Term(1), session)) for session, token in came]
+    taken = [
+        arrivals.admit(ForwardedRequest(A, ME, token, trigger(1), "", Term(1), session)) for session, token in came
+    ]
     assert taken == [True, True, True, False, True, True]
 
 
@@ -80,9 +88,12 @@ NONE = Overrides()
 
 
 def one(
-    overrides: Overrides = NONE, path: str = "", key: IdempotencyKey | None = None, problems: tuple[Problem, ...] = ()
+    overrides: Overrides = NONE,
+    path: str = "",
+    key: IdempotencyKey | None = None,
+    problems: tuple[FieldError, ...] = (),
 ) -> Trigger:
-    return Trigger((Requested(run_of(1), "fib", overrides, path),), internal=False, key=key, problems=problems)
+    return Trigger((RunRequest(run_of(1), "fib", overrides, path),), internal=False, key=key, problems=problems)
 
 
 @pytest.mark.parametrize(
@@ -92,9 +103,9 @@ def one(
         (one(Overrides(("42",), depends_on=("db",), resources=Resources({"cpu": "100m"})), "a/path"), ""),
         (one(key=IdempotencyKey(DIGEST, DIGEST)), ""),
         (Trigger((), internal=False), "a trigger of nothing"),
-        (Trigger((), internal=False, problems=(Problem("", "it cannot be read"),)), ""),
+        (Trigger((), internal=False, problems=(FieldError("", "it cannot be read"),)), ""),
         # A trigger that the leader is to refuse is forwarded with its problems. The message itself is valid.
-        (one(Overrides(depends_on=("No Service",)), "x" * 5000, problems=(Problem("", "it is none"),)), ""),
+        (one(Overrides(depends_on=("No Service",)), "x" * 5000, problems=(FieldError("", "it is none"),)), ""),
         (one(Overrides(resources=Resources({"cpu": "no quantity"}))), "a run with resources that cannot be"),
         (one(Overrides(resources=Resources({}, {"cpu": "-1"}))), "a run with less than nothing"),
         (one(Overrides(depends_on=("No Service",))), "a run that depends on what can be no service"),
@@ -104,17 +115,17 @@ def one(
     ],
 )
 def test_what_no_node_ever_asks_for_is_malformed(said: Trigger, wrong: str) -> None:
-    assert malformed(Forwarded(A, ME, 1, said, "external")).startswith(wrong)
-    assert bool(malformed(Forwarded(A, ME, 1, said, "external"))) == bool(wrong)
-    assert malformed(Forwarded(A, ME, 1, one(), "x" * 1000)) == "a cause of 1000 characters"
+    assert validate_message(ForwardedRequest(A, ME, 1, said, "external")).startswith(wrong)
+    assert bool(validate_message(ForwardedRequest(A, ME, 1, said, "external"))) == bool(wrong)
+    assert validate_message(ForwardedRequest(A, ME, 1, one(), "x" * 1000)) == "a cause of 1000 characters"
 
 
 def test_a_checkpoint_is_agreed_on_when_a_majority_was_in_the_same_state() -> None:
     raft = lead(node_with()).raft
-    reports = Reports(raft, Outbox(ME), MachineSettings())
+    reports = MemberReports(raft, Outbox(ME), MachineSettings())
 
     def reported(sender: NodeId, digest: bytes) -> CheckpointAgreed | None:
-        reports.take(Report(sender, ME, 0, AT, AT, AT, digest, 1, "", raft.term), Now(0, 0))
+        reports.on_report(MemberReport(sender, ME, 0, AT, AT, AT, digest, 1, "", raft.term), Now(0, 0))
         return reports.agreement(CheckpointHash(AT, b"one"))
 
     assert reported(A, b"other") is None

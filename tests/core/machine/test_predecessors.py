@@ -5,9 +5,9 @@ import itertools
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import Configure, Declared, Requested, Trigger
-from slimjobs.core.machine.inputs import Observed
-from slimjobs.core.machine.queries import ShowRun, ShowStatus
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition, RunRequest, Trigger
+from slimjobs.core.machine.inputs import JobObserved
+from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Expire, Phase, Unavailable, Unobserved
 from slimjobs.core.supervisor.foreign_jobs import ABANDONED_TTL_SECONDS
@@ -15,8 +15,8 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.views import RunStatus, WhyKind
-from tests.core.machine.test_cluster_stories import NAMES, all_ready, new_world
-from tests.core.machine.world import World, definition
+from tests.core.machine.support.world import World, definition
+from tests.core.machine.test_cluster_scenarios import NAMES, all_ready, new_world
 
 SECOND = 10**9
 HOUR_MS = 3_600_000
@@ -55,7 +55,7 @@ def _moves(world, step):
 
 def trigger(world, job="fib"):
     run = new_run()
-    world.told(Trigger((Requested(run, job),), True))
+    world.request(Trigger((RunRequest(run, job),), True))
     return run
 
 
@@ -65,7 +65,7 @@ def started(world):
 
 
 def problems(world):
-    return world.told(ShowStatus(True)).problems
+    return world.request(ShowStatus(True)).problems
 
 
 def ttl(world, job):
@@ -78,7 +78,7 @@ def test_running_predecessor_job_holds_a_slot_until_it_ends():
     flush(world)
     first, second = trigger(world), trigger(world)
     assert started(world) == {first}
-    detail = world.told(ShowRun("fib", second, True))
+    detail = world.request(ShowRun("fib", second, True))
     assert detail.row.status is RunStatus.QUEUED
     assert [(why.kind, why.detail) for why in detail.why] == [
         (WhyKind.CAP, "2 of 2 slots of 'fib' are held, 1 by a running Job from before the log was lost or recovered.")
@@ -86,7 +86,7 @@ def test_running_predecessor_job_holds_a_slot_until_it_ends():
     assert restore(snapshot_frames(world.machine.state)).queues["fib"].free == 0
     world.orchestrator.move(old.name)
     assert started(world) == {first, second}
-    world.judge_log()
+    world.check_log()
 
 
 @pytest.mark.parametrize("event_level", [1, 2])
@@ -97,7 +97,7 @@ def test_run_admitted_before_the_first_list_gets_no_job_above_the_cap(event_leve
     assert list(world.machine.state.active) == runs[:3]
     assert started(world) == {runs[0]}
     assert len(world.orchestrator.objects) == 3
-    [why] = world.told(ShowRun("fib", runs[1], True)).why
+    [why] = world.request(ShowRun("fib", runs[1], True)).why
     assert (why.kind, "2 by running Jobs from before" in why.detail) == (WhyKind.CAP, True)
     assert "2 Jobs (2 running) of cluster old" in problems(world)[0]
     assert bool(world.machine.state.foreign_clusters) == (event_level == 2)
@@ -110,7 +110,7 @@ def test_run_admitted_before_the_first_list_gets_no_job_above_the_cap(event_leve
     assert started(world) == set(runs[:3])
     assert problems(world) == ()
     world.settle()
-    world.judge()
+    world.check()
 
 
 def test_raised_cap_leaves_the_predecessors_slot_alone():
@@ -119,7 +119,7 @@ def test_raised_cap_leaves_the_predecessors_slot_alone():
     flush(world)
     first, second = trigger(world), trigger(world)
     world.orchestrator.allow("fib", 2)
-    world.told(Configure({"fib": Declared(definition(2), Source.CONFIGURATION)}))
+    world.request(Configure({"fib": DeclaredDefinition(definition(2), Source.CONFIGURATION)}))
     assert started(world) == {first}
     assert list(world.machine.state.queued) == [second]
 
@@ -136,7 +136,7 @@ def test_slot_stays_held_while_jobs_cannot_be_observed():
     world = successor()
     foreign(world)
     flush(world)
-    world.turn(Observed(world.watch_number, Unobserved("connection lost")))
+    world.turn(JobObserved(world.watch_number, Unobserved("connection lost")))
     trigger(world)
     assert started(world) == set()
 
@@ -197,7 +197,7 @@ def test_node_sleeps_after_the_last_predecessor_job_is_deleted():
 def test_jobs_of_no_predecessor_are_neither_counted_nor_changed(own, theirs, reported):
     world = successor(installation=own)
     jobs = [foreign(world, installation=theirs), ended(world, 100, installation=theirs)]
-    world.orchestrator.strangers.update(job.uid for job in jobs)
+    world.orchestrator.foreign.update(job.uid for job in jobs)
     run = trigger(world)
     assert started(world) == {run}
     assert [world.orchestrator.objects[job.name] for job in jobs] == jobs
@@ -246,8 +246,8 @@ def test_every_node_lists_the_predecessor():
     world.run_until(lambda: all_ready(world))
     world.run_for(1)
     for name in NAMES:
-        [problem] = world.told(name, ShowStatus(True)).problems
+        [problem] = world.request(name, ShowStatus(True)).problems
         assert problem.endswith("kubectl delete jobs -l slimfaas-cluster=old")
     world.vanish(job.name)
     world.run_for(11)
-    assert [world.told(name, ShowStatus(True)).problems for name in NAMES] == [()] * 3
+    assert [world.request(name, ShowStatus(True)).problems for name in NAMES] == [()] * 3

@@ -8,7 +8,7 @@ from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.storage.log_reader import LogReader
 from slimjobs.eventlog.storage.segments import segment_name
 from tests.core.machine.test_cluster_disk_faults import accept, three_nodes
-from tests.core.machine.test_cluster_stories import NAMES, agree, delete, the_leader
+from tests.core.machine.test_cluster_scenarios import NAMES, agree, delete, the_leader
 from tests.core.machine.test_schedules import records_of
 
 DAYS = 30 / 86_400
@@ -22,8 +22,8 @@ def idle_cluster(**settings):
         world.disk_of(name).files.age = 31 * 86_400
     accept(world, the_leader(world), 1)
     world.run_for(3)
-    world.told(the_leader(world).name, delete(1))
-    index = world.chronicle.last_index
+    world.request(the_leader(world).name, delete(1))
+    index = world.consistency.last_index
     world.run_for(12)
     return world, index
 
@@ -35,15 +35,15 @@ def idle_cluster(**settings):
 )
 def test_idle_cluster_drops_its_records_and_stops_writing(settings):
     world, index = idle_cluster(**settings)
-    last_index = world.chronicle.last_index
+    last_index = world.consistency.last_index
     world.run_for(10)
     agree(world)
-    assert world.chronicle.last_index == last_index
+    assert world.consistency.last_index == last_index
     for name in NAMES:
         files = world.disk_of(name).files
         assert LogReader(files).start().first_index > index
         assert segment_name(1) not in files.names()
-    events = [event for record in records_of(world.chronicle.entries) for event in record.events]
+    events = [event for record in records_of(world.consistency.entries) for event in record.events]
     recorded = {event.name: event for event in events if type(event) is HistoryDropped}
     if settings.get("event_level") == 1:
         assert not recorded

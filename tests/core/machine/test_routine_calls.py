@@ -4,47 +4,47 @@ from __future__ import annotations
 
 from functools import partial
 
-from slimjobs.core.machine.callers import RUNS_AT_ONCE
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import Input, Now, Started, Tick
-from slimjobs.core.machine.machine import APPLIED_AT_ONCE_BYTES, Machine
+from slimjobs.core.machine.machine import APPLY_BATCH_BYTES, Machine
 from slimjobs.core.machine.outputs import (
-    Answer,
+    LogMessage,
     Observe,
+    Response,
     SaveSnapshot,
     Send,
     StartEffect,
     StartScaling,
     Stop,
-    Tell,
     WakeAt,
 )
-from slimjobs.core.machine.queries import ListRuns
+from slimjobs.core.machine.requests.dispatcher import MAX_RUNS_PER_BATCH
+from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Delete, Phase
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.raft import Index, NodeId
-from slimjobs.eventlog.raft.messages import Append, AppendAnswer, CommitNotice
-from slimjobs.eventlog.storage.requests import Room
-from slimjobs.eventlog.transport.greeting import PROTOCOL, Greeting, PeerConnected
-from tests.core.machine.cluster_world import ClusterWorld, Host
-from tests.core.machine.disk import SimulatedDisk
-from tests.core.machine.test_cluster_stories import three_nodes
+from slimjobs.eventlog.raft.messages import Append, AppendResponse, CommitNotice
+from slimjobs.eventlog.storage.requests import FreeSpace
+from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
+from tests.core.machine.support.cluster_world import ClusterWorld, Host
+from tests.core.machine.support.disk import SimulatedDisk
+from tests.core.machine.support.timeline import MILLISECOND
+from tests.core.machine.support.world import World, definition
+from tests.core.machine.test_cluster_scenarios import three_nodes
 from tests.core.machine.test_machine import DEFINITIONS, SECOND, run_of, show, trigger
-from tests.core.machine.timeline import MILLISECOND
-from tests.core.machine.world import World, definition
 
 NAMES = ("node-0", "node-1", "node-2")
 
 
-OTHERS = Answer | Send | StartEffect | StartScaling | Observe | Tell | SaveSnapshot | Stop
+OTHERS = Response | Send | StartEffect | StartScaling | Observe | LogMessage | SaveSnapshot | Stop
 
 
 def test_a_founder_whose_disk_is_quick_takes_in_its_peers_by_its_own_wake_ups() -> None:
     disk = SimulatedDisk(1 << 30)
     start, state = disk.start(seed=1)
     settings = MachineSettings(name="node-0", peers={name: f"{name}:1" for name in NAMES}, version="1")
-    machine = Machine(start, state, disk.room, "c1", settings, disk.blank)
+    machine = Machine(start, state, disk.writable_bytes, "c1", settings, disk.blank)
     now = Now(1_700_000_000_000, 1_003_000_000)
     wakes: list[int | None] = []
 
@@ -53,7 +53,7 @@ def test_a_founder_whose_disk_is_quick_takes_in_its_peers_by_its_own_wake_ups() 
             if isinstance(output, WakeAt):
                 wakes.append(output.monotonic_ns)
             elif not isinstance(
-                output, Answer | Send | StartEffect | StartScaling | Observe | Tell | SaveSnapshot | Stop
+                output, Response | Send | StartEffect | StartScaling | Observe | LogMessage | SaveSnapshot | Stop
             ):
                 disk.take(output)
 
@@ -64,7 +64,7 @@ def test_a_founder_whose_disk_is_quick_takes_in_its_peers_by_its_own_wake_ups() 
 
     turn(Started())
     for number, name in enumerate(NAMES[1:], 100):
-        met = Greeting(PROTOCOL, "", name, NodeId(number), empty=True, guest=False, level=1, version="1", has_log=False)
+        met = Hello(PROTOCOL, "", name, NodeId(number), empty=True, guest=False, level=1, version="1", has_log=False)
         turn(PeerConnected(met))
     write_all()
     while set(machine.state.members) != set(NAMES):
@@ -83,7 +83,7 @@ def test_a_node_alone_is_configured_though_its_orchestrator_says_nothing() -> No
 def test_an_object_that_nobody_wants_is_deleted_by_a_node_alone_that_hears_nothing_more() -> None:
     world = World({"fib": definition(cap=2, ttl_seconds=3)})
     world.settle()
-    world.told(trigger(1))
+    world.request(trigger(1))
     for _ in range(1000):
         things = [thing for thing in world.possible() if thing != world.wake and not collects(world, thing)]
         (things or [world.wake])[0]()
@@ -111,14 +111,14 @@ def collects(world: World, thing: object) -> bool:
 def test_who_waits_behind_a_trigger_that_waits_for_the_disk_is_answered_in_time() -> None:
     world = World(DEFINITIONS)
     world.settle()
-    world.told(trigger(2, overrides=Overrides(depends_on=("db",))))
-    world.turn(Room(HEADROOM_BYTES + 20_000))
+    world.request(trigger(2, overrides=Overrides(depends_on=("db",))))
+    world.turn(FreeSpace(HEADROOM_BYTES + 20_000))
     for run in (3, 4):
         world.call(trigger(run, overrides=Overrides(args=("x" * 12_000,), depends_on=("db",))))
-    question = world.ask(show(2, wait_seconds=1.0))
+    question = world.query(show(2, wait_seconds=1.0))
     asked_ns = world.now.monotonic_ns
     world.settle_node()
-    while question not in world.answers:
+    while question not in world.responses:
         assert world.wake_at is not None, "it sleeps for ever"
         world.wake()
         world.settle_node()
@@ -151,7 +151,7 @@ def test_follower_applies_commits_at_once() -> None:
     world = three_nodes()
     leader, follower = leader_and_follower(world)
     for run in range(1, 20):
-        world.told(leader.name, trigger(run))
+        world.request(leader.name, trigger(run))
         index = leader.raft.commit
         world.run_until(partial(knows_committed, follower, index))
         assert has_applied(follower, index)
@@ -162,13 +162,13 @@ def test_a_follower_takes_up_at_once_what_a_read_waits_for() -> None:
     leader, follower = leader_and_follower(world)
     for run in range(1, 20):
         world.network.loses = lambda message: isinstance(message, Append) and message.to == follower.raft.id
-        world.told(leader.name, trigger(run))
-        read, index = world.ask(follower.name, ListRuns("fib", True)), leader.raft.commit
+        world.request(leader.name, trigger(run))
+        read, index = world.query(follower.name, ListRuns("fib", True)), leader.raft.commit
         world.run_for(0.05)
         world.network.loses = lambda message: False
         world.run_until(partial(knows_committed, follower, index))
         assert has_applied(follower, index)
-        assert read in world.promises.answers
+        assert read in world.clients.responses
 
 
 def leader_and_follower(world: ClusterWorld) -> tuple[Host, Host]:
@@ -177,14 +177,17 @@ def leader_and_follower(world: ClusterWorld) -> tuple[Host, Host]:
 
 
 def has_applied(host: Host, index: Index) -> bool:
-    return host.machine.standing.applied_index >= index
+    return host.machine.raft_status.applied_index >= index
 
 
 # A dozen batches that were decided in one call kept a leader from its heartbeats.
 def test_of_long_batches_that_come_together_each_call_decides_one_and_the_next_follows_at_once() -> None:
     world = World(DEFINITIONS)
     world.settle()
-    batches = [trigger(*range(first, first + RUNS_AT_ONCE)) for first in (1, 1 + RUNS_AT_ONCE, 1 + 2 * RUNS_AT_ONCE)]
+    batches = [
+        trigger(*range(first, first + MAX_RUNS_PER_BATCH))
+        for first in (1, 1 + MAX_RUNS_PER_BATCH, 1 + 2 * MAX_RUNS_PER_BATCH)
+    ]
     world.call_together(batches)
     for decided in (1, 2, 3):
         known = [world.machine.state.run_state(batch.runs[0].run) is not None for batch in batches]
@@ -200,28 +203,28 @@ def test_a_follower_that_is_far_behind_hears_its_leader_again_and_again_while_it
     leader, follower = leader_and_follower(world)
     world.network.loses = lambda message: isinstance(message, Append) and message.to == follower.raft.id
     for run in range(1, 41):
-        world.told(leader.name, trigger(run, overrides=Overrides(args=("x" * 60_000,))))
+        world.request(leader.name, trigger(run, overrides=Overrides(args=("x" * 60_000,))))
     world.network.loses = lambda message: False
-    applied_index, portions = follower.machine.standing.applied_index, list[int]()
+    applied_index, portions = follower.machine.raft_status.applied_index, list[int]()
 
     def has_caught_up() -> bool:
         nonlocal applied_index
-        before, applied_index = applied_index, follower.machine.standing.applied_index
-        portions.append(sum(len(entry.payload) for entry in world.chronicle.entries[before:applied_index]))
+        before, applied_index = applied_index, follower.machine.raft_status.applied_index
+        portions.append(sum(len(entry.payload) for entry in world.consistency.entries[before:applied_index]))
         return has_applied(follower, leader.raft.commit)
 
     world.run_until(has_caught_up)
-    assert max(portions) < APPLIED_AT_ONCE_BYTES + 61_000
+    assert max(portions) < APPLY_BATCH_BYTES + 61_000
 
 
 def test_a_deposed_leader_takes_up_at_once_what_it_wrote_itself() -> None:
     world = three_nodes()
     deposed, other = leader_and_follower(world)
     written = Index(deposed.raft.last_index + 1)
-    world.network.loses = lambda message: message.to == deposed.raft.id or isinstance(message, AppendAnswer)
+    world.network.loses = lambda message: message.to == deposed.raft.id or isinstance(message, AppendResponse)
     world.call(deposed.name, trigger(1))
     world.run_until(lambda: other.raft.last_index > written)  # because of the next leader's first entry
-    world.network.loses = lambda message: isinstance(message, AppendAnswer)
+    world.network.loses = lambda message: isinstance(message, AppendResponse)
     world.run_until(lambda: deposed.raft.leader not in (0, deposed.raft.id) and deposed.raft.last_index > written)
     assert deposed.raft.commit < written
     machine = deposed.machine

@@ -7,18 +7,18 @@ import pytest
 
 from slimjobs.core.backups.document import document, head_of, read, read_head
 from slimjobs.core.decide.commands import (
-    Accepted,
     AddSchedule,
     Configure,
-    Declared,
+    DeclaredDefinition,
     RemoveSchedule,
     RestoreBackup,
+    RunsAccepted,
     RunSchedule,
-    ScheduleMade,
+    ScheduleCreated,
 )
 from slimjobs.core.decide.decision import Limits
-from slimjobs.core.decide.refusals import Forbidden
-from slimjobs.core.machine.queries import ShowBackup, ShowStatus
+from slimjobs.core.decide.errors import Forbidden
+from slimjobs.core.machine.requests.queries import ShowBackup, ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Source, Visibility
 from slimjobs.eventlog.events.runs import RunId
@@ -31,10 +31,10 @@ from slimjobs.eventlog.events.schedules import (
     SkipReason,
     schedule_id_text,
 )
-from slimjobs.projections.backups import BackedSchedule, Backup
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from tests.core.machine.support.timeline import SECOND
+from tests.core.machine.support.world import World
 from tests.core.machine.test_schedules import records_of
-from tests.core.machine.timeline import SECOND
-from tests.core.machine.world import World
 
 ID = ScheduleId(b"schedule-1")
 PUBLIC = Definition(command=("run",), visibility=Visibility.PUBLIC)
@@ -51,7 +51,9 @@ def new_world(settings=None, **changes):
 
 def redefine(world, **changes):
     world.definitions["fib"] = msgspec.structs.replace(PUBLIC, **changes)
-    world.told(Configure({name: Declared(each, Source.CONFIGURATION) for name, each in world.definitions.items()}))
+    world.request(
+        Configure({name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in world.definitions.items()})
+    )
 
 
 def next_instant(world):
@@ -63,13 +65,13 @@ def next_instant(world):
 
 
 def problems(world):
-    return world.told(ShowStatus(internal=True)).problems
+    return world.request(ShowStatus(internal=True)).problems
 
 
 def restore_without_author(world, *schedules):
     """Add schedules as release 0.1.0 stored them."""
-    backed = tuple(BackedSchedule(schedule, job, plan, world.now.wall_ms) for schedule, job, plan in schedules)
-    world.told(RestoreBackup(Backup("old", 1, world.now.wall_ms, backed)))
+    backed = tuple(BackupSchedule(schedule, job, plan, world.now.wall_ms) for schedule, job, plan in schedules)
+    world.request(RestoreBackup(Backup("old", 1, world.now.wall_ms, backed)))
 
 
 @pytest.mark.parametrize("internal", [False, True])
@@ -83,7 +85,7 @@ def restore_without_author(world, *schedules):
 )
 def test_schedule_is_checked_with_its_authors_rights_at_every_firing(internal, changes, reason):
     world = new_world()
-    assert world.told(AddSchedule(ID, "fib", PLAN, internal)) == ScheduleMade(ID)
+    assert world.request(AddSchedule(ID, "fib", PLAN, internal)) == ScheduleCreated(ID)
     assert isinstance(next_instant(world), ScheduleFired)
     redefine(world, **changes)
     assert [reason in problem for problem in problems(world)] == ([] if internal else [True])
@@ -98,26 +100,26 @@ def test_schedule_is_checked_with_its_authors_rights_at_every_firing(internal, c
 
 def test_external_schedule_may_fill_the_queue_as_far_as_an_external_trigger():
     world = new_world(MachineSettings(limits=Limits(queued_jobs=20)))
-    world.told(AddSchedule(ID, "fib", PLAN, internal=False))
+    world.request(AddSchedule(ID, "fib", PLAN, internal=False))
     assert [type(next_instant(world)) for _ in range(20)] == [ScheduleFired] * (1 + 18) + [ScheduleSkipped]
 
 
 def test_external_author_survives_backup_and_restore():
     old = new_world()
-    old.told(AddSchedule(ID, "fib", PLAN, internal=False))
-    content = document(head_of(old.told(ShowBackup()).backup))
+    old.request(AddSchedule(ID, "fib", PLAN, internal=False))
+    content = document(head_of(old.request(ShowBackup()).backup))
     written = json.loads(content)
     assert (written["Format"], written["Schedules"][0]["Author"]) == (2, "External")
     new = new_world(allowed_overrides=())
-    new.told(RestoreBackup(read(read_head(content))))
+    new.request(RestoreBackup(read(read_head(content))))
     assert new.machine.state.schedules.by_id[ID].author is Author.EXTERNAL
     assert next_instant(new).reason is SkipReason.REFUSED
 
 
 def test_backup_without_external_authors_has_format_1():
     world = new_world()
-    world.told(AddSchedule(ID, "fib", UNSAFE, internal=True))
-    content = document(head_of(world.told(ShowBackup()).backup))
+    world.request(AddSchedule(ID, "fib", UNSAFE, internal=True))
+    content = document(head_of(world.request(ShowBackup()).backup))
     assert (json.loads(content)["Format"], b"Author" in content) == (1, False)
 
 
@@ -129,8 +131,8 @@ def test_unsafe_schedule_without_author_fires_and_is_listed_until_it_is_replaced
     assert f"fib/{schedule_id_text(ID)}" in problem
     assert "BASH_ENV" in problem
     assert isinstance(next_instant(world), ScheduleFired)
-    world.told(RemoveSchedule("fib", ID, internal=True))
-    world.told(AddSchedule(ScheduleId(b"schedule-3"), "fib", UNSAFE, internal=True))
+    world.request(RemoveSchedule("fib", ID, internal=True))
+    world.request(AddSchedule(ScheduleId(b"schedule-3"), "fib", UNSAFE, internal=True))
     assert problems(world) == ()
 
 
@@ -152,5 +154,5 @@ def test_list_of_schedules_without_author_is_bounded():
 def test_unsafe_schedule_without_author_runs_now_for_internal_callers_only():
     world = new_world()
     restore_without_author(world, (ID, "fib", UNSAFE))
-    assert isinstance(world.told(RunSchedule("fib", ID, RunId(b"external-1"), internal=False)), Forbidden)
-    assert isinstance(world.told(RunSchedule("fib", ID, RunId(b"internal-1"), internal=True)), Accepted)
+    assert isinstance(world.request(RunSchedule("fib", ID, RunId(b"external-1"), internal=False)), Forbidden)
+    assert isinstance(world.request(RunSchedule("fib", ID, RunId(b"internal-1"), internal=True)), RunsAccepted)

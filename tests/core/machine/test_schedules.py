@@ -15,18 +15,18 @@ import pytest
 
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.decide.commands import (
-    Accepted,
     AddSchedule,
     RemoveSchedule,
-    Requested,
-    ScheduleMade,
-    ScheduleSet,
+    RunRequest,
+    RunsAccepted,
+    ScheduleCreated,
+    ScheduleUpdated,
     TransferLeadership,
     Trigger,
 )
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.machine.queries import ShowStatus
+from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.record import Record, decode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
@@ -42,12 +42,12 @@ from slimjobs.eventlog.events.schedules import (
 )
 from slimjobs.eventlog.raft import Entry, EntryKind
 from slimjobs.projections.views import Status
-from tests.core.configuration.wall_clock import looked_at, ms
-from tests.core.machine.cluster_world import ClusterWorld
-from tests.core.machine.invariants import Checked
-from tests.core.machine.schedule_checker import ScheduleChecker
-from tests.core.machine.timeline import MILLISECOND, SECOND
-from tests.core.machine.world import World, definition
+from tests.core.configuration.support.wall_clock import brute_force_instants, ms
+from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.core.machine.support.invariants import CheckCounter
+from tests.core.machine.support.schedule_checker import ScheduleChecker
+from tests.core.machine.support.timeline import MILLISECOND, SECOND
+from tests.core.machine.support.world import World, definition
 
 NAMES = ("node-0", "node-1", "node-2")
 ID = ScheduleId(b"schedule-1")
@@ -72,9 +72,9 @@ def test_over_two_years_a_node_fires_at_every_instant_of_a_wall_clock_and_at_no_
     world, plan = World({"fib": definition(cap=1, ttl_seconds=60)}), Plan(expression, zone)
     world.settle()
     world.now = Now(ms(BEGIN) - 1, world.now.monotonic_ns + 1)
-    made = world.told(AddSchedule(ID, "fib", plan, internal=True))
-    assert isinstance(made, ScheduleMade)
-    expected = list(looked_at(parse_cron(expression), zone, BEGIN, END, every=QUARTER))
+    made = world.request(AddSchedule(ID, "fib", plan, internal=True))
+    assert isinstance(made, ScheduleCreated)
+    expected = list(brute_force_instants(parse_cron(expression), zone, BEGIN, END, every=QUARTER))
     for at in (*expected, ms(END)):
         world.pass_time((at - 1 - world.now.wall_ms) * MILLISECOND)
         world.settle()
@@ -84,10 +84,10 @@ def test_over_two_years_a_node_fires_at_every_instant_of_a_wall_clock_and_at_no_
     assert [
         event.instant for record in records for event in record.events if isinstance(event, ScheduleFired)
     ] == expected
-    schedule_checker = ScheduleChecker(Checked())
+    schedule_checker = ScheduleChecker(CheckCounter())
     for record in records:
         schedule_checker.read(record)
-    world.judge_log()
+    world.check_log()
 
 
 def test_schedules_that_callers_made_leave_room_in_the_queue_for_triggers_of_insiders() -> None:
@@ -95,23 +95,23 @@ def test_schedules_that_callers_made_leave_room_in_the_queue_for_triggers_of_ins
     world.settings = MachineSettings(limits=Limits(queued_jobs=10))
     world.crash()
     world.settle()
-    assert isinstance(world.told(AddSchedule(ID, "fib", Plan("* * * * *", "UTC"), internal=True)), ScheduleMade)
+    assert isinstance(world.request(AddSchedule(ID, "fib", Plan("* * * * *", "UTC"), internal=True)), ScheduleCreated)
     for _ in range(20):
         world.pass_time(60 * SECOND)
         world.settle_node()
     assert len(world.machine.state.queued) == 9
-    assert isinstance(world.told(Trigger((Requested(RunId(b"0123456789"), "fib"),), internal=True)), Accepted)
+    assert isinstance(world.request(Trigger((RunRequest(RunId(b"0123456789"), "fib"),), internal=True)), RunsAccepted)
 
 
 @pytest.mark.parametrize(("policy", "fires"), [("Allow", 3), ("Forbid", 1), ("Replace", 3)])
 def test_a_schedule_minds_its_earlier_run_as_it_is_told_to(policy: str, fires: int) -> None:
     world, plan = World({"fib": definition(cap=3)}), Plan("* * * * *", "UTC", concurrency=ConcurrencyPolicy(policy))
     world.settle()
-    assert isinstance(world.told(AddSchedule(ID, "fib", plan, internal=True)), ScheduleMade)
+    assert isinstance(world.request(AddSchedule(ID, "fib", plan, internal=True)), ScheduleCreated)
     for _ in range(3):
         world.pass_time(60 * SECOND)
         world.settle_node()  # no run comes to its end
-    schedule_checker = ScheduleChecker(Checked())
+    schedule_checker = ScheduleChecker(CheckCounter())
     for record in records_of(world.disk.history.values()):
         schedule_checker.read(record)
     assert len(schedule_checker.fired) == fires
@@ -127,17 +127,17 @@ def test_a_schedule_in_a_time_zone_that_this_node_does_not_know_is_not_due_here_
     world.now = Now(ms(BEGIN), world.now.monotonic_ns + 1)
     for schedule, zone in ((ID, "Mars/Phobos"), (ScheduleId(b"schedule-2"), "UTC")):
         assert isinstance(
-            world.told(AddSchedule(schedule, "fib", Plan("* * * * *", zone), internal=True)), ScheduleMade
+            world.request(AddSchedule(schedule, "fib", Plan("* * * * *", zone), internal=True)), ScheduleCreated
         )
     for _ in range(2):
         world.pass_time(60 * SECOND)
         world.settle()
     fired = [event for record in records_of(world.disk.history.values()) for event in record.events]
     assert {event.schedule for event in fired if isinstance(event, ScheduleFired)} == {b"schedule-2"}
-    status = world.told(ShowStatus(internal=True))
+    status = world.request(ShowStatus(internal=True))
     assert isinstance(status, Status)
     assert [problem for problem in status.problems if "Mars/Phobos" in problem]
-    assert world.told(RemoveSchedule("fib", ID, internal=True)) == ScheduleSet()
+    assert world.request(RemoveSchedule("fib", ID, internal=True)) == ScheduleUpdated()
 
 
 @pytest.mark.parametrize(("before", "after"), [("Etc/GMT-2", "Etc/GMT-1"), ("Etc/GMT-1", "Etc/GMT-2")])
@@ -148,7 +148,7 @@ def test_after_the_rules_of_a_time_zone_changed_a_schedule_is_due_once_a_day_and
     world.settle()
     world.now = Now(ms(BEGIN), world.now.monotonic_ns + 1)
     with time_zone(tmp_path, "Europe/Paris", before):
-        world.told(AddSchedule(ID, "fib", Plan("0 6 * * *", "Europe/Paris"), internal=True))
+        world.request(AddSchedule(ID, "fib", Plan("0 6 * * *", "Europe/Paris"), internal=True))
         world.crash()
     with time_zone(tmp_path, "Europe/Paris", after):
         world.settle()
@@ -208,17 +208,17 @@ class Failover:
         world.boot_all()
         world.run_until(lambda: world.leader is not None)
         plan = Plan("* * * * *", "UTC", starting_deadline_seconds=self.deadline_seconds)
-        made = world.told("node-1", AddSchedule(ID, "fib", plan, internal=True))
-        assert isinstance(made, ScheduleMade)
+        made = world.request("node-1", AddSchedule(ID, "fib", plan, internal=True))
+        assert isinstance(made, ScheduleCreated)
         leader = world.leader
         assert leader is not None
-        self.instant = world.chronicle.schedule_checker.schedules[ID].due
+        self.instant = world.consistency.schedule_checker.schedules[ID].due
         left_ms = self.instant - leader.clock.now(world.timeline.now_ns).wall_ms
         # From just before the instant to well after its record: before, during and after each write.
         offset_ms = self.random.choice([-2, -1, 0, 1, 2, 3, 5, 10, 50, 400])
         world.run_for((left_ms + offset_ms + self.random.random()) / 1000)
         self._harm(leader.name)
-        world.run_until(lambda: world.chronicle.schedule_checker.schedules[ID].due > self.instant)
+        world.run_until(lambda: world.consistency.schedule_checker.schedules[ID].due > self.instant)
         world.run_for(1)
 
     def _harm(self, leader: str) -> None:
@@ -228,8 +228,8 @@ class Failover:
                 world.crash(leader, self.random.randrange(4), self.random.randrange(4))
                 world.timeline.after(until, partial(world.boot, leader))
             case "pause":
-                world.put_to_sleep(leader)
-                world.timeline.after(until, partial(world.wake, leader))
+                world.suspend(leader)
+                world.timeline.after(until, partial(world.resume, leader))
             case "partition":
                 world.network.split({leader}, {*NAMES} - {leader})
                 world.timeline.after(until, world.network.heal)
@@ -238,7 +238,7 @@ class Failover:
 
     def judge(self) -> None:
         """The instant must have fired or been skipped, once. The world has checked every record already."""
-        events = [event for record in records_of(self.world.chronicle.entries) for event in record.events]
+        events = [event for record in records_of(self.world.consistency.entries) for event in record.events]
         fires = [event for event in events if isinstance(event, ScheduleFired)]
         skips = [event for event in events if isinstance(event, ScheduleSkipped)]
         assert [event.instant for event in fires] + [event.first for event in skips] == [self.instant]

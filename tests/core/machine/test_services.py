@@ -5,14 +5,15 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from slimjobs.core.decide.commands import Configure, Declared
-from slimjobs.core.machine.inputs import Observed, ScalingEnded, SurroundingsObserved
-from slimjobs.core.machine.leading import REASON_STANDS_MS
-from slimjobs.core.machine.queries import ShowRun, ShowStatus
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition
+from slimjobs.core.machine.inputs import DiscoveryObserved, JobObserved, ScalingEnded
+from slimjobs.core.machine.leader.leader import REASON_MIN_AGE_MS
+from slimjobs.core.machine.requests.queries import ShowRun, ShowStatus
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     Changed,
     DefinitionsFound,
+    DiscoveryUnavailable,
     FoundDefinition,
     Listed,
     ObservedAttempt,
@@ -22,7 +23,6 @@ from slimjobs.core.orchestrators.ports import (
     Scale,
     Scaling,
     ServiceChanged,
-    SurroundingsUnobserved,
     Unavailable,
     Unobserved,
 )
@@ -30,8 +30,8 @@ from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.runs import job_object_name
 from slimjobs.projections.views import RunDetail, RunStatus, Status, Why, WhyKind
+from tests.core.machine.support.world import World, definition
 from tests.core.machine.test_machine import SECOND, delete, run_of, status_of, trigger
-from tests.core.machine.world import World, definition
 
 DB = ObservedService("db", ready=True, replicas=1, version="v1")
 ASLEEP = ObservedService("cache", False, "it sleeps", 0, "v1", Scaling(1, 0, 300))
@@ -47,7 +47,7 @@ def world() -> World:
 
 def why(world: World, run: int) -> tuple[Why, ...]:
     world.settle_node()
-    shown = world.told(ShowRun("fib", run_of(run), True))
+    shown = world.request(ShowRun("fib", run_of(run), True))
     assert isinstance(shown, RunDetail)
     return shown.why
 
@@ -59,85 +59,85 @@ def recorded(world: World) -> list[str]:
 
 def test_only_what_somebody_names_is_recorded(world: World) -> None:
     others = [ObservedService(f"service-{number}", ready=True) for number in range(100)]
-    world.sees(DB, ASLEEP, *others)
+    world.list_services(DB, ASLEEP, *others)
     world.settle_node()
     assert recorded(world) == ["db"], "a definition names it"
-    world.told(trigger(1, overrides=ON_CACHE))
+    world.request(trigger(1, overrides=ON_CACHE))
     assert recorded(world) == ["cache", "db"]
 
 
 def test_what_nobody_names_any_more_is_forgotten_and_can_be_named_again(world: World) -> None:
-    world.sees(DB, ObservedService("service-0", ready=True))
+    world.list_services(DB, ObservedService("service-0", ready=True))
     for run in range(300):
-        world.told(trigger(run, overrides=Overrides(depends_on=(f"service-{run}",))))
+        world.request(trigger(run, overrides=Overrides(depends_on=(f"service-{run}",))))
         world.settle_node()
-        world.told(delete(run))
+        world.request(delete(run))
         world.settle()
     assert len(recorded(world)) < 100
     assert {"db", "service-299"} <= set(recorded(world))
     assert "service-0" not in recorded(world)
-    world.told(trigger(300, overrides=Overrides(depends_on=("service-0",))))
+    world.request(trigger(300, overrides=Overrides(depends_on=("service-0",))))
     world.settle()
     assert status_of(world, 300) is RunStatus.SUCCEEDED
 
 
 def test_a_run_that_is_the_first_to_need_something_starts_at_once_if_it_is_ready(world: World) -> None:
-    world.sees(msgspec.structs.replace(ASLEEP, ready=True, replicas=1))
-    world.told(trigger(1, overrides=ON_CACHE))
+    world.list_services(msgspec.structs.replace(ASLEEP, ready=True, replicas=1))
+    world.request(trigger(1, overrides=ON_CACHE))
     world.settle_node()
     assert status_of(world, 1) is not RunStatus.QUEUED
 
 
 def test_readiness_that_nobody_followed_is_not_believed(world: World) -> None:
     ready = msgspec.structs.replace(ASLEEP, ready=True, replicas=1)
-    world.sees(ready)
-    world.told(trigger(1, overrides=ON_CACHE))
+    world.list_services(ready)
+    world.request(trigger(1, overrides=ON_CACHE))
     world.settle()
     assert status_of(world, 1) is RunStatus.SUCCEEDED
-    world.turn(SurroundingsObserved(world.watch_number, ServiceChanged(msgspec.structs.replace(ASLEEP, version="v2"))))
+    world.turn(DiscoveryObserved(world.watch_number, ServiceChanged(msgspec.structs.replace(ASLEEP, version="v2"))))
     assert world.machine.state.dependencies["cache"].ready, "nobody needs it, so nobody wrote it down"
-    world.told(trigger(2, overrides=ON_CACHE))
+    world.request(trigger(2, overrides=ON_CACHE))
     assert status_of(world, 2) is RunStatus.QUEUED
 
 
 def test_what_does_not_exist_is_told_and_waited_for(world: World) -> None:
-    world.sees()
-    world.told(trigger(1, overrides=ON_DB))
+    world.list_services()
+    world.request(trigger(1, overrides=ON_DB))
     [reason] = why(world, 1)
     assert (reason.kind, reason.detail) == (WhyKind.DEPENDENCY, "'db' is not ready: it does not exist")
-    world.turn(SurroundingsObserved(world.watch_number, ServiceChanged(DB)))
+    world.turn(DiscoveryObserved(world.watch_number, ServiceChanged(DB)))
     world.settle()
     assert status_of(world, 1) is RunStatus.SUCCEEDED
 
 
 def test_before_all_was_seen_nothing_that_depends_on_anything_starts(world: World) -> None:
-    world.told(trigger(1, overrides=ON_DB))
+    world.request(trigger(1, overrides=ON_DB))
     world.settle()
     assert status_of(world, 1) is RunStatus.QUEUED
-    world.turn(SurroundingsObserved(world.watch_number + 1, ServiceChanged(DB)))
+    world.turn(DiscoveryObserved(world.watch_number + 1, ServiceChanged(DB)))
     assert status_of(world, 1) is RunStatus.QUEUED, "another watch than this reign's says nothing"
 
 
 def test_what_sleeps_is_woken_for_a_run_and_the_run_starts_when_it_is_ready(world: World) -> None:
-    world.sees(ASLEEP)
-    world.told(trigger(1, overrides=ON_CACHE))
+    world.list_services(ASLEEP)
+    world.request(trigger(1, overrides=ON_CACHE))
     world.settle()
     [scaling] = world.scalings
     assert scaling.scale == Scale("cache", "v1", 1)
     world.turn(ScalingEnded(scaling.number, Accepted()))
     awake = msgspec.structs.replace(ASLEEP, replicas=1, version="v2", reason="0 of 1 replicas are ready")
-    world.turn(SurroundingsObserved(world.watch_number, ServiceChanged(awake)))
+    world.turn(DiscoveryObserved(world.watch_number, ServiceChanged(awake)))
     assert [each.detail for each in why(world, 1)] == ["'cache' is not ready: 0 of 1 replicas are ready"]
     ready = msgspec.structs.replace(awake, ready=True, reason="", version="v3")
-    world.turn(SurroundingsObserved(world.watch_number, ServiceChanged(ready)))
+    world.turn(DiscoveryObserved(world.watch_number, ServiceChanged(ready)))
     world.settle()
     assert status_of(world, 1) is RunStatus.SUCCEEDED
     assert len(world.scalings) == 1
 
 
 def test_why_it_could_not_be_woken_is_told(world: World) -> None:
-    world.sees(ASLEEP)
-    world.told(trigger(1, overrides=ON_CACHE))
+    world.list_services(ASLEEP)
+    world.request(trigger(1, overrides=ON_CACHE))
     world.settle()
     [scaling] = world.scalings
     world.turn(ScalingEnded(scaling.number, Unavailable("forbidden")))
@@ -158,26 +158,26 @@ def test_scaling_that_keeps_failing_is_a_problem_until_it_works_or_is_not_ours(
         world.turn(ScalingEnded(world.scalings.pop().number, outcome))
 
     def problems() -> tuple[str, ...]:
-        shown = world.told(ShowStatus(internal=True))
+        shown = world.request(ShowStatus(internal=True))
         assert isinstance(shown, Status)
         return tuple(problem.rpartition(": ")[2] for problem in shown.problems)
 
-    world.sees(ASLEEP)
-    world.told(trigger(1, overrides=ON_CACHE))
+    world.list_services(ASLEEP)
+    world.request(trigger(1, overrides=ON_CACHE))
     for _ in range(FAILURES_TO_REPORT):
         assert problems() == ()
         answer(Unavailable("forbidden"))
     assert problems() == ("forbidden",)
     if is_scaled_by_hand:
-        world.sees(ObservedService("cache", ready=True, replicas=1, version="v2"))
+        world.list_services(ObservedService("cache", ready=True, replicas=1, version="v2"))
     else:
         answer(Accepted())
     assert problems() == ()
 
 
 def test_what_nobody_needs_any_more_is_put_to_sleep_in_its_time(world: World) -> None:
-    world.sees(msgspec.structs.replace(ASLEEP, ready=True, replicas=1))
-    world.told(trigger(1, overrides=ON_CACHE))
+    world.list_services(msgspec.structs.replace(ASLEEP, ready=True, replicas=1))
+    world.request(trigger(1, overrides=ON_CACHE))
     world.settle()
     began = world.now.monotonic_ns
     while not world.scalings:
@@ -189,26 +189,26 @@ def test_what_nobody_needs_any_more_is_put_to_sleep_in_its_time(world: World) ->
 
 def test_nothing_starts_on_what_is_being_put_to_sleep(world: World) -> None:
     awake = msgspec.structs.replace(DB, replicas=1, version="v1", scaling=Scaling(1, 0, 300))
-    world.sees(awake)
+    world.list_services(awake)
     while not world.scalings:
         world.wake()
-    world.told(trigger(1, overrides=ON_DB))
+    world.request(trigger(1, overrides=ON_DB))
     assert [each.detail for each in why(world, 1)] == ["'db' is not ready: it is being scaled down"]
     world.turn(ScalingEnded(world.scalings[0].number, Accepted()))
     world.settle_node()
     assert status_of(world, 1) is RunStatus.QUEUED
     asleep = msgspec.structs.replace(awake, ready=False, reason="it has no replicas", replicas=0, version="v2")
-    world.turn(SurroundingsObserved(world.watch_number, ServiceChanged(asleep)))
+    world.turn(DiscoveryObserved(world.watch_number, ServiceChanged(asleep)))
     world.settle_node()
     assert [each.scale.replicas for each in world.scalings] == [0, 1]
 
 
 def test_the_same_sight_again_writes_nothing(world: World) -> None:
-    world.sees(DB)
+    world.list_services(DB)
     world.settle_node()
     before = world.machine.state.index
     for _ in range(3):
-        world.sees(DB)
+        world.list_services(DB)
         world.settle_node()
     assert world.machine.state.index == before
 
@@ -217,14 +217,14 @@ def test_the_same_sight_again_writes_nothing(world: World) -> None:
 
 
 def finds(world: World, *found: FoundDefinition) -> None:
-    world.turn(SurroundingsObserved(world.watch_number, DefinitionsFound(found)))
+    world.turn(DiscoveryObserved(world.watch_number, DefinitionsFound(found)))
     world.settle_node()
 
 
 def test_what_is_found_comes_into_force_and_what_is_wrong_with_it_is_told(world: World) -> None:
     finds(world, FoundDefinition("cron", definition(cap=1)), FoundDefinition("bad", None, problems=("it is bad",)))
     assert set(world.machine.state.current) == {"default", "fib", "web", "cron"}
-    shown = world.told(ShowStatus(internal=True))
+    shown = world.request(ShowStatus(internal=True))
     assert isinstance(shown, Status)
     assert shown.problems == ("CronJob 'bad': it is bad",)
     finds(world)
@@ -235,8 +235,12 @@ def test_what_is_found_comes_into_force_and_what_is_wrong_with_it_is_told(world:
 def test_what_the_configuration_gives_up_falls_to_the_cron_job_at_once(world: World) -> None:
     finds(world, FoundDefinition("fib", definition(cap=7)))
     assert world.machine.state.queues["fib"].slots == 2
-    without = {name: Declared(each, Source.CONFIGURATION) for name, each in world.definitions.items() if name != "fib"}
-    world.told(Configure(without))
+    without = {
+        name: DeclaredDefinition(each, Source.CONFIGURATION)
+        for name, each in world.definitions.items()
+        if name != "fib"
+    }
+    world.request(Configure(without))
     world.wake()
     world.settle_node()
     assert world.machine.state.queues["fib"].slots == 7
@@ -252,37 +256,37 @@ def test_a_restart_keeps_what_was_found_until_there_is_a_new_list(world: World) 
 
 
 def test_what_cannot_be_seen_is_told_until_it_can(world: World) -> None:
-    world.turn(SurroundingsObserved(world.watch_number, SurroundingsUnobserved("definitions", "forbidden")))
-    world.turn(SurroundingsObserved(world.watch_number, SurroundingsUnobserved("services", "no route")))
-    shown = world.told(ShowStatus(internal=True))
+    world.turn(DiscoveryObserved(world.watch_number, DiscoveryUnavailable("definitions", "forbidden")))
+    world.turn(DiscoveryObserved(world.watch_number, DiscoveryUnavailable("services", "no route")))
+    shown = world.request(ShowStatus(internal=True))
     assert isinstance(shown, Status)
     since = "2023-11-14T22:13:20+00:00"
     assert shown.problems == (
         f"CronJobs cannot be read since {since}: forbidden",
         f"Services cannot be read since {since}: no route",
     )
-    world.sees()
+    world.list_services()
     finds(world)
-    shown = world.told(ShowStatus(internal=True))
+    shown = world.request(ShowStatus(internal=True))
     assert isinstance(shown, Status)
     assert shown.problems == ()
 
 
 def test_another_reason_is_told_once_the_last_has_stood_for_a_while(world: World) -> None:
     def told() -> str:
-        return world.machine.state.troubles["Services"].detail
+        return world.machine.state.conditions["Services"].detail
 
-    world.turn(SurroundingsObserved(world.watch_number, SurroundingsUnobserved("services", "no route")))
+    world.turn(DiscoveryObserved(world.watch_number, DiscoveryUnavailable("services", "no route")))
     for change in range(1000):
-        world.turn(SurroundingsObserved(world.watch_number, SurroundingsUnobserved("services", f"reason {change}")))
+        world.turn(DiscoveryObserved(world.watch_number, DiscoveryUnavailable("services", f"reason {change}")))
     world.settle_node()
-    world.pass_time(REASON_STANDS_MS // 1000 * SECOND - 1_000_000)
+    world.pass_time(REASON_MIN_AGE_MS // 1000 * SECOND - 1_000_000)
     assert told() == "no route"
     world.wake()
     assert told() == "reason 999"
-    world.sees()
+    world.list_services()
     assert not told()
-    world.turn(SurroundingsObserved(world.watch_number, SurroundingsUnobserved("services", "again")))
+    world.turn(DiscoveryObserved(world.watch_number, DiscoveryUnavailable("services", "again")))
     assert told() == "again"
 
 
@@ -291,7 +295,7 @@ def test_another_reason_is_told_once_the_last_has_stood_for_a_while(world: World
 
 def without_image(world: World, run: int) -> ObservedJob:
     """Let the run's object wait for its image."""
-    world.told(trigger(run))
+    world.request(trigger(run))
     while status_of(world, run) is not RunStatus.PENDING or not world.machine.state.active[run_of(run)].uid:
         world.possible()[0]()
     while world.orchestrator.objects[NAME].phase is not Phase.PENDING:
@@ -300,7 +304,7 @@ def without_image(world: World, run: int) -> ObservedJob:
         world.orchestrator.objects[NAME], phase=Phase.WAITING_FOR_IMAGE, detail="no such image"
     )
     world.orchestrator.objects[NAME] = waiting
-    world.turn(Observed(world.watch_number, Changed(waiting)))
+    world.turn(JobObserved(world.watch_number, Changed(waiting)))
     world.settle_node()
     return waiting
 
@@ -327,7 +331,7 @@ def test_a_run_whose_image_cannot_be_pulled_holds_its_slot_and_fails_after_its_d
     pass_seconds(world, 3)
     assert world.machine.state.active[run_of(1)].given_up, "it holds its slot until its object has ended"
     world.settle()
-    shown = world.told(ShowRun("fib", run_of(1), True))
+    shown = world.request(ShowRun("fib", run_of(1), True))
     assert isinstance(shown, RunDetail)
     assert (shown.row.status, shown.row.reason) == (RunStatus.FAILED, "ImagePullBackOff")
 
@@ -337,7 +341,7 @@ def test_an_image_that_comes_in_time_saves_the_run(world: World) -> None:
     pass_seconds(world, IMAGE_DEADLINE_SECONDS - 2)
     running = msgspec.structs.replace(waiting, phase=Phase.RUNNING, attempts=(ObservedAttempt(1, 1),), detail="")
     world.orchestrator.objects[NAME] = running
-    world.turn(Observed(world.watch_number, Changed(running)))
+    world.turn(JobObserved(world.watch_number, Changed(running)))
     pass_seconds(world, IMAGE_DEADLINE_SECONDS)
     assert status_of(world, 1) is RunStatus.RUNNING
     world.settle()
@@ -348,7 +352,7 @@ def test_who_has_its_image_and_waits_for_something_else_is_not_given_up(world: W
     waiting = without_image(world, 1)
     prepares = msgspec.structs.replace(waiting, phase=Phase.PENDING, detail="")
     world.orchestrator.objects[NAME] = prepares
-    world.turn(Observed(world.watch_number, Changed(prepares)))
+    world.turn(JobObserved(world.watch_number, Changed(prepares)))
     pass_seconds(world, IMAGE_DEADLINE_SECONDS + 1)
     assert status_of(world, 1) is RunStatus.PENDING
     assert not world.machine.state.active[run_of(1)].given_up
@@ -356,11 +360,11 @@ def test_who_has_its_image_and_waits_for_something_else_is_not_given_up(world: W
 
 def test_who_cannot_be_seen_is_not_given_up_before_it_is_seen_again(world: World) -> None:
     waiting = without_image(world, 1)
-    world.turn(Observed(world.watch_number, Unobserved("the API server is away")))
+    world.turn(JobObserved(world.watch_number, Unobserved("the API server is away")))
     pass_seconds(world, IMAGE_DEADLINE_SECONDS + 1)
     running = msgspec.structs.replace(waiting, phase=Phase.RUNNING, attempts=(ObservedAttempt(1, 1),), detail="")
     world.orchestrator.objects[NAME] = running
-    world.turn(Observed(world.watch_number, Listed((running,))))
+    world.turn(JobObserved(world.watch_number, Listed((running,))))
     pass_seconds(world, 1)
     assert status_of(world, 1) is RunStatus.RUNNING
     assert not world.machine.state.active[run_of(1)].given_up
@@ -382,6 +386,6 @@ def test_one_that_succeeds_although_it_was_given_up_has_succeeded(world: World) 
     pass_seconds(world, IMAGE_DEADLINE_SECONDS + 1)
     done = msgspec.structs.replace(waiting, phase=Phase.SUCCEEDED, attempts=(ObservedAttempt(1, 1, 2, 0),))
     world.orchestrator.objects[NAME] = done
-    world.turn(Observed(world.watch_number, Changed(done)))
+    world.turn(JobObserved(world.watch_number, Changed(done)))
     world.settle()
     assert status_of(world, 1) is RunStatus.SUCCEEDED

@@ -2,18 +2,23 @@
 
 import pytest
 
-from slimjobs.core.decide.commands import AddSchedule, Configure, Declared, PauseSchedule, RemoveSchedule
+from slimjobs.core.decide.commands import AddSchedule, Configure, DeclaredDefinition, PauseSchedule, RemoveSchedule
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.machine.queries import ShowStatus
+from slimjobs.core.machine.problems.stalled_work import (
+    DEPENDENCY_WAIT_MS,
+    LISTED_PER_KIND,
+    REFUSAL_LISTED_MS,
+    StalledWork,
+)
+from slimjobs.core.machine.requests.queries import ShowStatus
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.machine.stalled_work import DEPENDENCY_WAIT_MS, LISTED_PER_KIND, REFUSAL_LISTED_MS, StalledWork
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId, schedule_id_text
-from tests.core.decide.chronicle import Chronicle
-from tests.core.machine.test_cluster_stories import NAMES, three_nodes, trigger
-from tests.core.machine.timeline import SECOND
-from tests.core.machine.world import World
+from tests.core.decide.support.log_builder import LogBuilder
+from tests.core.machine.support.timeline import SECOND
+from tests.core.machine.support.world import World
+from tests.core.machine.test_cluster_scenarios import NAMES, three_nodes, trigger
 
 RUNNABLE = Definition(command=("run",))
 ID = ScheduleId(b"schedule-1")
@@ -22,18 +27,20 @@ EVERY_MINUTE = Plan("* * * * *", "UTC")
 
 def configure(world, job):
     definitions = {"default": Definition(), job: RUNNABLE}
-    world.told(Configure({name: Declared(each, Source.CONFIGURATION) for name, each in definitions.items()}))
+    world.request(
+        Configure({name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in definitions.items()})
+    )
 
 
 def problems(world):
-    return world.told(ShowStatus(internal=True)).problems
+    return world.request(ShowStatus(internal=True)).problems
 
 
 def scheduled(*ids, **settings):
     world = World({"fib": RUNNABLE}, MachineSettings(**settings))
     world.settle()
     for schedule in ids:
-        world.told(AddSchedule(schedule, "fib", EVERY_MINUTE, internal=True))
+        world.request(AddSchedule(schedule, "fib", EVERY_MINUTE, internal=True))
     assert problems(world) == ()
     return world
 
@@ -55,7 +62,7 @@ def test_paused_or_removed_schedule_is_no_problem():
         (PauseSchedule("fib", ID, paused=False, internal=True), 1),
         (RemoveSchedule("fib", ID, internal=True), 0),
     ):
-        world.told(command)
+        world.request(command)
         assert len(problems(world)) == listed
 
 
@@ -67,7 +74,7 @@ def test_list_of_schedules_is_bounded():
 
 def test_instant_refused_by_a_full_queue_is_logged_and_listed_for_an_hour():
     world = scheduled(ID, limits=Limits(queued_jobs=1))
-    world.told(trigger(1, overrides=Overrides(depends_on=("db",))))
+    world.request(trigger(1, overrides=Overrides(depends_on=("db",))))
     world.pass_time(60 * SECOND)
     world.settle_node()
     assert "schedule did not fire" in world.messages
@@ -79,7 +86,7 @@ def test_instant_refused_by_a_full_queue_is_logged_and_listed_for_an_hour():
 
 
 def test_dependency_is_listed_once_runs_have_waited_long_for_it():
-    chronicle, stalled = Chronicle(), StalledWork(MachineSettings())
+    chronicle, stalled = LogBuilder(), StalledWork(MachineSettings())
 
     def problems_at(now_ms):
         stalled.observe(chronicle.state, now_ms)
@@ -97,7 +104,7 @@ def test_dependency_is_listed_once_runs_have_waited_long_for_it():
 
 
 def test_list_of_dependencies_is_bounded():
-    chronicle, stalled = Chronicle(), StalledWork(MachineSettings())
+    chronicle, stalled = LogBuilder(), StalledWork(MachineSettings())
     names = tuple(f"db-{number}" for number in range(LISTED_PER_KIND + 3))
     chronicle.configure({"fib": Definition(command=("run",), depends_on=names)})
     for name in names:
@@ -113,7 +120,7 @@ def test_list_of_dependencies_is_bounded():
     [(Limits(queued_bytes=1100), None, "SlimFaas__MaxQueuedBytes"), (Limits(), 1, "its MaxQueuedJobs of 1")],
 )
 def test_every_kind_of_full_queue_is_listed(limits, of_job, setting):
-    chronicle, stalled = Chronicle(), StalledWork(MachineSettings(limits))
+    chronicle, stalled = LogBuilder(), StalledWork(MachineSettings(limits))
     chronicle.configure({"fib": Definition(command=("run",), depends_on=("db",), max_queued_jobs=of_job)})
     assert list(stalled.problems(chronicle.state)) == []
     chronicle.enqueue("fib", Overrides(args=("x" * 1000,)))
@@ -134,7 +141,7 @@ def test_node_without_a_leader_lists_the_missing_members():
     for name in NAMES[1:]:
         world.crash(name)
     world.run_for(5)
-    token = world.ask(NAMES[0], ShowStatus(internal=True), stale=True)
-    world.run_until(lambda: token in world.promises.answers)
+    token = world.query(NAMES[0], ShowStatus(internal=True), stale=True)
+    world.run_until(lambda: token in world.clients.responses)
     expected = "No run is accepted or started: no leader is known; not reachable: node-1, node-2"
     assert world.value_of(token).problems == (expected,)

@@ -2,20 +2,20 @@
 
 import pytest
 
-from slimjobs.core.decide.recovering import recover
+from slimjobs.core.decide.recovery import recover
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.node.opening import open_machine, start_of
+from slimjobs.core.node.startup import open_machine, start_of
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.raft import Entry, EntryKind
 from slimjobs.eventlog.storage.store import StorageOptions
-from slimjobs.eventlog.transport.greeting import PROTOCOL, Greeting, PeerConnected
+from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from tests.compatibility.samples.states import folded, records
-from tests.core.node.test_opening import PEERS, directory, no_op, node_in
-from tests.eventlog.storage.entries import append, opened, state
-from tests.eventlog.storage.simulated_files import SimulatedFiles
+from tests.core.node.test_startup import PEERS, directory, no_op, node_in
+from tests.eventlog.storage.support.entries import append, opened, state
+from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
 NEW = [[ClusterFounded("c1", checks_peer_addresses=True), LevelRaised(2)]]
 UPGRADED = [[ClusterFounded("c1")], [LevelRaised(2)]]
@@ -42,13 +42,15 @@ async def test_restart_reads_the_check_from_an_unapplied_log(log, checks):
 def test_snapshot_and_recovery_keep_the_check(log, checks, recovered):
     whole_log = [*log, recover(folded(log), "c2", "b", 7)] if recovered else log
     restored, storage = restore(snapshot_frames(folded(whole_log))), directory(no_op(1))
-    machine = Machine(start_of(storage, seed=1), restored, storage.room, "new", PEERS, False, restored.cluster)
+    machine = Machine(
+        start_of(storage, seed=1), restored, storage.writable_bytes, "new", PEERS, False, restored.cluster
+    )
     assert machine.checks_peer_addresses is checks
-    assert machine.greeting.checks_addresses is checks
+    assert machine.hello.checks_addresses is checks
 
 
 def peer(name, cluster, level, checks=False):
-    return Greeting(PROTOCOL, cluster, name, ord(name), not cluster, False, level, "test", checks_addresses=checks)
+    return Hello(PROTOCOL, cluster, name, ord(name), not cluster, False, level, "test", checks_addresses=checks)
 
 
 @pytest.mark.parametrize(

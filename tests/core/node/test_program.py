@@ -14,13 +14,13 @@ from slimjobs.core.node.clock import SystemClock
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.raft import Membership, NodeId, Start
 from slimjobs.eventlog.storage.errors import DiskFailed, StorageError
-from slimjobs.eventlog.storage.requests import DiskAnswer, DiskRequest
-from slimjobs.eventlog.transport.greeting import PROTOCOL, Greeting, PeerConnected
+from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse
+from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
 from slimjobs.projections.state import State
-from tests.http.live_node import ROOM, MemoryDisk, Objects
+from tests.http.support.live_node import FREE_BYTES, FakeOrchestrator, MemoryDisk
 
 PEERS = ("node-0", "node-1")
-MET = Greeting(PROTOCOL, "", "node-1", NodeId(2), empty=True, guest=False, level=1, version="1", has_log=False)
+MET = Hello(PROTOCOL, "", "node-1", NodeId(2), empty=True, guest=False, level=1, version="1", has_log=False)
 
 
 class EndingDisk(MemoryDisk):
@@ -31,7 +31,7 @@ class EndingDisk(MemoryDisk):
         self._left = requests
 
     def start(
-        self, deliver: Callable[[Sequence[DiskAnswer]], None], failed: Callable[[StorageError], None]
+        self, deliver: Callable[[Sequence[DiskResponse]], None], failed: Callable[[StorageError], None]
     ) -> EndingDisk:
         super().start(deliver, failed)
         return self
@@ -46,8 +46,10 @@ class EndingDisk(MemoryDisk):
 def founder(disk: EndingDisk) -> Node:
     """A node that founds a cluster, and so writes for the first time, as soon as it has met the other one."""
     settings = MachineSettings(name=PEERS[0], peers={name: f"{name}:1" for name in PEERS})
-    machine = Machine(Start(id=NodeId(1), seed=7, membership=Membership()), State(), ROOM, "c1", settings, blank=True)
-    return Node(machine, disk.start, Objects(), SystemClock())
+    machine = Machine(
+        Start(id=NodeId(1), seed=7, membership=Membership()), State(), FREE_BYTES, "c1", settings, blank=True
+    )
+    return Node(machine, disk.start, FakeOrchestrator(), SystemClock())
 
 
 @pytest.mark.parametrize("requests", [0, 1])

@@ -4,26 +4,26 @@ from __future__ import annotations
 
 import pytest
 
-from slimjobs.core.supervisor.expiries import LONGEST_WAIT_SECONDS, Expiries
+from slimjobs.core.supervisor.expiries import MAX_WAIT_SECONDS, ExpiryQueue
 from slimjobs.eventlog.events.runs import RunId
 
 SECOND = 1_000_000_000
 RUN, ANOTHER = RunId(b"0123456789"), RunId(b"9876543210")
 
 
-@pytest.mark.parametrize(("ttl_seconds", "longest"), [(3600, LONGEST_WAIT_SECONDS), (60, 30), (0, 0)])
+@pytest.mark.parametrize(("ttl_seconds", "longest"), [(3600, MAX_WAIT_SECONDS), (60, 30), (0, 0)])
 def test_where_it_is_never_quiet_they_wait_a_minute_or_half_of_the_time_to_live(ttl_seconds: int, longest: int) -> None:
-    expiries, now = Expiries(), 0
-    expiries.disturb(now)
+    expiries, now = ExpiryQueue(), 0
+    expiries.postpone(now)
     expiries.add(RUN, ttl_seconds, now)
     while expiries.take(now) is None:
-        expiries.disturb(now)
+        expiries.postpone(now)
         now += SECOND // 2
     assert now == longest * SECOND
 
 
 def test_each_waits_once_and_the_most_urgent_is_the_first() -> None:
-    expiries = Expiries()
+    expiries = ExpiryQueue()
     for ttl_seconds in (10, 0):
         expiries.add(RUN, ttl_seconds, 0)
     expiries.add(ANOTHER, 5, 0)

@@ -4,24 +4,26 @@ from __future__ import annotations
 
 import pytest
 
-from slimjobs.core.decide.observing import Seen
+from slimjobs.core.decide.runs.observation import ObjectState
 from slimjobs.core.orchestrators.ports import ObservedJob, Phase
 from slimjobs.core.supervisor.plan import Step, plan
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.desired import DesiredRun, Wanted
+from slimjobs.projections.runs.desired import DesiredPhase, DesiredRun
 
 RUN = RunId(b"0123456789")
 
 
-def there(phase: Phase = Phase.SUSPENDED, *, ending: bool = False) -> Seen:
-    return Seen(ObservedJob("name", "uid", "c1", RUN, phase, ending), gone=False)
+def there(phase: Phase = Phase.SUSPENDED, *, ending: bool = False) -> ObjectState:
+    return ObjectState(ObservedJob("name", "uid", "c1", RUN, phase, ending), gone=False)
 
 
-UNSEEN, GONE = Seen(None, gone=False), Seen(None, gone=True)
-WAS_THERE = Seen(there().job, gone=True)
-STRANGER = Seen(ObservedJob("name", "other", "c1", RUN, Phase.SUSPENDED), gone=False)
-EXISTS = DesiredRun(Wanted.EXISTS)
-RELEASED, EXPIRES, DELETED = (DesiredRun(each, "uid") for each in (Wanted.RELEASED, Wanted.EXPIRES, Wanted.GONE))
+UNSEEN, GONE = ObjectState(None, gone=False), ObjectState(None, gone=True)
+WAS_THERE = ObjectState(there().job, gone=True)
+STRANGER = ObjectState(ObservedJob("name", "other", "c1", RUN, Phase.SUSPENDED), gone=False)
+EXISTS = DesiredRun(DesiredPhase.EXISTS)
+RELEASED, EXPIRES, DELETED = (
+    DesiredRun(each, "uid") for each in (DesiredPhase.RELEASED, DesiredPhase.EXPIRES, DesiredPhase.GONE)
+)
 
 
 @pytest.mark.parametrize(
@@ -62,5 +64,5 @@ RELEASED, EXPIRES, DELETED = (DesiredRun(each, "uid") for each in (Wanted.RELEAS
         (None, WAS_THERE, None, Step.NOTHING),
     ],
 )
-def test_the_next_step(wanted: DesiredRun | None, seen: Seen, accepted: Step | None, step: Step) -> None:
+def test_the_next_step(wanted: DesiredRun | None, seen: ObjectState, accepted: Step | None, step: Step) -> None:
     assert plan(wanted, seen, accepted) is step

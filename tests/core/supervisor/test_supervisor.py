@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from slimjobs.core.orchestrators.kubernetes.api import CALLS_AT_ONCE
+from slimjobs.core.orchestrators.kubernetes.api import MAX_CONCURRENT_CALLS
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     AlreadyExists,
@@ -30,16 +30,16 @@ from slimjobs.core.orchestrators.ports import (
 from slimjobs.core.supervisor.expiries import QUIET_SECONDS
 from slimjobs.core.supervisor.plan import Step
 from slimjobs.core.supervisor.supervisor import (
-    EFFECTS_AT_ONCE,
-    EXPIRIES_AT_ONCE,
     EXPIRY_GRACE_SECONDS,
+    MAX_CONCURRENT_EFFECTS,
+    MAX_CONCURRENT_EXPIRIES,
     RunLookup,
     Supervisor,
 )
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import RunAdmitted, RunBound, RunDeleted, RunGone, RunId, RunsExpired, RunSucceeded
-from slimjobs.projections.desired import Desired
+from slimjobs.projections.runs.desired import Desired
 
 SECOND = 1_000_000_000
 RUN = RunId(b"0123456789")
@@ -123,7 +123,7 @@ def test_a_run_is_created_released_expired_and_forgotten(books: Books) -> None:
     assert books.look() == []
     assert not books.supervisor._progress
     assert not books.supervisor._expiring
-    assert not books.supervisor.mirror._seen
+    assert not books.supervisor.cache._seen
 
 
 def test_what_is_over_when_the_state_is_made_anew_is_forgotten(books: Books) -> None:
@@ -132,10 +132,10 @@ def test_what_is_over_when_the_state_is_made_anew_is_forgotten(books: Books) -> 
     books.commit(RunBound(RUN, "uid"), RunSucceeded(RUN))
     effect_id, _ = books.later()
     books.end(effect_id, Accepted())
-    books.supervisor.end_leading()
+    books.supervisor.on_step_down()
     books.supervisor.follow()
     assert books.supervisor._expiring
-    books.supervisor.begin_anew(Desired())
+    books.supervisor.reset(Desired())
     books.supervisor.follow()
     assert not books.supervisor._expiring
     assert not books.supervisor._progress
@@ -185,7 +185,7 @@ def test_what_may_pass_is_tried_again_from_1_to_30_seconds_apart(books: Books) -
 
 def test_effects_that_are_refused_together_come_back_apart_and_no_sooner_than_asked() -> None:
     books = Books()
-    books.commit(*(RunAdmitted(RunId(number.to_bytes(10, "big"))) for number in range(EFFECTS_AT_ONCE)))
+    books.commit(*(RunAdmitted(RunId(number.to_bytes(10, "big"))) for number in range(MAX_CONCURRENT_EFFECTS)))
     for effect_id, _ in books.look():
         books.end(effect_id, Unavailable("too many requests", retry_after_seconds=10))
     by_second = []
@@ -194,17 +194,17 @@ def test_effects_that_are_refused_together_come_back_apart_and_no_sooner_than_as
         by_second.append(len(books.look()))
     assert not any(by_second[:10])
     assert all(by_second[10:])
-    assert sum(by_second) == EFFECTS_AT_ONCE
+    assert sum(by_second) == MAX_CONCURRENT_EFFECTS
 
 
 def test_trouble_is_told_since_it_began_and_over_with_the_next_success(books: Books) -> None:
     for detail in ("first", "second"):
         books.now += 40 * SECOND
         books.end(books.only()[0], Unavailable(detail))
-    assert books.supervisor.trouble(RUN) == ("second", 40_000)
+    assert books.supervisor.error(RUN) == ("second", 40_000)
     books.now += 40 * SECOND
     books.end(books.only()[0], Created(observed()))
-    assert books.supervisor.trouble(RUN) == ("", -1)
+    assert books.supervisor.error(RUN) == ("", -1)
 
 
 def test_a_change_of_what_is_wanted_does_not_wait_for_the_next_try() -> None:
@@ -223,17 +223,17 @@ def test_a_creation_refused_for_good_is_not_tried_again(books: Books) -> None:
 
 
 def test_where_nothing_was_seen_in_this_reign_a_run_waits_for_that(books: Books) -> None:
-    books.supervisor.begin_to_lead()
+    books.supervisor.on_elected()
     books.supervisor.observe("c1", Unobserved("the runner cannot be reached"))
-    assert books.supervisor.trouble(RUN)[0] == "the runner cannot be reached"
-    assert books.supervisor.trouble(RunId(b"9" * 10))[0] == ""
+    assert books.supervisor.error(RUN)[0] == "the runner cannot be reached"
+    assert books.supervisor.error(RunId(b"9" * 10))[0] == ""
 
 
 def test_what_was_refused_in_another_reign_is_asked_for_anew(books: Books) -> None:
     books.end(books.only()[0], Rejected("denied by a policy"))
-    books.supervisor.end_leading()
+    books.supervisor.on_step_down()
     books.supervisor.follow()
-    books.supervisor.begin_to_lead()
+    books.supervisor.on_elected()
     books.supervisor.observe("c1", Listed(()))
     assert books.supervisor.rejected(RUN) == ""
     assert isinstance(books.only()[1], Create)
@@ -250,15 +250,15 @@ def test_a_release_refused_for_good_is_tried_again_since_nothing_else_can_be_don
 @pytest.mark.parametrize("other", [observed(RunId(b"9" * 10)), observed(cluster="c2")])
 def test_a_name_that_another_object_has_taken_is_waited_for(books: Books, other: ObservedJob) -> None:
     books.end(books.only()[0], AlreadyExists(other))
-    assert books.supervisor.trouble(RUN)[0] == "'name' already exists and belongs to somebody else"
-    assert books.supervisor.mirror.seen(RUN).job is None, "it is not ours"
+    assert books.supervisor.error(RUN)[0] == "'name' already exists and belongs to somebody else"
+    assert books.supervisor.cache.get(RUN).job is None, "it is not ours"
     books.now += 3 * SECOND // 2
     assert isinstance(books.only()[1], Create)
 
 
 def test_our_own_object_under_the_name_is_ours(books: Books) -> None:
     books.end(books.only()[0], AlreadyExists(observed()))
-    assert books.supervisor.mirror.seen(RUN).job == observed()
+    assert books.supervisor.cache.get(RUN).job == observed()
     assert books.look() == []
 
 
@@ -274,7 +274,7 @@ def test_missing_says_that_the_object_is_gone() -> None:
     books = Books()
     books.commit(RunAdmitted(RUN), RunBound(RUN, "uid"))
     books.end(books.only()[0], Missing())
-    assert books.supervisor.mirror.seen(RUN).gone
+    assert books.supervisor.cache.get(RUN).gone
     assert books.look() == [], "it is never created again"
 
 
@@ -298,7 +298,7 @@ def test_at_most_32_effects_are_under_way_and_whoever_waits_has_its_turn() -> No
     runs = [RunId(number.to_bytes(10, "big")) for number in range(100)]
     books.commit(*map(RunAdmitted, runs))
     started = books.look()
-    assert len(started) == EFFECTS_AT_ONCE == 32
+    assert len(started) == MAX_CONCURRENT_EFFECTS == 32
     created = [effect.job.run for _, effect in started if isinstance(effect, Create)]
     under_way = list(started)
     while under_way:
@@ -308,7 +308,7 @@ def test_at_most_32_effects_are_under_way_and_whoever_waits_has_its_turn() -> No
         more = books.look()
         under_way += more
         created += [each.job.run for _, each in more if isinstance(each, Create)]
-        assert len(under_way) <= EFFECTS_AT_ONCE
+        assert len(under_way) <= MAX_CONCURRENT_EFFECTS
     assert created == runs
 
 
@@ -339,7 +339,7 @@ def test_expiries_wait_until_no_run_was_started_for_a_while() -> None:
 def test_a_run_does_not_wait_for_the_expiries_of_thousands() -> None:
     books = Books()
     runs_that_ended(books, 5000)
-    assert len(books.look()) == EXPIRIES_AT_ONCE < CALLS_AT_ONCE
+    assert len(books.look()) == MAX_CONCURRENT_EXPIRIES < MAX_CONCURRENT_CALLS
     assert books.supervisor.next_due_ns() is None, "an answer comes first"
     books.commit(RunAdmitted(RUN))
     assert isinstance(books.only()[1], Create)
@@ -361,7 +361,7 @@ def test_an_object_whose_run_has_left_is_deleted_only_if_it_does_not_expire_soon
 def test_a_new_leader_does_not_repeat_expiries() -> None:
     books = Books()
     runs = runs_that_ended(books, 3)
-    books.supervisor.begin_to_lead()
+    books.supervisor.on_elected()
     ended = [observed(run, phase=Phase.SUCCEEDED) for run in runs]
     ended[:2] = [
         msgspec.structs.replace(job, ttl_seconds=ttl) for job, ttl in zip(ended, (TTL_SECONDS, 1), strict=False)
@@ -387,7 +387,7 @@ def test_a_new_leader_takes_no_earlier_acceptance_for_granted(end: tuple[Event, 
     effect_id, _ = books.only()
     books.end(effect_id, Accepted())
     assert books.supervisor.step(RUN, books.now) is Step.NOTHING
-    books.supervisor.begin_to_lead()
+    books.supervisor.on_elected()
     books.supervisor.observe("c1", Listed((observed(RUN),)))
     assert books.supervisor.step(RUN, books.now) is step
 
@@ -397,16 +397,16 @@ def test_what_an_earlier_reign_is_answered_says_nothing_of_what_was_seen_since(l
     books = Books()
     books.commit(RunAdmitted(RUN))
     effect, _ = books.only()
-    books.supervisor.end_leading()
+    books.supervisor.on_step_down()
     books.commit(RunBound(RUN, "second"))
-    books.supervisor.begin_to_lead()
+    books.supervisor.on_elected()
     books.supervisor.observe("c1", Unobserved(""))
     if late_first:
         books.end(effect, Created(observed(uid="first")))
     books.supervisor.observe("c1", Listed((observed(uid="second", phase=Phase.RUNNING),)))
     if not late_first:
         books.end(effect, Created(observed(uid="first")))
-    seen = books.supervisor.mirror.seen(RUN)
+    seen = books.supervisor.cache.get(RUN)
     assert seen.job is not None
     assert (seen.job.uid, seen.gone) == ("second", False)
 
@@ -428,17 +428,17 @@ def test_a_node_that_does_not_lead_keeps_no_books_of_what_is_over(books: Books) 
     books.supervisor.observe("c1", Changed(observed()))
     books.commit(RunBound(RUN, "uid"), RunDeleted(RUN))
     books.supervisor.follow()
-    assert books.supervisor.mirror.seen(RUN).job == observed()
+    assert books.supervisor.cache.get(RUN).job == observed()
     books.supervisor.observe("c1", Vanished(observed()))
     books.commit(RunGone(RUN))
     books.supervisor.follow()
-    assert not books.supervisor.mirror._seen
+    assert not books.supervisor.cache._seen
     assert not books.supervisor._to_look_at
 
 
 def test_a_new_leader_does_nothing_before_it_has_seen_what_there_is(books: Books) -> None:
     books.supervisor.follow()
-    books.supervisor.begin_to_lead()
+    books.supervisor.on_elected()
     assert books.look() == []
     books.supervisor.observe("c1", Listed((observed(RunId(b"9" * 10)),)))
     assert sorted(type(effect).__name__ for _, effect in books.look()) == ["Create", "Delete"]
@@ -446,5 +446,5 @@ def test_a_new_leader_does_nothing_before_it_has_seen_what_there_is(books: Books
 
 def test_what_was_tried_in_vain_is_not_due_before_there_is_a_list(books: Books) -> None:
     books.end(books.only()[0], Unavailable("?"))
-    books.supervisor.begin_to_lead()
+    books.supervisor.on_elected()
     assert books.supervisor.next_due_ns() is None

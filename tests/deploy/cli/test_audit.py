@@ -7,7 +7,7 @@ import pytest
 
 from slimjobs.deploy.cli.audit import audit
 from slimjobs.deploy.cli.options import MAX_MS
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Record, encode_record
@@ -90,15 +90,15 @@ def test_audit_knows_a_pause_from_before_the_log(directory, capfd):
     [(1, 5, "begins later", 0), (90, 101, "when a schedule was due", 11), (200, 300, "when a schedule was due", 0)],
 )
 def test_audit_beyond_the_log_fails_and_prints_what_it_has(directory, capfd, first, last, message, lines):
-    with pytest.raises(Ended, match=message) as ended:
+    with pytest.raises(CommandError, match=message) as ended:
         audit(directory, instant(first), instant(last), "fib", as_json=True)
-    assert (ended.value.code, len(printed(capfd))) == (Exit.NO, lines)
+    assert (ended.value.code, len(printed(capfd))) == (ExitCode.FAILED, lines)
 
 
 def test_audit_lists_fires_before_the_oldest_snapshot_as_partial(directory, capfd):
     for file in [*directory.glob("log-start-*"), *sorted(directory.glob("*.snap"))[:-2]]:
         file.unlink()  # as release 0.1.0 leaves it
-    with pytest.raises(Ended, match="to 80 are partial"):
+    with pytest.raises(CommandError, match="to 80 are partial"):
         audit(directory, instant(70), instant(90), "fib", as_json=True)
     expected = [(instant(number), "Fired", number < 80) for number in range(70, 91)]
     assert [(line["Instant"], line["Verdict"], line["Partial"]) for line in printed(capfd)] == expected

@@ -14,12 +14,12 @@ import pytest
 
 from slimjobs.core.backups.document import document, head_of
 from slimjobs.core.backups.folder import NAME
-from slimjobs.deploy.cli.client import Refused
+from slimjobs.deploy.cli.client import RequestRefused
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
-from slimjobs.projections.backups import BackedSchedule, Backup
-from tests.deploy.cluster.machines import NAMES, Machine, cluster
-from tests.deploy.nodes import Node, node, slimjobs, until
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from tests.deploy.cluster.support.machines import NAMES, Machine, cluster
+from tests.deploy.support.nodes import Node, node, slimjobs, until
 
 REPORT = {"report": {"Command": ["/bin/true"]}}
 
@@ -157,7 +157,7 @@ def test_what_cannot_be_used_is_refused_and_changes_nothing(tmp_path: Path) -> N
         refused = slimjobs("restore", str(file), "--url", running.url)
         assert refused.returncode == 2
         assert "damaged or was edited (--edited accepts it)" in refused.stderr
-        with pytest.raises(Refused, match="the body is not a valid backup"):
+        with pytest.raises(RequestRefused, match="the body is not a valid backup"):
             running.client.request("POST", "/cluster/restore", file.read_bytes())
         assert slimjobs("restore", str(file), "--edited", "--url", running.url).returncode == 0
         assert schedules(running) == before
@@ -185,7 +185,7 @@ def test_many_are_restored_in_parts(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_short_ones_are_restored_a_few_hundred_at_once(tmp_path: Path) -> None:
     file, ids = tmp_path / "many.json", (ScheduleId(number.to_bytes(10, "big")) for number in range(1000))
-    backed = tuple(BackedSchedule(each, "report", Plan("@yearly", "UTC"), next_due=1_700_000_000_000) for each in ids)
+    backed = tuple(BackupSchedule(each, "report", Plan("@yearly", "UTC"), next_due=1_700_000_000_000) for each in ids)
     file.write_bytes(document(head_of(Backup("before", 500, 1_700_000_000_000, backed))))
     with node(tmp_path / "new", REPORT) as running:
         told = slimjobs("restore", str(file), "--url", running.url).stderr.splitlines()
@@ -206,13 +206,13 @@ def test_a_cluster_that_lost_every_log_takes_the_newest_backup_of_any_node(tmp_p
             machine.stop()
             machine.start()
             running.until_ready()
-        old = others[0].ask("POST", "/job-schedules/report", {"Schedule": "@yearly"})[1]["Id"]
+        old = others[0].request("POST", "/job-schedules/report", {"Schedule": "@yearly"})[1]["Id"]
         until(lambda: all(backed_up(folder) == {old} for folder in folders.values()), "all have it")
         founder.kill()
         until(lambda: others[0].is_ready, "the others go on")
-        new = others[0].ask("POST", "/job-schedules/report", {"Schedule": "@monthly"})[1]["Id"]
+        new = others[0].request("POST", "/job-schedules/report", {"Schedule": "@monthly"})[1]["Id"]
         for _ in range(200):
-            others[1].ask("POST", "/job/report", {})
+            others[1].request("POST", "/job/report", {})
         newest = [folders[machine.name] for machine in others]
         until(lambda: all(backed_up(folder) == {old, new} for folder in newest), "those who are there have both")
         for machine in others:
@@ -223,7 +223,7 @@ def test_a_cluster_that_lost_every_log_takes_the_newest_backup_of_any_node(tmp_p
         running.until_ready()
 
         def has_both(machine: Machine) -> bool:
-            said = machine.ask("GET", "/job-schedules/report")[1]
+            said = machine.request("GET", "/job-schedules/report")[1]
             return {each["Id"] for each in said} == {old, new}
 
         until(lambda: all(map(has_both, running.machines)), "every node shows both")
@@ -233,11 +233,11 @@ def test_a_cluster_that_lost_every_log_takes_the_newest_backup_of_any_node(tmp_p
 @pytest.mark.slow
 def test_long_backup_is_restored_in_parts(tmp_path, often):
     plan = Plan("@yearly", "UTC", Overrides(args=("x" * 30_000,)))
-    backed = tuple(BackedSchedule(ScheduleId(b"schedule-%d" % number), "report", plan, -1) for number in range(7))
+    backed = tuple(BackupSchedule(ScheduleId(b"schedule-%d" % number), "report", plan, -1) for number in range(7))
     (tmp_path / "backup").mkdir()
     (tmp_path / "backup" / NAME).write_bytes(document(head_of(Backup("c1", 50, 1000, backed))))
     with node(tmp_path / "data", REPORT, **often) as running:
-        until(lambda: running.said("schedules restored"), "they are restored")
+        until(lambda: running.logged("schedules restored"), "they are restored")
         assert (len(schedules(running)), problems(running)) == (7, [])
         events = [*map(json.loads, slimjobs("events", "--json", "--url", running.url).stdout.splitlines())]
     assert [each["Schedules"] for each in events if each["Type"] == "BackupRestored"] == [7]

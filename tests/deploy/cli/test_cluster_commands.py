@@ -12,17 +12,17 @@ import pytest
 import trio
 
 from slimjobs.core.decide.commands import RemoveMember, TransferLeadership
-from slimjobs.core.decide.refusals import NoLeader, NotPossible, OutcomeUnknown
-from slimjobs.core.machine.queries import MemberRole
-from slimjobs.deploy.cli.client import Client, Lost, Refused, Unreachable
-from slimjobs.http.surface import SurfaceSettings
-from tests.deploy.nodes import slimjobs
-from tests.http.client import running
+from slimjobs.core.decide.errors import NoLeader, NotPossible, OutcomeUnknown
+from slimjobs.core.machine.requests.queries import MemberRole
+from slimjobs.deploy.cli.client import Client, RequestRefused, ResponseLost, ServiceUnreachable
+from slimjobs.http.context import ApiSettings
+from tests.deploy.support.nodes import slimjobs
 from tests.http.conftest import LOOPBACK
-from tests.http.memory_service import CLUSTER, MemoryService, member
+from tests.http.support.client import running
+from tests.http.support.memory_service import CLUSTER, MemoryService, member
 
 NOBODY = "http://127.0.0.1:1"
-INSIDE = SurfaceSettings(trusted_networks=LOOPBACK)
+INSIDE = ApiSettings(trusted_networks=LOOPBACK)
 
 
 @pytest.fixture
@@ -156,7 +156,7 @@ async def test_a_name_that_no_node_can_have_is_bad_usage(url: str) -> None:
 
 
 async def test_an_outsider_is_told_that_the_cluster_is_not_its_business(service: MemoryService) -> None:
-    async with running(service, SurfaceSettings()) as client:
+    async with running(service, ApiSettings()) as client:
         asked = await ask(f"http://127.0.0.1:{client.port}", "cluster", "status")
     assert (asked.returncode, asked.stdout) == (1, "")
     assert asked.stderr.startswith("slimjobs: 403 ")
@@ -198,7 +198,7 @@ async def test_a_node_that_surely_did_nothing_is_followed_by_the_next(
         assert await request(client, method, path) in (200, 202)
         assert len(lost.queries) + len(lost.commands) == asked_before == 1, "who has answered is asked first"
         service.refusal = NoLeader()
-        with pytest.raises(Refused, match="nothing was done"):
+        with pytest.raises(RequestRefused, match="nothing was done"):
             await request(client, method, path)
 
 
@@ -206,7 +206,7 @@ async def test_any_other_refusal_is_the_answer(service: MemoryService, url: str)
     refusing = MemoryService()
     refusing.refusal = OutcomeUnknown()
     async with running(refusing, INSIDE) as other:
-        with pytest.raises(Refused, match="504"):
+        with pytest.raises(RequestRefused, match="504"):
             await request(Client(f"http://127.0.0.1:{other.port},{url}"), "POST", "/job/echo")
     assert not service.commands
 
@@ -233,8 +233,8 @@ async def test_what_a_node_took_with_it_is_asked_again_if_that_does_no_harm(
     assert await request(Client(f"{dying},{url}"), "POST", "/job/echo", Idempotency_Key="k") == 202
     service.commands.clear()
     for method, path in (("POST", "/job/echo"), ("DELETE", f"/job/echo/{'a' * 16}")):
-        with pytest.raises(Lost, match="may or may not have been"):
+        with pytest.raises(ResponseLost, match="may or may not have been"):
             await request(Client(f"{dying},{url}"), method, path)
     assert not service.commands
-    with pytest.raises(Unreachable, match=f"no service answers at {dying} "):
+    with pytest.raises(ServiceUnreachable, match=f"no service answers at {dying} "):
         await request(Client(dying), "GET", "/jobs/status")

@@ -17,14 +17,14 @@ from typing import ClassVar
 
 import pytest
 
-from slimjobs.deploy.cli.client import Refused
+from slimjobs.deploy.cli.client import RequestRefused
 from slimjobs.deploy.cli.tables import local_time
-from tests.deploy.cluster.machines import free_ports
-from tests.deploy.nodes import (
+from tests.deploy.cluster.support.machines import free_ports
+from tests.deploy.support.nodes import (
     AT_A_TERMINAL,
-    HEEDS_CTRL_C,
-    PATIENCE_SECONDS,
+    DEFAULT_SIGINT,
     SLIMJOBS,
+    TIMEOUT_SECONDS,
     Definitions,
     Node,
     client,
@@ -133,7 +133,7 @@ def test_run_wait_goes_on_though_the_service_is_started_again(tmp_path: Path) ->
         until_told(command, "; retrying")
         with node(tmp_path / "data", patient, **settings):
             (tmp_path / "go").touch()
-            assert command.communicate(timeout=PATIENCE_SECONDS)[0].endswith(" succeeded\n")
+            assert command.communicate(timeout=TIMEOUT_SECONDS)[0].endswith(" succeeded\n")
             assert command.returncode == 0
 
 
@@ -142,7 +142,7 @@ def test_who_interrupts_run_wait_is_told_that_the_run_goes_on(served: Node) -> N
         run = until_told(command, "was accepted").split()[0]
         until_told(command, "is running")
         command.send_signal(signal.SIGINT)
-        assert command.communicate(timeout=PATIENCE_SECONDS) == (
+        assert command.communicate(timeout=TIMEOUT_SECONDS) == (
             "",
             f"slimjobs: {run} continues; `slimjobs delete {run}` stops it\n",
         )
@@ -260,7 +260,7 @@ def test_logs_follow_waits_for_the_first_output(served: Node) -> None:
         assert following.stdout is not None
         assert following.stdout.readline() == "begun\n"
         ask(served, "delete", waiting)
-        assert following.wait(PATIENCE_SECONDS) == 0
+        assert following.wait(TIMEOUT_SECONDS) == 0
 
 
 def test_a_day_that_is_not_today_is_named() -> None:
@@ -515,7 +515,7 @@ def test_log_commands_say_where_there_is_no_log(tmp_path: Path) -> None:
 
 def test_where_it_is_not_known_whether_something_was_done_it_is_said_where_to_look() -> None:
     problem = {"title": "Not known", "detail": "Look it up.", "Location": "/job/greet/aaaaaaaaaaaaaaab"}
-    assert str(Refused(504, problem)).splitlines()[-1] == "  slimjobs show greet/aaaaaaaaaaaaaaab"
+    assert str(RequestRefused(504, problem)).splitlines()[-1] == "  slimjobs show greet/aaaaaaaaaaaaaaab"
 
 
 # `check`, and other commands without a service ------------------------------------------------------------------------
@@ -612,7 +612,7 @@ def test_bad_usage_is_told_on_stderr_with_exit_code_2(arguments: list[str], told
 
 
 INTERRUPTED_IMPORT = f"""
-{HEEDS_CTRL_C}
+{DEFAULT_SIGINT}
 import sys
 class Interrupting:
     def find_spec(self, name, path, target=None):
@@ -637,11 +637,11 @@ def test_ctrl_c_writes_an_empty_line_only_to_a_terminal(open_stderr, expected):
         open(reading, "rb", buffering=0) as stderr,
         open(writing, "wb", buffering=0) as shared,
     ):
-        server.settimeout(PATIENCE_SECONDS)
+        server.settimeout(TIMEOUT_SECONDS)
         arguments = [*AT_A_TERMINAL, "list", "--url", f"http://127.0.0.1:{server.getsockname()[1]}"]
         with subprocess.Popen(arguments, env=environment({}), stderr=shared) as command, server.accept()[0]:
             command.send_signal(signal.SIGINT)
-            assert command.wait(PATIENCE_SECONDS) == 130
+            assert command.wait(TIMEOUT_SECONDS) == 130
         shared.write(b".")
         assert b"".join(iter(lambda: stderr.read(1), b".")) == expected
 

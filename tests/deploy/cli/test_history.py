@@ -18,7 +18,7 @@ import pytest
 from slimjobs.deploy.cli.options import TimeParameter
 from tests.compatibility.mixed_versions.builds import extract_release
 from tests.compatibility.releases import FIRST_RELEASE, Archive
-from tests.deploy.nodes import SLIMJOBS, Node, configuration, environment, node, slimjobs, until
+from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, environment, node, slimjobs, until
 
 HOSTILE = "=1+1\x1b]0;mine\x07\x9b31m\u202e"
 EXPIRES = {"TtlSecondsAfterFinished": 0, "BackoffLimit": 0}

@@ -22,7 +22,7 @@ def reader_of(content, block_bytes=1):
 @given(VALUES, st.integers(1, 9), st.integers(0, 4), st.sampled_from([None, 1]))
 def test_pieces_equal_dumps_wherever_blocks_end(value, block_bytes, depth, indent):
     content = json.dumps(value, ensure_ascii=False, indent=indent).encode()
-    assert "".join(reader_of(content, block_bytes).pieces(depth)) == json.dumps(value)
+    assert "".join(reader_of(content, block_bytes).chunks(depth)) == json.dumps(value)
 
 
 def test_member_skips_the_other_keys():
@@ -34,7 +34,7 @@ def test_truncated_input_is_an_error_at_every_length():
     content = '{"a":[12,{"b":"é"},true],"c":[]}'.encode()
     for length in range(len(content)):
         with pytest.raises(MalformedJson):
-            list(reader_of(content[:length]).pieces(2))
+            list(reader_of(content[:length]).chunks(2))
 
 
 @pytest.mark.parametrize("content", [b"{}", b"[1 2]", b"[1,]", b"[nothing]"])

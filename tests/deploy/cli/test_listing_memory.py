@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from tests.deploy.nodes import environment, node
+from tests.deploy.support.nodes import environment, node
 
 pytestmark = pytest.mark.slow
 

@@ -24,7 +24,7 @@ from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
 from tests.deploy.cli.test_listing_memory import GROWTH_MIB, MEASURED
-from tests.deploy.nodes import environment
+from tests.deploy.support.nodes import environment
 
 START_MS, MINUTE_MS = 1_700_000_040_000, 60_000
 SCHEDULES = [bytes([number] * 10) for number in range(1, 21)]
@@ -84,7 +84,7 @@ def test_audit_in_parts_prints_the_same_as_in_one_reading(tmp_path, monkeypatch,
     write_log(tmp_path, 60)
     audit.audit(tmp_path, 0, 1 << 50, None, as_json=True)
     at_once = capfd.readouterr()
-    monkeypatch.setattr(audit, "FIRES_AT_ONCE", limit)
+    monkeypatch.setattr(audit, "MAX_FIRES_PER_PASS", limit)
     audit.audit(tmp_path, 0, 1 << 50, None, as_json=True)
     assert capfd.readouterr() == at_once
     assert sum(json.loads(line)["Count"] for line in at_once.out.splitlines()) == 60 * len(SCHEDULES)

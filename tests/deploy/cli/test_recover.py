@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.deploy.nodes import Node, node, slimjobs, until
+from tests.deploy.support.nodes import Node, node, slimjobs, until
 
 DEFINITIONS: Mapping[str, Mapping[str, Any]] = {
     "long": {"Command": ["/bin/sleep", "60"], "NumberParallelJob": 1},

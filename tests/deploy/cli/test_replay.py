@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.deploy.cli.log import Overtaken, folding, starting_over
-from tests.deploy.nodes import Definitions, Node, node, slimjobs
+from slimjobs.deploy.cli.log import LogCompacted, open_replayer, retry_if_compacted
+from tests.deploy.support.nodes import Definitions, Node, node, slimjobs
 
 JOBS: Definitions = {
     "long": {"Command": ["/bin/sleep", "1000"]},
@@ -71,7 +71,7 @@ def test_snapshot_from_before_the_log_is_ignored(forgetful: Node) -> None:
 @pytest.mark.slow
 def test_a_snapshot_that_is_removed_meanwhile_is_not_missed(forgetful: Node) -> None:
     forget(forgetful)
-    log = folding(forgetful.directory)
+    log = open_replayer(forgetful.directory)
     forget(forgetful)
     assert sum(1 for _ in log) > 0
 
@@ -87,14 +87,14 @@ def test_who_reads_what_is_removed_meanwhile_starts_over(tmp_path: Path) -> None
                 forgetful.client.request("DELETE", f"/job/asleep/{forgetful.trigger('asleep', *['x' * 120_000] * 2)}")
 
         fill(third.exists)  # it is made when the second one is begun
-        not_begun, begun = folding(tmp_path), iter(folding(tmp_path))
+        not_begun, begun = open_replayer(tmp_path), iter(open_replayer(tmp_path))
         next(begun)
         fill(lambda: not second.exists())
         for reading in (not_begun, begun):
-            with pytest.raises(Overtaken):
+            with pytest.raises(LogCompacted):
                 deque(reading)
         overtaken = iter([not_begun])
-        assert starting_over(lambda: len(deque(next(overtaken, folding(tmp_path))))) > 0
+        assert retry_if_compacted(lambda: len(deque(next(overtaken, open_replayer(tmp_path))))) > 0
 
 
 def test_a_job_is_named_as_the_service_lets_it_be_named(forgetful: Node) -> None:

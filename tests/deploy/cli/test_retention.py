@@ -7,7 +7,7 @@ import pytest
 
 from tests.compatibility.mixed_versions.builds import extract_release
 from tests.compatibility.releases import FIRST_RELEASE, Archive
-from tests.deploy.nodes import Node, configuration, node, slimjobs, until
+from tests.deploy.support.nodes import Node, configuration, node, slimjobs, until
 
 JOBS = {"asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]}, "tick": {"Command": ["/bin/true"]}}
 DAY_SECONDS = 86_400

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from slimjobs.deploy.cli.client import Refused
-from tests.deploy.nodes import Node, node, slimjobs, until
+from slimjobs.deploy.cli.client import RequestRefused
+from tests.deploy.support.nodes import Node, node, slimjobs, until
 
 HEEDED_SECONDS = 2.0
 
@@ -40,7 +40,7 @@ def test_declared_schedules_follow_their_file_and_are_not_for_callers_to_remove(
         assert {first["Source"], second["Source"]} == {"Configuration"}
         assert first["TimeZone"] == "Europe/Paris"
         assert first["Id"] != second["Id"]
-        with pytest.raises(Refused, match="declared by the configuration"):
+        with pytest.raises(RequestRefused, match="declared by the configuration"):
             running.client.request("DELETE", f"/job-schedules/report/{first['Id']}")
         file.write_text(declaring("0 0 1 1 *", "@yearly"))
         until(lambda: len({each["Schedule"] for each in schedules(running)}) == 2, "it is heeded", HEEDED_SECONDS)

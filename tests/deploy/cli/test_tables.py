@@ -5,7 +5,7 @@ from rich import box
 from rich.console import Console
 from rich.table import Table
 
-from slimjobs.deploy.cli.tables import MOST_COLUMNS, SAMPLE_ROWS, print_table
+from slimjobs.deploy.cli.tables import MAX_COLUMNS, SAMPLE_ROWS, print_table
 
 HEADER = ("ID", "STATUS", "ARGS")
 
@@ -14,7 +14,7 @@ def drawn_by_rich(rows):
     table = Table(*HEADER, box=box.SIMPLE_HEAD, pad_edge=False)
     for row in rows:
         table.add_row(*row)
-    console = Console(width=MOST_COLUMNS, highlight=False, markup=False, color_system=None)
+    console = Console(width=MAX_COLUMNS, highlight=False, markup=False, color_system=None)
     with console.capture() as drawn:
         console.print(table)
     return "".join(line.rstrip() + "\n" for line in drawn.get().splitlines())

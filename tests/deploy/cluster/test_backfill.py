@@ -12,8 +12,8 @@ from slimjobs.core.history.schema import STORE_NAME, open_for_reading, remove_st
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.projections.history.views import ChangeFilter, RunFilter
-from tests.deploy.cluster.machines import cluster
-from tests.deploy.nodes import until
+from tests.deploy.cluster.support.machines import cluster
+from tests.deploy.support.nodes import until
 
 pytestmark = pytest.mark.slow
 
@@ -39,7 +39,7 @@ def history_of(machine):
 
 
 def trigger(machine, job, *args):
-    status, body, _ = machine.ask("POST", f"/job/{job}", {"Args": list(args)})
+    status, body, _ = machine.request("POST", f"/job/{job}", {"Args": list(args)})
     assert status == 202, body
     return body["Id"]
 
@@ -48,7 +48,7 @@ def fill(machine, count):
     """Triggers and deletes runs, so that only the history has them."""
     for number in range(count):
         run = trigger(machine, "asleep", str(number), "x" * 20_000)
-        assert machine.ask("DELETE", f"/job/asleep/{run}")[0] in (200, 204)
+        assert machine.request("DELETE", f"/job/asleep/{run}")[0] in (200, 204)
 
 
 def assert_catches_up(nodes, machine, runs):
@@ -83,7 +83,7 @@ def test_node_that_was_sent_a_snapshot_gets_the_whole_history(tmp_path):
         lagging.kill()  # a gap in the middle
         fill(nodes.leader(), 30)
         lagging.start()
-        assert nodes.leader().ask("DELETE", f"/job/held/{in_flight}")[0] in (200, 204)
+        assert nodes.leader().request("DELETE", f"/job/held/{in_flight}")[0] in (200, 204)
         assert_catches_up(nodes, lagging, 62)
 
         replaced.kill()

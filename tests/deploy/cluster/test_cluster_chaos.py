@@ -18,19 +18,19 @@ from typing import Any, Final
 
 import pytest
 
-from tests.deploy.cluster.chronicle import (
+from tests.deploy.cluster.support.client_history import steps_back
+from tests.deploy.cluster.support.committed_log import (
     assert_ended,
     assert_kept,
-    assert_refused_truly,
+    assert_reads_consistent,
+    assert_refused_absent,
     assert_same_everywhere,
-    assert_told_truly,
-    lives,
+    run_records,
 )
-from tests.deploy.cluster.faults import FAILOVER_SECONDS, FAULTS, Scene
-from tests.deploy.cluster.history import steps_back
-from tests.deploy.cluster.load import Load
-from tests.deploy.cluster.machines import Cluster, cluster
-from tests.deploy.nodes import until
+from tests.deploy.cluster.support.faults import FAILOVER_SECONDS, FAULTS, FaultContext
+from tests.deploy.cluster.support.load import Load
+from tests.deploy.cluster.support.machines import Cluster, cluster
+from tests.deploy.support.nodes import until
 
 ROUNDS: Final = 100 if os.environ.get("SLIMJOBS_SOAK") else 10
 SEED: Final = int(os.environ.get("SLIMJOBS_SEED") or secrets.randbits(32))
@@ -82,27 +82,27 @@ def rounds() -> Iterator[str]:
         yield order[number % len(order)]
 
 
-def play(scene: Scene) -> None:
+def play(scene: FaultContext) -> None:
     """Play the rounds: cause a fault, then wait until everything has healed."""
     for number, name in enumerate(rounds()):
         begun, outcome = time.monotonic(), "FAILED"
-        scene.said.clear()
+        scene.reports.clear()
         if name not in HURRIED and scene.random.random() < 0.3:
             scene.cluster.network.slow_down(SLOW_SECONDS)
-            scene.said.append("slow links")
+            scene.reports.append("slow links")
         try:
             FAULTS[name](scene)
-            scene.cluster.network.mend()
+            scene.cluster.network.heal()
             scene.healed()
             scene.load.check()
             outcome = "healed"
         finally:
-            say(f"round {number}: {name}: {'; '.join(scene.said)}: {outcome} after {time.monotonic() - begun:.1f} s")
+            say(f"round {number}: {name}: {'; '.join(scene.reports)}: {outcome} after {time.monotonic() - begun:.1f} s")
         time.sleep(CALM_SECONDS)
 
 
 def all_ended(running: Cluster) -> bool:
-    status, said, _ = running.leader().ask("GET", "/jobs/status")
+    status, said, _ = running.leader().request("GET", "/jobs/status")
     return status == 200 and not any(each["Queued"] or each["Active"] for each in said["Definitions"])
 
 
@@ -132,26 +132,26 @@ def test_what_was_acknowledged_is_there_once_whatever_happens_to_the_nodes(tmp_p
     with cluster(tmp_path, definitions, SEED, **SETTINGS) as running:
         running.until_ready()
         load = Load(running.ports, WISHES, SEED, THINK_SECONDS)
-        scene = Scene(running, load, tmp_path, SEED)
+        scene = FaultContext(running, load, tmp_path, SEED)
         with load.running():
             play(scene)
             assert_checkpoints_agree(running)
             load.finish()
         until(lambda: all_ended(running), "every run has ended", DRAIN_SECONDS)
-        even, chronicle = running.until_even(), scene.chronicle
-        chronicle.read_on(running)
+        even, chronicle = running.until_caught_up(), scene.log
+        chronicle.refresh(running)
         running.stop_all()
         assert len(chronicle.entries) == even
 
         assert_same_everywhere(running, chronicle, even)
         history = load.history
-        found = lives(chronicle)
+        found = run_records(chronicle)
         assert_kept(history, found)
-        assert_refused_truly(history, found)
+        assert_refused_absent(history, found)
         assert_ended(found, Counter((place / "starts").read_text().split()), ATTEMPTS)
-        assert next(steps_back(history.answers), None) is None
-        reads = assert_told_truly(history, chronicle)
+        assert next(steps_back(history.responses), None) is None
+        reads = assert_reads_consistent(history, chronicle)
 
         say(f"{len(found)} runs, {len(history.deleted)} deletions, {reads} reads, {even} entries")
-        say(f"{len(history.unknown)} of unknown outcome, {len(history.surely_not)} refused")
+        say(f"{len(history.unknown)} of unknown outcome, {len(history.rejected)} refused")
         assert max(scene.failovers) <= FAILOVER_SECONDS

@@ -6,8 +6,8 @@ import urllib.request
 
 import pytest
 
-from tests.deploy.cluster.machines import cluster
-from tests.deploy.nodes import slimjobs, until
+from tests.deploy.cluster.support.machines import cluster
+from tests.deploy.support.nodes import slimjobs, until
 
 DEFINITIONS = {
     "broken": {
@@ -31,28 +31,28 @@ def test_history_on_followers_and_after_failover(tmp_path):
         one, other = running.followers()
         until(lambda: leader.cluster()["EventLevel"] >= 2, "actors and output are recorded")
 
-        failed = one.ask("POST", "/job/broken")[1]["Id"]
-        until(lambda: other.ask("GET", f"/job/broken/{failed}")[0] == 404, "the run has expired")
-        until(lambda: other.ask("GET", f"/runs/{failed}")[1]["AttemptList"][0]["OutputKept"], "its output is kept")
+        failed = one.request("POST", "/job/broken")[1]["Id"]
+        until(lambda: other.request("GET", f"/job/broken/{failed}")[0] == 404, "the run has expired")
+        until(lambda: other.request("GET", f"/runs/{failed}")[1]["AttemptList"][0]["OutputKept"], "its output is kept")
 
         held = []
         for _ in range(10):  # a follower shows at once what another node has acknowledged
-            held.insert(0, leader.ask("POST", "/job/held")[1]["Id"])
-            assert [each["Id"] for each in other.ask("GET", "/runs?job=held")[1]] == held
-        _, first_page, headers = leader.ask("GET", "/runs?limit=4")
-        before = leader.ask("GET", f"/runs/{failed}")[1]
+            held.insert(0, leader.request("POST", "/job/held")[1]["Id"])
+            assert [each["Id"] for each in other.request("GET", "/runs?job=held")[1]] == held
+        _, first_page, headers = leader.request("GET", "/runs?limit=4")
+        before = leader.request("GET", f"/runs/{failed}")[1]
 
         leader.kill()
-        until(lambda: all(each.ask("GET", "/runs")[0] == 200 for each in (one, other)), "there is a new leader")
+        until(lambda: all(each.request("GET", "/runs")[0] == 200 for each in (one, other)), "there is a new leader")
         for machine in (one, other):
-            assert machine.ask("GET", f"/runs/{failed}")[1] == before
+            assert machine.request("GET", f"/runs/{failed}")[1] == before
             assert text_of(machine, f"/runs/{failed}/logs") == "no such table\n"
-            second_page = machine.ask("GET", headers["link"][1:].partition(">")[0])[1]
+            second_page = machine.request("GET", headers["link"][1:].partition(">")[0])[1]
             assert [each["Id"] for each in first_page + second_page] == held[:8]
             [row] = csv.DictReader(io.StringIO(text_of(machine, "/runs?status=Failed&format=csv")))
             assert (row["Id"], row["ExitCode"], row["CallerAddress"]) == (failed, "3", "127.0.0.1")
         assert "Failed" in slimjobs("list", "--url", f"http://127.0.0.1:{one.port}").stdout
 
         one.kill()  # without a majority, only stale reads are answered
-        assert other.ask("GET", "/runs")[0] == 503
-        assert other.ask("GET", f"/runs/{failed}?consistency=stale")[1] == before
+        assert other.request("GET", "/runs")[0] == 503
+        assert other.request("GET", f"/runs/{failed}?consistency=stale")[1] == before

@@ -7,15 +7,15 @@ import time
 import msgspec
 import pytest
 
-from slimjobs.eventlog.transport.frames import Frames, frame
-from slimjobs.eventlog.transport.greeting import PROTOCOL, Greeting
+from slimjobs.eventlog.transport.frames import FrameReader, frame
+from slimjobs.eventlog.transport.hello import PROTOCOL, Hello
 from tests.compatibility.mixed_versions.builds import extract_release
-from tests.deploy.cluster.load import Load
-from tests.deploy.cluster.machines import SETTLE_SECONDS, cluster
-from tests.deploy.cluster.wires import LOOPBACK
-from tests.deploy.nodes import Node, until
-from tests.deploy.nodes import node as single_node
-from tests.eventlog.transport.certificates import Authority
+from tests.deploy.cluster.support.load import Load
+from tests.deploy.cluster.support.machines import SETTLE_SECONDS, cluster
+from tests.deploy.cluster.support.network import LOOPBACK
+from tests.deploy.support.nodes import Node, until
+from tests.deploy.support.nodes import node as single_node
+from tests.eventlog.transport.support.certificates import Authority
 
 pytestmark = pytest.mark.slow
 
@@ -28,8 +28,8 @@ TLS_ALERT = 21
 
 def greet(machine, source):
     """Greets a node in plaintext as node-2, from this address. Returns its greeting or refusal; None if it closes."""
-    greeting = Greeting(PROTOCOL, "", "node-2", 77, empty=True, guest=False, level=2, version="test")
-    frames = Frames()
+    greeting = Hello(PROTOCOL, "", "node-2", 77, empty=True, guest=False, level=2, version="test")
+    frames = FrameReader()
     with socket.create_connection((LOOPBACK, machine.raft_port), 10, (source, 0)) as connection:
         connection.sendall(frame(msgspec.msgpack.encode(greeting)))
         try:
@@ -39,7 +39,7 @@ def greet(machine, source):
                 frames.feed(received)
         except ConnectionResetError:
             return None
-    return msgspec.msgpack.decode(body, type=Greeting | str)
+    return msgspec.msgpack.decode(body, type=Hello | str)
 
 
 def released(directory):
@@ -56,7 +56,7 @@ def start_alone(machine, **settings):
 
 def is_listening(machine):
     try:
-        return machine.ask("GET", "/health")[0] == 200
+        return machine.request("GET", "/health")[0] == 200
     except OSError:
         return False
 
@@ -78,17 +78,17 @@ def test_new_cluster_checks_addresses(tmp_path):
 
         start_alone(node)
         assert_refuses_other_address(node)
-        assert isinstance(greet(node, LOOPBACK), Greeting)
+        assert isinstance(greet(node, LOOPBACK), Hello)
         node.stop()
 
         start_alone(node, **{SETTING: "false"})
-        assert isinstance(greet(node, OTHER_ADDRESS), Greeting)
+        assert isinstance(greet(node, OTHER_ADDRESS), Hello)
         node.stop()
 
         shutil.rmtree(node.directory)
         start_alone(node)
         assert_refuses_other_address(node)
-        assert not any(machine.said(WARNING) for machine in nodes.machines)
+        assert not any(machine.logged(WARNING) for machine in nodes.machines)
 
 
 def test_upgraded_cluster_behind_nat_warns_and_replaces_a_member(tmp_path):
@@ -104,11 +104,11 @@ def test_upgraded_cluster_behind_nat_warns_and_replaces_a_member(tmp_path):
         shutil.rmtree(node.directory)
         node.start()
         nodes.until_ready()
-        assert [len(machine.node.said(WARNING)) for machine in nodes.machines] == [1, 1, 1]
+        assert [len(machine.node.logged(WARNING)) for machine in nodes.machines] == [1, 1, 1]
         nodes.stop_all()
 
         start_alone(node)
-        assert isinstance(greet(node, OTHER_ADDRESS), Greeting)
+        assert isinstance(greet(node, OTHER_ADDRESS), Hello)
         node.stop()
 
         start_alone(node, **{SETTING: "true"})
@@ -155,12 +155,12 @@ def test_move_to_tls_under_load(tmp_path):
         accepted = {run for each in load.history.accepted for run in each.ids}
         deleted = {each.id for each in load.history.deleted}
         assert accepted - deleted
-        assert {leader.ask("GET", f"/job/held/{run}")[0] for run in accepted - deleted} == {200}
+        assert {leader.request("GET", f"/job/held/{run}")[0] for run in accepted - deleted} == {200}
         assert [greet(machine, LOOPBACK) for machine in nodes.machines] == [None, None, None]
 
 
 def assert_all_accept(machines):
     """Asserts that each of these nodes accepts a trigger at the first attempt."""
     for machine in machines:
-        status, body, _ = machine.ask("POST", "/job/held", {})
+        status, body, _ = machine.request("POST", "/job/held", {})
         assert status == 202, (machine.name, body)

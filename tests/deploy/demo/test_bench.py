@@ -13,8 +13,8 @@ from pathlib import Path
 import pytest
 
 from slimjobs.deploy.demo.bench import show
-from slimjobs.deploy.demo.measurements import Measured, measured
-from tests.deploy.nodes import SLIMJOBS, alive, descendants, started
+from slimjobs.deploy.demo.measurements import Measurement, summarize
+from tests.deploy.support.nodes import SLIMJOBS, alive, descendants, started
 
 BENCH_SECONDS = 60
 
@@ -49,7 +49,9 @@ def test_it_measures_beside_whatever_is_set_and_leaves_nothing(tmp_path: Path) -
 def test_people_get_a_table_and_what_it_means(
     capsys: pytest.CaptureFixture[str], fdatasync_ms: float, told: str
 ) -> None:
-    show(Measured(500, fdatasync_ms, 3), {1: Measured(200, 40, 70), 64: Measured(4000, 160, 400)}, as_json=False)
+    show(
+        Measurement(500, fdatasync_ms, 3), {1: Measurement(200, 40, 70), 64: Measurement(4000, 160, 400)}, as_json=False
+    )
     *table, meaning = capsys.readouterr().out.splitlines()
     assert told in meaning
     ratio = f"{160 / fdatasync_ms:.1f}"
@@ -59,8 +61,8 @@ def test_people_get_a_table_and_what_it_means(
 
 
 def test_percentiles_are_of_what_was_measured() -> None:
-    assert measured([each / 1000 for each in range(100, 0, -1)], 2.0) == Measured(50.0, 51.0, 100.0)
-    assert measured([0.003], 1.0) == Measured(1.0, 3.0, 3.0)
+    assert summarize([each / 1000 for each in range(100, 0, -1)], 2.0) == Measurement(50.0, 51.0, 100.0)
+    assert summarize([0.003], 1.0) == Measurement(1.0, 3.0, 3.0)
 
 
 @pytest.mark.slow

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from slimjobs.deploy.demo.checks import broken_promises, witnessed
+from slimjobs.deploy.demo.checks import count_processes, failed_checks
 
 ONCE = ("a began", "a ended")
 TWICE = ("a began", "a began", "a ended")
@@ -21,7 +21,7 @@ def verdict(lines: Iterable[str], *rows: dict[str, Any] | None, older: bool = Fa
     """The reported problems of run `a`, when the nodes list these rows."""
     accepted, before = ([], ["a"]) if older else (["a"], [])
     listed = {f"node-{number}": {"a": each} if each else {} for number, each in enumerate(rows)}
-    return list(broken_promises(accepted, before, listed, witnessed(list(lines))))
+    return list(failed_checks(accepted, before, listed, count_processes(list(lines))))
 
 
 def test_a_run_that_ran_once_and_succeeded_on_every_node_keeps_every_promise() -> None:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from slimjobs.deploy.cli.client import Client
-from tests.deploy.nodes import SLIMJOBS, alive, descendants, environment, until
+from tests.deploy.support.nodes import SLIMJOBS, alive, descendants, environment, until
 
 DEMO_SECONDS = 60
 PORT = 5000

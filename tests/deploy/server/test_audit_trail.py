@@ -9,7 +9,7 @@ from contextlib import ExitStack
 import pytest
 
 from tests.compatibility.mixed_versions.builds import extract_release
-from tests.deploy.nodes import SLIMJOBS, Node, configuration, node, slimjobs, until
+from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, node, slimjobs, until
 
 FAILING = {
     "Command": ["sh", "-c", "seq 100000; echo no database >&2; exit 3"],

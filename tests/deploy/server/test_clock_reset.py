@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.deploy.nodes import Node, configuration, node, slimjobs
+from tests.deploy.support.nodes import Node, configuration, node, slimjobs
 
 JOBS = {"asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]}}
 DAY_MS = 86_400_000

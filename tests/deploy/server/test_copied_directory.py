@@ -7,10 +7,10 @@ from contextlib import contextmanager
 
 import pytest
 
-from slimjobs.deploy.exits import Exit
+from slimjobs.deploy.exits import ExitCode
 from tests.compatibility.mixed_versions.builds import extract_release
-from tests.core.orchestrators.process.world import parent
-from tests.deploy.nodes import Node, alive, configuration, node, until
+from tests.core.orchestrators.process.support.world import parent
+from tests.deploy.support.nodes import Node, alive, configuration, node, until
 
 pytestmark = pytest.mark.slow
 
@@ -96,7 +96,7 @@ def test_copy_of_node_is_refused_the_live_nodes_runner(tmp_path):
             until(lambda: copy.process.poll() is not None or not alive(later), "the copy has ended")
             assert alive(earlier)
             assert alive(later)
-            assert copy.exit_code() == Exit.TAKEN
+            assert copy.exit_code() == ExitCode.IN_USE
             assert "a copy of this data directory" in str(copy.messages)
         live.kill()
         with node(tmp_path / "live", jobs(tmp_path), SlimFaas__Runner=address) as restarted:

@@ -10,8 +10,8 @@ from typing import Final
 
 import pytest
 
-from tests.deploy.nodes import Node, node
-from tests.http.hostile.crowd import WAYS, crowd
+from tests.deploy.support.nodes import Node, node
+from tests.http.hostile.support.crowd import BEHAVIOURS, crowd
 
 CLIENTS: Final = 300
 TRIGGERS: Final = 30
@@ -48,7 +48,7 @@ def test_thousands_who_stay_and_ask_for_nothing_keep_nobody_out_and_take_little(
         for number in range(STAYING):
             address = f"127.0.1.{number % STAYING_ADDRESSES + 1}"
             client = socket.create_connection(("127.0.0.1", served.port), source_address=(address, 0))
-            staying.enter_context(client).sendall(WAYS[way])
+            staying.enter_context(client).sendall(BEHAVIOURS[way])
             if number % 250 == 0:
                 assert served.client.request("GET", "/health").status == 200
         served.trigger("fibonacci")

@@ -18,9 +18,9 @@ from typing import Any, Final
 
 import pytest
 
-from tests.core.orchestrators.process.serving import LISTENING, a_port, started
-from tests.deploy.cluster.machines import free_ports
-from tests.deploy.nodes import Node, alive, descendants, node, until
+from tests.core.orchestrators.process.support.service_world import LISTENING, free_port, started
+from tests.deploy.cluster.support.machines import free_ports
+from tests.deploy.support.nodes import Node, alive, descendants, node, until
 
 # Like LISTENING, but it waits for a file first.
 WHEN_TOLD: Final = f"""
@@ -72,7 +72,7 @@ def until_waits(running: Node, run_id: str, reason: str) -> None:
 
 
 def test_a_service_is_woken_for_a_run_that_waits_and_says_so_until_it_answers(tmp_path: Path) -> None:
-    port = a_port()
+    port = free_port()
     with a_node(tmp_path, a_service(tmp_path, port, WHEN_TOLD)) as running:
         running.ready()
         assert not (tmp_path / "begun").exists()
@@ -88,7 +88,7 @@ def test_a_service_is_woken_for_a_run_that_waits_and_says_so_until_it_answers(tm
 
 @pytest.mark.slow
 def test_a_service_sleeps_again_when_nobody_has_needed_it_for_a_while(tmp_path: Path) -> None:
-    with a_node(tmp_path, a_service(tmp_path, a_port(), sleep_after=1)) as running:
+    with a_node(tmp_path, a_service(tmp_path, free_port(), sleep_after=1)) as running:
         running.until_status("fibonacci", running.trigger("fibonacci"), "Succeeded")
         (pid,) = started(tmp_path)
         until(lambda: not alive(pid), "it is scaled to 0")
@@ -98,7 +98,7 @@ def test_a_service_sleeps_again_when_nobody_has_needed_it_for_a_while(tmp_path: 
 
 @pytest.mark.slow
 def test_one_that_is_awake_is_not_started_again_for_the_next_run(tmp_path: Path) -> None:
-    with a_node(tmp_path, a_service(tmp_path, a_port())) as running:
+    with a_node(tmp_path, a_service(tmp_path, free_port())) as running:
         for _ in range(3):
             running.until_status("fibonacci", running.trigger("fibonacci"), "Succeeded")
         assert len(started(tmp_path)) == 1
@@ -109,7 +109,7 @@ def test_one_that_is_awake_is_not_started_again_for_the_next_run(tmp_path: Path)
 
 @pytest.mark.slow
 def test_a_service_that_dies_is_back_for_the_next_run(tmp_path: Path) -> None:
-    with a_node(tmp_path, a_service(tmp_path, a_port())) as running:
+    with a_node(tmp_path, a_service(tmp_path, free_port())) as running:
         for lives in (1, 2, 3):
             running.until_status("fibonacci", running.trigger("fibonacci"), "Succeeded")
             assert len(started(tmp_path)) == lives
@@ -118,7 +118,7 @@ def test_a_service_that_dies_is_back_for_the_next_run(tmp_path: Path) -> None:
 
 
 def test_a_port_that_another_has_taken_is_why_a_run_waits(tmp_path: Path) -> None:
-    port = a_port()
+    port = free_port()
     with a_node(tmp_path, a_service(tmp_path, port)) as running:
         with socket.create_server(("127.0.0.1", port)):
             run_id = running.trigger("fibonacci")
@@ -129,7 +129,7 @@ def test_a_port_that_another_has_taken_is_why_a_run_waits(tmp_path: Path) -> Non
 
 @pytest.mark.slow
 def test_a_command_that_is_not_found_is_why_a_run_waits_until_the_configuration_is_mended(tmp_path: Path) -> None:
-    file, port = tmp_path / "jobs.json", a_port()
+    file, port = tmp_path / "jobs.json", free_port()
     broken = {"Command": ["no-such-program"], "ReadyPort": port}
     file.write_text(configured(broken))
     settings = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(file)}
@@ -142,7 +142,7 @@ def test_a_command_that_is_not_found_is_why_a_run_waits_until_the_configuration_
 
 @pytest.mark.slow
 def test_a_command_that_is_changed_in_the_file_replaces_what_runs(tmp_path: Path) -> None:
-    file, port = tmp_path / "jobs.json", a_port()
+    file, port = tmp_path / "jobs.json", free_port()
     (tmp_path / "old").mkdir()
     (tmp_path / "new").mkdir()
     old, new = a_service(tmp_path / "old", port), a_service(tmp_path / "new", port)
@@ -160,7 +160,7 @@ def test_a_command_that_is_changed_in_the_file_replaces_what_runs(tmp_path: Path
 def test_a_node_that_is_killed_takes_its_services_with_it_and_the_next_wakes_them_when_a_run_waits(
     tmp_path: Path,
 ) -> None:
-    service = a_service(tmp_path, a_port(), WHEN_TOLD)
+    service = a_service(tmp_path, free_port(), WHEN_TOLD)
     with a_node(tmp_path, service) as running:
         run_id = running.trigger("fibonacci")
         until(lambda: (tmp_path / "begun").exists(), "it is being started")
@@ -212,7 +212,7 @@ def leader(nodes: Mapping[str, Node]) -> str:
 
 @pytest.mark.slow
 def test_the_leader_is_killed_while_a_service_starts_and_the_run_gets_it_all_the_same(tmp_path: Path) -> None:
-    port = a_port()
+    port = free_port()
     with three_nodes(tmp_path, a_service(tmp_path, port, WHEN_TOLD, sleep_after=1)) as (runner, nodes):
         lost = leader(nodes)
         run_id = nodes[lost].trigger("fibonacci")
@@ -231,7 +231,7 @@ def test_the_leader_is_killed_while_a_service_starts_and_the_run_gets_it_all_the
 
 @pytest.mark.slow
 def test_a_runner_that_comes_back_without_its_services_is_asked_to_wake_them_again(tmp_path: Path) -> None:
-    with three_nodes(tmp_path, a_service(tmp_path, a_port(), WHEN_TOLD)) as (runner, nodes):
+    with three_nodes(tmp_path, a_service(tmp_path, free_port(), WHEN_TOLD)) as (runner, nodes):
         some = nodes["node-0"]
         run_id = some.trigger("fibonacci")
         until(lambda: (tmp_path / "begun").exists(), "it is being started")
@@ -247,4 +247,4 @@ def test_a_runner_that_comes_back_without_its_services_is_asked_to_wake_them_aga
 
 
 def runner_address(runner: Node) -> str:
-    return str(runner.said("ready")[0]["runner"])
+    return str(runner.logged("ready")[0]["runner"])

@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.deploy.cli.client import Client, Refused, Unreachable
+from slimjobs.deploy.cli.client import Client, RequestRefused, ServiceUnreachable
 from slimjobs.eventlog.storage.space import FIRST_SEGMENT_BYTES
-from tests.deploy.cluster.machines import free_ports
-from tests.deploy.nodes import Definitions, Node, configuration, node, until
+from tests.deploy.cluster.support.machines import free_ports
+from tests.deploy.support.nodes import Definitions, Node, configuration, node, until
 
 DEFINITIONS: Definitions = {"long": {"Command": ["/bin/sleep", "1000"]}, "echo": {"Command": ["/bin/echo"]}}
 ROOMY = {"SlimFaas__MaxQueuedJobs": "1000000", "SlimFaas__MaxQueuedBytes": "1Gi"}
@@ -43,7 +43,7 @@ def fits(running: Node, job: str, body: object) -> bool:
     """Whether a trigger is accepted. The only permitted refusal is for lack of room."""
     try:
         running.client.request("POST", f"/job/{job}", body)
-    except Refused as refused:
+    except RequestRefused as refused:
         if refused.status != NO_ROOM:
             raise
         return False
@@ -72,7 +72,7 @@ def test_a_full_disk_refuses_writes_with_507_and_nothing_else_until_there_is_roo
         assert queued(running, "long") == accepted
         assert running.row("long", first)["Status"] == "Running"
         for _ in range(3):
-            with pytest.raises(Refused, match="507"):
+            with pytest.raises(RequestRefused, match="507"):
                 running.client.request("POST", "/job/long", LARGE)
         assert running.client.request("GET", "/ready").status == 200
         assert "disk is full" in running.client.request("GET", "/jobs/status").body["Problems"][0]
@@ -91,7 +91,7 @@ def test_what_runs_may_end_and_be_deleted_on_a_full_disk(tmp_path: Path) -> None
         limit_files(running, FIRST_SEGMENT_BYTES - 1)
         fill(running)
         assert running.client.request("DELETE", f"/job/long/{first}").status == 200
-        with pytest.raises(Refused, match="404"):
+        with pytest.raises(RequestRefused, match="404"):
             running.row("long", first)
         assert running.stop() == 0
 
@@ -115,14 +115,14 @@ def test_who_asks_a_node_that_never_had_room_is_told_of_the_disk(tmp_path: Path)
     client = Client(f"http://127.0.0.1:{port}")
     with limited(FIRST_SEGMENT_BYTES - 1), node(tmp_path, DEFINITIONS, SlimFaas__HttpPort=str(port)):
         until(lambda: is_alive(client), "it answers")
-        with pytest.raises(Refused, match="the disk accepts no writes"):
+        with pytest.raises(RequestRefused, match="the disk accepts no writes"):
             client.request("POST", "/job/long", {})
 
 
 def is_alive(client: Client) -> bool:
     try:
         return client.request("GET", "/health").status == 200
-    except Unreachable:
+    except ServiceUnreachable:
         return False
 
 
@@ -150,7 +150,7 @@ def test_a_changed_configuration_waits_for_room_and_reads_go_on_meanwhile(tmp_pa
         "SlimFaas__HttpPort": "0",
     }
     with limited(FIRST_SEGMENT_BYTES - 1), node(directory, **ROOMY, **in_file) as again:
-        until(lambda: bool(again.said("the configuration is not active yet")), "it says so")
+        until(lambda: bool(again.logged("the configuration is not active yet")), "it says so")
         assert queued(again, "long") == accepted
         assert not defined(again, "added")
         limit_files(again, resource.RLIM_INFINITY)

@@ -4,7 +4,7 @@ import pytest
 
 from slimjobs.core.history.offline import open_history
 from slimjobs.projections.history.views import RunFilter
-from tests.deploy.nodes import Node, configuration, slimjobs
+from tests.deploy.support.nodes import Node, configuration, slimjobs
 
 
 @pytest.mark.slow

@@ -8,10 +8,10 @@ import time
 
 import pytest
 
-from slimjobs.deploy.exits import Exit
+from slimjobs.deploy.exits import ExitCode
 from slimjobs.http.server.listener import GRACE_SECONDS
-from tests.deploy.nodes import node, slimjobs
-from tests.eventlog.transport.certificates import Authority
+from tests.deploy.support.nodes import node, slimjobs
+from tests.eventlog.transport.support.certificates import Authority
 
 pytestmark = pytest.mark.slow
 
@@ -26,16 +26,16 @@ def test_commands_reach_a_node_with_a_private_ca(tmp_path):
         assert slimjobs("run", "greet", "hello", "--logs", "--url", named, **trusting).stdout == "hello\n"
         assert "Succeeded" in slimjobs("list", "greet", "--url", served.url, **own).stdout  # as in the node's pod
         for url, environment, code, message in (
-            (named, {}, Exit.NO, "for a private CA, set SLIMJOBS_CA_FILE"),
-            (served.url, trusting, Exit.NO, "not valid for '127.0.0.1'"),
+            (named, {}, ExitCode.FAILED, "for a private CA, set SLIMJOBS_CA_FILE"),
+            (served.url, trusting, ExitCode.FAILED, "not valid for '127.0.0.1'"),
             (
                 served.url,
                 {"SlimFaas__HttpTlsCertificate": str(authority.files("other").certificate)},
-                Exit.NO,
+                ExitCode.FAILED,
                 "no trusted",
             ),
-            (named, {"SLIMJOBS_CA_FILE": str(files.key)}, Exit.USAGE, "no certificate in PEM format"),
-            (named.replace("https", "http"), {}, Exit.USAGE, "This port serves HTTPS"),
+            (named, {"SLIMJOBS_CA_FILE": str(files.key)}, ExitCode.USAGE, "no certificate in PEM format"),
+            (named.replace("https", "http"), {}, ExitCode.USAGE, "This port serves HTTPS"),
         ):
             failed = slimjobs("list", "greet", "--url", url, **environment)
             assert (failed.returncode, message in failed.stderr) == (code, True), failed.stderr
@@ -56,7 +56,7 @@ def test_node_does_not_start_with_a_wrong_certificate(tmp_path):
         ({**missing, "SlimFaas__HttpTlsKey": "k"}, "cannot read"),
     ):
         failed = slimjobs("serve", **settings)
-        assert (failed.returncode, message in failed.stderr) == (Exit.USAGE, True), failed.stderr
+        assert (failed.returncode, message in failed.stderr) == (ExitCode.USAGE, True), failed.stderr
 
 
 def test_sigterm_ends_a_node_whose_client_never_reads(tmp_path):

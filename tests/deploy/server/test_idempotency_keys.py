@@ -6,7 +6,7 @@ import pytest
 
 from slimjobs.deploy.server.assembly import machine_settings
 from tests.core.configuration.test_settings import settings
-from tests.deploy.nodes import node
+from tests.deploy.support.nodes import node
 
 JOBS = {name: {"Command": ["/bin/true"]} for name in ("busy", "quiet")}
 

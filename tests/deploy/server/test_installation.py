@@ -5,13 +5,13 @@ from pathlib import Path
 import pytest
 from structlog.testing import capture_logs
 
-from slimjobs.core.configuration import setting_kinds
-from slimjobs.core.configuration.place import Place
+from slimjobs.core.configuration import setting_types
+from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.stateful_set import StatefulSet
 from slimjobs.deploy.cli.options import settings_of
 from slimjobs.deploy.server.installation import MOUNT_INFO, warn_without_volume, with_installation
-from slimjobs.deploy.server.peer_discovery import Pod
-from tests.deploy.nodes import node, slimjobs
+from slimjobs.deploy.server.peer_discovery import OwnPod
+from tests.deploy.support.nodes import node, slimjobs
 
 
 @pytest.fixture
@@ -19,8 +19,8 @@ def installation(monkeypatch):
     def derive(stateful_set=None, host="host", namespace="jobs", **variables):
         for name, value in {"SlimFaas__Namespace": "jobs", "SlimFaas__Orchestrator": "Kubernetes", **variables}.items():
             monkeypatch.setenv(name, value)
-        pod = Pod(StatefulSet(stateful_set, namespace, "service", 3), 1) if stateful_set else None
-        return with_installation(settings_of({}), Place(host, namespace=namespace), pod).installation
+        pod = OwnPod(StatefulSet(stateful_set, namespace, "service", 3), 1) if stateful_set else None
+        return with_installation(settings_of({}), Environment(host, namespace=namespace), pod).installation
 
     return derive
 
@@ -34,7 +34,7 @@ def test_installation_is_the_stateful_set_unless_set(installation):
 def test_stateful_sets_of_other_namespaces_get_distinct_label_values(installation):
     names = {installation("s" * 50, namespace=each) for each in ("jobs", "a", "n" * 62 + "1", "n" * 62 + "2")}
     assert len(names) == 4
-    assert {setting_kinds.LABEL_VALUE.read(name) for name in names} == names
+    assert {setting_types.LABEL_VALUE.read(name) for name in names} == names
 
 
 @pytest.mark.parametrize(
@@ -82,7 +82,7 @@ def test_node_warns_of_the_root_file_system_only_in_a_pod(tmp_path, in_pod):
         pytest.skip("the temporary directory is on a mount of its own")
     pod = {"KUBERNETES_SERVICE_HOST": "127.0.0.1", "SlimData__Name": "a", "SlimData__Peers": "a=127.0.0.1:3262"}
     with node(tmp_path, **(pod if in_pod else {})) as serving:
-        assert len(serving.ready().said("the data directory is not on a volume")) == in_pod
+        assert len(serving.ready().logged("the data directory is not on a volume")) == in_pod
 
 
 def test_symbolic_link_to_a_real_mount_gives_no_warning(tmp_path):

@@ -23,7 +23,7 @@ from typing import Any, Final
 import msgspec
 import pytest
 
-from tests.deploy.nodes import Node, configuration, node, slimjobs, until
+from tests.deploy.support.nodes import Node, configuration, node, slimjobs, until
 
 ROUNDS: Final = 100 if os.environ.get("SLIMJOBS_SOAK") else 10
 SEED: Final = int(os.environ.get("SLIMJOBS_SEED") or secrets.randbits(32))

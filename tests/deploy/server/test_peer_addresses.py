@@ -5,8 +5,8 @@ import socket
 import pytest
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.insiders import KubernetesInsiders
-from slimjobs.core.orchestrators.kubernetes.namespace_pods import SILENCE_SECONDS, NamespacePod, NamespacePods
+from slimjobs.core.orchestrators.kubernetes.authenticator import KubernetesAuthenticator
+from slimjobs.core.orchestrators.kubernetes.namespace_pods import MAX_STALE_SECONDS, NamespacePod, NamespacePods
 from slimjobs.deploy.server.peer_addresses import CACHE_SECONDS, LOOKUP_SECONDS, PeerAddressCheck
 from slimjobs.eventlog.transport.sockets import PeerAddress
 
@@ -72,12 +72,14 @@ async def test_old_address_is_refused_after_dns_changes(addresses, dns, autojump
 
 async def test_restarted_pod_is_accepted_while_dns_is_stale(dns, autojump_clock):
     pods = NamespacePods()
-    pods.are([NamespacePod("jobs-1", ("10.0.0.2",), trusted=False), NamespacePod("web", ("10.0.0.3",), trusted=True)])
-    pods.heard(trio.current_time())
-    check = PeerAddressCheck(True, lambda: True, KubernetesInsiders(pods, None))
+    pods.replace_all(
+        [NamespacePod("jobs-1", ("10.0.0.2",), trusted=False), NamespacePod("web", ("10.0.0.3",), trusted=True)]
+    )
+    pods.confirm(trio.current_time())
+    check = PeerAddressCheck(True, lambda: True, KubernetesAuthenticator(pods, None))
     assert not await check.refusal(PEER, "10.0.0.2")
     assert await check.refusal(PEER, "10.0.0.3")
-    await trio.sleep(SILENCE_SECONDS + 1)
+    await trio.sleep(MAX_STALE_SECONDS + 1)
     assert await check.refusal(PEER, "10.0.0.2")
     assert not await check.refusal(PEER, "10.0.0.1")
 

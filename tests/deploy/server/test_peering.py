@@ -7,37 +7,32 @@ import math
 import msgspec
 import pytest
 
-from slimjobs.core.configuration.place import find_place
+from slimjobs.core.configuration.host import detect_environment
 from slimjobs.core.configuration.settings import read_settings
-from slimjobs.core.decide.commands import (
-    Command,
-    DeleteRun,
-    Requested,
-    Trigger,
-)
-from slimjobs.core.machine.peer_messages import Forwarded, PeerMessage, encode_letter
-from slimjobs.core.machine.queries import Query, ShowRun
+from slimjobs.core.decide.commands import Command, DeleteRun, RunRequest, Trigger
+from slimjobs.core.machine.cluster.messages import ForwardedRequest, PeerMessage, encode_message
+from slimjobs.core.machine.requests.queries import Query, ShowRun
 from slimjobs.deploy.server.peering import MessageCodec, PortUnavailable, listen_for_peers
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, NodeId, Term
 from slimjobs.eventlog.raft.messages import Append, Heartbeat, VoteRequest
-from slimjobs.eventlog.transport.greeting import PROTOCOL, Greeting
+from slimjobs.eventlog.transport.hello import PROTOCOL, Hello
 from slimjobs.eventlog.transport.sockets import listen
 
 ME, PEER, OTHER = NodeId(1), NodeId(2), NodeId(3)
 HEARTBEAT = Heartbeat(PEER, ME, Term(4), Index(7))
-QUESTION = Forwarded(PEER, ME, 12, ShowRun("fib", RunId(b"0123456789"), False), "")
+QUESTION = ForwardedRequest(PEER, ME, 12, ShowRun("fib", RunId(b"0123456789"), False), "")
 
 
-def greeting(node: NodeId) -> Greeting:
-    return Greeting(PROTOCOL, "c1", "b", node, empty=False, guest=False, level=1, version="1")
+def greeting(node: NodeId) -> Hello:
+    return Hello(PROTOCOL, "c1", "b", node, empty=False, guest=False, level=1, version="1")
 
 
 @pytest.mark.parametrize("message", [HEARTBEAT, QUESTION])
 def test_a_peer_says_what_it_says_in_its_own_name(message: PeerMessage) -> None:
-    assert MessageCodec().decode(encode_letter(message), greeting(PEER)) == message
+    assert MessageCodec().decode(encode_message(message), greeting(PEER)) == message
     with pytest.raises(ValueError, match="sent by b as node 3"):
-        MessageCodec().decode(encode_letter(message), greeting(OTHER))
+        MessageCodec().decode(encode_message(message), greeting(OTHER))
 
 
 RUN = RunId(b"0123456789")
@@ -46,20 +41,20 @@ RUN = RunId(b"0123456789")
 @pytest.mark.parametrize(
     "said",
     [
-        Trigger((Requested(RUN, "../fib"),), True),
-        Trigger((Requested(RUN, "fib"), Requested(RunId(b"short"), "fib")), True),
+        Trigger((RunRequest(RUN, "../fib"),), True),
+        Trigger((RunRequest(RUN, "fib"), RunRequest(RunId(b"short"), "fib")), True),
         DeleteRun("fib", RunId(b""), True),
         ShowRun("FIB", RUN, True),
         ShowRun("fib", RUN, True, math.inf),
         ShowRun("fib", RUN, True, math.nan),
         ShowRun("fib", RUN, True, 1e9),
-        Trigger((Requested(RUN, "fib"), Requested(RUN, "fib")), True),
+        Trigger((RunRequest(RUN, "fib"), RunRequest(RUN, "fib")), True),
     ],
 )
 def test_what_rest_would_refuse_is_refused_here_too(said: Command | Query) -> None:
-    message = Forwarded(PEER, ME, 12, said, "")
+    message = ForwardedRequest(PEER, ME, 12, said, "")
     with pytest.raises(ValueError, match="a "):
-        MessageCodec().decode(encode_letter(message), greeting(PEER))
+        MessageCodec().decode(encode_message(message), greeting(PEER))
 
 
 def entries(*places: tuple[int, int]) -> tuple[Entry, ...]:
@@ -78,7 +73,7 @@ def entries(*places: tuple[int, int]) -> tuple[Entry, ...]:
 )
 def test_what_no_node_ever_sends_is_no_letter(message: PeerMessage) -> None:
     with pytest.raises((ValueError, msgspec.MsgspecError), match=r"Expected `int` <=|cannot be|follow"):
-        MessageCodec().decode(encode_letter(message), greeting(PEER))
+        MessageCodec().decode(encode_message(message), greeting(PEER))
 
 
 async def test_a_taken_port_is_an_error_that_says_which() -> None:
@@ -87,7 +82,7 @@ async def test_a_taken_port_is_an_error_that_says_which() -> None:
         port: int = taken.socket.getsockname()[1]
         peers = f"a=127.0.0.1:{port},b=127.0.0.2:{port}"
         environment = {"SlimData__Name": "a", "SlimData__Peers": peers, "SlimFaas__Runner": "unix:r"}
-        reading = read_settings(environment, {}, find_place({}))
+        reading = read_settings(environment, {}, detect_environment({}))
         assert reading.settings is not None, reading.problems
         with pytest.raises(PortUnavailable, match=f"^cannot listen for peers on 127.0.0.1 port {port}: "):
             await listen_for_peers(reading.settings)

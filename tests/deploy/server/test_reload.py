@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from tests.deploy.nodes import Node, configuration, node, until
+from tests.deploy.support.nodes import Node, configuration, node, until
 
 # The file is checked every second. Its content is in force one fsync later.
 HEEDED_SECONDS = 2.0
@@ -55,7 +55,7 @@ def test_a_bad_change_keeps_what_is_in_force_and_is_shown_until_it_is_mended(tmp
         (problem,) = status(running)["Problems"]
         assert "unknown key 'NumberParalelJob'; did you mean 'NumberParallelJob'?" in problem
         assert definition(running)["NumberParallelJob"] == 1
-        until(lambda: bool(running.said("the changed configuration is invalid")), "it is in the messages")
+        until(lambda: bool(running.logged("the changed configuration is invalid")), "it is in the messages")
         running.trigger("long")
         file.write_text(job(2))
         until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the mended one holds", HEEDED_SECONDS)
@@ -80,14 +80,14 @@ def test_a_file_that_did_not_change_writes_nothing_however_often_the_node_starts
     file.write_text(job(1))
     given = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(file)}
     with node(tmp_path / "data", **given) as first:
-        until(lambda: bool(first.said("new configuration active")), "it is told")
+        until(lambda: bool(first.logged("new configuration active")), "it is told")
         assert first.stop() == 0
     with node(tmp_path / "data", **given) as second:
         second.ready()
         file.touch()
         time.sleep(1.2)  # longer than until the next check
         assert second.stop() == 0
-        assert not second.said("new configuration active")
+        assert not second.logged("new configuration active")
 
 
 @pytest.mark.slow
@@ -108,6 +108,6 @@ def test_schedule_of_a_renamed_job_reaches_problems_log_and_metrics(tmp_path):
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as running:
         running.client.request("POST", "/job-schedules/long", {"Schedule": "@yearly"})
         file.write_text(job(1).replace('"long"', '"longer"'))
-        until(lambda: bool(running.said("new problem")), "the problem is logged")
-        assert [each["problem"] for each in running.said("new problem")] == status(running)["Problems"]
+        until(lambda: bool(running.logged("new problem")), "the problem is logged")
+        assert [each["problem"] for each in running.logged("new problem")] == status(running)["Problems"]
         assert b"\nslimfaas_jobs_problems 1.0\n" in b"".join(running.client.stream("/metrics"))

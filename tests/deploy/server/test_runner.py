@@ -20,10 +20,10 @@ import pytest
 
 from slimjobs.deploy.cli import nodes
 from slimjobs.deploy.server import runner as runner_module
-from tests.deploy.cluster.machines import free_ports
-from tests.deploy.nodes import (
+from tests.deploy.cluster.support.machines import free_ports
+from tests.deploy.support.nodes import (
     AT_A_TERMINAL,
-    PATIENCE_SECONDS,
+    TIMEOUT_SECONDS,
     Definitions,
     Node,
     alive,
@@ -129,7 +129,7 @@ def test_what_is_triggered_while_there_is_no_runner_is_started_when_there_is_one
     (tmp_path / "go").touch()
     with node(tmp_path / "data", waiting_for(tmp_path), SlimFaas__Runner=address) as serving:
         run_id = serving.trigger("patient")
-        until(lambda: bool(serving.said("cannot reach the runner")), "it is told")
+        until(lambda: bool(serving.logged("cannot reach the runner")), "it is told")
         assert attempts(tmp_path) == 0
         with runner(tmp_path / "runner", address):
             serving.until_status("patient", run_id, "Succeeded")
@@ -180,7 +180,7 @@ def test_run_logs_shows_an_output_once_though_the_node_that_tells_it_is_killed(t
         with node(tmp_path / "data", jobs, **settings) as second:
             second.ready()
             (tmp_path / "go").touch()
-            assert following.communicate(timeout=PATIENCE_SECONDS)[0] == "done\n"
+            assert following.communicate(timeout=TIMEOUT_SECONDS)[0] == "done\n"
             assert following.returncode == 0
 
 
@@ -203,12 +203,12 @@ def test_a_runner_that_is_told_to_stop_ends_its_jobs_and_removes_its_socket(
         assert running.exit_code(STOP_SECONDS) == 0
         assert not any(map(alive, children))
         assert not Path(address.removeprefix("unix:")).exists()
-        assert running.said("stopping")[0]["signal"] == number.name
+        assert running.logged("stopping")[0]["signal"] == number.name
 
 
 def test_a_runner_says_where_it_is_when_it_is_ready(tmp_path: Path, address: str) -> None:
     with runner(tmp_path, address) as running:
-        (said,) = running.said("ready")
+        (said,) = running.logged("ready")
         assert (said["runner"], said["pid"], said["directory"]) == (address, running.pid, str(tmp_path))
 
 
@@ -251,7 +251,7 @@ def test_a_runner_that_waits_for_its_directory_is_stopped_at_once_though_it_is_t
         waiting = Node(settings, "runner", AT_A_TERMINAL)
         until(Path(f"{address}.another".removeprefix("unix:")).exists, "it listens, and then takes its directory")
         waiting.signal(signal.SIGINT)
-        until(lambda: bool(waiting.said("stopping")), "it stops")
+        until(lambda: bool(waiting.logged("stopping")), "it stops")
         waiting.signal(signal.SIGINT)
         assert waiting.exit_code() in (0, 130, -signal.SIGINT), "the second may come at any moment of its end"
         assert [said["event"] for said in waiting.messages] == ["stopping"]

@@ -11,8 +11,8 @@ from types import SimpleNamespace
 import pytest
 
 from slimjobs.deploy.local_token import local_token_headers, write_local_token
-from tests.deploy.nodes import configuration, slimjobs, until
-from tests.deploy.pods import pod
+from tests.deploy.support.nodes import configuration, slimjobs, until
+from tests.deploy.support.pods import pod
 
 POD, OTHER_POD, STRANGER = "127.0.1.1", "127.0.1.2", "127.0.9.9"
 SIDECARS = {"linkerd": POD, "istio": "127.0.0.6"}
@@ -82,7 +82,7 @@ def test_stranger_behind_a_sidecar_is_external(node, mesh, headers):
     for method, path, expected in (("POST", "/job/closed", 403), ("GET", "/cluster", 403), ("POST", "/job/open", 202)):
         with sidecar(SIDECARS[mesh], node.port) as port:
             assert status(port, STRANGER, method, path, headers) == expected
-    until(lambda: len(node.said("requests from this pod's own address")) == 1, "the node has warned once")
+    until(lambda: len(node.logged("requests from this pod's own address")) == 1, "the node has warned once")
 
 
 def test_callers_that_bypass_the_sidecar_are_judged_by_their_address(node):

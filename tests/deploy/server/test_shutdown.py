@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.deploy.nodes import Definitions, Node, alive, descendants, node, until
+from tests.deploy.support.nodes import Definitions, Node, alive, descendants, node, until
 
 STOP_SECONDS = 5.0
 LONG: Definitions = {"long": {"Command": ["/bin/sleep", "1000"], "NumberParallelJob": 2}}
@@ -39,7 +39,7 @@ def test_a_node_that_is_told_to_stop_ends_its_jobs_and_itself(tmp_path: Path, nu
         assert len(children) >= 3
         assert stopped_in(running, number) < STOP_SECONDS
         assert [pid for pid in children if alive(pid)] == []
-        (said,) = running.said("stopping")
+        (said,) = running.logged("stopping")
         assert said["signal"] == number.name
 
 
@@ -127,7 +127,7 @@ def test_a_second_signal_ends_it_at_once_with_one_line(tmp_path: Path) -> None:
             half_a_request.sendall(b"POST /job/stubborn HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")
             until(lambda: has_request(running.port), "the request is there")
             running.signal(signal.SIGTERM)
-            until(lambda: bool(running.said("stopping")), "it stops")
+            until(lambda: bool(running.logged("stopping")), "it stops")
             running.signal(signal.SIGTERM)
             assert running.exit_code(STOP_SECONDS) == 1
         assert running.messages[-1]["event"] == "slimjobs: stopped immediately by a second SIGTERM"

@@ -7,11 +7,11 @@ from contextlib import contextmanager
 
 import pytest
 
-from slimjobs.deploy.cli.client import Refused
+from slimjobs.deploy.cli.client import RequestRefused
 from tests.compatibility.mixed_versions.builds import extract_release
-from tests.deploy.cluster.machines import NAMES, cluster
-from tests.deploy.nodes import SLIMJOBS, Node, configuration, node, until
-from tests.deploy.volumes import MIB, VOLUME_BYTES, Volumes, max_bytes, tmpfs
+from tests.deploy.cluster.support.machines import NAMES, cluster
+from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, node, until
+from tests.deploy.support.volumes import MIB, VOLUME_BYTES, Volumes, max_bytes, tmpfs
 
 pytestmark = pytest.mark.slow
 
@@ -58,7 +58,7 @@ def try_trigger(running, job, body=LARGE):
     """The run's id, or None after a 507."""
     try:
         return running.client.request("POST", f"/job/{job}", body).body["Id"]
-    except Refused as refused:
+    except RequestRefused as refused:
         if refused.status != NO_ROOM:
             raise
         return None
@@ -114,7 +114,7 @@ def test_small_volume_serves_successive_runs(tmp_path, volume):
             limits = [line.split()[1] for line in page if line.startswith(b'slimfaas_jobs_limit{limit="disk"}')]
         assert list(map(float, limits)) == [VOLUME_BYTES]
         assert not disk_problems(status(running))
-        assert not running.said("could not write a snapshot")
+        assert not running.logged("could not write a snapshot")
 
 
 @both_kinds
@@ -130,7 +130,7 @@ def test_full_queue_is_refused_and_listed_until_it_drains(tmp_path, volume):
             until(lambda: not unfinished(status(running)), "the queue drains")
             run_successively(running, 5)
             assert not disk_problems(status(running))
-            assert not running.said("could not write a snapshot")
+            assert not running.logged("could not write a snapshot")
 
 
 @both_kinds
@@ -206,12 +206,12 @@ def test_directory_above_a_new_limit_shrinks_below_it(tmp_path):
 @both_kinds
 def test_three_small_volumes_compact_and_a_lagging_node_gets_a_snapshot(tmp_path, volume):
     def trigger(job):
-        code, body, _ = nodes.leader().ask("POST", f"/job/{job}", LARGE)
+        code, body, _ = nodes.leader().request("POST", f"/job/{job}", LARGE)
         assert code in (202, NO_ROOM, 503), body
         return code == 202
 
     def leader_status():
-        return nodes.leader().ask("GET", "/jobs/status")[1]
+        return nodes.leader().request("GET", "/jobs/status")[1]
 
     with volume(*(tmp_path / name for name in NAMES)) as volumes:
         program = (*volumes.prefix, *SLIMJOBS)
@@ -220,7 +220,7 @@ def test_three_small_volumes_compact_and_a_lagging_node_gets_a_snapshot(tmp_path
             nodes.until_ready()
             for _ in range(60):
                 until(lambda: trigger("quick"), "a trigger is accepted")
-            nodes.until_even()
+            nodes.until_caught_up()
             lagging = nodes.followers()[0]
             lagging.kill()
             for _ in range(50):
@@ -233,16 +233,16 @@ def test_three_small_volumes_compact_and_a_lagging_node_gets_a_snapshot(tmp_path
             (tmp_path / "open").touch()
             until(lambda: not unfinished(leader_status()), "the queue drains")
             until(lambda: trigger("quick"), "a trigger is accepted")
-            nodes.until_even()
+            nodes.until_caught_up()
             until(lambda: not disk_problems(leader_status()), "no disk is listed as full")
             for machine in nodes.machines:
                 assert volumes.used_bytes(machine.directory) <= VOLUME_BYTES
-                assert not machine.said("the disk accepts no writes")
+                assert not machine.logged("the disk accepts no writes")
 
 
 def test_cluster_that_the_release_left_full_recovers_in_a_rolling_upgrade(tmp_path, release):
     def trigger():
-        return nodes.leader().ask("POST", "/job/quick", LARGE)[0]
+        return nodes.leader().request("POST", "/job/quick", LARGE)[0]
 
     with tmpfs(*(tmp_path / name for name in NAMES)) as volumes:
         programs = dict.fromkeys(NAMES, (*volumes.prefix, *release))

@@ -23,7 +23,7 @@ from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.raft import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage
-from tests.deploy.nodes import SLIMJOBS, Node, environment, node, slimjobs, until
+from tests.deploy.support.nodes import SLIMJOBS, Node, environment, node, slimjobs, until
 
 ECHO = {"echo": {"Command": ["/bin/echo"]}}
 
@@ -67,7 +67,7 @@ def test_configuration_in_both_the_variable_and_a_file_is_an_error(tmp_path: Pat
 def test_an_unknown_setting_is_a_warning_with_the_nearest_one(tmp_path: Path) -> None:
     with node(tmp_path / "data", SlimFaas__MaxQueuedJob="5") as started:
         warning = "slimjobs: SlimFaas__MaxQueuedJob: unknown setting, ignored; did you mean 'SlimFaas__MaxQueuedJobs'?"
-        assert started.ready().said(warning)
+        assert started.ready().logged(warning)
 
 
 def test_services_of_the_configuration_that_kubernetes_does_not_start_are_a_warning(tmp_path: Path) -> None:
@@ -80,10 +80,10 @@ def test_services_of_the_configuration_that_kubernetes_does_not_start_are_a_warn
     jobs = json.dumps({"Dependencies": services})
     given = {"SlimFaas__Orchestrator": "Kubernetes", "KUBECONFIG": str(tmp_path / "kubeconfig")}
     with node(tmp_path / "data", **given, SlimFaas__HttpHost="127.0.0.1", SlimFaas__JobsConfiguration=jobs) as started:
-        [warning] = started.ready().said("ignoring Dependencies in the configuration")
+        [warning] = started.ready().logged("ignoring Dependencies in the configuration")
         assert (warning["level"], warning["ignored"]) == ("warning", ["db", "web"])
     with node(tmp_path / "more", SlimFaas__JobsConfiguration=jobs) as started:
-        assert not started.ready().said("ignoring Dependencies in the configuration")
+        assert not started.ready().logged("ignoring Dependencies in the configuration")
 
 
 def test_settings_that_cannot_be_read_are_told_a_line_each(tmp_path: Path) -> None:
@@ -206,7 +206,7 @@ def test_a_torn_tail_is_cut_and_told_and_everything_before_it_is_there(tmp_path:
     with node(tmp_path, ECHO) as started:
         (row,) = started.ready().client.request("GET", "/job/echo").body
         assert row["Status"] == "Succeeded"
-        (told,) = started.said("removed an incomplete write at the end of the log")
+        (told,) = started.logged("removed an incomplete write at the end of the log")
         assert told["file"] == segment.name
         assert told["dropped_bytes"] > 0
         assert started.stop() == 0

@@ -3,9 +3,29 @@
 from __future__ import annotations
 
 from slimjobs.eventlog.raft import HardState, Index, Options, Ready, Role, Term
-from slimjobs.eventlog.raft.messages import Append, AppendAnswer, Heartbeat, HeartbeatAnswer, VoteAnswer, VoteRequest
-from tests.eventlog.raft.alone import ME, A, B, ack, append, ask_vote, lead, node_with, only, propose, say, terms
-from tests.eventlog.raft.simulated import Node
+from slimjobs.eventlog.raft.messages import (
+    Append,
+    AppendResponse,
+    Heartbeat,
+    HeartbeatResponse,
+    VoteRequest,
+    VoteResponse,
+)
+from tests.eventlog.raft.support.simulated import Node
+from tests.eventlog.raft.support.single_node import (
+    ME,
+    A,
+    B,
+    ack,
+    append,
+    lead,
+    node_with,
+    only,
+    propose,
+    step,
+    terms,
+    vote_request,
+)
 
 
 def writes(node: Node) -> list[Ready]:
@@ -14,11 +34,11 @@ def writes(node: Node) -> list[Ready]:
 
 def test_a_vote_leaves_when_term_and_vote_are_durable() -> None:
     node = node_with()
-    node.raft.step(ask_vote(3))
+    node.raft.step(vote_request(3))
     node.turn()
     assert node.outbox == []
     assert [write.hard_state for write in writes(node)] == [HardState(Term(3), A)]
-    assert say(node) == [VoteAnswer(ME, A, Term(3), granted=True)]
+    assert step(node) == [VoteResponse(ME, A, Term(3), granted=True)]
 
 
 def test_an_ack_leaves_when_its_entries_are_durable() -> None:
@@ -26,7 +46,7 @@ def test_an_ack_leaves_when_its_entries_are_durable() -> None:
     node.raft.step(append(1, (0, 0), 1))
     node.turn()
     assert node.outbox == []
-    assert only(AppendAnswer, say(node))[0].index == 1
+    assert only(AppendResponse, step(node))[0].index == 1
 
 
 def test_a_repeated_append_is_acked_once_and_not_before_the_first_one_is_durable() -> None:
@@ -35,7 +55,7 @@ def test_a_repeated_append_is_acked_once_and_not_before_the_first_one_is_durable
         node.raft.step(append(1, (0, 0), 1))
         node.turn()
     assert node.outbox == []
-    assert [answer.index for answer in only(AppendAnswer, say(node))] == [1]
+    assert [answer.index for answer in only(AppendResponse, step(node))] == [1]
 
 
 def test_what_waits_for_a_disk_that_takes_nothing_does_not_grow() -> None:
@@ -46,9 +66,9 @@ def test_what_waits_for_a_disk_that_takes_nothing_does_not_grow() -> None:
         node.raft.step(Heartbeat(A, ME, Term(2), Index(0), round=asked))
         node.raft.step(append(2, (1, 1)))
     assert node.outbox == []
-    said = say(node)
-    assert [answer.index for answer in only(AppendAnswer, said)] == [1]
-    assert [answer.round for answer in only(HeartbeatAnswer, said)] == [99]
+    said = step(node)
+    assert [answer.index for answer in only(AppendResponse, said)] == [1]
+    assert [answer.round for answer in only(HeartbeatResponse, said)] == [99]
 
 
 def test_a_refusal_waits_for_the_term_alone() -> None:
@@ -57,7 +77,7 @@ def test_a_refusal_waits_for_the_term_alone() -> None:
     node.turn()
     node.raft.step(append(1, (9, 1)))
     node.turn()
-    assert [answer.accepted for answer in only(AppendAnswer, node.outbox)] == [False]
+    assert [answer.accepted for answer in only(AppendResponse, node.outbox)] == [False]
 
 
 def test_a_heartbeat_is_answered_while_entries_are_being_written() -> None:
@@ -66,7 +86,7 @@ def test_a_heartbeat_is_answered_while_entries_are_being_written() -> None:
     node.turn()
     node.raft.step(Heartbeat(A, ME, Term(1), Index(0), round=4))
     node.turn()
-    assert node.outbox == [HeartbeatAnswer(ME, A, Term(1), round=4)]
+    assert node.outbox == [HeartbeatResponse(ME, A, Term(1), round=4)]
 
 
 def test_a_candidate_counts_its_own_vote_when_that_is_durable() -> None:
@@ -83,7 +103,7 @@ def test_a_candidate_asks_for_votes_when_its_own_is_durable() -> None:
     node.raft.campaign()
     node.turn()
     assert node.outbox == []
-    assert len(only(VoteRequest, say(node))) == 2
+    assert len(only(VoteRequest, step(node))) == 2
 
 
 def test_a_leader_sends_entries_while_it_writes_them_itself() -> None:
@@ -152,8 +172,8 @@ def test_an_ack_of_entries_that_were_cut_meanwhile_is_never_sent() -> None:
     node = node_with(term=1)
     node.raft.step(append(1, (0, 0), 1, 1, 1))
     node.turn()
-    answers = say(node, append(2, (1, 1), 2, sender=B))
-    assert [(answer.to, answer.index) for answer in only(AppendAnswer, answers)] == [(B, 2)]
+    answers = step(node, append(2, (1, 1), 2, sender=B))
+    assert [(answer.to, answer.index) for answer in only(AppendResponse, answers)] == [(B, 2)]
 
 
 def test_entries_that_never_reached_the_disk_are_replaced_without_a_cut() -> None:
@@ -167,14 +187,14 @@ def test_entries_that_never_reached_the_disk_are_replaced_without_a_cut() -> Non
 
 def test_after_a_crash_a_node_knows_its_term_and_vote_and_gives_no_other() -> None:
     node = node_with()
-    say(node, ask_vote(3, sender=A))
+    step(node, vote_request(3, sender=A))
     node.start(seed=2)
-    assert say(node, ask_vote(3, (9, 9), sender=B)) == [VoteAnswer(ME, B, Term(3), granted=False)]
+    assert step(node, vote_request(3, (9, 9), sender=B)) == [VoteResponse(ME, B, Term(3), granted=False)]
 
 
 def test_after_a_crash_what_was_not_durable_is_gone_and_was_never_said() -> None:
     node = node_with(term=1)
-    say(node, append(1, (0, 0), 1))
+    step(node, append(1, (0, 0), 1))
     node.raft.step(append(1, (1, 1), 1))
     node.turn()
     node.start(seed=2)
@@ -191,7 +211,7 @@ def test_a_leader_whose_disk_stands_still_for_an_election_timeout_steps_down() -
         node.raft.tick()
         node.turn()
         for voter in (A, B):
-            node.raft.step(HeartbeatAnswer(voter, ME, node.raft.term))
+            node.raft.step(HeartbeatResponse(voter, ME, node.raft.term))
     assert node.raft.role is Role.FOLLOWER
 
 

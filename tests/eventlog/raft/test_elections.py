@@ -8,35 +8,35 @@ from slimjobs.eventlog.raft import NodeId, Options, Role, Term
 from slimjobs.eventlog.raft.core import HANDLED
 from slimjobs.eventlog.raft.messages import (
     Append,
-    AppendAnswer,
+    AppendResponse,
     Heartbeat,
     Message,
-    PreVoteAnswer,
     PreVoteRequest,
+    PreVoteResponse,
     TimeoutNow,
-    VoteAnswer,
     VoteRequest,
+    VoteResponse,
 )
-from slimjobs.eventlog.raft.quorum import Outcome, majority, outcome, reached_by_majority
+from slimjobs.eventlog.raft.quorum import VoteResult, majority, quorum_value, vote_result
 from slimjobs.eventlog.raft.state import ROLE_CHANGES
 from slimjobs.eventlog.raft.types import Index
-from tests.eventlog.raft.alone import (
+from tests.eventlog.raft.support.cluster import cluster_of
+from tests.eventlog.raft.support.simulated import Node
+from tests.eventlog.raft.support.single_node import (
     LEARNER,
     ME,
     A,
     B,
     append,
-    ask_vote,
-    beat,
+    heartbeat_response,
     lead,
     node_with,
     only,
     propose,
-    say,
+    step,
     vote,
+    vote_request,
 )
-from tests.eventlog.raft.cluster import cluster_of
-from tests.eventlog.raft.simulated import Node
 
 PRE_VOTE = Options(check_quorum=False)
 LOYAL = Options(pre_vote=False)
@@ -53,23 +53,23 @@ def candidate(term: int = 0) -> Node:
 
 
 def test_a_vote_request_of_an_older_term_is_refused_with_the_newer_term() -> None:
-    assert say(node_with(term=5), ask_vote(4)) == [VoteAnswer(ME, A, Term(5), granted=False)]
+    assert step(node_with(term=5), vote_request(4)) == [VoteResponse(ME, A, Term(5), granted=False)]
 
 
 def test_the_vote_goes_to_the_first_who_asks() -> None:
     node = node_with()
-    (first,) = only(VoteAnswer, say(node, ask_vote(1, sender=A)))
-    (second,) = only(VoteAnswer, say(node, ask_vote(1, sender=B)))
+    (first,) = only(VoteResponse, step(node, vote_request(1, sender=A)))
+    (second,) = only(VoteResponse, step(node, vote_request(1, sender=B)))
     assert (first.granted, second.granted) == (True, False)
 
 
 def test_the_same_candidate_may_ask_again() -> None:
-    assert all(answer.granted for answer in only(VoteAnswer, say(node_with(), ask_vote(1), ask_vote(1))))
+    assert all(answer.granted for answer in only(VoteResponse, step(node_with(), vote_request(1), vote_request(1))))
 
 
 def test_a_new_term_brings_a_new_vote() -> None:
-    answers = say(node_with(), ask_vote(1, sender=A), ask_vote(2, sender=B))
-    assert VoteAnswer(ME, B, Term(2), granted=True) in answers
+    answers = step(node_with(), vote_request(1, sender=A), vote_request(2, sender=B))
+    assert VoteResponse(ME, B, Term(2), granted=True) in answers
 
 
 @pytest.mark.parametrize(
@@ -77,27 +77,27 @@ def test_a_new_term_brings_a_new_vote() -> None:
     [((1, 2), False), ((9, 1), False), ((3, 2), True), ((2, 2), False), ((4, 2), True), ((1, 3), True)],
 )
 def test_votes_go_to_logs_with_a_later_term_or_of_the_same_and_as_long(last: tuple[int, int], granted: bool) -> None:
-    (answer,) = only(VoteAnswer, say(node_with([1, 2, 2]), ask_vote(4, last)))
+    (answer,) = only(VoteResponse, step(node_with([1, 2, 2]), vote_request(4, last)))
     assert answer.granted == granted
 
 
 def test_a_refused_candidate_raises_the_term_all_the_same() -> None:
     node = node_with([1, 2])
-    say(node, ask_vote(7, (1, 1)))
+    step(node, vote_request(7, (1, 1)))
     assert (node.raft.term, node.raft.vote) == (7, 0)
 
 
 def test_who_knows_the_leader_of_a_term_votes_for_nobody_else_in_it() -> None:
     node = node_with()
-    answers = say(node, append(1, (0, 0), sender=A), ask_vote(1, (9, 1), sender=B))
-    assert only(VoteAnswer, answers) == [VoteAnswer(ME, B, Term(1), granted=False)]
+    answers = step(node, append(1, (0, 0), sender=A), vote_request(1, (9, 1), sender=B))
+    assert only(VoteResponse, answers) == [VoteResponse(ME, B, Term(1), granted=False)]
 
 
 def test_a_vote_puts_off_the_own_election() -> None:
     node = node_with()
     for _ in range(node.raft.election_timeout - 1):
         node.raft.tick()
-    say(node, ask_vote(1))
+    step(node, vote_request(1))
     node.raft.tick()
     assert node.raft.role is Role.FOLLOWER
 
@@ -107,19 +107,19 @@ def test_a_vote_puts_off_the_own_election() -> None:
 
 def test_a_higher_term_makes_a_follower_of_everyone() -> None:
     for node in (node_with(), candidate(), lead(node_with())):
-        say(node, append(9, (0, 0)))
+        step(node, append(9, (0, 0)))
         assert (node.raft.role, node.raft.term, node.raft.leader) == (Role.FOLLOWER, 9, A)
 
 
 @pytest.mark.parametrize("message", [append(1, (0, 0)), Heartbeat(A, ME, Term(1), Index(0))])
 def test_a_leader_of_an_older_term_learns_of_the_newer(message: Message) -> None:
-    (answer,) = only(AppendAnswer, say(node_with(term=3), message))
+    (answer,) = only(AppendResponse, step(node_with(term=3), message))
     assert (answer.term, answer.accepted) == (3, False)
 
 
 def test_answers_of_an_older_term_change_nothing() -> None:
     node = candidate(term=4)
-    say(node, vote(4, A), vote(4, B))
+    step(node, vote(4, A), vote(4, B))
     assert node.raft.role is Role.CANDIDATE
 
 
@@ -143,7 +143,7 @@ def test_a_follower_that_hears_its_leader_does_not() -> None:
     node = node_with()
     for _ in range(50):
         node.raft.tick()
-        say(node, Heartbeat(A, ME, Term(1), Index(0)))
+        step(node, Heartbeat(A, ME, Term(1), Index(0)))
     assert node.raft.role is Role.FOLLOWER
 
 
@@ -155,26 +155,26 @@ def test_a_candidate_raises_its_term_votes_for_itself_and_asks_all_others() -> N
 
 def test_a_candidate_with_the_votes_of_a_majority_leads() -> None:
     node = candidate()
-    say(node, vote(1, B))
+    step(node, vote(1, B))
     assert (node.raft.role, node.raft.leader) == (Role.LEADER, ME)
 
 
 def test_votes_of_one_voter_count_once_and_of_strangers_never() -> None:
     node = node_with(voters=5)
     node.raft.campaign()
-    say(node, vote(1, A), vote(1, A), vote(1, NodeId(77)))
+    step(node, vote(1, A), vote(1, A), vote(1, NodeId(77)))
     assert node.raft.role is Role.CANDIDATE
 
 
 def test_a_candidate_refused_by_a_majority_gives_up() -> None:
     node = candidate()
-    say(node, vote(1, A, granted=False), vote(1, B, granted=False))
+    step(node, vote(1, A, granted=False), vote(1, B, granted=False))
     assert node.raft.role is Role.FOLLOWER
 
 
 def test_a_candidate_that_hears_a_leader_of_its_term_follows_it() -> None:
     node = candidate()
-    say(node, append(1, (0, 0)))
+    step(node, append(1, (0, 0)))
     assert (node.raft.role, node.raft.leader, node.raft.vote) == (Role.FOLLOWER, A, ME)
 
 
@@ -188,9 +188,9 @@ def test_a_candidate_whose_time_is_over_stands_again_in_a_new_term() -> None:
 def test_a_candidate_repeats_what_was_not_answered() -> None:
     node = node_with(voters=4)
     node.raft.campaign()
-    say(node, vote(1, A))
+    step(node, vote(1, A))
     node.raft.tick()
-    assert [(request.to, request.term) for request in only(VoteRequest, say(node))] == [(B, 1), (NodeId(4), 1)]
+    assert [(request.to, request.term) for request in only(VoteRequest, step(node))] == [(B, 1), (NodeId(4), 1)]
 
 
 def test_a_voter_that_heard_the_old_leader_a_moment_later_delays_an_election_no_longer_than_that() -> None:
@@ -234,7 +234,7 @@ def test_a_learner_never_stands_but_votes_as_it_may_not_know_its_promotion() -> 
     node = node_with(membership=LEARNER)
     node.raft.campaign()
     assert node.raft.role is Role.FOLLOWER
-    assert only(VoteAnswer, say(node, ask_vote(1)))[0].granted
+    assert only(VoteResponse, step(node, vote_request(1)))[0].granted
 
 
 # Thesis §9.6: pre-vote.
@@ -250,27 +250,27 @@ def test_a_node_that_nobody_answers_never_raises_its_term() -> None:
 
 def test_a_pre_vote_changes_neither_term_nor_vote_and_can_be_given_twice() -> None:
     node = node_with(term=3, options=PRE_VOTE)
-    answers = say(node, *(PreVoteRequest(each, ME, Term(4), Index(0), Term(0)) for each in (A, B)))
-    assert answers == [PreVoteAnswer(ME, each, Term(4), granted=True) for each in (A, B)]
+    answers = step(node, *(PreVoteRequest(each, ME, Term(4), Index(0), Term(0)) for each in (A, B)))
+    assert answers == [PreVoteResponse(ME, each, Term(4), granted=True) for each in (A, B)]
     assert (node.raft.term, node.raft.vote) == (3, 0)
 
 
 def test_a_pre_vote_is_refused_to_a_log_that_is_behind() -> None:
-    answers = say(node_with([1, 2]), PreVoteRequest(A, ME, Term(3), Index(1), Term(1)))
-    assert answers == [PreVoteAnswer(ME, A, Term(2), granted=False)]
+    answers = step(node_with([1, 2]), PreVoteRequest(A, ME, Term(3), Index(1), Term(1)))
+    assert answers == [PreVoteResponse(ME, A, Term(2), granted=False)]
 
 
 def test_a_majority_of_pre_votes_leads_to_an_election_in_the_next_term() -> None:
     node = node_with(options=PRE_VOTE)
     node.raft.campaign()
-    say(node, PreVoteAnswer(A, ME, Term(1), granted=True))
+    step(node, PreVoteResponse(A, ME, Term(1), granted=True))
     assert (node.raft.role, node.raft.term) == (Role.CANDIDATE, 1)
 
 
 def test_a_refused_pre_vote_of_a_later_term_teaches_that_term() -> None:
     node = node_with(options=PRE_VOTE)
     node.raft.campaign()
-    say(node, PreVoteAnswer(A, ME, Term(6), granted=False))
+    step(node, PreVoteResponse(A, ME, Term(6), granted=False))
     assert (node.raft.role, node.raft.term) == (Role.FOLLOWER, 6)
 
 
@@ -288,7 +288,7 @@ def test_a_leader_that_a_majority_answers_stays() -> None:
     node = lead(node_with(options=LOYAL))
     for _ in range(100):
         node.raft.tick()
-        say(node, beat(node, A))
+        step(node, heartbeat_response(node, A))
     assert node.raft.role is Role.LEADER
 
 
@@ -296,38 +296,38 @@ def test_learners_do_not_keep_a_leader_in_office() -> None:
     node = lead(node_with(options=LOYAL, learners=(4, 5)))
     for _ in range(LOYAL.election_ticks):
         node.raft.tick()
-        say(node, beat(node, NodeId(4)), beat(node, NodeId(5)))
+        step(node, heartbeat_response(node, NodeId(4)), heartbeat_response(node, NodeId(5)))
     assert node.raft.role is Role.FOLLOWER
 
 
 def test_who_hears_a_leader_does_not_even_learn_the_term_of_a_candidate() -> None:
     node = node_with(options=LOYAL)
-    assert only(VoteAnswer, say(node, append(1, (0, 0)), ask_vote(9, (9, 9), sender=B))) == []
+    assert only(VoteResponse, step(node, append(1, (0, 0)), vote_request(9, (9, 9), sender=B))) == []
     assert node.raft.term == 1
 
 
 def test_who_has_not_heard_its_leader_for_the_shortest_timeout_votes_again() -> None:
     node = node_with(options=LOYAL)
-    say(node, append(1, (0, 0)))
+    step(node, append(1, (0, 0)))
     node.raft.election_timeout = 2 * LOYAL.election_ticks
     for _ in range(LOYAL.election_ticks):
         node.raft.tick()
-    assert say(node, ask_vote(2, sender=B)) == [VoteAnswer(ME, B, Term(2), granted=True)]
+    assert step(node, vote_request(2, sender=B)) == [VoteResponse(ME, B, Term(2), granted=True)]
 
 
 def test_loyalty_ends_for_those_too_who_never_stand_themselves() -> None:
     node = node_with(membership=LEARNER, options=Options())
-    say(node, append(1, (0, 0)))
+    step(node, append(1, (0, 0)))
     for _ in range(5 * LOYAL.election_ticks):
         node.raft.tick()
     asked = PreVoteRequest(B, ME, Term(2), Index(0), Term(0))
-    assert all(say(node, asked) == [PreVoteAnswer(ME, B, Term(2), granted=True)] for _ in range(3))
+    assert all(step(node, asked) == [PreVoteResponse(ME, B, Term(2), granted=True)] for _ in range(3))
 
 
 def test_an_election_that_the_leader_wanted_overrides_loyalty() -> None:
     node = node_with(options=LOYAL)
-    answers = say(node, append(1, (0, 0)), ask_vote(2, (0, 0), sender=B, forced=True))
-    assert VoteAnswer(ME, B, Term(2), granted=True) in answers
+    answers = step(node, append(1, (0, 0)), vote_request(2, (0, 0), sender=B, forced=True))
+    assert VoteResponse(ME, B, Term(2), granted=True) in answers
 
 
 # The tables of roles and messages.
@@ -340,20 +340,20 @@ def test_roles_turn_as_in_figure_4() -> None:
 
 def test_only_a_follower_is_told_to_stand_and_only_a_leader_is_told_of_logs() -> None:
     assert [role for role, heard in HANDLED.items() if TimeoutNow in heard] == [Role.FOLLOWER]
-    assert [role for role, heard in HANDLED.items() if AppendAnswer in heard] == [Role.LEADER]
+    assert [role for role, heard in HANDLED.items() if AppendResponse in heard] == [Role.LEADER]
     assert [role for role, heard in HANDLED.items() if Append not in heard] == [Role.LEADER]
 
 
 @pytest.mark.parametrize(("voters", "needed"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (6, 4), (7, 4)])
 def test_a_majority_is_more_than_half(voters: int, needed: int) -> None:
     assert majority(voters) == needed
-    assert reached_by_majority([7] * needed + [3] * (voters - needed)) == 7
-    assert reached_by_majority([7] * (needed - 1) + [3] * (voters - needed + 1)) == 3
+    assert quorum_value([7] * needed + [3] * (voters - needed)) == 7
+    assert quorum_value([7] * (needed - 1) + [3] * (voters - needed + 1)) == 3
 
 
 def test_an_election_is_open_until_a_majority_said_yes_or_too_many_no() -> None:
     voters = tuple(map(NodeId, range(1, 5)))
-    assert outcome(voters, {}) is Outcome.OPEN
-    assert outcome(voters, {ME: True, A: True}) is Outcome.OPEN
-    assert outcome(voters, {ME: True, A: True, B: True}) is Outcome.WON
-    assert outcome(voters, {ME: True, A: False, B: False}) is Outcome.LOST
+    assert vote_result(voters, {}) is VoteResult.PENDING
+    assert vote_result(voters, {ME: True, A: True}) is VoteResult.PENDING
+    assert vote_result(voters, {ME: True, A: True, B: True}) is VoteResult.WON
+    assert vote_result(voters, {ME: True, A: False, B: False}) is VoteResult.LOST

@@ -18,8 +18,8 @@ from slimjobs.eventlog.raft import (
     Term,
     decode_membership,
 )
-from slimjobs.eventlog.raft.messages import Heartbeat, PreVoteAnswer, PreVoteRequest
-from tests.eventlog.raft.alone import ME, A
+from slimjobs.eventlog.raft.messages import Heartbeat, PreVoteRequest, PreVoteResponse
+from tests.eventlog.raft.support.single_node import ME, A
 
 NOT_FOUNDED = Start(id=ME, seed=1, membership=Membership())
 FINE = Options(election_ticks=100, heartbeat_ticks=10)
@@ -106,7 +106,7 @@ def test_who_knows_that_the_leader_is_gone_is_not_loyal_to_it() -> None:
     raft.leader_gone()
     raft.step(question)
     answers = [message for ready in readied(raft) for message in ready.messages]
-    assert answers == [PreVoteAnswer(ME, other, Term(3), granted=True)]
+    assert answers == [PreVoteResponse(ME, other, Term(3), granted=True)]
 
 
 def test_a_leader_that_is_heard_after_all_is_followed_on() -> None:

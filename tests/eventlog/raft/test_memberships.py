@@ -8,9 +8,22 @@ from slimjobs.eventlog.raft import ChangeKind, Entry, EntryKind, Index, Membersh
 from slimjobs.eventlog.raft.membership import Memberships, changed, decode_membership, encode_membership
 from slimjobs.eventlog.raft.messages import Append, CommitNotice
 from slimjobs.eventlog.raft.state import NOBODY
-from tests.eventlog.raft.alone import ME, A, B, C, ack, append, lead, node_with, only, propose, say, terms
-from tests.eventlog.raft.cluster import cluster_of
-from tests.eventlog.raft.simulated import Node
+from tests.eventlog.raft.support.cluster import cluster_of
+from tests.eventlog.raft.support.simulated import Node
+from tests.eventlog.raft.support.single_node import (
+    ME,
+    A,
+    B,
+    C,
+    ack,
+    append,
+    lead,
+    node_with,
+    only,
+    propose,
+    step,
+    terms,
+)
 
 THREE = Membership((ME, A, B))
 
@@ -51,9 +64,9 @@ def test_a_membership_travels_as_an_entry() -> None:
 def test_a_membership_is_in_force_when_appended_and_no_longer_when_cut() -> None:
     node, smaller = node_with(term=1), Membership((ME, A))
     change = Entry(Index(1), Term(1), EntryKind.CONFIGURATION, encode_membership(smaller))
-    say(node, Append(A, ME, Term(1), Index(0), Term(0), Index(0), (change,)))
+    step(node, Append(A, ME, Term(1), Index(0), Term(0), Index(0), (change,)))
     assert node.raft.membership == smaller
-    say(node, append(2, (0, 0), 2, sender=B))
+    step(node, append(2, (0, 0), 2, sender=B))
     assert node.raft.membership == THREE
 
 
@@ -62,7 +75,7 @@ def test_a_new_voter_counts_from_the_moment_its_entry_is_appended() -> None:
     change(node, ChangeKind.ADD_VOTER, A)
     node.settle()
     assert node.raft.commit == 1
-    say(node, ack(node, A))
+    step(node, ack(node, A))
     assert node.raft.commit == 2
 
 
@@ -87,14 +100,14 @@ def test_there_is_no_second_change_before_the_first_is_committed() -> None:
     node = lead(node_with())
     assert change(node, ChangeKind.ADD_LEARNER, C)
     assert change(node, ChangeKind.REMOVE, A) is None
-    say(node, ack(node, A))
+    step(node, ack(node, A))
     assert change(node, ChangeKind.REMOVE, A)
 
 
 def test_there_is_no_change_before_an_entry_of_the_own_term_is_committed() -> None:
     node = lead(node_with([1]), committed=False)
     assert change(node, ChangeKind.ADD_LEARNER, C) is None
-    say(node, ack(node, A))
+    step(node, ack(node, A))
     assert change(node, ChangeKind.ADD_LEARNER, C)
 
 
@@ -106,9 +119,9 @@ def test_a_leader_that_removed_itself_leads_without_counting_itself_until_that_i
     node = lead(node_with())
     change(node, ChangeKind.REMOVE, ME)
     node.settle()
-    say(node, ack(node, A))
+    step(node, ack(node, A))
     assert (node.raft.role, node.raft.commit) == (Role.LEADER, 1)
-    told = say(node, ack(node, B))
+    told = step(node, ack(node, B))
     assert (node.raft.commit, {notice.to for notice in only(CommitNotice, told)}) == (2, {A, B})
     assert node.raft.leader == NOBODY
 
@@ -117,7 +130,7 @@ def test_who_knows_its_removal_to_be_committed_never_stands_again() -> None:
     node = lead(node_with())
     change(node, ChangeKind.REMOVE, ME)
     node.settle()
-    say(node, ack(node, A), ack(node, B))
+    step(node, ack(node, A), ack(node, B))
     for _ in range(100):
         node.raft.tick()
     assert node.raft.role is Role.FOLLOWER
@@ -140,7 +153,7 @@ def test_a_removed_voter_whose_log_alone_can_win_still_stands() -> None:
 def test_a_removed_follower_gets_nothing_more() -> None:
     node = lead(node_with())
     change(node, ChangeKind.REMOVE, A)
-    assert {message.to for message in say(node)} == {B}
+    assert {message.to for message in step(node)} == {B}
 
 
 def test_an_empty_node_joins_as_a_learner_is_promoted_and_leads() -> None:
@@ -176,5 +189,5 @@ def test_a_leader_that_lost_a_proposal_to_a_change_still_commits_it() -> None:
     node = lead(node_with())
     propose(node, b"x")
     change(node, ChangeKind.REMOVE, B)
-    say(node, ack(node, A))
+    step(node, ack(node, A))
     assert node.applied == [b"x"]

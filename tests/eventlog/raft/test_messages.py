@@ -8,18 +8,18 @@ import pytest
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, Membership, Message, NodeId, Term
 from slimjobs.eventlog.raft.messages import (
     Append,
-    AppendAnswer,
+    AppendResponse,
     CommitNotice,
     Heartbeat,
-    HeartbeatAnswer,
-    PreVoteAnswer,
+    HeartbeatResponse,
     PreVoteRequest,
-    ReadAnswer,
+    PreVoteResponse,
     ReadRequest,
+    ReadResponse,
     SnapshotOffer,
     TimeoutNow,
-    VoteAnswer,
     VoteRequest,
+    VoteResponse,
 )
 
 ME, A, T, PLACE = NodeId(1), NodeId(2), Term(3), Index(4)
@@ -27,18 +27,18 @@ ENTRY = Entry(Index(5), T, EntryKind.RECORD, b"x")
 
 ON_THE_WIRE: list[tuple[Message, list[object]]] = [
     (PreVoteRequest(ME, A, T, PLACE, T), [1, 1, 2, 3, 4, 3]),
-    (PreVoteAnswer(ME, A, T, granted=True), [2, 1, 2, 3, True]),
+    (PreVoteResponse(ME, A, T, granted=True), [2, 1, 2, 3, True]),
     (VoteRequest(ME, A, T, PLACE, T, forced=True), [3, 1, 2, 3, 4, 3, True]),
-    (VoteAnswer(ME, A, T, granted=False), [4, 1, 2, 3, False]),
+    (VoteResponse(ME, A, T, granted=False), [4, 1, 2, 3, False]),
     (Append(ME, A, T, PLACE, T, PLACE, (ENTRY,)), [5, 1, 2, 3, 4, 3, 4, [[5, 3, 0, b"x"]]]),
-    (AppendAnswer(ME, A, T, False, PLACE, PLACE, T), [6, 1, 2, 3, False, 4, 4, 3]),
+    (AppendResponse(ME, A, T, False, PLACE, PLACE, T), [6, 1, 2, 3, False, 4, 4, 3]),
     (Heartbeat(ME, A, T, PLACE, 9, Index(5)), [7, 1, 2, 3, 4, 9, 5]),
-    (HeartbeatAnswer(ME, A, T, 9), [8, 1, 2, 3, 9]),
+    (HeartbeatResponse(ME, A, T, 9), [8, 1, 2, 3, 9]),
     (CommitNotice(ME, A, T, PLACE), [9, 1, 2, 3, 4]),
     (SnapshotOffer(ME, A, T, PLACE, T, Membership((ME,), (A,))), [10, 1, 2, 3, 4, 3, [[1], [2]]]),
     (TimeoutNow(ME, A, T), [11, 1, 2, 3]),
     (ReadRequest(ME, A, T, 9), [12, 1, 2, 3, 9]),
-    (ReadAnswer(ME, A, T, 9, PLACE), [13, 1, 2, 3, 9, 4]),
+    (ReadResponse(ME, A, T, 9, PLACE), [13, 1, 2, 3, 9, 4]),
 ]
 
 

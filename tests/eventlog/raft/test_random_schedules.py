@@ -9,7 +9,7 @@ import os
 
 import pytest
 
-from tests.eventlog.raft.schedule import Schedule
+from tests.eventlog.raft.support.schedule import Schedule
 from tests.seeds import seeds
 
 SEEDS = 10_000 if os.environ.get("SLIMJOBS_SOAK") else 300

@@ -3,32 +3,44 @@
 from __future__ import annotations
 
 from slimjobs.eventlog.raft import Index, Options, Role, Term
-from slimjobs.eventlog.raft.messages import Heartbeat, HeartbeatAnswer, ReadAnswer, ReadRequest
-from tests.eventlog.raft.alone import ME, A, B, ack, append, beat, lead, node_with, only, propose, say
-from tests.eventlog.raft.cluster import cluster_of
-from tests.eventlog.raft.simulated import Node
+from slimjobs.eventlog.raft.messages import Heartbeat, HeartbeatResponse, ReadRequest, ReadResponse
+from tests.eventlog.raft.support.cluster import cluster_of
+from tests.eventlog.raft.support.simulated import Node
+from tests.eventlog.raft.support.single_node import (
+    ME,
+    A,
+    B,
+    ack,
+    append,
+    heartbeat_response,
+    lead,
+    node_with,
+    only,
+    propose,
+    step,
+)
 
 
 def asked(node: Node, token: int = 7) -> list[Heartbeat]:
     """Ask for a read. Returns the heartbeats that follow."""
     assert node.raft.read(token)
-    return only(Heartbeat, say(node))
+    return only(Heartbeat, step(node))
 
 
 def test_a_read_waits_for_a_majority_to_answer_a_heartbeat_sent_after_it() -> None:
     node = lead(node_with(voters=5))
     assert {heartbeat.to for heartbeat in asked(node)} == {2, 3, 4, 5}
-    say(node, beat(node, A))
+    step(node, heartbeat_response(node, A))
     assert node.reads == {}
-    say(node, beat(node, B))
+    step(node, heartbeat_response(node, B))
     assert node.reads == {7: 1}
 
 
 def test_an_answer_to_an_earlier_heartbeat_confirms_nothing() -> None:
     node = lead(node_with())
-    earlier = beat(node, A)
+    earlier = heartbeat_response(node, A)
     asked(node)
-    say(node, earlier)
+    step(node, earlier)
     assert node.reads == {}
 
 
@@ -36,7 +48,7 @@ def test_a_read_gets_the_commit_index_of_the_moment_it_was_asked() -> None:
     node = lead(node_with())
     asked(node)
     propose(node, b"x")
-    say(node, ack(node, A), beat(node, A))
+    step(node, ack(node, A), heartbeat_response(node, A))
     assert (node.reads, node.raft.commit) == ({7: 1}, 2)
 
 
@@ -44,8 +56,8 @@ def test_reads_that_come_together_share_a_round() -> None:
     node = lead(node_with())
     for token in (1, 2, 3):
         node.raft.read(token)
-    assert len(only(Heartbeat, say(node))) == 2
-    say(node, beat(node, A))
+    assert len(only(Heartbeat, step(node))) == 2
+    step(node, heartbeat_response(node, A))
     assert node.reads == {1: 1, 2: 1, 3: 1}
 
 
@@ -53,7 +65,7 @@ def test_a_lost_round_is_repeated_by_the_next_heartbeats() -> None:
     node = lead(node_with())
     asked(node)
     node.raft.tick()
-    say(node, *(HeartbeatAnswer(A, ME, h.term, h.round) for h in only(Heartbeat, say(node)) if h.to == A))
+    step(node, *(HeartbeatResponse(A, ME, h.term, h.round) for h in only(Heartbeat, step(node)) if h.to == A))
     assert node.reads == {7: 1}
 
 
@@ -74,7 +86,7 @@ def test_a_node_that_knows_no_leader_takes_no_read() -> None:
 def test_a_deposed_leader_answers_no_read_and_says_so() -> None:
     node = lead(node_with())
     asked(node)
-    say(node, append(9, (1, 1)))
+    step(node, append(9, (1, 1)))
     assert (node.reads, node.lost_reads) == ({}, {7})
 
 
@@ -100,25 +112,25 @@ def test_a_follower_asks_its_leader_for_the_index() -> None:
 
 def test_a_leader_that_cannot_say_refuses_a_followers_read() -> None:
     node = lead(node_with([1]), committed=False)
-    assert only(ReadAnswer, say(node, ReadRequest(A, ME, node.raft.term, 5))) == [
-        ReadAnswer(ME, A, node.raft.term, 5, Index(0))
+    assert only(ReadResponse, step(node, ReadRequest(A, ME, node.raft.term, 5))) == [
+        ReadResponse(ME, A, node.raft.term, 5, Index(0))
     ]
 
 
 def test_a_refused_read_is_lost_at_once() -> None:
     node = node_with(term=1)
-    say(node, append(1, (0, 0)))
+    step(node, append(1, (0, 0)))
     node.raft.read(7)
-    (request,) = only(ReadRequest, say(node))
-    say(node, ReadAnswer(A, ME, Term(1), request.read, Index(0)))
+    (request,) = only(ReadRequest, step(node))
+    step(node, ReadResponse(A, ME, Term(1), request.read, Index(0)))
     assert node.lost_reads == {7}
 
 
 def test_a_read_that_was_passed_on_is_lost_with_the_leader() -> None:
     node = node_with(term=1)
-    say(node, append(1, (0, 0)))
+    step(node, append(1, (0, 0)))
     node.raft.read(7)
-    say(node, append(2, (0, 0), sender=B))
+    step(node, append(2, (0, 0), sender=B))
     assert node.lost_reads == {7}
 
 
@@ -127,7 +139,7 @@ def test_an_answer_to_a_former_life_fits_no_read_of_this_one() -> None:
     numbers = set()
     for seed in (2, 3):
         node.start(seed)
-        say(node, append(1, (0, 0)))
+        step(node, append(1, (0, 0)))
         node.raft.read(7)
-        numbers |= {request.read for request in only(ReadRequest, say(node))}
+        numbers |= {request.read for request in only(ReadRequest, step(node))}
     assert len(numbers) == 2

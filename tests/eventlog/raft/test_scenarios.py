@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.eventlog.raft.scenario import Scenario
+from tests.eventlog.raft.support.scenario import Scenario
 
 STORIES = json.loads(Path(__file__).with_name("scenarios.json").read_text())["scenarios"]
 

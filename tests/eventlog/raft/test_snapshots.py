@@ -3,51 +3,51 @@
 from __future__ import annotations
 
 from slimjobs.eventlog.raft import Index, Membership, Term
-from slimjobs.eventlog.raft.messages import Append, AppendAnswer, SnapshotOffer
-from slimjobs.eventlog.raft.progress import Sending
-from tests.eventlog.raft.alone import (
+from slimjobs.eventlog.raft.messages import Append, AppendResponse, SnapshotOffer
+from slimjobs.eventlog.raft.progress import ProgressState
+from tests.eventlog.raft.support.cluster import Cluster, cluster_of
+from tests.eventlog.raft.support.simulated import Node, Snapshot
+from tests.eventlog.raft.support.single_node import (
     ME,
     PLAIN,
     A,
     B,
     ack,
     append,
-    beat,
     cluster_with,
+    heartbeat_response,
     lead,
     node_with,
     only,
     propose,
-    say,
+    step,
     terms,
 )
-from tests.eventlog.raft.cluster import Cluster, cluster_of
-from tests.eventlog.raft.simulated import Node, Snapshot
 
 THREE = Membership((ME, A, B))
 TWO_AND_A_LEARNER = Membership((A, B), (ME,))
 
 
-def receiving(node: Node, index: int, term: int, membership: Membership = THREE) -> list[AppendAnswer]:
+def receiving(node: Node, index: int, term: int, membership: Membership = THREE) -> list[AppendResponse]:
     """The node's answers to the offer of this snapshot, which it can fetch."""
     node.fetch = lambda _: Snapshot(Index(index), Term(term), membership, (b"state",))
-    return only(AppendAnswer, say(node, SnapshotOffer(A, ME, Term(9), Index(index), Term(term), membership)))
+    return only(AppendResponse, step(node, SnapshotOffer(A, ME, Term(9), Index(index), Term(term), membership)))
 
 
 def compacted_leader() -> Node:
     node = lead(node_with())
     propose(node, *[b"x"] * 9)
-    say(node, ack(node, A))
+    step(node, ack(node, A))
     node.compact(keep=0)
     return node
 
 
 def test_a_follower_that_needs_what_is_gone_is_offered_the_snapshot() -> None:
     node = compacted_leader()
-    refusal = AppendAnswer(B, ME, node.raft.term, accepted=False, index=node.raft.progress[B].next)
-    node.raft.progress[B].turn(Sending.PROBE)
+    refusal = AppendResponse(B, ME, node.raft.term, accepted=False, index=node.raft.progress[B].next)
+    node.raft.progress[B].become(ProgressState.PROBE)
     node.raft.progress[B].next = Index(refusal.index + 1)
-    (offered,) = only(SnapshotOffer, say(node, refusal))
+    (offered,) = only(SnapshotOffer, step(node, refusal))
     assert (offered.to, offered.index, offered.snapshot_term, offered.membership) == (B, 10, 1, THREE)
 
 
@@ -94,7 +94,7 @@ def test_the_whole_log_goes_even_where_it_is_as_long_as_the_snapshot() -> None:
     node = node_with([1, 1, 1], term=9)
     receiving(node, 3, 2)
     assert (node.disk.entries, node.disk.first_index) == ([], 4)
-    say(node, append(9, (3, 2), 9))
+    step(node, append(9, (3, 2), 9))
     assert terms(node) == [9]
 
 
@@ -113,14 +113,14 @@ def test_a_log_that_holds_the_snapshots_last_entry_keeps_what_follows_it_and_nee
 
 def test_a_snapshot_from_before_the_commit_index_changes_nothing() -> None:
     node = node_with([1, 1, 1], term=9)
-    say(node, append(9, (3, 1), commit=3))
+    step(node, append(9, (3, 1), commit=3))
     (answer,) = receiving(node, 2, 1)
     assert (answer.index, node.applied) == (3, [b"1@1", b"2@1", b"3@1"])
 
 
 def test_a_snapshot_that_arrives_after_the_log_has_passed_it_is_left_alone() -> None:
     node = node_with(term=9)
-    say(node, append(9, (0, 0), 1, 1, commit=2))
+    step(node, append(9, (0, 0), 1, 1, commit=2))
     assert not node.raft.restored(Index(1), Term(1), THREE)
     assert node.raft.commit == 2
 
@@ -190,8 +190,8 @@ def test_no_entries_go_to_a_follower_that_restores_a_snapshot() -> None:
 
 def test_a_heartbeat_of_who_restores_is_answered_and_keeps_the_leader() -> None:
     node = compacted_leader()
-    node.raft.progress[B].turn(Sending.SNAPSHOT)
+    node.raft.progress[B].become(ProgressState.SNAPSHOT)
     node.raft.tick()
     node.raft.progress[B].silent_ticks = 5
-    say(node, beat(node, B))
+    step(node, heartbeat_response(node, B))
     assert node.raft.progress[B].silent_ticks == 0

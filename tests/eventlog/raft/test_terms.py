@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from slimjobs.eventlog.raft import Index, Term
-from slimjobs.eventlog.raft.entropy import Entropy
+from slimjobs.eventlog.raft.splitmix import SplitMix64
 from slimjobs.eventlog.raft.terms import Terms
 
 TERMS = st.lists(st.integers(1, 6), max_size=30).map(sorted)
@@ -55,5 +55,5 @@ def test_millions_of_entries_of_one_term_are_one_run() -> None:
 
 
 def test_the_generator_is_splitmix64() -> None:
-    entropy = Entropy(1234567)
+    entropy = SplitMix64(1234567)
     assert [entropy.draw() for _ in range(3)] == [6457827717110365317, 3203168211198807973, 9817491932198370423]

@@ -6,22 +6,36 @@ import pytest
 
 from slimjobs.eventlog.raft import ChangeKind, MembershipChange, NodeId, Options, Role, Term
 from slimjobs.eventlog.raft.messages import TimeoutNow, VoteRequest
-from tests.eventlog.raft.alone import LEARNER, ME, A, B, C, ack, append, beat, lead, node_with, only, propose, say
-from tests.eventlog.raft.cluster import cluster_of
+from tests.eventlog.raft.support.cluster import cluster_of
+from tests.eventlog.raft.support.single_node import (
+    LEARNER,
+    ME,
+    A,
+    B,
+    C,
+    ack,
+    append,
+    heartbeat_response,
+    lead,
+    node_with,
+    only,
+    propose,
+    step,
+)
 
 
 def test_a_level_target_is_told_to_stand_at_once() -> None:
     node = lead(node_with())
     assert node.raft.transfer(A)
-    assert only(TimeoutNow, say(node)) == [TimeoutNow(ME, A, node.raft.term)]
+    assert only(TimeoutNow, step(node)) == [TimeoutNow(ME, A, node.raft.term)]
 
 
 def test_a_target_that_is_behind_is_brought_level_first() -> None:
     node = lead(node_with())
     propose(node, b"x")
     node.raft.transfer(A)
-    assert only(TimeoutNow, say(node)) == []
-    assert len(only(TimeoutNow, say(node, ack(node, A)))) == 1
+    assert only(TimeoutNow, step(node)) == []
+    assert len(only(TimeoutNow, step(node, ack(node, A)))) == 1
 
 
 def test_nothing_new_is_taken_meanwhile() -> None:
@@ -36,7 +50,7 @@ def test_a_transfer_that_takes_an_election_timeout_is_given_up() -> None:
     node.raft.transfer(A)
     for _ in range(node.options.election_ticks):
         node.raft.tick()
-        say(node, beat(node, B))
+        step(node, heartbeat_response(node, B))
     assert propose(node, b"x")
 
 
@@ -53,14 +67,14 @@ def test_only_a_leader_hands_over() -> None:
 
 def test_who_is_told_stands_without_asking_first_and_forces_the_vote() -> None:
     node = node_with(options=Options())
-    say(node, append(1, (0, 0)))
-    asked = only(VoteRequest, say(node, TimeoutNow(A, ME, Term(1))))
+    step(node, append(1, (0, 0)))
+    asked = only(VoteRequest, step(node, TimeoutNow(A, ME, Term(1))))
     assert [(request.to, request.term, request.forced) for request in asked] == [(A, 2, True), (B, 2, True)]
 
 
 def test_who_may_not_stand_is_told_in_vain() -> None:
     node = node_with(membership=LEARNER)
-    say(node, append(1, (0, 0)), TimeoutNow(A, ME, Term(1)))
+    step(node, append(1, (0, 0)), TimeoutNow(A, ME, Term(1)))
     assert node.raft.role is Role.FOLLOWER
 
 

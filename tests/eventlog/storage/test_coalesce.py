@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from slimjobs.eventlog.raft.types import Entry, Index
 from slimjobs.eventlog.storage.coalesce import coalesce
 from slimjobs.eventlog.storage.requests import Persist, Ticket
-from tests.eventlog.storage.entries import entries, state
+from tests.eventlog.storage.support.entries import entries, state
 
 STORED = 5
 STOOD_FOR = 0

@@ -15,12 +15,12 @@ from random import Random
 import pytest
 
 from slimjobs.eventlog.raft.types import Entry, HardState, Index
-from slimjobs.eventlog.storage.errors import NoRoom
-from slimjobs.eventlog.storage.requests import PieceSaved, SnapshotInstalled, SnapshotPublished
+from slimjobs.eventlog.storage.errors import OutOfSpace
+from slimjobs.eventlog.storage.requests import ChunkSaved, SnapshotInstalled, SnapshotPublished
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from tests.eventlog.storage.entries import INCARNATION, entry, frames_of, header, snapshot, snapshot_file, state
-from tests.eventlog.storage.simulated_files import PowerLost, SimulatedFiles
+from tests.eventlog.storage.support.entries import INCARNATION, entry, frames_of, header, snapshot, snapshot_file, state
+from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
 from tests.seeds import seeds
 
 SEEDS = 12_000 if os.environ.get("SLIMJOBS_SOAK") else 300
@@ -159,9 +159,9 @@ class Life:
         content, held = snapshot_file(index, term), 0
         while held < len(content):
             offset = self.chance.choice((held, held, held, 0, 100, held + 50))
-            answer = storage.save_piece(Index(index), offset, content[offset : offset + 100])
-            assert isinstance(answer, PieceSaved)
-            held = answer.held
+            answer = storage.save_chunk(Index(index), offset, content[offset : offset + 100])
+            assert isinstance(answer, ChunkSaved)
+            held = answer.received
 
     def restart(self, storage: Storage, restarted: list[Entry]) -> None:
         """Begin the log anew, with or without first entries. If the disk is full, try again with more room."""
@@ -175,7 +175,7 @@ class Life:
             self.files.capacity = self.files.used + self.chance.choice((0, 500, 1400))
         try:
             storage.append(None, new, Index(len(restarted)))
-        except NoRoom:
+        except OutOfSpace:
             self.files.capacity = None
             storage.append(None, new, Index(len(restarted)))
         self.files.capacity = None

@@ -12,11 +12,11 @@ import pytest
 
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage import files as module
-from slimjobs.eventlog.storage.errors import DirectoryTaken, NewerFormat
-from slimjobs.eventlog.storage.files import LOCK, DirectoryOnDisk, sync_directory, write_whole
+from slimjobs.eventlog.storage.errors import DirectoryLocked, NewerFormat
+from slimjobs.eventlog.storage.files import LOCK, DirectoryOnDisk, sync_directory, write_atomically
 from slimjobs.eventlog.storage.requests import SnapshotPublished
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from tests.eventlog.storage.entries import (
+from tests.eventlog.storage.support.entries import (
     INCARNATION,
     OTHER_INCARNATION,
     append,
@@ -81,7 +81,7 @@ def test_an_entry_larger_than_a_segment_gets_one_of_its_size(files: DirectoryOnD
 
 def test_a_directory_is_held_by_one_process_and_says_by_which(files: DirectoryOnDisk) -> None:
     storage = opened(files)
-    with pytest.raises(DirectoryTaken, match=f"is held by process {os.getpid()}"):
+    with pytest.raises(DirectoryLocked, match=f"is held by process {os.getpid()}"):
         opened(files)
     storage.close()
     opened(files).close()
@@ -91,7 +91,7 @@ def test_a_child_that_inherits_the_lock_holds_the_directory_until_it_is_gone(fil
     storage = opened(files)
     child = hold(storage.lock_descriptor, seconds=60)
     storage.close()
-    with pytest.raises(DirectoryTaken):
+    with pytest.raises(DirectoryLocked):
         opened(files)
     child.kill()
     child.wait(10)
@@ -130,7 +130,7 @@ from pathlib import Path
 from slimjobs.eventlog.storage.errors import NoRoom
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.requests import SnapshotRefused
-from tests.eventlog.storage.entries import *
+from tests.eventlog.storage.support.entries import *
 storage = Storage.open(DirectoryOnDisk(Path({str(tmp_path)!r})), INCARNATION, StorageOptions(segment_bytes=100_000))
 storage.write_hard_state(state(1))
 append(storage, entries(1, 100))
@@ -167,7 +167,7 @@ def test_a_killed_writer_loses_nothing_that_it_said_was_durable(tmp_path: Path) 
     program = f"""
 from pathlib import Path
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
-from tests.eventlog.storage.entries import *
+from tests.eventlog.storage.support.entries import *
 storage = Storage.open(DirectoryOnDisk(Path({str(tmp_path)!r})), INCARNATION, StorageOptions(segment_bytes=20_000))
 storage.write_hard_state(state(1))
 for index in range(1, 1_000_000):
@@ -197,6 +197,6 @@ def test_a_file_outlives_a_power_loss_with_the_folders_that_were_made_for_it(
         sync_directory(directory)
 
     monkeypatch.setattr(module, "sync_directory", sync)
-    write_whole(tmp_path / "a" / "b" / "file", b"whole")
+    write_atomically(tmp_path / "a" / "b" / "file", b"whole")
     assert synced == [(tmp_path, ["a"]), (tmp_path / "a", ["b"]), (tmp_path / "a" / "b", ["file"])]
     assert (tmp_path / "a" / "b" / "file").read_bytes() == b"whole"

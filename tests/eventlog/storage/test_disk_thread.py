@@ -15,36 +15,36 @@ from random import Random
 import pytest
 
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.eventlog.storage import work as work_module
+from slimjobs.eventlog.storage import worker as work_module
 from slimjobs.eventlog.storage.batch import footprint_of
 from slimjobs.eventlog.storage.disk import DiskThread
 from slimjobs.eventlog.storage.errors import DiskFailed
 from slimjobs.eventlog.storage.requests import (
+    ChunkLoaded,
+    ChunkSaved,
     DiscardSnapshot,
-    DiskAnswer,
+    DiskResponse,
+    FreeSpace,
     InstallSnapshot,
     Load,
+    LoadChunk,
     Loaded,
-    LoadPiece,
     LoadState,
     LogStart,
     Persist,
     Persisted,
-    PieceLoaded,
-    PieceSaved,
     PublishSnapshot,
-    Room,
-    SavePiece,
+    SaveChunk,
     SnapshotInstalled,
     SnapshotPublished,
     SnapshotRefused,
-    Space,
     StateLoaded,
     Ticket,
+    VolumeUsage,
 )
 from slimjobs.eventlog.storage.slots import MARKER
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from tests.eventlog.storage.entries import (
+from tests.eventlog.storage.support.entries import (
     INCARNATION,
     entries,
     entry,
@@ -57,7 +57,7 @@ from tests.eventlog.storage.entries import (
     snapshot_file,
     state,
 )
-from tests.eventlog.storage.simulated_files import SimulatedFiles
+from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
 OPTIONS = StorageOptions(segment_bytes=4096)
 PATIENCE = 10
@@ -91,26 +91,26 @@ class Node:
         self.files = SimulatedFiles()
         self.storage = Storage.open(self.files, INCARNATION, OPTIONS)
         self.storage.write_hard_state(state(1))
-        self.told: queue.SimpleQueue[DiskAnswer] = queue.SimpleQueue()
+        self.told: queue.SimpleQueue[DiskResponse] = queue.SimpleQueue()
         self.wakes = 0
         self.failures: queue.SimpleQueue[DiskFailed] = queue.SimpleQueue()
         self.disk = DiskThread(self.storage, self.deliver, self.failures.put)
 
-    def deliver(self, answers: Sequence[DiskAnswer]) -> None:
+    def deliver(self, answers: Sequence[DiskResponse]) -> None:
         self.wakes += 1
         for answer in answers:
-            if not isinstance(answer, Space | LogStart):  # see test_space.py and test_retention.py
+            if not isinstance(answer, VolumeUsage | LogStart):  # see test_space.py and test_retention.py
                 self.told.put(answer)
 
-    def answer(self) -> DiskAnswer:
+    def answer(self) -> DiskResponse:
         """The next answer that does not only report room."""
-        while isinstance(answer := self.told.get(timeout=PATIENCE), Room):
+        while isinstance(answer := self.told.get(timeout=PATIENCE), FreeSpace):
             pass
         return answer
 
     def started(self) -> Node:
         self.disk.start()
-        assert self.told.get(timeout=PATIENCE) == Room(OPTIONS.segment_bytes)
+        assert self.told.get(timeout=PATIENCE) == FreeSpace(OPTIONS.segment_bytes)
         return self
 
 
@@ -215,23 +215,23 @@ def test_a_snapshot_of_another_node_is_fetched_installed_and_the_log_begun_anew_
     node.started()
     content = snapshot_file(100)
     node.disk.submit(persist(1, 1, 4))
-    node.disk.submit(SavePiece(Index(100), 0, content[:70]))
-    node.disk.submit(SavePiece(Index(100), 70, content[70:]))
+    node.disk.submit(SaveChunk(Index(100), 0, content[:70]))
+    node.disk.submit(SaveChunk(Index(100), 70, content[70:]))
     node.disk.submit(InstallSnapshot(Index(100)))
     node.disk.submit(Persist(Ticket(2), entries(101, 102), state(2), restart_after=Index(100)))
     told = [node.answer() for _ in range(5)]
     assert [answer.ticket for answer in told if isinstance(answer, Persisted)] == [1, 2]
     assert [answer for answer in told if not isinstance(answer, Persisted)] == [
-        PieceSaved(Index(100), 70),
-        PieceSaved(Index(100), len(content)),
+        ChunkSaved(Index(100), 70),
+        ChunkSaved(Index(100), len(content)),
         SnapshotInstalled(header(100)),
     ]
     node.disk.submit(LoadState())
     loaded = node.answer()
     assert isinstance(loaded, StateLoaded)
     assert (loaded.header, list(loaded.frames)) == (header(100), frames_of(100))
-    node.disk.submit(LoadPiece(Index(100), 5, 10))
-    assert node.answer() == PieceLoaded(Index(100), 5, len(content), content[5:15])
+    node.disk.submit(LoadChunk(Index(100), 5, 10))
+    assert node.answer() == ChunkLoaded(Index(100), 5, len(content), content[5:15])
     node.disk.submit(Load(Index(101), Index(102), 1000))
     assert node.answer() == Loaded(entries(101, 102))
 
@@ -316,18 +316,18 @@ def test_room_shrinks_on_a_full_disk_and_comes_back_by_itself(node: Node) -> Non
         last += 10
         answer = node.answer()
         assert isinstance(answer, Persisted)
-        rooms.append(answer.room)
+        rooms.append(answer.writable_bytes)
     assert rooms == sorted(rooms, reverse=True)
     assert 0 < rooms[-1] < OPTIONS.segment_bytes / 2
     node.files.capacity = None
-    assert node.told.get(timeout=PATIENCE) == Room(OPTIONS.segment_bytes)
+    assert node.told.get(timeout=PATIENCE) == FreeSpace(OPTIONS.segment_bytes)
 
 
 @pytest.mark.usefixtures("retries_at_once")
 def test_what_finds_no_room_waits_while_reads_hard_states_and_snapshots_go_on(node: Node) -> None:
     node.storage.append(None, entries(1, 50))
     node.files.capacity = 0
-    node.disk.submit(persist(2, 51, 51 + node.storage.room // 40))
+    node.disk.submit(persist(2, 51, 51 + node.storage.writable_bytes // 40))
     node.disk.submit(Persist(Ticket(3), (), state(9, 4)))
     node.disk.start()
     node.disk.submit(Load(Index(1), Index(2), 1000))
@@ -348,7 +348,7 @@ def test_room_is_surely_there_in_whatever_portions_it_is_taken(seed: int) -> Non
     storage = Storage.open(files, INCARNATION, OPTIONS)
     storage.append(None, entries(1, chance.randint(1, 60)))
     storage.preallocate()
-    files.capacity, room = 0, storage.room
+    files.capacity, room = 0, storage.writable_bytes
     while True:
         first = storage.last_index + 1
         portion = entries(first, first + chance.randint(0, 5), size=chance.choice((0, 50, 600)))

@@ -10,17 +10,17 @@ from random import Random
 import pytest
 
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.eventlog.storage.errors import Damage, NoRoom
+from slimjobs.eventlog.storage.errors import Damage, OutOfSpace
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Files
 from slimjobs.eventlog.storage.requests import (
-    PieceLoaded,
-    PieceSaved,
+    ChunkLoaded,
+    ChunkSaved,
     SnapshotInstalled,
     SnapshotPublished,
     SnapshotRefused,
 )
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from tests.eventlog.storage.entries import (
+from tests.eventlog.storage.support.entries import (
     INCARNATION,
     append,
     entries,
@@ -33,7 +33,7 @@ from tests.eventlog.storage.entries import (
     snapshot_file,
     state,
 )
-from tests.eventlog.storage.simulated_files import PowerLost, SimulatedFiles
+from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
 
 NAME = "snapshot-00000000000000000100.snap"
 HUNDRED = Index(100)
@@ -62,10 +62,10 @@ def test_a_snapshot_goes_from_one_disk_to_another_in_pieces(tmp_path: Path) -> N
     files = DirectoryOnDisk(tmp_path / "receiver")
     receiver = opened(files)
     held = 0
-    while (piece := donor.load_piece(Index(20), held, 50)).content:
-        answer = receiver.save_piece(piece.index, piece.offset, piece.content)
-        assert isinstance(answer, PieceSaved)
-        held = answer.held
+    while (piece := donor.load_chunk(Index(20), held, 50)).content:
+        answer = receiver.save_chunk(piece.index, piece.offset, piece.content)
+        assert isinstance(answer, ChunkSaved)
+        held = answer.received
     assert held == piece.size
     assert receiver.install(Index(20)) == SnapshotInstalled(header(20))
     receiver.close()
@@ -77,29 +77,29 @@ def test_a_snapshot_goes_from_one_disk_to_another_in_pieces(tmp_path: Path) -> N
 
 
 def test_a_piece_of_a_snapshot_that_is_not_there_is_empty() -> None:
-    assert opened(SimulatedFiles()).load_piece(HUNDRED, 7, 10) == PieceLoaded(HUNDRED, 7, 0, b"")
+    assert opened(SimulatedFiles()).load_chunk(HUNDRED, 7, 10) == ChunkLoaded(HUNDRED, 7, 0, b"")
 
 
 def test_a_piece_that_does_not_follow_changes_nothing_and_is_told_what_is_held() -> None:
     storage = opened(SimulatedFiles())
     content = snapshot_file(100)
-    assert storage.save_piece(HUNDRED, 10, b"too early") == PieceSaved(HUNDRED, 0)
-    assert storage.save_piece(HUNDRED, 0, content[:60]) == PieceSaved(HUNDRED, 60)
-    assert storage.save_piece(HUNDRED, 60, content[60:90]) == PieceSaved(HUNDRED, 90)
-    assert storage.save_piece(HUNDRED, 60, content[60:90]) == PieceSaved(HUNDRED, 90)
-    assert storage.save_piece(HUNDRED, 120, content[120:]) == PieceSaved(HUNDRED, 90)
-    assert storage.save_piece(HUNDRED, 90, content[90:]) == PieceSaved(HUNDRED, len(content))
+    assert storage.save_chunk(HUNDRED, 10, b"too early") == ChunkSaved(HUNDRED, 0)
+    assert storage.save_chunk(HUNDRED, 0, content[:60]) == ChunkSaved(HUNDRED, 60)
+    assert storage.save_chunk(HUNDRED, 60, content[60:90]) == ChunkSaved(HUNDRED, 90)
+    assert storage.save_chunk(HUNDRED, 60, content[60:90]) == ChunkSaved(HUNDRED, 90)
+    assert storage.save_chunk(HUNDRED, 120, content[120:]) == ChunkSaved(HUNDRED, 90)
+    assert storage.save_chunk(HUNDRED, 90, content[90:]) == ChunkSaved(HUNDRED, len(content))
     assert storage.install(HUNDRED) == SnapshotInstalled(header(100))
 
 
 def test_the_first_piece_begins_anew_and_of_another_index_replaces_the_one_before() -> None:
     files = SimulatedFiles()
     storage = opened(files)
-    storage.save_piece(HUNDRED, 0, b"something else, and longer than what follows" * 20)
-    storage.save_piece(HUNDRED, 0, snapshot_file(100))
-    assert storage.save_piece(Index(200), 50, b"not the first") == PieceSaved(Index(200), 0)
+    storage.save_chunk(HUNDRED, 0, b"something else, and longer than what follows" * 20)
+    storage.save_chunk(HUNDRED, 0, snapshot_file(100))
+    assert storage.save_chunk(Index(200), 50, b"not the first") == ChunkSaved(Index(200), 0)
     assert len(names(files, "snapshot")) == 1
-    storage.save_piece(Index(200), 0, snapshot_file(200))
+    storage.save_chunk(Index(200), 0, snapshot_file(200))
     assert len(names(files, "snapshot")) == 1
     assert storage.install(HUNDRED) == SnapshotRefused(HUNDRED, "no snapshot was fetched for this index")
     assert storage.install(Index(200)) == SnapshotInstalled(header(200))
@@ -107,7 +107,7 @@ def test_the_first_piece_begins_anew_and_of_another_index_replaces_the_one_befor
 
 def test_what_was_fetched_is_gone_after_a_restart() -> None:
     files = SimulatedFiles()
-    opened(files).save_piece(HUNDRED, 0, snapshot_file(100))
+    opened(files).save_chunk(HUNDRED, 0, snapshot_file(100))
     files.kill()
     storage = opened(files)
     assert names(files, "snapshot") == []
@@ -117,12 +117,12 @@ def test_what_was_fetched_is_gone_after_a_restart() -> None:
 def test_a_full_disk_refuses_a_piece_and_leaves_nothing_of_the_snapshot() -> None:
     files = SimulatedFiles()
     storage = opened(files)
-    storage.save_piece(HUNDRED, 0, bytes(100))
+    storage.save_chunk(HUNDRED, 0, bytes(100))
     files.capacity = files.used + 50
     refused = SnapshotRefused(HUNDRED, "a piece of the snapshot could not be written: No space left on device")
-    assert storage.save_piece(HUNDRED, 100, bytes(51)) == refused
+    assert storage.save_chunk(HUNDRED, 100, bytes(51)) == refused
     assert names(files, "snapshot") == []
-    assert storage.save_piece(HUNDRED, 100, bytes(10)) == PieceSaved(HUNDRED, 0)
+    assert storage.save_chunk(HUNDRED, 100, bytes(10)) == ChunkSaved(HUNDRED, 0)
 
 
 # Installing ---------------------------------------------------------------------------------------------------------
@@ -133,7 +133,7 @@ def test_any_flipped_bit_and_any_cut_of_what_was_fetched_is_refused_and_removed(
     storage = opened(files)
     flipped = [content[:at] + bytes([content[at] ^ 1 << at % 8]) + content[at + 1 :] for at in range(len(content))]
     for damaged in flipped + [content[:length] for length in range(len(content))] + [content + b"\0"]:
-        storage.save_piece(HUNDRED, 0, damaged)
+        storage.save_chunk(HUNDRED, 0, damaged)
         answer = storage.install(HUNDRED)
         assert isinstance(answer, SnapshotRefused)
         assert answer.reason.startswith("what was fetched is not a whole snapshot: simulated/snapshot-")
@@ -142,7 +142,7 @@ def test_any_flipped_bit_and_any_cut_of_what_was_fetched_is_refused_and_removed(
 
 def test_a_whole_snapshot_of_another_index_is_refused() -> None:
     storage = opened(SimulatedFiles())
-    storage.save_piece(HUNDRED, 0, snapshot_file(101))
+    storage.save_chunk(HUNDRED, 0, snapshot_file(101))
     answer = storage.install(HUNDRED)
     assert isinstance(answer, SnapshotRefused)
     assert "found a snapshot of index 101, expected one of index 100" in answer.reason
@@ -151,14 +151,14 @@ def test_a_whole_snapshot_of_another_index_is_refused() -> None:
 @pytest.mark.parametrize("content", [b"", b"SJsnap1\n", b"SJsnap1\n" + b"\xff" * 4 + bytes(40), bytes(300)])
 def test_garbage_is_refused(content: bytes) -> None:
     storage = opened(SimulatedFiles())
-    storage.save_piece(HUNDRED, 0, content)
+    storage.save_chunk(HUNDRED, 0, content)
     assert isinstance(storage.install(HUNDRED), SnapshotRefused)
 
 
 def test_a_disk_without_room_for_its_durability_refuses_an_install() -> None:
     files = SimulatedFiles()
     storage = opened(files)
-    storage.save_piece(HUNDRED, 0, snapshot_file(100))
+    storage.save_chunk(HUNDRED, 0, snapshot_file(100))
     files.sync_error = OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
     refused = SnapshotRefused(HUNDRED, "the snapshot could not be made durable: No space left on device")
     assert storage.install(HUNDRED) == refused
@@ -360,7 +360,7 @@ def test_where_even_that_is_too_little_nothing_has_happened_and_it_may_be_tried_
     storage = written(files, last=8)
     install(storage, 5, term=2)
     files.capacity = files.used
-    with pytest.raises(NoRoom, match="no room for a segment"):
+    with pytest.raises(OutOfSpace, match="no room for a segment"):
         storage.append(None, entries(6, 6, size=5000), Index(5))
     assert list(storage.entries(Index(1))) == entries(1, 8)
     copy = files.copy()

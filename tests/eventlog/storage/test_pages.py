@@ -9,11 +9,11 @@ import pytest
 
 from slimjobs.eventlog.raft.types import Entry, Index
 from slimjobs.eventlog.storage.errors import Damage
-from slimjobs.eventlog.storage.pages import BatchPosition, Gone, Page
+from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from tests.eventlog.storage.entries import append, entries, install, opened, snapshot, state
-from tests.eventlog.storage.simulated_files import SimulatedFiles
+from tests.eventlog.storage.support.entries import append, entries, install, opened, snapshot, state
+from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
 
 class Reader:
@@ -89,8 +89,8 @@ def test_before_the_oldest_segment_that_retention_has_left_there_is_nothing() ->
         snapshot(storage, index)
         storage.publish(Index(index))
     gone = reader.pages.read(reader.next, reader.near, Index(200), 100)
-    assert isinstance(gone, Gone)
-    assert (50 < gone.oldest <= 101, gone.anew) == (True, False)
+    assert isinstance(gone, Compacted)
+    assert (50 < gone.oldest <= 101, gone.from_snapshot) == (True, False)
     assert list(Reader(storage, gone.oldest).read(200)) == entries(gone.oldest, 200)
 
 
@@ -101,7 +101,7 @@ def test_a_log_that_began_anew_behind_a_snapshot_says_so() -> None:
     assert list(reader.read(5)) == entries(1, 5)
     install(storage, 50)
     storage.append(None, entries(51, 60, term=2), Index(50))
-    assert reader.pages.read(reader.next, reader.near, Index(60), 100) == Gone(Index(51), True)
+    assert reader.pages.read(reader.next, reader.near, Index(60), 100) == Compacted(Index(51), True)
     assert list(Reader(storage, 51).read(60)) == entries(51, 60, term=2)
 
 
@@ -114,9 +114,9 @@ def test_what_a_snapshot_stands_for_is_not_read_though_the_log_does_not_say_so_y
     storage.close()
     storage = opened(files)
     reader = Reader(storage, 51)
-    assert reader.pages.read(Index(5), None, Index(50), 100) == Gone(Index(51), True)
+    assert reader.pages.read(Index(5), None, Index(50), 100) == Compacted(Index(51), True)
     append(storage, entries(51, 60, term=2))
-    assert reader.pages.read(Index(5), None, Index(60), 100) == Gone(Index(51), True)
+    assert reader.pages.read(Index(5), None, Index(60), 100) == Compacted(Index(51), True)
     assert list(reader.read(60)) == entries(51, 60, term=2)
 
 

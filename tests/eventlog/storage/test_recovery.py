@@ -9,7 +9,7 @@ from slimjobs.eventlog.storage import batch
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from tests.eventlog.storage.entries import (
+from tests.eventlog.storage.support.entries import (
     SMALL,
     append,
     entries,
@@ -21,7 +21,7 @@ from tests.eventlog.storage.entries import (
     snapshot,
     state,
 )
-from tests.eventlog.storage.simulated_files import SimulatedFiles
+from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
 ROOMY = StorageOptions(segment_bytes=64 * 1024)
 FIRST = "segment-000000000001.log"

@@ -8,15 +8,15 @@ from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.log_reader import LogReader
 from slimjobs.eventlog.storage.log_start import log_start_names
-from slimjobs.eventlog.storage.pages import Gone
+from slimjobs.eventlog.storage.pages import Compacted
 from slimjobs.eventlog.storage.requests import ApplyRetention, LogStart, SnapshotPublished
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.eventlog.storage.store import StorageOptions
-from slimjobs.eventlog.storage.work import DiskWork
-from tests.eventlog.storage.entries import append, entries, install, opened, snapshot, state
-from tests.eventlog.storage.simulated_files import PowerLost, SimulatedFiles
+from slimjobs.eventlog.storage.worker import DiskWorker
+from tests.eventlog.storage.support.entries import append, entries, install, opened, snapshot, state
+from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
 
 DAY = 86_400
 
@@ -78,10 +78,10 @@ def test_age_applies_without_a_new_snapshot(monkeypatch):
     start = sorted(snapshot_indices(files))[2]
     age_through(files, monkeypatch, start)
     storage = open_storage(files)
-    DiskWork(storage, answers.extend).serve([ApplyRetention()])
+    DiskWorker(storage, answers.extend).serve([ApplyRetention()])
     assert replayable_start(files) == start + 1
     assert answers[-2:] == [LogStart(start, DropReason.AGE), SnapshotPublished(100, 91)]
-    assert storage.pages().read(Index(1), None, Index(100), 1000) == Gone(start + 1, False)
+    assert storage.pages().read(Index(1), None, Index(100), 1000) == Compacted(start + 1, False)
 
 
 def test_history_store_counts_for_half_of_the_size_limit():

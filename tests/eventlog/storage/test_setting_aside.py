@@ -12,12 +12,12 @@ from random import Random
 import pytest
 
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.eventlog.storage.errors import Damage, DirectoryTaken, NewerFormat
+from slimjobs.eventlog.storage.errors import Damage, DirectoryLocked, NewerFormat
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Files
 from slimjobs.eventlog.storage.identity import IDENTITY
 from slimjobs.eventlog.storage.slots import HARD_STATE
 from slimjobs.eventlog.storage.store import Storage
-from tests.eventlog.storage.entries import (
+from tests.eventlog.storage.support.entries import (
     INCARNATION,
     OTHER_INCARNATION,
     SMALL,
@@ -30,7 +30,7 @@ from tests.eventlog.storage.entries import (
     snapshot,
     state,
 )
-from tests.eventlog.storage.simulated_files import PowerLost, SimulatedFiles
+from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
 
 SEGMENT = "segment-000000000001.log"
 
@@ -50,8 +50,8 @@ def reopened(files: Files) -> Storage:
 
 def test_a_new_directory_is_blank_and_stays_so_over_a_restart() -> None:
     files = SimulatedFiles()
-    assert opened(files).blank
-    assert again(files).blank
+    assert opened(files).is_blank
+    assert again(files).is_blank
 
 
 def test_a_founder_that_crashed_before_its_first_entry_is_still_blank() -> None:
@@ -59,7 +59,7 @@ def test_a_founder_that_crashed_before_its_first_entry_is_still_blank() -> None:
     storage = opened(files)
     storage.write_hard_state(state(1))
     storage.preallocate()
-    assert again(files).blank
+    assert again(files).is_blank
 
 
 def cut_to_nothing(storage: Storage) -> None:
@@ -82,8 +82,8 @@ def test_a_directory_that_held_anything_is_not_blank(held: str) -> None:
     storage = opened(files)
     storage.write_hard_state(state(1))
     HELD[held](storage)
-    assert not storage.blank
-    assert not again(files).blank
+    assert not storage.is_blank
+    assert not again(files).is_blank
 
 
 def test_a_damaged_snapshot_that_was_done_without_is_not_nothing() -> None:
@@ -95,7 +95,7 @@ def test_a_damaged_snapshot_that_was_done_without_is_not_nothing() -> None:
     storage.publish(Index(2))
     storage.close()
     files.flip("snapshot-00000000000000000002.snap", 40)
-    assert not again(files).blank
+    assert not again(files).is_blank
 
 
 # Setting aside ------------------------------------------------------------------------------------------------------
@@ -109,7 +109,7 @@ def damaged(files: Files) -> dict[str, bytes]:
         append(storage, entries(first, first + 9))
     snapshot(storage, 10)
     storage.publish(Index(10))
-    storage.save_piece(Index(50), 0, b"half a snapshot")
+    storage.save_chunk(Index(50), 0, b"half a snapshot")
     storage.preallocate()
     storage.close()
     last = [name for name in files.names() if name.startswith("segment")][-2]
@@ -144,18 +144,18 @@ def test_a_damaged_directory_becomes_a_new_incarnation_and_keeps_all_it_held(tmp
     storage = reopened(files)
     assert (storage.incarnation, storage.hard_state) == (OTHER_INCARNATION, state(0))
     assert (storage.snapshot, storage.last_index) == (None, 0)
-    assert not storage.blank
+    assert not storage.is_blank
     assert storage.report.created
     assert storage.report.set_aside == "damaged-1"
     assert storage.report.damage is not None
     assert "is damaged at byte 0: found bytes that do not match their checksum" in storage.report.damage
     assert {path.name: path.read_bytes() for path in (tmp_path / "damaged-1").iterdir()} == held
     assert (tmp_path / "runner" / "object").read_text() == "of somebody else"
-    with pytest.raises(DirectoryTaken):
+    with pytest.raises(DirectoryLocked):
         opened(files)
     storage.close()
     storage = opened(files)
-    assert not storage.blank
+    assert not storage.is_blank
     assert storage.report.set_aside is None
     storage.close()
 
@@ -185,7 +185,7 @@ def test_a_newer_format_and_a_directory_that_is_taken_are_left_alone(monkeypatch
     files = SimulatedFiles()
     opened(files)
     before = files.names()
-    with pytest.raises(DirectoryTaken):
+    with pytest.raises(DirectoryLocked):
         reopened(files)
     files.kill()
     with monkeypatch.context() as patched:
@@ -215,7 +215,7 @@ def test_whatever_is_missing_the_rest_is_set_aside(harm: str) -> None:
     storage = reopened(files)
     assert storage.report.set_aside == "damaged-1"
     assert storage.incarnation == OTHER_INCARNATION
-    assert not storage.blank
+    assert not storage.is_blank
 
 
 @pytest.mark.parametrize("ending", ["killed", *range(5)])
@@ -233,7 +233,7 @@ def test_an_interrupted_setting_aside_goes_on_at_the_next_start_and_loses_nothin
             pass
         files.kill() if ending == "killed" else files.crash(Random(f"{ending} {step}"))
         storage = reopened(files)
-        assert (storage.incarnation, storage.last_index, storage.blank) == (OTHER_INCARNATION, 0, False)
+        assert (storage.incarnation, storage.last_index, storage.is_blank) == (OTHER_INCARNATION, 0, False)
         kept = [files.contents(path).rstrip(b"\0") for folder in files.folders() for path in files.paths(folder)]
         assert all(content in kept for content in durable(held))
 

@@ -8,8 +8,8 @@ import pytest
 
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, SLOT_OFFSETS
-from tests.eventlog.storage.entries import append, entries, entry, opened, state
-from tests.eventlog.storage.simulated_files import PowerLost, SimulatedFiles
+from tests.eventlog.storage.support.entries import append, entries, entry, opened, state
+from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
 
 
 def voted(votes: int) -> SimulatedFiles:

@@ -9,13 +9,13 @@ from itertools import islice
 import pytest
 
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.eventlog.storage.errors import Damage, NoRoom
+from slimjobs.eventlog.storage.errors import Damage, OutOfSpace
 from slimjobs.eventlog.storage.requests import SnapshotPublished, SnapshotRefused
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.snapshots import FRAME_BYTES, SnapshotReader
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from tests.eventlog.storage.entries import append, entries, frames_of, header, opened, snapshot, state
-from tests.eventlog.storage.simulated_files import SimulatedFiles
+from tests.eventlog.storage.support.entries import append, entries, frames_of, header, opened, snapshot, state
+from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
 NAME = "snapshot-00000000000000000005.snap"
 DAY = 86_400
@@ -193,7 +193,7 @@ def test_history_gives_way_where_the_disk_is_full_and_nothing_else_does() -> Non
     for last in range(90, 1000, 15):
         try:
             storage.preallocate()
-        except NoRoom:
+        except OutOfSpace:
             break
         append(storage, entries(last - 14, last))
     assert segments(files)[0] == before[3], "all that is behind the older snapshot is gone"

@@ -14,18 +14,18 @@ from slimjobs.eventlog.storage.requests import (
     Persist,
     Persisted,
     Reserve,
-    SavePiece,
+    SaveChunk,
     SnapshotPublished,
-    Space,
     Ticket,
+    VolumeUsage,
 )
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.snapshots import snapshot_indices
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
-from slimjobs.eventlog.storage.work import DiskWork
+from slimjobs.eventlog.storage.worker import DiskWorker
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
-from tests.eventlog.storage.entries import INCARNATION, header, state
-from tests.eventlog.storage.simulated_files import PowerLost, SimulatedFiles
+from tests.eventlog.storage.support.entries import INCARNATION, header, state
+from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
 
 MIB = 1 << 20
 PAYLOAD = bytes(100_000)
@@ -66,7 +66,7 @@ def with_history():
 
 def serve(storage, request):
     answers = []
-    DiskWork(storage, answers.extend).serve([request])
+    DiskWorker(storage, answers.extend).serve([request])
     return answers
 
 
@@ -124,9 +124,9 @@ def test_power_loss_while_history_is_removed_loses_nothing(steps):
 def test_fetched_snapshot_takes_the_space_of_history():
     files, storage = with_history()
     files.volume_bytes = files.used
-    answers = serve(storage, SavePiece(Index(90), 0, bytes(MIB)))
+    answers = serve(storage, SaveChunk(Index(90), 0, bytes(MIB)))
     assert any(isinstance(answer, SnapshotPublished) for answer in answers)
-    assert answers[-1].held == MIB
+    assert answers[-1].received == MIB
 
 
 @pytest.mark.parametrize(("volume_bytes", "is_granted"), [(100 * MIB, True), (4 * MIB, False)])
@@ -134,9 +134,9 @@ def test_reserve_is_answered_with_the_room_that_it_got(volume_bytes, is_granted)
     files = SimulatedFiles()
     files.volume_bytes = volume_bytes
     space = serve(open_storage(files), Reserve(5 * MIB))[-1]
-    assert isinstance(space, Space)
+    assert isinstance(space, VolumeUsage)
     assert space.reserved == 5 * MIB
-    assert (space.room >= 5 * MIB) is is_granted
+    assert (space.writable_bytes >= 5 * MIB) is is_granted
 
 
 def test_limited_directory_counts_folders_and_refuses_growth(tmp_path):
@@ -181,7 +181,7 @@ def test_segment_is_not_removed_before_its_successor_is_durable(seed, monkeypatc
 
     monkeypatch.setattr(storage, "sync", lose_power)
     with pytest.raises(PowerLost):
-        DiskWork(storage, lambda _: None).serve([persist(11), Load(Index(10), Index(10), MIB), Reserve(0)])
+        DiskWorker(storage, lambda _: None).serve([persist(11), Load(Index(10), Index(10), MIB), Reserve(0)])
     files.crash(Random(seed))
     assert Storage.open(files, INCARNATION).last_index >= 10
 
@@ -212,13 +212,13 @@ def test_append_needs_no_free_file_descriptor(tmp_path):
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)
         storage.close()
-    assert [each.reserved for each in answers if type(each) is Space] == [None, 1]
+    assert [each.reserved for each in answers if type(each) is VolumeUsage] == [None, 1]
     assert Persisted in map(type, answers)
 
 
 def test_abandoned_transfer_is_removed_with_a_newer_snapshot():
     files, storage = with_history()
-    serve(storage, SavePiece(Index(42), 0, PAYLOAD))
+    serve(storage, SaveChunk(Index(42), 0, PAYLOAD))
     assert any(".fetched" in name for name in files.names())
     take_snapshot(storage)
     assert not any(".fetched" in name for name in files.names())

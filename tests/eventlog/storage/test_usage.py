@@ -11,7 +11,7 @@ from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.requests import SnapshotHeader
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.eventlog.storage.usage import usage_of
-from tests.eventlog.storage.entries import entries
+from tests.eventlog.storage.support.entries import entries
 
 
 def test_segments_and_snapshots_are_told_apart_as_they_lie_on_the_disk(tmp_path: Path) -> None:

@@ -11,56 +11,69 @@ import trio
 import trio.abc
 import trio.testing
 
-from slimjobs.eventlog.transport.frames import Frames
-from slimjobs.eventlog.transport.greeting import PeerConnected, PeerDisconnected
-from slimjobs.eventlog.transport.limits import READ_BYTES, Limits
+from slimjobs.eventlog.transport.frames import FrameReader
+from slimjobs.eventlog.transport.hello import PeerConnected, PeerDisconnected
+from slimjobs.eventlog.transport.limits import READ_BYTES, TransportLimits
 from slimjobs.eventlog.transport.sockets import PeerAddress, listen
-from tests.eventlog.transport.nodes import IMPATIENT, Note, Notes, Talker, greet, place, running, same_place
+from tests.eventlog.transport.support.nodes import (
+    SHORT_TIMEOUTS,
+    Note,
+    Notes,
+    TransportNode,
+    greet,
+    new_listener,
+    rebind,
+    running,
+)
 
 
 async def test_three_nodes_meet_each_other_and_each_letter_reaches_its_addressee() -> None:
-    places = [await place(name) for name in "abc"]
+    places = [await new_listener(name) for name in "abc"]
     addresses = [each.address for each in places]
-    a, b, c = (Talker(name, node, addresses) for node, name in enumerate("abc", 1))
+    a, b, c = (TransportNode(name, node, addresses) for node, name in enumerate("abc", 1))
     with trio.fail_after(5):
         async with running(*((node, each.listeners) for node, each in zip((a, b, c), places, strict=True))):
             for node in (a, b, c):
                 for other in {a, b, c} - {node}:
-                    await node.met(other)
+                    await node.connected(other)
             a.transport.send([Note(b.node, "to b"), Note(c.node, "to c"), Note(b.node, "again")])
-            c.say(a, "to a")
-            assert (await b.got(2), await c.got(1), await a.got(1)) == (["to b", "again"], ["to c"], ["to a"])
+            c.send(a, "to a")
+            assert (await b.received(2), await c.received(1), await a.received(1)) == (
+                ["to b", "again"],
+                ["to c"],
+                ["to a"],
+            )
     assert a.transport.dropped == 0
 
 
 async def test_order_is_kept_when_the_socket_takes_some_of_it_at_once_and_the_rest_later() -> None:
-    here, there = await place("a"), await place("b")
-    a, b = (Talker(name, node, [here.address, there.address]) for node, name in enumerate("ab", 1))
+    here, there = await new_listener("a"), await new_listener("b")
+    a, b = (TransportNode(name, node, [here.address, there.address]) for node, name in enumerate("ab", 1))
     long = "x" * 1000
     with trio.fail_after(10):
         async with running((a, here.listeners), (b, there.listeners)):
-            await a.met(b)
+            await a.connected(b)
             for turn in range(100):
-                a.say(b, *(f"{number} {long}" for number in range(100 * turn, 100 * turn + 100)))
+                a.send(b, *(f"{number} {long}" for number in range(100 * turn, 100 * turn + 100)))
                 if turn % 10 == 0:
                     await trio.lowlevel.checkpoint()
-            got = await b.got(10_000 - a.transport.dropped)
+            got = await b.received(10_000 - a.transport.dropped)
     numbers = [int(text.split()[0]) for text in got]
     assert numbers == sorted(numbers)
     assert len(numbers) + a.transport.dropped == 10_000
 
 
 async def test_a_short_letter_takes_little_memory() -> None:
-    here, there = await place("a"), await place("b")
-    a, b = (Talker(name, node, [here.address, there.address]) for node, name in enumerate("ab", 1))
+    here, there = await new_listener("a"), await new_listener("b")
+    a, b = (TransportNode(name, node, [here.address, there.address]) for node, name in enumerate("ab", 1))
     with trio.fail_after(10):
         async with running((a, here.listeners), (b, there.listeners)):
-            await a.met(b)
+            await a.connected(b)
             tracemalloc.start()
             try:
                 for number in range(1, 10):
-                    a.say(b, "short")
-                    await b.got(number)
+                    a.send(b, "short")
+                    await b.received(number)
                 _, most = tracemalloc.get_traced_memory()
             finally:
                 tracemalloc.stop()
@@ -68,163 +81,163 @@ async def test_a_short_letter_takes_little_memory() -> None:
 
 
 async def test_a_letter_without_a_link_is_dropped_and_counted() -> None:
-    a = Talker("a", 1, [])
+    a = TransportNode("a", 1, [])
     a.transport.send([Note(a.node, "to itself"), Note(a.node, "again")])
     assert a.transport.dropped == 2
 
 
 async def test_a_peer_that_restarts_as_another_node_is_met_again_under_its_new_id() -> None:
-    here, there = await place("a"), await place("b")
+    here, there = await new_listener("a"), await new_listener("b")
     addresses = [here.address, there.address]
-    a, b, later = Talker("a", 1, addresses), Talker("b", 2, addresses), Talker("b", 3, addresses)
+    a, b, later = TransportNode("a", 1, addresses), TransportNode("b", 2, addresses), TransportNode("b", 3, addresses)
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             async with running((b, there.listeners)):
-                await a.met(b)
-            await a.lost(b)
-            async with running((later, (await same_place(there.address)).listeners)):
-                await a.met(later)
-                a.say(b, "to the node that has gone")
-                a.say(later, "to the one that is")
-                assert await later.got(1) == ["to the one that is"]
+                await a.connected(b)
+            await a.disconnected(b)
+            async with running((later, (await rebind(there.address)).listeners)):
+                await a.connected(later)
+                a.send(b, "to the node that has gone")
+                a.send(later, "to the one that is")
+                assert await later.received(1) == ["to the one that is"]
     assert a.transport.dropped == 1
 
 
 async def test_a_loss_is_told_at_once_and_the_refusal_of_the_redial_after_it_once() -> None:
-    here, there = await place("a"), await place("b")
+    here, there = await new_listener("a"), await new_listener("b")
     addresses = [here.address, there.address]
-    a, b = Talker("a", 1, addresses), Talker("b", 2, addresses)
+    a, b = TransportNode("a", 1, addresses), TransportNode("b", 2, addresses)
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             async with running((b, there.listeners)):
-                await a.met(b)
-            await a.lost(b, refused=True)
-            await trio.sleep(3 * IMPATIENT.last_redial_seconds)  # time for more refusals
-    assert a.told == [
-        PeerConnected(b.greeting),
+                await a.connected(b)
+            await a.disconnected(b, refused=True)
+            await trio.sleep(3 * SHORT_TIMEOUTS.max_redial_seconds)  # time for more refusals
+    assert a.events == [
+        PeerConnected(b.hello),
         PeerDisconnected("b", b.node),
         PeerDisconnected("b", b.node, refused=True),
     ]
 
 
 async def test_who_becomes_a_peer_is_dialed_and_let_in() -> None:
-    here, there = await place("a"), await place("b")
-    a, b = Talker("a", 1, [here.address]), Talker("b", 2, [here.address, there.address])
+    here, there = await new_listener("a"), await new_listener("b")
+    a, b = TransportNode("a", 1, [here.address]), TransportNode("b", 2, [here.address, there.address])
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
-            await trio.sleep(3 * IMPATIENT.last_redial_seconds)
-            assert (a.told, b.told) == ([], []), "strangers do not meet"
+            await trio.sleep(3 * SHORT_TIMEOUTS.max_redial_seconds)
+            assert (a.events, b.events) == ([], []), "strangers do not meet"
             a.transport.expect([here.address, there.address])
-            await a.met(b)
-            await b.met(a)
+            await a.connected(b)
+            await b.connected(a)
 
 
 async def test_a_peer_that_has_another_address_is_dialed_there() -> None:
-    here, old, new = await place("a"), await place("b"), await place("b")
+    here, old, new = await new_listener("a"), await new_listener("b"), await new_listener("b")
     for listener in old.listeners:
         await listener.aclose()
-    a, b = Talker("a", 1, [here.address, old.address]), Talker("b", 2, [here.address, new.address])
+    a, b = TransportNode("a", 1, [here.address, old.address]), TransportNode("b", 2, [here.address, new.address])
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, new.listeners)):
             a.transport.expect([here.address, new.address])
-            await a.met(b)
+            await a.connected(b)
 
 
 async def test_who_is_no_peer_any_more_is_heard_until_it_goes_and_not_dialed_again() -> None:
-    here, there = await place("a"), await place("b")
+    here, there = await new_listener("a"), await new_listener("b")
     addresses = [here.address, there.address]
-    a, b, later = Talker("a", 1, addresses), Talker("b", 2, addresses), Talker("b", 3, addresses)
+    a, b, later = TransportNode("a", 1, addresses), TransportNode("b", 2, addresses), TransportNode("b", 3, addresses)
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             async with running((b, there.listeners)):
-                await a.met(b)
-                await b.met(a)
-                await trio.sleep(2 * IMPATIENT.last_redial_seconds)
+                await a.connected(b)
+                await b.connected(a)
+                await trio.sleep(2 * SHORT_TIMEOUTS.max_redial_seconds)
                 a.transport.expect([here.address])
-                b.say(a, "on my way")
-                assert await a.got(1) == ["on my way"]
-            await a.lost(b)
-            await a.lost(b, refused=True)
-            async with running((later, (await same_place(there.address)).listeners)):
-                await trio.sleep(3 * IMPATIENT.last_redial_seconds)
-                assert PeerConnected(later.greeting) not in a.told
+                b.send(a, "on my way")
+                assert await a.received(1) == ["on my way"]
+            await a.disconnected(b)
+            await a.disconnected(b, refused=True)
+            async with running((later, (await rebind(there.address)).listeners)):
+                await trio.sleep(3 * SHORT_TIMEOUTS.max_redial_seconds)
+                assert PeerConnected(later.hello) not in a.events
                 a.transport.expect(addresses)
-                await a.met(later)
+                await a.connected(later)
 
 
 async def test_a_link_that_stood_is_dialed_again_at_once() -> None:
-    patient = Limits(first_redial_seconds=0.2, last_redial_seconds=0.2)
-    here, there = await place("a"), await place("b")
-    a, b = Talker("a", 1, [there.address], limits=patient), Talker("b", 2, [here.address])
+    patient = TransportLimits(initial_redial_seconds=0.2, max_redial_seconds=0.2)
+    here, there = await new_listener("a"), await new_listener("b")
+    a, b = TransportNode("a", 1, [there.address], limits=patient), TransportNode("b", 2, [here.address])
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             async with running((b, there.listeners)):
-                await a.met(b)
+                await a.connected(b)
                 await trio.sleep(0.25)
-            await a.lost(b)
+            await a.disconnected(b)
             lost_at = trio.current_time()
-            await a.lost(b, refused=True)
+            await a.disconnected(b, refused=True)
     assert trio.current_time() - lost_at < 0.1
 
 
 async def test_what_came_in_one_read_is_delivered_together() -> None:
-    here, there = await place("a"), await place("b")
-    a, b = Talker("a", 1, [there.address]), Talker("b", 2, [here.address])
+    here, there = await new_listener("a"), await new_listener("b")
+    a, b = TransportNode("a", 1, [there.address]), TransportNode("b", 2, [here.address])
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
-            await a.met(b)
-            await b.met(a)
-            a.say(b, *"abc")
-            await b.got(3)
-            a.say(b, *"de")
-            assert await b.got(5) == [*"abcde"]
+            await a.connected(b)
+            await b.connected(a)
+            a.send(b, *"abc")
+            await b.received(3)
+            a.send(b, *"de")
+            assert await b.received(5) == [*"abcde"]
     assert b.reads[-2:] == [3, 2]
 
 
 async def test_what_waits_for_a_peer_that_does_not_read_is_bounded_and_what_was_kept_arrives_in_order() -> None:
-    tight = Limits(buffered_bytes=100_000)
-    here, there = await place("a"), await place("b")
-    a, b = Talker("a", 1, [there.address], limits=tight), Talker("b", 2, [])
+    tight = TransportLimits(buffered_bytes=100_000)
+    here, there = await new_listener("a"), await new_listener("b")
+    a, b = TransportNode("a", 1, [there.address], limits=tight), TransportNode("b", 2, [])
     message = "x" * 10_000
     with trio.fail_after(10):
-        async with running((a, here.listeners)), await greet(there.listeners[0], b.greeting) as deaf:
-            await a.met(b)
+        async with running((a, here.listeners)), await greet(there.listeners[0], b.hello) as deaf:
+            await a.connected(b)
             sent = 0
             while not a.transport.dropped:
-                a.say(b, f"{sent} {message}")
+                a.send(b, f"{sent} {message}")
                 sent += 1
                 await trio.lowlevel.checkpoint()
-            a.say(b, *(f"late {message}" for _ in range(100)))
+            a.send(b, *(f"late {message}" for _ in range(100)))
             assert a.transport.dropped == 101
-            came, got = Frames(), list[str]()
+            came, got = FrameReader(), list[str]()
             while len(got) < sent - 1:
                 came.feed(bytes(await deaf.receive_some()))
-                got += (Notes().decode(body, a.greeting).text for body in came.take_all())
+                got += (Notes().decode(body, a.hello).text for body in came.take_all())
     assert [int(text.split()[0]) for text in got] == list(range(sent - 1))
 
 
 async def test_a_letter_longer_than_a_frame_may_be_is_dropped_and_the_link_stands(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    here, there = await place("a"), await place("b")
-    small = Limits(frame_bytes=1000)
-    a, b = Talker("a", 1, [there.address], limits=small), Talker("b", 2, [here.address])
+    here, there = await new_listener("a"), await new_listener("b")
+    small = TransportLimits(frame_bytes=1000)
+    a, b = TransportNode("a", 1, [there.address], limits=small), TransportNode("b", 2, [here.address])
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
-            await a.met(b)
-            a.say(b, "x" * 1000, "short")
-            assert await b.got(1) == ["short"]
+            await a.connected(b)
+            a.send(b, "x" * 1000, "short")
+            assert await b.received(1) == ["short"]
     assert a.transport.dropped == 1
     assert "is too long to be sent: Note" in caplog.text
 
 
 async def test_cancellation_ends_everything_promptly_even_while_a_peer_does_not_read() -> None:
-    here, there = await place("a"), await place("b")
-    a, b = Talker("a", 1, [there.address, PeerAddress("c", "127.0.0.1", 1)]), Talker("b", 2, [])
+    here, there = await new_listener("a"), await new_listener("b")
+    a, b = TransportNode("a", 1, [there.address, PeerAddress("c", "127.0.0.1", 1)]), TransportNode("b", 2, [])
     with trio.fail_after(5):
-        async with running((a, here.listeners)), await greet(there.listeners[0], b.greeting):
-            await a.met(b)
-            a.say(b, *("x" * 100_000 for _ in range(70)))
+        async with running((a, here.listeners)), await greet(there.listeners[0], b.hello):
+            await a.connected(b)
+            a.send(b, *("x" * 100_000 for _ in range(70)))
             await trio.lowlevel.checkpoint()
             begun = trio.current_time()
     assert trio.current_time() - begun < 0.5
@@ -265,16 +278,16 @@ class Directory(trio.abc.HostnameResolver):
 
 
 async def test_a_host_is_resolved_at_each_dial_so_that_a_peer_that_moves_is_found() -> None:
-    here, there = await place("a"), await place("b")
+    here, there = await new_listener("a"), await new_listener("b")
     addresses = [here.address, PeerAddress("b", "b.jobs", there.address.port)]
-    a, b, moved = Talker("a", 1, addresses), Talker("b", 2, addresses), Talker("b", 3, addresses)
+    a, b, moved = TransportNode("a", 1, addresses), TransportNode("b", 2, addresses), TransportNode("b", 3, addresses)
     directory = Directory("127.0.0.1")
     trio.socket.set_custom_hostname_resolver(directory)
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             async with running((b, there.listeners)):
-                await a.met(b)
+                await a.connected(b)
             directory.address = "127.0.0.2"
             async with running((moved, await listen("127.0.0.2", there.address.port))):
-                await a.met(moved)
+                await a.connected(moved)
     assert directory.asked.count("b.jobs") >= 2

@@ -13,14 +13,14 @@ from typing import Final
 
 import trio
 
-from slimjobs.eventlog.transport.greeting import PeerConnected, PeerDisconnected
+from slimjobs.eventlog.transport.hello import PeerConnected, PeerDisconnected
 from slimjobs.eventlog.transport.sockets import PeerAddress
-from tests.eventlog.transport.nodes import Talker, place, running
+from tests.eventlog.transport.support.nodes import TransportNode, new_listener, running
 
 PEER: Final = """
 import sys, trio
 from slimjobs.eventlog.transport.sockets import PeerAddress
-from tests.eventlog.transport.nodes import Talker, place
+from tests.eventlog.transport.support.nodes import Talker, place
 
 async def main():
     here = await place("b")
@@ -48,32 +48,32 @@ async def peer_process(own: PeerAddress) -> AsyncIterator[tuple[trio.Process, Pe
 
 
 async def test_a_killed_process_is_lost_at_once_and_known_to_be_gone() -> None:
-    here = await place("a")
+    here = await new_listener("a")
     with trio.fail_after(10):
         async with peer_process(here.address) as (process, there):
-            a, b = Talker("a", 1, [there]), Talker("b", 2, [])
+            a, b = TransportNode("a", 1, [there]), TransportNode("b", 2, [])
             async with running((a, here.listeners)):
-                await a.met(b)
+                await a.connected(b)
                 process.send_signal(signal.SIGKILL)
                 killed_at = trio.current_time()
-                await a.lost(b, refused=True)
+                await a.disconnected(b, refused=True)
                 assert trio.current_time() - killed_at < 1
-    assert a.told == [
-        PeerConnected(b.greeting),
+    assert a.events == [
+        PeerConnected(b.hello),
         PeerDisconnected("b", b.node),
         PeerDisconnected("b", b.node, refused=True),
     ]
 
 
 async def test_a_stopped_process_is_not_taken_for_gone_and_costs_no_more_than_its_buffer() -> None:
-    here = await place("a")
+    here = await new_listener("a")
     with trio.fail_after(10):
         async with peer_process(here.address) as (process, there):
-            a, b = Talker("a", 1, [there]), Talker("b", 2, [])
+            a, b = TransportNode("a", 1, [there]), TransportNode("b", 2, [])
             async with running((a, here.listeners)):
-                await a.met(b)
+                await a.connected(b)
                 process.send_signal(signal.SIGSTOP)
                 while not a.transport.dropped:
-                    a.say(b, "x" * 1_000_000)
+                    a.send(b, "x" * 1_000_000)
                     await trio.lowlevel.checkpoint()
-                assert a.told == [PeerConnected(b.greeting)]
+                assert a.events == [PeerConnected(b.hello)]

@@ -10,12 +10,12 @@ import structlog.testing
 import trio.testing
 
 from slimjobs.eventlog.events.definitions import Definition, Visibility
+from slimjobs.http.context import ApiSettings
 from slimjobs.http.server.strict_h11 import HEAD_BYTES, HEAD_LINES
-from slimjobs.http.surface import SurfaceSettings
-from tests.http.client import Client, running
 from tests.http.conftest import LOOPBACK
-from tests.http.hostile.raw import request, said, statuses
-from tests.http.live_node import live_node
+from tests.http.hostile.support.raw import request, send_raw, statuses
+from tests.http.support.client import Client, running
+from tests.http.support.live_node import live_node
 
 ID = b"aaaaaaaaaaaaaaaa"
 BAD = {
@@ -64,7 +64,7 @@ async def client() -> AsyncIterator[Client]:
     definition = Definition(image="fibonacci:1", visibility=Visibility.PUBLIC)
     async with (
         live_node([("default", Definition()), ("fibonacci", definition)]) as live,
-        running(live.node, SurfaceSettings(trusted_networks=LOOPBACK)) as client,
+        running(live.node, ApiSettings(trusted_networks=LOOPBACK)) as client,
     ):
         yield client
 
@@ -72,7 +72,7 @@ async def client() -> AsyncIterator[Client]:
 async def answers(client: Client, sent: Sequence[bytes]) -> list[int]:
     """The statuses of these requests on one connection. Fails if the server logs a warning or an error."""
     with structlog.testing.capture_logs() as logged:
-        answered = statuses(await said(client, b"".join(sent)))
+        answered = statuses(await send_raw(client, b"".join(sent)))
         await trio.testing.wait_all_tasks_blocked()
     assert [line for line in logged if line["log_level"] in ("warning", "error")] == []
     return answered
@@ -116,7 +116,7 @@ OVERSIZE = {
 
 @pytest.mark.parametrize("sent", OVERSIZE.values(), ids=OVERSIZE.keys())
 async def test_a_head_that_is_too_long_is_431_however_it_arrives(client: Client, sent: bytes) -> None:
-    assert statuses(await said(client, sent)) == [431]
+    assert statuses(await send_raw(client, sent)) == [431]
 
 
 @pytest.mark.parametrize(("target", "limit"), [(b"/job/fibonacci", 256), (b"/jobs", 1024), (b"/job/x/y", 256)])
@@ -129,7 +129,7 @@ async def test_a_body_that_is_too_long_is_413_with_and_without_a_length(
         (b"content-length: " + b"9" * 20, b""),
         (b"transfer-encoding: chunked", b"%x\r\n%s\r\n0\r\n\r\n" % (len(body), body)),
     ):
-        assert statuses(await said(client, request(b"POST %s HTTP/1.1" % target, framing, body=sent))) == [413]
+        assert statuses(await send_raw(client, request(b"POST %s HTTP/1.1" % target, framing, body=sent))) == [413]
 
 
 SEEDS = 300
@@ -159,7 +159,7 @@ async def test_random_bytes_end_nothing_but_their_connection(client: Client) -> 
             sent = b"".join(drawn.choice(PARTS) for _ in range(drawn.randrange(40)))
             if seed % 3 == 0:
                 sent = drawn.randbytes(drawn.randrange(2000))
-            assert all(status < 500 or status in (501, 505) for status in statuses(await said(client, sent))), seed
+            assert all(status < 500 or status in (501, 505) for status in statuses(await send_raw(client, sent))), seed
         await trio.testing.wait_all_tasks_blocked()
     assert [line for line in logged if line["log_level"] in ("warning", "error")] == []
     assert (await client.get("/health")).status == 200

@@ -15,17 +15,17 @@ import trio
 
 from slimjobs.core.configuration import environments, job_fields, resources
 from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
-from slimjobs.core.decide.refusals import Refusal
+from slimjobs.core.decide.errors import Refusal
 from slimjobs.http.application import PROBES
+from slimjobs.http.context import ApiContext, ApiSettings
 from slimjobs.http.framework import Framework
-from slimjobs.http.meters import Meters
+from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.openapi.refusals import DETAILS, EXAMPLES
 from slimjobs.http.routes.table import ROUTES, SUBJECTS
 from slimjobs.http.schemas import requests
-from slimjobs.http.surface import Surface, SurfaceSettings
-from tests.http.client import Client
-from tests.http.memory_service import MemoryService
-from tests.http.openapi.conformance import DOCUMENT, check, resolved
+from tests.http.openapi.support.conformance import DOCUMENT, check, resolved
+from tests.http.support.client import Client
+from tests.http.support.memory_service import MemoryService
 
 # A trigger may have any path, even that of a run's logs. The document can have only one template for such a path, so it
 # lists the POST there.
@@ -57,7 +57,7 @@ def contents() -> Iterator[tuple[str, Mapping[str, Any]]]:
 
 @pytest.fixture
 def framework() -> Framework:
-    return Framework(Surface(MemoryService(), SurfaceSettings(), trio.Event(), Meters()))
+    return Framework(ApiContext(MemoryService(), ApiSettings(), trio.Event(), ProcessMetrics()))
 
 
 def test_every_rule_and_method_of_the_framework_is_in_the_document_and_nothing_else(framework: Framework) -> None:

@@ -13,23 +13,23 @@ from typing import Final
 
 import trio
 
-from slimjobs.core.configuration.place import Place
+from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.settings import Settings, read_settings
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.machine.inputs import Token
-from slimjobs.core.machine.queries import Query
+from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.raft import NodeId, Role, Term
 from slimjobs.eventlog.storage.errors import DiskFailed
-from tests.core.machine.chronicle import Chronicle, consensus_of
-from tests.core.machine.promises import Promises
-from tests.eventlog.storage.simulated_files import PowerLost, SimulatedFiles
+from tests.core.machine.support.client_checker import ClientChecker
+from tests.core.machine.support.consistency_checker import ConsistencyChecker, raft_of
+from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
 from tests.simulation.programs.histories import Histories
-from tests.simulation.programs.life import Life
-from tests.simulation.programs.roads import Roads
+from tests.simulation.programs.network import SimulatedNetwork
+from tests.simulation.programs.process import NodeProcess
 from tests.simulation.programs.server import Objects, Server
-from tests.simulation.programs.tale import Tale
+from tests.simulation.programs.trace import Trace
 
 NAMES: Final = ("node-0", "node-1", "node-2")
 CAPS: Final = {"fib": 2, "web": 1}
@@ -69,7 +69,7 @@ class Host:
         self.configuration = configuration(0)
         self.disk_seconds = FAST
         self.skew_ms = 0
-        self.life: Life | None = None
+        self.process: NodeProcess | None = None
 
 
 class Cluster:
@@ -81,13 +81,13 @@ class Cluster:
     def __init__(self, seed: int, nursery: trio.Nursery) -> None:
         self.histories = Histories(seed)
         self.random = Random(seed)
-        self.tale = Tale()
+        self.trace = Trace()
         self.nursery = nursery
-        self.roads = Roads(self.random, self.tale, nursery)
-        self.server = Server(Objects(dict(CAPS)), self.random, self.tale, nursery)
-        self.chronicle = Chronicle()
-        self.server.objects.checked = self.chronicle.checked
-        self.promises = Promises(self.chronicle, self.server.objects)
+        self.network = SimulatedNetwork(self.random, self.trace, nursery)
+        self.server = Server(Objects(dict(CAPS)), self.random, self.trace, nursery)
+        self.consistency = ConsistencyChecker()
+        self.server.objects.checked = self.consistency.checked
+        self.clients = ClientChecker(self.consistency, self.server.objects)
         self.gone: set[Token] = set()
         self.votes: dict[tuple[NodeId, Term], NodeId] = {}
         self.over = False
@@ -101,20 +101,20 @@ class Cluster:
 
     def boot(self, host: Host) -> None:
         """Start a process on the host. It is started again when it ends."""
-        assert host.life is None, f"{host.name} lives"
+        assert host.process is None, f"{host.name} lives"
         self._lives += 1
-        host.life = Life(self, host, self._lives)
-        self.roads.dark.discard(host.name)
-        self.roads.changed()
-        self.nursery.start_soon(self._live, host, host.life)
+        host.process = NodeProcess(self, host, self._lives)
+        self.network.blackholed.discard(host.name)
+        self.network.changed()
+        self.nursery.start_soon(self._live, host, host.process)
 
-    async def _live(self, host: Host, life: Life) -> None:
+    async def _live(self, host: Host, life: NodeProcess) -> None:
         try:
             await life.run()
         except* PowerLost:
-            self.power_went(life)
+            self.on_power_loss(life)
         except* DiskFailed as failures:
-            self.tale.say(host.name, "ends:", *map(str, failures.exceptions))
+            self.trace.record(host.name, "ends:", *map(str, failures.exceptions))
             if life.disk is None:  # it failed while it was opened
                 self.disk_failed(life, failures.exceptions[0].__cause__)
         self._buried(host, life)
@@ -122,47 +122,47 @@ class Cluster:
             await trio.sleep(self.random.uniform(0.01, self.slowest_start_seconds))
             self.boot(host)
 
-    def _buried(self, host: Host, life: Life) -> None:
+    def _buried(self, host: Host, life: NodeProcess) -> None:
         life.dead = True
-        self.promises.node_died(host.name)
+        self.clients.node_died(host.name)
         self.server.objects.feeds.pop(host.name, None)
-        host.life = None
+        host.process = None
         if host.files is life.files:  # a kill leaves a copy instead
             host.files.kill()
-        self.wake(host)
+        self.resume(host)
         life.ended.set()
 
-    def kill(self, life: Life, steps: int = 0, *, power: bool = False) -> None:
+    def kill(self, life: NodeProcess, steps: int = 0, *, power: bool = False) -> None:
         """Kill the process after this many more operations of its disk.
 
         With `power`, part of what was not synced is lost, and the peers are not told that the process is gone.
         """
-        self.tale.say(life.name, "loses its power" if power else "is killed", "after", steps, "operations")
+        self.trace.record(life.name, "loses its power" if power else "is killed", "after", steps, "operations")
         if power:
-            self.roads.dark.add(life.name)
+            self.network.blackholed.add(life.name)
         life.end()
         if life.disk is not None:
             life.disk.work_on(steps)
         self._leave_files(life, power=power)
 
-    def power_went(self, life: Life) -> None:
+    def on_power_loss(self, life: NodeProcess) -> None:
         """The power fails in the middle of a disk operation."""
         if not life.dead:
-            self.tale.say(life.name, "loses its power while its disk works")
-            self.roads.dark.add(life.name)
+            self.trace.record(life.name, "loses its power while its disk works")
+            self.network.blackholed.add(life.name)
             life.end()
             self._leave_files(life, power=True)
 
-    def disk_failed(self, life: Life, error: BaseException | None) -> None:
+    def disk_failed(self, life: NodeProcess, error: BaseException | None) -> None:
         """A sync has failed, or the disk is full. After a failed sync, unsynced data may or may not be on the disk."""
         assert isinstance(error, OSError), f"no disk does this: {error!r}"
         assert error.errno in {errno.EIO, errno.ENOSPC}, f"no disk here does this: {error!r}"
-        self.tale.say(life.name, "has a disk that fails:", error)
+        self.trace.record(life.name, "has a disk that fails:", error)
         life.files.syncs_to_failure = None
         if error.errno == errno.EIO:
             life.files.forget_unsynced(self.random)
 
-    def _leave_files(self, life: Life, *, power: bool) -> None:
+    def _leave_files(self, life: NodeProcess, *, power: bool) -> None:
         """Give the host a copy of the files, which the dead process cannot change."""
         life.files.steps_to_power_loss = None
         left = copy.deepcopy(life.files)
@@ -172,53 +172,55 @@ class Cluster:
             left.kill()
         life.host.files = left
 
-    async def stop(self, life: Life) -> None:
+    async def stop(self, life: NodeProcess) -> None:
         """Stop the process as SIGTERM does: a leader hands over first, then everything is closed."""
-        self.tale.say(life.name, "is stopped")
+        self.trace.record(life.name, "is stopped")
         if life.node is not None:
             await life.node.hand_over(life.host.settings.election_milliseconds / 1000)
         if not life.dead:
             life.stops()
             await life.ended.wait()
 
-    def put_to_sleep(self, life: Life) -> None:
+    def suspend(self, life: NodeProcess) -> None:
         """Pause the process while time passes."""
-        self.tale.say(life.name, "stands still")
-        life.stands_still = True
-        self.roads.held.add(life.name)
+        self.trace.record(life.name, "stands still")
+        life.suspended = True
+        self.network.held.add(life.name)
 
-    def wake(self, host: Host) -> None:
+    def resume(self, host: Host) -> None:
         """Let the messages of a paused host pass again."""
-        self.roads.held.discard(host.name)
-        self.roads.changed()
+        self.network.held.discard(host.name)
+        self.network.changed()
 
     # Status ---------------------------------------------------------------------------------------------------------
 
     @property
-    def serving(self) -> list[Life]:
+    def serving(self) -> list[NodeProcess]:
         """The processes that can answer requests."""
-        return [host.life for host in self.hosts.values() if host.life is not None and host.life.serves]
+        return [host.process for host in self.hosts.values() if host.process is not None and host.process.serves]
 
     @property
-    def leader(self) -> Life | None:
+    def leader(self) -> NodeProcess | None:
         """The process that leads in the highest term, if there is one."""
-        leading = [life for life in self.serving if consensus_of(life.judged).role is Role.LEADER]
-        return max(leading, key=lambda life: consensus_of(life.judged).term, default=None)
+        leading = [life for life in self.serving if raft_of(life.checked_machine).role is Role.LEADER]
+        return max(leading, key=lambda life: raft_of(life.checked_machine).term, default=None)
 
     # Requests -------------------------------------------------------------------------------------------------------
 
-    async def ask(
-        self, life: Life, said: Command | Query, seconds: float = 60.0, *, stale: bool = False
+    async def request(
+        self, life: NodeProcess, said: Command | Query, seconds: float = 60.0, *, stale: bool = False
     ) -> Reply | None:
         """A node's reply. None if the node died, or if the caller gave up."""
 
         async def call(node: Node) -> Reply:
             if isinstance(said, Command):
-                return await node.command(said, self.chronicle.audit_checker.actor_for(said))
+                return await node.command(said, self.consistency.audit_checker.actor_for(said))
             return await node.query(said, stale)
 
-        reply = await life.ask(call, seconds)
-        self.tale.say(life.name, "is asked", type(said).__name__, "and", "says nothing" if reply is None else "answers")
+        reply = await life.request(call, seconds)
+        self.trace.record(
+            life.name, "is asked", type(said).__name__, "and", "says nothing" if reply is None else "answers"
+        )
         return reply
 
 
@@ -232,6 +234,6 @@ def settings_of(name: str, snapshot_interval_entries: int, election_milliseconds
         "SlimData__ElectionMilliseconds": str(election_milliseconds),
         "SlimFaas__Runner": "127.0.0.1:1",
     }
-    reading = read_settings(environment, {}, Place(name))
+    reading = read_settings(environment, {}, Environment(name))
     assert reading.settings is not None, reading.problems
     return reading.settings

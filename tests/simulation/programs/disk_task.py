@@ -14,13 +14,13 @@ import trio
 
 from slimjobs.eventlog.raft import Index
 from slimjobs.eventlog.storage.errors import DiskFailed, StorageError
-from slimjobs.eventlog.storage.requests import DiskAnswer, DiskRequest, SnapshotInstalled, SnapshotPublished
+from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, SnapshotInstalled, SnapshotPublished
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 from slimjobs.eventlog.storage.store import Storage
-from slimjobs.eventlog.storage.work import DiskWork
-from tests.core.machine.cluster_disk import Snapshot
-from tests.eventlog.storage.simulated_files import PowerLost
-from tests.simulation.programs.life import here
+from slimjobs.eventlog.storage.worker import DiskWorker
+from tests.core.machine.support.cluster_disk import Snapshot
+from tests.eventlog.storage.support.simulated_files import PowerLost
+from tests.simulation.programs.process import current_process
 
 ALL_AT_ONCE = 100
 
@@ -31,13 +31,13 @@ class DiskTask:
     def __init__(
         self,
         storage: Storage,
-        deliver: Callable[[Sequence[DiskAnswer]], None],
+        deliver: Callable[[Sequence[DiskResponse]], None],
         failed: Callable[[DiskFailed], None],
     ) -> None:
         self.storage = storage
-        self._life = here()
+        self._life = current_process()
         self._deliver, self._failed = deliver, failed
-        self._work = DiskWork(storage, self._answer, trio.current_time)
+        self._work = DiskWorker(storage, self._answer, trio.current_time)
         self._waiting: deque[DiskRequest] = deque()
         self._asked = trio.Event()
         self._refusal: DiskFailed | None = None
@@ -47,7 +47,7 @@ class DiskTask:
     def _look_at_start(self) -> None:
         machine = self._life.machine
         assert machine is not None
-        machine.paper.view = {entry.index: entry for entry in self.storage.entries(self.storage.first_index)}
+        machine.expected_log.view = {entry.index: entry for entry in self.storage.entries(self.storage.first_index)}
         for index in snapshot_indices(self._life.files):
             if index == machine.committed:
                 self._judge_snapshot(index)
@@ -93,14 +93,14 @@ class DiskTask:
         try:
             await self._serve()
         except PowerLost:
-            self._life.cluster.power_went(self._life)
+            self._life.cluster.on_power_loss(self._life)
         except (OSError, StorageError) as error:
             self._fail(error)
 
     async def _serve(self) -> None:
         random, host = self._life.cluster.random, self._life.host
         while True:
-            self._work.rest()
+            self._work.run_background()
             await self._wait()
             await trio.sleep(random.uniform(*host.disk_seconds))
             await self._life.until_awake()
@@ -111,14 +111,14 @@ class DiskTask:
         if self._waiting:
             return
         self._asked = trio.Event()
-        patience = self._work.patience
+        patience = self._work.idle_timeout
         with trio.move_on_after(inf if patience is None else patience):
             await self._asked.wait()
 
     def _take(self, most: int) -> list[DiskRequest]:
         return [self._waiting.popleft() for _ in range(min(most, len(self._waiting)))]
 
-    def _answer(self, answers: Sequence[DiskAnswer]) -> None:
+    def _answer(self, answers: Sequence[DiskResponse]) -> None:
         if self._life.dead:
             return
         for answer in answers:
@@ -133,7 +133,7 @@ class DiskTask:
         reader = SnapshotReader(self._life.files, index)
         machine = self._life.machine
         assert machine is not None
-        self._life.cluster.chronicle.snapshot_kept(machine.id, Snapshot(reader.header, tuple(reader.frames())))
+        self._life.cluster.consistency.snapshot_kept(machine.id, Snapshot(reader.header, tuple(reader.frames())))
 
     def _fail(self, error: Exception) -> None:
         self._life.cluster.disk_failed(self._life, error)

@@ -11,9 +11,9 @@ from slimjobs.core.history.writer import HistoryWriter, LogSource
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind
 from slimjobs.eventlog.storage.errors import StorageError
-from tests.core.history.logs import Follower
-from tests.core.history.oracle import assert_equals_fold
-from tests.core.machine.invariants import Invariant
+from tests.core.history.support.logs import Follower
+from tests.core.history.support.oracle import assert_equals_fold
+from tests.core.machine.support.invariants import Invariant
 
 TURN_SHARE = 0.03
 
@@ -34,8 +34,8 @@ class Histories:
 
     def judge(self, life):
         """After the faults, the store must be the fold of the common log."""
-        store, chronicle = self._store_of(life), life.cluster.chronicle
-        chronicle.checked.look(Invariant.HISTORY)
+        store, chronicle = self._store_of(life), life.cluster.consistency
+        chronicle.checked.count(Invariant.HISTORY)
         store.catch_up(life.node.settled)
         records = [
             (each.index, decode_record(each.payload)) for each in chronicle.entries if each.kind is EntryKind.RECORD

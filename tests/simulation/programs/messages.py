@@ -11,32 +11,32 @@ from contextlib import contextmanager
 
 import structlog
 
-from tests.simulation.programs.life import here_or_nobody
-from tests.simulation.programs.tale import Tale
+from tests.simulation.programs.process import current_host_name
+from tests.simulation.programs.trace import Trace
 
 _LOGGER = logging.getLogger("slimjobs")
 
 
-class _IntoTale(logging.Handler):
-    def __init__(self, tale: Tale) -> None:
+class _TraceHandler(logging.Handler):
+    def __init__(self, tale: Trace) -> None:
         super().__init__(logging.INFO)
         self._tale = tale
 
     def emit(self, record: logging.LogRecord) -> None:
-        self._tale.mention(here_or_nobody(), "says:", record.getMessage())
+        self._tale.mention(current_host_name(), "says:", record.getMessage())
 
 
 @contextmanager
-def messages_into(tale: Tale) -> Iterator[None]:
+def messages_into(tale: Trace) -> Iterator[None]:
     """Within this context, log messages go to the tale."""
 
     def tell(_: object, __: str, said: structlog.typing.EventDict) -> structlog.typing.EventDict:
         facts = (f"{name}={fact}" for name, fact in said.items() if name != "event")
-        tale.mention(here_or_nobody(), "says:", said["event"], *facts)
+        tale.mention(current_host_name(), "says:", said["event"], *facts)
         raise structlog.DropEvent
 
     configured, propagated, level = structlog.get_config(), _LOGGER.propagate, _LOGGER.level
-    handler = _IntoTale(tale)
+    handler = _TraceHandler(tale)
     structlog.configure(processors=[tell], cache_logger_on_first_use=False)
     _LOGGER.addHandler(handler)
     _LOGGER.propagate = False

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from tests.simulation.programs.harm import HARM_NAMES
-from tests.simulation.programs.story import HARM_SECONDS, play
+from tests.simulation.programs.faults import FAULT_NAMES
+from tests.simulation.programs.simulation import FAULT_SECONDS, play
 from tests.simulation.run import Tier, command
 
-PROGRAMS: Final = Tier("tests.simulation.programs.run", play, HARM_SECONDS, HARM_NAMES)
+PROGRAMS: Final = Tier("tests.simulation.programs.run", play, FAULT_SECONDS, FAULT_NAMES)
 
 if __name__ == "__main__":
     command(PROGRAMS)

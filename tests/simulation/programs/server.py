@@ -23,13 +23,13 @@ from slimjobs.core.orchestrators.ports import (
     Unavailable,
     Unobserved,
 )
-from tests.core.machine.shared_orchestrator import SharedOrchestrator
-from tests.simulation.programs.tale import Tale
+from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
+from tests.simulation.programs.trace import Trace
 
 if TYPE_CHECKING:
-    from tests.simulation.programs.life import Life
+    from tests.simulation.programs.process import NodeProcess
 
-PATIENCE_SECONDS: Final = 4.0
+TIMEOUT_SECONDS: Final = 4.0
 """How long a node waits for the answer to a request."""
 
 
@@ -43,35 +43,35 @@ class Objects(SharedOrchestrator):
 
     def _tell(self, observation: Observation) -> None:
         for feed in self.feeds.values():
-            feed.tell(observation)
+            feed.publish(observation)
         self.changed.set()
 
 
 class Server:
     """`down`: all requests get a 503. `lost`: the share of answers that get lost.
 
-    `late`: the share of requests that take up to 20 s. `under_way`: how many requests have not arrived yet.
+    `late`: the share of requests that take up to 20 s. `in_flight`: how many requests have not arrived yet.
     """
 
-    def __init__(self, objects: Objects, random: Random, tale: Tale, nursery: trio.Nursery) -> None:
+    def __init__(self, objects: Objects, random: Random, tale: Trace, nursery: trio.Nursery) -> None:
         self.objects = objects
         self.down = False
         self.lost = self.late = 0.0
         self.slowest_seconds = 0.02
-        self.under_way = 0
+        self.in_flight = 0
         self._random, self._tale, self._nursery = random, tale, nursery
 
-    def client_of(self, life: Life) -> Client:
+    def client_of(self, life: NodeProcess) -> Client:
         """The orchestrator as this process reaches it."""
         return Client(self, life)
 
     # Requests -------------------------------------------------------------------------------------------------------
 
-    async def ask(self, effect: Effect) -> Outcome:
+    async def request(self, effect: Effect) -> Outcome:
         request = Request(effect)
-        self.under_way += 1
+        self.in_flight += 1
         self._nursery.start_soon(self._serve, request)
-        with trio.move_on_after(PATIENCE_SECONDS):
+        with trio.move_on_after(TIMEOUT_SECONDS):
             await request.answered.wait()
         return request.outcome
 
@@ -87,9 +87,9 @@ class Server:
     async def _serve(self, request: Request) -> None:
         late = self._random.random() < self.late
         await trio.sleep(self._random.uniform(0.001, 20 if late else self.slowest_seconds))
-        self.under_way -= 1
+        self.in_flight -= 1
         outcome = Unavailable("503") if self.down else self.objects.perform(request.effect)
-        self._tale.say("the orchestrator is asked for", type(request.effect).__name__, type(outcome).__name__)
+        self._tale.record("the orchestrator is asked for", type(request.effect).__name__, type(outcome).__name__)
         if self._random.random() >= self.lost:
             await trio.sleep(self._random.uniform(0.001, self.slowest_seconds))
             request.outcome = outcome
@@ -125,13 +125,13 @@ class Request:
 class Client:
     """Implements `Orchestrator` for one process."""
 
-    def __init__(self, server: Server, life: Life) -> None:
+    def __init__(self, server: Server, life: NodeProcess) -> None:
         self._server, self._life = server, life
 
     async def carry_out(self, effect: Effect) -> Outcome:
         """Carry out an effect. If no answer comes in time, the outcome is unknown."""
-        self._life.cluster.tale.say(self._life.name, "asks for", type(effect).__name__)
-        return await self._server.ask(effect)
+        self._life.cluster.trace.record(self._life.name, "asks for", type(effect).__name__)
+        return await self._server.request(effect)
 
     def observe(self) -> AsyncIterator[Observation]:
         return Feed(self._server, self._life.name)
@@ -153,7 +153,7 @@ class Feed(AsyncIterator[Observation]):
         self._told = trio.Event()
         server.objects.feeds[node] = self
 
-    def tell(self, observation: Observation) -> None:
+    def publish(self, observation: Observation) -> None:
         if self._listed:
             self._ahead.append(observation)
             self._told.set()

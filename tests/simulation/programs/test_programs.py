@@ -15,9 +15,9 @@ import pytest
 import trio
 import trio._core._run as run_of_trio
 
-from tests.simulation.programs.harm import FAULTS, HARM_NAMES, Harm
+from tests.simulation.programs.faults import FAULT_NAMES, FAULTS, FaultInjector
 from tests.simulation.programs.run import PROGRAMS
-from tests.simulation.programs.story import play
+from tests.simulation.programs.simulation import play
 from tests.simulation.run import main
 from tests.simulation.scenario import Scenario
 
@@ -65,8 +65,8 @@ def test_a_broken_promise_is_told_and_made_smaller(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setitem(FAULTS, breaks_a_promise, 100)
-    names = (*HARM_NAMES, breaks_a_promise.__name__)
-    monkeypatch.setattr("tests.simulation.programs.story.HARM_NAMES", names)
+    names = (*FAULT_NAMES, breaks_a_promise.__name__)
+    monkeypatch.setattr("tests.simulation.programs.simulation.FAULT_NAMES", names)
     tier = PROGRAMS._replace(faults=names)
     assert main(["--seeds", "1", "--first", "1", "--processes", "1", "--minimise-seconds", "30"], tier) == 1
     told = capsys.readouterr().err
@@ -81,6 +81,6 @@ def test_a_broken_promise_is_told_and_made_smaller(
     assert "two and two are five" in capsys.readouterr().err
 
 
-async def breaks_a_promise(harm: Harm) -> None:
+async def breaks_a_promise(harm: FaultInjector) -> None:
     """A fault that makes a check fail, as no seed should."""
     raise AssertionError("two and two are five")

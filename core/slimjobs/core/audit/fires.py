@@ -8,7 +8,7 @@ from bisect import bisect_left, bisect_right
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 
 
-class Fires:
+class FireTable:
     """Rows of an instant, the time of its record and its run, sorted by instant and then in the order of the log."""
 
     __slots__ = ("_instants", "_runs", "_times")

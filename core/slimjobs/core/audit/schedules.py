@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.audit.fires import Fires
+from slimjobs.core.audit.fires import FireTable
 from slimjobs.core.configuration.cron import Timetable
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Overrides
@@ -28,9 +28,9 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleResumed,
     ScheduleSkipped,
 )
-from slimjobs.projections.schedules import LATE_MS, NEVER, Schedules
+from slimjobs.projections.schedules.tables import LATE_MS, NEVER, Schedules
 
-FIRES_AT_ONCE: Final = 100_000
+MAX_FIRES_PER_PASS: Final = 100_000
 """How many fires are kept from one reading of the log: 2.6 MB."""
 
 _SPAN_WEIGHT: Final = 8
@@ -39,7 +39,7 @@ _SPAN_WEIGHT: Final = 8
 _NO_OVERRIDES: Final = Overrides()
 
 
-class Verdict(enum.StrEnum):
+class InstantOutcome(enum.StrEnum):
     """What happened to an expected instant."""
 
     FIRED = "Fired"
@@ -49,7 +49,7 @@ class Verdict(enum.StrEnum):
     TWICE = "Twice"
 
 
-class Line(msgspec.Struct, frozen=True):
+class AuditLine(msgspec.Struct, frozen=True):
     """One instant, or `count` instants up to `until` that were skipped together. `run` is empty unless it fired.
 
     `partial`: it is from a record without a state, so it was not compared with the calendar.
@@ -60,7 +60,7 @@ class Line(msgspec.Struct, frozen=True):
     instant: int
     until: int
     count: int
-    verdict: Verdict
+    verdict: InstantOutcome
     late_ms: int = 0
     reason: str = ""
     detail: str = ""
@@ -75,7 +75,7 @@ class _Span(msgspec.Struct, frozen=True):
     detail: str
 
 
-class _Life(msgspec.Struct):
+class _Lifetime(msgspec.Struct):
     """A schedule from when it came into force (or the log begins) to its end (-1: it still is).
 
     `weight` counts its fires and skips. `fired` is None if they are not kept.
@@ -89,7 +89,7 @@ class _Life(msgspec.Struct):
     end: int = NEVER
     paused_since: int = NEVER
     weight: int = 0
-    fired: Fires | None = None
+    fired: FireTable | None = None
     skipped: list[_Span] = []
 
     def rebase(self, at: int) -> None:
@@ -101,28 +101,28 @@ class _Life(msgspec.Struct):
         self.skipped = [msgspec.structs.replace(span, last=min(span.last, at)) for span in kept]
 
 
-class Audit:
+class ScheduleAudit:
     """Reads records in order, then gives the result. `begun`: the schedules in force where the log begins.
 
     The result is ordered by schedule and the log by time, so a long log must be read several times to keep memory
     bounded. The first audit then has only `parts`, and an audit of the same records with each `part` has its lines.
     """
 
-    def __init__(self, begun: Schedules, part: Collection[int] | None = None, limit: int = FIRES_AT_ONCE) -> None:
+    def __init__(self, begun: Schedules, part: Collection[int] | None = None, limit: int = MAX_FIRES_PER_PASS) -> None:
         self.at = max(begun.snapshot_at, 0)
         self._part, self._limit, self._weight = part, limit, 0
-        self._lives: dict[ScheduleId, _Life] = {}
-        self._over: list[_Life] = []
+        self._lives: dict[ScheduleId, _Lifetime] = {}
+        self._over: list[_Lifetime] = []
         for each in begun.by_id.values():
             began = each.next_due if each.next_due != NEVER else max(each.added_at, self.at)
             self._begin(each.schedule, each.job, each.plan, began - 1, each.paused_since)
 
     def _begin(self, schedule: ScheduleId, job: str, plan: Plan, begin: int, paused_since: int) -> None:
         number, plan = len(self._over) + len(self._lives), msgspec.structs.replace(plan, overrides=_NO_OVERRIDES)
-        fired = Fires() if self._part is None or number in self._part else None
-        self._lives[schedule] = _Life(number, schedule, job, plan, begin, paused_since=paused_since, fired=fired)
+        fired = FireTable() if self._part is None or number in self._part else None
+        self._lives[schedule] = _Lifetime(number, schedule, job, plan, begin, paused_since=paused_since, fired=fired)
 
-    def _count(self, schedule: ScheduleId, weight: int) -> _Life:
+    def _count(self, schedule: ScheduleId, weight: int) -> _Lifetime:
         """Count a fire or a skip. Above the limit, the first audit forgets them all."""
         life = self._lives[schedule]
         life.weight += weight
@@ -181,7 +181,7 @@ class Audit:
         """The time zones that are needed to compute the instants."""
         return {life.plan.time_zone for life in (*self._over, *self._lives.values())}
 
-    def lines(self, from_ms: int, to_ms: int, calendar: Callable[[Plan], Timetable]) -> Iterator[Line]:
+    def lines(self, from_ms: int, to_ms: int, calendar: Callable[[Plan], Timetable]) -> Iterator[AuditLine]:
         """What happened to every instant of this period, schedule by schedule, up to the end of the log."""
         for life in (*self._over, *self._lives.values()):
             if life.fired is not None:
@@ -197,29 +197,36 @@ class Audit:
         return min((first for first in firsts if first is not None), default=None)
 
 
-def partial_lines(record: Record) -> Iterator[Line]:
+def partial_lines(record: Record) -> Iterator[AuditLine]:
     """The fires and skips in a record for which the schedules in force are unknown."""
     jobs = {event.run: event.job for event in record.events if isinstance(event, RunEnqueued)}
     for event in record.events:
         if isinstance(event, ScheduleFired):
             late_ms = max(record.at - event.instant, 0)
-            verdict = Verdict.LATE if late_ms > LATE_MS else Verdict.FIRED
+            verdict = InstantOutcome.LATE if late_ms > LATE_MS else InstantOutcome.FIRED
             job, span = jobs.get(event.run, ""), (event.instant, event.instant, 1)
-            yield Line(event.schedule, job, *span, verdict, late_ms, run=event.run, partial=True)
+            yield AuditLine(event.schedule, job, *span, verdict, late_ms, run=event.run, partial=True)
         elif isinstance(event, ScheduleSkipped):
             span = event.first, event.last, event.count
-            yield Line(
-                event.schedule, event.job, *span, Verdict.SKIPPED, 0, str(event.reason), event.detail, partial=True
+            yield AuditLine(
+                event.schedule,
+                event.job,
+                *span,
+                InstantOutcome.SKIPPED,
+                0,
+                str(event.reason),
+                event.detail,
+                partial=True,
             )
 
 
-def _lines(life: _Life, fired: Fires, from_ms: int, to_ms: int, timetable: Timetable) -> Iterator[Line]:
+def _lines(life: _Lifetime, fired: FireTable, from_ms: int, to_ms: int, timetable: Timetable) -> Iterator[AuditLine]:
     # The record that ends a schedule takes a moment to be written. An instant in that moment may or may not be
     # accounted for.
     last_sure = to_ms if life.end == NEVER else min(to_ms, life.end - LATE_MS)
     spans = iter(life.skipped)
     span = next(spans, None)
-    skipped: Line | None = None
+    skipped: AuditLine | None = None
     for instant in timetable.upto(from_ms - 1, to_ms if life.end == NEVER else min(to_ms, life.end)):
         fires = fired.of(instant)
         if skipped is not None and span is not None and (fires or span.last < instant):
@@ -230,21 +237,23 @@ def _lines(life: _Life, fired: Fires, from_ms: int, to_ms: int, timetable: Timet
         if skipped is not None:
             skipped = msgspec.structs.replace(skipped, until=instant, count=skipped.count + 1)
         elif span is not None and span.first <= instant and not fires:
-            skipped = Line(life.schedule, life.job, instant, instant, 1, Verdict.SKIPPED, 0, span.reason, span.detail)
-        elif (line := _judged(life, instant, fires)).verdict is not Verdict.UNACCOUNTED or instant <= last_sure:
+            skipped = AuditLine(
+                life.schedule, life.job, instant, instant, 1, InstantOutcome.SKIPPED, 0, span.reason, span.detail
+            )
+        elif (line := _judged(life, instant, fires)).verdict is not InstantOutcome.UNACCOUNTED or instant <= last_sure:
             yield line
     if skipped is not None:
         yield skipped
 
 
-def _judged(life: _Life, instant: int, fires: list[tuple[int, RunId]]) -> Line:
+def _judged(life: _Lifetime, instant: int, fires: list[tuple[int, RunId]]) -> AuditLine:
     if not fires and life.paused_since != NEVER and instant >= life.paused_since:
-        return Line(life.schedule, life.job, instant, instant, 1, Verdict.SKIPPED, reason="Paused")
+        return AuditLine(life.schedule, life.job, instant, instant, 1, InstantOutcome.SKIPPED, reason="Paused")
     if not fires:
-        return Line(life.schedule, life.job, instant, instant, 1, Verdict.UNACCOUNTED)
+        return AuditLine(life.schedule, life.job, instant, instant, 1, InstantOutcome.UNACCOUNTED)
     at, run = fires[0]
     late_ms = max(at - instant, 0)
-    verdict = Verdict.LATE if late_ms > LATE_MS else Verdict.FIRED
+    verdict = InstantOutcome.LATE if late_ms > LATE_MS else InstantOutcome.FIRED
     if len(fires) > 1:
-        verdict = Verdict.TWICE
-    return Line(life.schedule, life.job, instant, instant, 1, verdict, late_ms, run=run)
+        verdict = InstantOutcome.TWICE
+    return AuditLine(life.schedule, life.job, instant, instant, 1, verdict, late_ms, run=run)

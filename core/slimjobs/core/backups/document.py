@@ -29,7 +29,7 @@ from slimjobs.core.configuration.schedules import KEYS, read_schedule
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, blocking
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
-from slimjobs.projections.backups import BackedSchedule, Backup
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
 FORMAT: Final = 2
 """The newest format, with the additions of event level 2. The oldest format that can hold a backup is written."""
@@ -49,7 +49,7 @@ class UnusableBackup(Exception):
     """Not a backup, or not a usable one. The message says why."""
 
 
-class Head(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
+class BackupHead(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
     """A backup: its cluster, the log index at which it was made, and the time of that record (Unix ms)."""
 
     format: int
@@ -69,7 +69,7 @@ class _Versioned(msgspec.Struct, frozen=True, rename="pascal"):
 class _Encoded(Sequence[msgspec.Raw]):
     """Schedules as written. Each is encoded when it is needed: together they may take more than 10 MiB."""
 
-    def __init__(self, schedules: Sequence[BackedSchedule]) -> None:
+    def __init__(self, schedules: Sequence[BackupSchedule]) -> None:
         self._schedules = schedules
 
     def __len__(self) -> int:
@@ -81,19 +81,21 @@ class _Encoded(Sequence[msgspec.Raw]):
         return msgspec.Raw(msgspec.json.encode(_render_schedule(self._schedules[index])))
 
 
-def head_of(backup: Backup) -> Head:
+def head_of(backup: Backup) -> BackupHead:
     """A backup in the form of its document. Times that are -1 and absent overrides are left out."""
     schedules = _Encoded(backup.schedules)
     has_additions = any(each.author is not None or blocking(each.plan, FIRST_LEVEL) for each in backup.schedules)
-    return Head(2 if has_additions else 1, backup.cluster, backup.index, backup.at, checksum(schedules), schedules)
+    return BackupHead(
+        2 if has_additions else 1, backup.cluster, backup.index, backup.at, checksum(schedules), schedules
+    )
 
 
-def document(head: Head) -> bytes:
+def document(head: BackupHead) -> bytes:
     """The document as it is written to the disk."""
     return b"".join(document_parts(head))
 
 
-def document_parts(head: Head) -> Iterator[bytes]:
+def document_parts(head: BackupHead) -> Iterator[bytes]:
     """The document in parts of one schedule at most."""
     header = {"Format": head.format, "Cluster": head.cluster, "Index": head.index, "Time": head.time}
     first = b",\n".join(b'"%s": %s' % (key.encode(), msgspec.json.encode(value)) for key, value in header.items())
@@ -115,7 +117,7 @@ def _separated(schedules: Iterable[msgspec.Raw], separator: bytes) -> Iterator[b
         yield separator + bytes(schedule) if number else bytes(schedule)
 
 
-def read_head(content: bytes, *, edited: bool = False) -> Head:
+def read_head(content: bytes, *, edited: bool = False) -> BackupHead:
     """Read a backup without its schedules. `edited`: ignore the checksum. Raises `UnusableBackup`."""
     content = content.removeprefix(BOM_UTF8)
     try:
@@ -123,7 +125,7 @@ def read_head(content: bytes, *, edited: bool = False) -> Head:
             raise UnusableBackup(
                 f"its format is {found}, but this version reads only up to {FORMAT}: use a later version"
             )
-        head = msgspec.json.decode(content, type=Head)
+        head = msgspec.json.decode(content, type=BackupHead)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise UnusableBackup(f"it is not a backup of schedules: {error}") from None
     if checksum(head.schedules) != head.sha256 and not edited:
@@ -131,7 +133,7 @@ def read_head(content: bytes, *, edited: bool = False) -> Head:
     return head
 
 
-def split(head: Head) -> Iterator[Head]:
+def split(head: BackupHead) -> Iterator[BackupHead]:
     """The backup in parts of about `PART_BYTES`, each a valid backup. There is at least one."""
     part: list[msgspec.Raw] = []
     size = 0
@@ -144,10 +146,10 @@ def split(head: Head) -> Iterator[Head]:
     yield msgspec.structs.replace(head, schedules=part, sha256=checksum(part))
 
 
-def read(head: Head, *, check_only: bool = False) -> Backup:
+def read(head: BackupHead, *, check_only: bool = False) -> Backup:
     """The backup with its schedules; with `check_only`, without. Raises `UnusableBackup`, which lists their errors."""
     problems: list[str] = []
-    schedules: dict[ScheduleId, BackedSchedule | None] = {}
+    schedules: dict[ScheduleId, BackupSchedule | None] = {}
     for number, raw in enumerate(head.schedules):
         parsed = RelaxedDocument(bytes(raw))
         found = _read_schedule(parsed.root)
@@ -161,7 +163,7 @@ def read(head: Head, *, check_only: bool = False) -> Backup:
     return Backup(head.cluster, head.index, head.time, tuple(filter(None, schedules.values())))
 
 
-def _render_schedule(backed: BackedSchedule) -> dict[str, object]:
+def _render_schedule(backed: BackupSchedule) -> dict[str, object]:
     plan, times = backed.plan, (backed.next_due, backed.last_fired, backed.paused_since)
     return {
         "Id": schedule_id_text(backed.schedule),
@@ -176,7 +178,7 @@ def _render_schedule(backed: BackedSchedule) -> dict[str, object]:
     }
 
 
-def _read_schedule(location: JsonLocation) -> BackedSchedule | None:
+def _read_schedule(location: JsonLocation) -> BackupSchedule | None:
     fields = JsonObject(location, _KEYS)
     schedule, job = fields.require("Id", _read_id), fields.require("Job", checked_string(job_name_error))
     declared = read_schedule(fields)
@@ -186,7 +188,7 @@ def _read_schedule(location: JsonLocation) -> BackedSchedule | None:
     author = fields.get("Author", one_of(Author))
     if schedule is None or job is None or declared is None:
         return None
-    return BackedSchedule(schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author)
+    return BackupSchedule(schedule, job, declared.plan("UTC"), next_due, last_fired, paused_since, author)
 
 
 def _read_id(location: JsonLocation) -> ScheduleId | None:

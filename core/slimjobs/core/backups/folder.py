@@ -12,11 +12,11 @@ from typing import BinaryIO, Final, TypeVar
 
 import structlog
 
-from slimjobs.core.backups.document import Head, UnusableBackup, document_parts, read_head
-from slimjobs.core.backups.keeping import Step, next_step
-from slimjobs.core.backups.summary import Summary, read_summary
+from slimjobs.core.backups.document import BackupHead, UnusableBackup, document_parts, read_head
+from slimjobs.core.backups.policy import BackupAction, next_action
+from slimjobs.core.backups.summary import BackupSummary, read_summary
 from slimjobs.eventlog.events.schedules import BackupRestored
-from slimjobs.eventlog.storage.files import write_whole
+from slimjobs.eventlog.storage.files import write_atomically
 
 NAME: Final = "schedule-jobs-backup.json"
 
@@ -32,11 +32,11 @@ class BackupFolder:
         self.file = directory / NAME
         self._directory = directory
 
-    def found(self) -> Head | None:
+    def load(self) -> BackupHead | None:
         """The existing backup; None if there is none. Raises `UnusableBackup`."""
         return self._read(lambda file: read_head(file.read()))
 
-    def summary(self) -> Summary | None:
+    def summary(self) -> BackupSummary | None:
         """The same without its schedules, in constant memory."""
         return self._read(read_summary)
 
@@ -49,7 +49,7 @@ class BackupFolder:
         except OSError as error:
             raise UnusableBackup(f"it cannot be read: {error.strerror}") from error
 
-    def keep(self, own: Head, restored: BackupRestored | None) -> str:
+    def save(self, own: BackupHead, restored: BackupRestored | None) -> str:
         """Write the log's own schedules, if they should be. Returns what is wrong, or an empty text."""
         unusable = ""
         try:
@@ -57,14 +57,14 @@ class BackupFolder:
             is_there = found is not None
         except UnusableBackup as error:
             found, is_there, unusable = None, True, str(error)
-        step = next_step(own, restored, found, is_there=is_there)
-        if step is Step.REFUSE:
+        step = next_action(own, restored, found, is_there=is_there)
+        if step is BackupAction.REFUSE:
             return f"{self.file} is not overwritten: {unusable or _whose(found)}"
         try:
-            if step is Step.SET_ASIDE:
+            if step is BackupAction.SET_ASIDE:
                 self._set_aside(unusable or _whose(found))
-            if step is not Step.LEAVE:
-                write_whole(self.file, document_parts(own))
+            if step is not BackupAction.LEAVE:
+                write_atomically(self.file, document_parts(own))
                 _log.info("schedules backed up", schedules=len(own.schedules), index=own.index)
         except OSError as error:
             return f"cannot back up the schedules in {self._directory}: {error.strerror}; retrying"
@@ -73,9 +73,9 @@ class BackupFolder:
     def _set_aside(self, why: str) -> None:
         content = self.file.read_bytes()
         kept = self.file.with_name(f"{NAME}.kept-{hashlib.sha256(content).hexdigest()[:16]}")
-        write_whole(kept, content)  # a copy: the file in the way stays until the new one replaces it
+        write_atomically(kept, content)  # a copy: the file in the way stays until the new one replaces it
         _log.warning("renamed a backup of another cluster", file=str(kept), cause=why)
 
 
-def _whose(found: Summary | None) -> str:
+def _whose(found: BackupSummary | None) -> str:
     return "" if found is None else f"it belongs to the cluster {found.cluster}, from which this one was not restored"

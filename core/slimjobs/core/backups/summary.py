@@ -8,14 +8,14 @@ from typing import BinaryIO, Final
 
 import msgspec
 
-from slimjobs.core.backups.document import Head, UnusableBackup, read_head
+from slimjobs.core.backups.document import BackupHead, UnusableBackup, read_head
 
 _HEAD_LINES: Final = 6
 _END: Final = b"]}\n"
 
 
-class Summary(msgspec.Struct, frozen=True):
-    """The fields of a `Head`, with only the number of its schedules."""
+class BackupSummary(msgspec.Struct, frozen=True):
+    """The fields of a `BackupHead`, with only the number of its schedules."""
 
     cluster: str
     index: int
@@ -24,7 +24,7 @@ class Summary(msgspec.Struct, frozen=True):
     count: int
 
 
-def read_summary(file: BinaryIO) -> Summary:
+def read_summary(file: BinaryIO) -> BackupSummary:
     """Summarise a backup. One that is damaged or laid out differently is read whole. Raises `UnusableBackup`."""
     if (summary := _from_lines(file)) is not None:
         return summary
@@ -33,7 +33,7 @@ def read_summary(file: BinaryIO) -> Summary:
     return _summary(head, len(head.schedules))
 
 
-def _from_lines(file: BinaryIO) -> Summary | None:
+def _from_lines(file: BinaryIO) -> BackupSummary | None:
     try:
         head = read_head(b"".join(islice(file, _HEAD_LINES)) + _END, edited=True)
     except UnusableBackup:
@@ -50,5 +50,5 @@ def _from_lines(file: BinaryIO) -> Summary | None:
     return None
 
 
-def _summary(head: Head, count: int) -> Summary:
-    return Summary(head.cluster, head.index, head.time, head.sha256, count)
+def _summary(head: BackupHead, count: int) -> BackupSummary:
+    return BackupSummary(head.cluster, head.index, head.time, head.sha256, count)

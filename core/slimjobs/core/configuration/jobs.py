@@ -42,18 +42,18 @@ EMPTY: Final = Configuration({DEFAULT: BUILT_IN_DEFAULT})
 BLANK: Final = "the configuration is empty; to configure no jobs, use {}"
 
 
-class ConfigurationReading(msgspec.Struct, frozen=True):
+class ConfigurationResult(msgspec.Struct, frozen=True):
     """The configuration, or None and every problem in the order of the text."""
 
     configuration: Configuration | None
     problems: tuple[ConfigurationProblem, ...] = ()
 
 
-def read_configuration(source: str | bytes) -> ConfigurationReading:
+def read_configuration(source: str | bytes) -> ConfigurationResult:
     """Read the configuration from this text, or from these UTF-8 bytes."""
     # A file that is being written, or whose writer failed, is empty. Accepting it would remove every job.
     if not source.strip():
-        return ConfigurationReading(None, (ConfigurationProblem("$", 0, 0, BLANK),))
+        return ConfigurationResult(None, (ConfigurationProblem("$", 0, 0, BLANK),))
     document = RelaxedDocument(source)
     sections = JsonObject(document.root, KEYS)
     definitions = sections.get("Configurations", _by_name(read_definition, job_name_error)) or {}
@@ -66,7 +66,7 @@ def read_configuration(source: str | bytes) -> ConfigurationReading:
     problems = sorted(document.problems, key=lambda problem: (problem.line, problem.column))
     if document.unlisted:
         problems.append(ConfigurationProblem("$", 0, 0, f"and {document.unlisted} more problems"))
-    return ConfigurationReading(None if problems else configuration, tuple(problems))
+    return ConfigurationResult(None if problems else configuration, tuple(problems))
 
 
 def _by_name(reader: Reader[T], name_error: Callable[[str], str | None]) -> Reader[dict[str, T]]:

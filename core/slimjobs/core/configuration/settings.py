@@ -14,11 +14,11 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from slimjobs.core.configuration import setting_kinds as kinds
+from slimjobs.core.configuration import setting_types as kinds
+from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.nearest import nearest
-from slimjobs.core.configuration.place import Place
 from slimjobs.core.configuration.relaxed_json import shortened
-from slimjobs.core.configuration.setting_kinds import Kind, Network, Peer, RunnerAddress, T
+from slimjobs.core.configuration.setting_types import Network, Peer, RunnerAddress, SettingType, T
 
 RECORD_BYTES: Final = 4 << 20
 """What is accepted at once becomes one record, which must fit into half a segment of the log."""
@@ -26,7 +26,7 @@ RECORD_BYTES: Final = 4 << 20
 PREFIXES: Final = ("slimfaas__", "slimdata__")
 
 
-class Orchestrator(enum.StrEnum):
+class OrchestratorKind(enum.StrEnum):
     """What runs the jobs."""
 
     KUBERNETES = "Kubernetes"
@@ -46,11 +46,11 @@ class LogFormat(enum.StrEnum):
 
 
 @dataclass(frozen=True)
-class ByPlace:
+class EnvironmentDefault:
     """A default that depends on where the node starts: its description, and its value at a place."""
 
     description: str
-    of: Callable[[Place, Orchestrator], str]
+    of: Callable[[Environment, OrchestratorKind], str]
 
 
 @dataclass(frozen=True)
@@ -58,8 +58,8 @@ class Setting:
     """A row of the table. `field` is its name in `Settings`, where every value has its own type, not Any."""
 
     key: str
-    kind: Kind[Any]
-    default: str | ByPlace
+    kind: SettingType[Any]
+    default: str | EnvironmentDefault
     meaning: str
     field: str = ""
 
@@ -71,25 +71,25 @@ class Setting:
     @property
     def default_text(self) -> str:
         """The default as the documentation shows it."""
-        return self.default.description if isinstance(self.default, ByPlace) else self.default or "empty"
+        return self.default.description if isinstance(self.default, EnvironmentDefault) else self.default or "empty"
 
-    def default_at(self, place: Place, orchestrator: Orchestrator) -> str:
+    def default_at(self, place: Environment, orchestrator: OrchestratorKind) -> str:
         """The default at this place, as a text to be read."""
-        return self.default.of(place, orchestrator) if isinstance(self.default, ByPlace) else self.default
+        return self.default.of(place, orchestrator) if isinstance(self.default, EnvironmentDefault) else self.default
 
 
-def setting(key: str, kind: Kind[T], default: str | ByPlace, meaning: str) -> T:
+def setting(key: str, kind: SettingType[T], default: str | EnvironmentDefault, meaning: str) -> T:
     """A field of `Settings`. Like `dataclasses.field`, it has the type of the value that the field will hold."""
     field: T = dataclasses.field(metadata={"setting": Setting(key, kind, default, meaning)})
     return field
 
 
-def _orchestrator(place: Place, _: Orchestrator) -> str:
-    return Orchestrator.KUBERNETES if place.in_pod or place.kubeconfig_given else Orchestrator.PROCESS
+def _orchestrator(place: Environment, _: OrchestratorKind) -> str:
+    return OrchestratorKind.KUBERNETES if place.in_pod or place.kubeconfig_given else OrchestratorKind.PROCESS
 
 
-def _for_process(process: str, kubernetes: str) -> Callable[[Place, Orchestrator], str]:
-    return lambda _, orchestrator: process if orchestrator is Orchestrator.PROCESS else kubernetes
+def _for_process(process: str, kubernetes: str) -> Callable[[Environment, OrchestratorKind], str]:
+    return lambda _, orchestrator: process if orchestrator is OrchestratorKind.PROCESS else kubernetes
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -108,25 +108,25 @@ class Settings:
     namespace: str = setting(
         "SlimFaas__Namespace",
         kinds.NAMESPACE,
-        ByPlace("the service account's, else default", lambda place, _: place.namespace or "default"),
+        EnvironmentDefault("the service account's, else default", lambda place, _: place.namespace or "default"),
         "namespace in which jobs run",
     )
     installation: str | None = setting(
         "SlimFaas__Installation",
         kinds.optional(kinds.LABEL_VALUE),
-        ByPlace("the name of the pod's StatefulSet, else none", lambda *_: ""),
+        EnvironmentDefault("the name of the pod's StatefulSet, else none", lambda *_: ""),
         "label by which Jobs are recognised after a lost log; the same on all nodes, unique in the namespace",
     )
-    orchestrator: Orchestrator = setting(
+    orchestrator: OrchestratorKind = setting(
         "SlimFaas__Orchestrator",
-        kinds.one_of(Orchestrator),
-        ByPlace("Kubernetes inside a pod or where KUBECONFIG is set, else Process", _orchestrator),
+        kinds.one_of(OrchestratorKind),
+        EnvironmentDefault("Kubernetes inside a pod or where KUBECONFIG is set, else Process", _orchestrator),
         "backend that runs the jobs",
     )
     http_host: str | None = setting(
         "SlimFaas__HttpHost",
         kinds.HOST,
-        ByPlace("127.0.0.1 for Process, which executes programs; else *", _for_process("127.0.0.1", "*")),
+        EnvironmentDefault("127.0.0.1 for Process, which executes programs; else *", _for_process("127.0.0.1", "*")),
         "address on which HTTP listens",
     )
     http_port: int = setting("SlimFaas__HttpPort", kinds.port(), "5000", "port for HTTP; 0: any free port")
@@ -141,7 +141,7 @@ class Settings:
     )
     http_keep_alive_seconds: int = setting(
         "SlimFaas__HttpKeepAliveSeconds",
-        kinds.whole(1, 86_400, unit="seconds"),
+        kinds.integer(1, 86_400, unit="seconds"),
         "75",
         "idle time after which an HTTP connection is closed; must exceed that of a proxy in front",
     )
@@ -149,7 +149,9 @@ class Settings:
     log_format: LogFormat = setting(
         "SlimFaas__LogFormat",
         kinds.one_of(LogFormat),
-        ByPlace("console on a terminal, else json", lambda place, _: "console" if place.on_terminal else "json"),
+        EnvironmentDefault(
+            "console on a terminal, else json", lambda place, _: "console" if place.on_terminal else "json"
+        ),
         "format of log messages on stderr",
     )
     trusted_proxies: tuple[Network, ...] = setting(
@@ -164,7 +166,7 @@ class Settings:
     trusted_networks: tuple[Network, ...] = setting(
         "SlimFaas__TrustedNetworks",
         kinds.NETWORKS,
-        ByPlace("loopback for Process, none for Kubernetes", _for_process("127.0.0.0/8,::1/128", "")),
+        EnvironmentDefault("loopback for Process, none for Kubernetes", _for_process("127.0.0.0/8,::1/128", "")),
         "networks of internal callers, besides the namespace's pods",
     )
     host_names: tuple[str, ...] = setting(
@@ -180,7 +182,7 @@ class Settings:
         "SlimFaas__Runner", kinds.optional(kinds.RUNNER), "", "address of a shared runner"
     )
     max_queued_jobs: int = setting(
-        "SlimFaas__MaxQueuedJobs", kinds.whole(1, unit="jobs"), "50000", "limit of queued runs; above it 429"
+        "SlimFaas__MaxQueuedJobs", kinds.integer(1, unit="jobs"), "50000", "limit of queued runs; above it 429"
     )
     max_queued_bytes: int = setting(
         "SlimFaas__MaxQueuedBytes",
@@ -196,49 +198,49 @@ class Settings:
     )
     max_idempotency_keys: int | None = setting(
         "SlimFaas__MaxIdempotencyKeys",
-        kinds.optional(kinds.whole(unit="keys")),
-        ByPlace("100000, fewer on a volume below 50Mi; at event level 1, 10000", lambda *_: ""),
+        kinds.optional(kinds.integer(unit="keys")),
+        EnvironmentDefault("100000, fewer on a volume below 50Mi; at event level 1, 10000", lambda *_: ""),
         "limit of remembered keys; above it 429",
     )
     max_idempotency_keys_per_job: int | None = setting(
         "SlimFaas__MaxIdempotencyKeysPerJob",
-        kinds.optional(kinds.whole(unit="keys")),
-        ByPlace("SlimFaas__MaxIdempotencyKeys if that is set, else 50000", lambda *_: ""),
+        kinds.optional(kinds.integer(unit="keys")),
+        EnvironmentDefault("SlimFaas__MaxIdempotencyKeys if that is set, else 50000", lambda *_: ""),
         "limit per definition; undefined names share Default's",
     )
     idempotency_key_seconds: int = setting(
         "SlimFaas__IdempotencyKeySeconds",
-        kinds.whole(60, 366 * 86_400, unit="seconds"),
+        kinds.integer(60, 366 * 86_400, unit="seconds"),
         "86400",
         "lifetime of new keys; keys in use keep theirs",
     )
     max_finished_jobs: int = setting(
         "SlimFaas__MaxFinishedJobs",
-        kinds.whole(unit="jobs"),
+        kinds.integer(unit="jobs"),
         "1000",
         "ended runs kept per definition, with their Jobs and output; at most 4 MiB in total",
     )
     max_schedules: int = setting(
         "SlimFaas__MaxSchedules",
-        kinds.whole(unit="schedules"),
+        kinds.integer(unit="schedules"),
         "10000",
         "limit of schedules; above it 429 for new ones",
     )
     max_schedules_per_job: int = setting(
         "SlimFaas__MaxSchedulesPerJob",
-        kinds.whole(unit="schedules"),
+        kinds.integer(unit="schedules"),
         "1000",
         "limit per definition; undefined names share Default's",
     )
     max_connections: int = setting(
         "SlimFaas__MaxConnections",
-        kinds.whole(1, unit="connections"),
+        kinds.integer(1, unit="connections"),
         "1000",
         "limit of connections; above it 503",
     )
     max_connections_per_address: int = setting(
         "SlimFaas__MaxConnectionsPerAddress",
-        kinds.whole(1, unit="connections"),
+        kinds.integer(1, unit="connections"),
         "200",
         "connection limit per address, or /64 of IPv6",
     )
@@ -284,19 +286,19 @@ class Settings:
     node_name: str = setting(
         "SlimData__Name",
         kinds.NAME,
-        ByPlace("the host name", lambda place, _: place.host_name),
+        EnvironmentDefault("the host name", lambda place, _: place.host_name),
         "this node's name among the peers",
     )
     raft_port: int | None = setting(
         "SlimData__Port",
         kinds.optional(kinds.port()),
-        ByPlace("this node's in SlimData__Peers, else 3262", lambda _, __: ""),
+        EnvironmentDefault("this node's in SlimData__Peers, else 3262", lambda _, __: ""),
         "port for the other nodes; 0: any free port",
     )
     peers: tuple[Peer, ...] = setting(
         "SlimData__Peers",
         kinds.PEERS,
-        ByPlace("from the StatefulSet; outside of one, none", lambda _, __: ""),
+        EnvironmentDefault("from the StatefulSet; outside of one, none", lambda _, __: ""),
         "the nodes of the cluster",
     )
     hold_event_level: bool = setting(
@@ -319,7 +321,7 @@ class Settings:
     )
     snapshot_interval_entries: int = setting(
         "SlimData__SnapshotIntervalEntries",
-        kinds.whole(1, unit="entries"),
+        kinds.integer(1, unit="entries"),
         "50000",
         "log entries between two snapshots",
     )
@@ -328,7 +330,7 @@ class Settings:
     )
     election_milliseconds: int = setting(
         "SlimData__ElectionMilliseconds",
-        kinds.whole(10, 600_000, unit="milliseconds"),
+        kinds.integer(10, 600_000, unit="milliseconds"),
         "1000",
         "election timeout; heartbeats are a tenth",
     )
@@ -363,7 +365,7 @@ class Settings:
     check_peer_addresses: bool | None = setting(
         "SlimData__CheckPeerAddresses",
         kinds.optional(kinds.BOOLEAN),
-        ByPlace("true, but false in a cluster that 0.1.0 founded", lambda _, __: ""),
+        EnvironmentDefault("true, but false in a cluster that 0.1.0 founded", lambda _, __: ""),
         "without TLS, accept a peer only from its own address",
     )
 
@@ -379,7 +381,7 @@ _NAMES: Final[Mapping[str, str]] = {each.key.partition("__")[2]: each.key for ea
 
 
 @dataclass(frozen=True)
-class SettingsReading:
+class SettingsResult:
     """The settings, or None and every problem; and warnings in either case. Each is one line."""
 
     settings: Settings | None
@@ -387,7 +389,7 @@ class SettingsReading:
     warnings: tuple[str, ...]
 
 
-def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], place: Place) -> SettingsReading:
+def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], place: Environment) -> SettingsResult:
     """The settings from the environment, overridden by flags.
 
     The environment is by key (`SlimFaas__HttpPort`, in any case), flags by name (`--http-port`). An empty value counts
@@ -399,10 +401,10 @@ def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], plac
     warnings = tuple(_warnings(environment))
     values = _values(given, place, problems)
     if problems:
-        return SettingsReading(None, tuple(problems), warnings)
+        return SettingsResult(None, tuple(problems), warnings)
     settings = Settings(**values)
-    problems.extend(contradictions(settings))
-    return SettingsReading(None if problems else settings, tuple(problems), warnings)
+    problems.extend(conflicts(settings))
+    return SettingsResult(None if problems else settings, tuple(problems), warnings)
 
 
 def _given(environment: Mapping[str, str], problems: list[str]) -> dict[str, tuple[str, str]]:
@@ -428,31 +430,31 @@ def _warnings(environment: Mapping[str, str]) -> Iterator[str]:
             yield f"{shortened(key, 80)}: unknown setting, ignored{suggestion}"
 
 
-def _values(given: Mapping[str, tuple[str, str]], place: Place, problems: list[str]) -> dict[str, Any]:
+def _values(given: Mapping[str, tuple[str, str]], place: Environment, problems: list[str]) -> dict[str, Any]:
     """The value of each field. Any, because each has the type that its own kind reads."""
     who = BY_KEY["slimfaas__orchestrator"]
-    orchestrator = _read(who, given, place, Orchestrator.PROCESS, [])
-    default_orchestrator = orchestrator if isinstance(orchestrator, Orchestrator) else Orchestrator.PROCESS
+    orchestrator = _read(who, given, place, OrchestratorKind.PROCESS, [])
+    default_orchestrator = orchestrator if isinstance(orchestrator, OrchestratorKind) else OrchestratorKind.PROCESS
     return {each.field: _read(each, given, place, default_orchestrator, problems) for each in SETTINGS}
 
 
 def _read(
     line: Setting,
     given: Mapping[str, tuple[str, str]],
-    place: Place,
-    orchestrator: Orchestrator,
+    place: Environment,
+    orchestrator: OrchestratorKind,
     problems: list[str],
 ) -> object:
     key, text = given.get(line.key.casefold(), (line.key, line.default_at(place, orchestrator)))
     try:
         value: object = line.kind.read(text if line.kind is kinds.ANY_TEXT else text.strip())
     except ValueError:
-        problems.append(f"{key}: {shortened(text)!r} is not valid; must be {line.kind.takes}")
+        problems.append(f"{key}: {shortened(text)!r} is not valid; must be {line.kind.description}")
         return None
     return value
 
 
-def contradictions(settings: Settings) -> Iterator[str]:
+def conflicts(settings: Settings) -> Iterator[str]:
     """Settings that are valid alone but not together."""
     if settings.jobs_configuration.strip() and settings.jobs_configuration_file is not None:
         yield "SlimFaas__JobsConfiguration and SlimFaas__JobsConfigurationFile are both set; set only one"
@@ -463,8 +465,8 @@ def contradictions(settings: Settings) -> Iterator[str]:
         yield "SlimData__TlsCertificate, SlimData__TlsKey and SlimData__TlsAuthority belong together; set all or none"
     if settings.peers and settings.node_name not in {peer.name for peer in settings.peers}:
         yield f"SlimData__Name: {settings.node_name!r} is not among the names in SlimData__Peers"
-    if settings.orchestrator is Orchestrator.PROCESS and len(settings.peers) > 1 and settings.runner is None:
+    if settings.orchestrator is OrchestratorKind.PROCESS and len(settings.peers) > 1 and settings.runner is None:
         yield (
             "SlimFaas__Runner: several nodes with Process need a shared runner on the same machine, at "
-            + kinds.RUNNER.takes
+            + kinds.RUNNER.description
         )

@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationReading, read_configuration
+from slimjobs.core.configuration.jobs import EMPTY, Configuration, ConfigurationResult, read_configuration
 from slimjobs.core.configuration.relaxed_json import MAX_CHARACTERS, ConfigurationProblem
 from slimjobs.core.configuration.settings import Settings
 
@@ -19,7 +19,8 @@ MAX_BYTES: Final = 4 * MAX_CHARACTERS  # a character takes up to four bytes in U
 class ConfigurationSource:
     """The configuration in force, and the problems of the newest text if that could not be read.
 
-    Call `look` once before the start, and do not start if `configuration` is None then. A file is checked every second.
+    Call `reload` once before the start, and do not start if `configuration` is None then. A file is checked every
+    second.
     """
 
     def __init__(self, text: str, file: Path | None = None) -> None:
@@ -46,7 +47,7 @@ class ConfigurationSource:
             return str(self.file)
         return "" if self.is_absent else "SlimFaas__JobsConfiguration"
 
-    def look(self) -> bool:
+    def reload(self) -> bool:
         """Read the source again. True if its content differs from the last time, readable or not.
 
         Blocks on the disk: call it in a thread.
@@ -55,14 +56,14 @@ class ConfigurationSource:
         if found == self._seen:
             return False
         self._seen = found
-        reading = ConfigurationReading(None, (found,)) if isinstance(found, ConfigurationProblem) else self._read(found)
+        reading = ConfigurationResult(None, (found,)) if isinstance(found, ConfigurationProblem) else self._read(found)
         self.problems = reading.problems
         if reading.configuration is not None:
             self.configuration = reading.configuration
         return True
 
-    def _read(self, found: bytes | str) -> ConfigurationReading:
-        return ConfigurationReading(EMPTY) if self.is_absent else read_configuration(found)
+    def _read(self, found: bytes | str) -> ConfigurationResult:
+        return ConfigurationResult(EMPTY) if self.is_absent else read_configuration(found)
 
 
 def _content(file: Path) -> bytes | ConfigurationProblem:

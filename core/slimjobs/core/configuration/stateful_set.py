@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.configuration.setting_kinds import Peer
+from slimjobs.core.configuration.setting_types import Peer
 
 # Kubernetes draws the random parts of names from these characters: no vowels, and no digits that look like one.
 _DRAWN: Final = "[bcdfghjklmnpqrstvwxz2456789]"
@@ -29,20 +29,20 @@ class StatefulSet(msgspec.Struct, frozen=True):
     first: int = 0
 
 
-class Numbered(NamedTuple):
+class PodOrdinal(NamedTuple):
     """The StatefulSet to which a pod's name points, and the pod's ordinal."""
 
     name: str
     ordinal: int
 
 
-def numbered(pod: str) -> Numbered | None:
+def parse_pod_name(pod: str) -> PodOrdinal | None:
     """The StatefulSet to which a pod of this name could belong; None if it surely belongs to none.
 
     One in five hundred pods of Deployments has a suffix of five digits. The hash before it identifies them.
     """
     match = None if _OF_DEPLOYMENT.fullmatch(pod) else _NUMBERED.fullmatch(pod)
-    return None if match is None else Numbered(match["of"], int(match["ordinal"]))
+    return None if match is None else PodOrdinal(match["of"], int(match["ordinal"]))
 
 
 def why_no_peers(stateful_set: StatefulSet) -> str:

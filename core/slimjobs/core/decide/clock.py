@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from slimjobs.core.decide.commands import ClockResetResult
 from slimjobs.core.decide.decision import Decision
-from slimjobs.core.decide.restoring import LOG_AHEAD_MS
+from slimjobs.core.decide.schedules.restore import LOG_AHEAD_MS
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.projections.state import State
 

@@ -7,18 +7,18 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.refusals import Problem
+from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleId
-from slimjobs.projections.backups import Backup
+from slimjobs.projections.schedules.backups import Backup
 
 MAX_PATH_CHARACTERS: Final = 4096
 """Of the part of a trigger's path that follows the job's name."""
 
 
-class Requested(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One run that a trigger asks for. `job` is a valid name; `pointer` is its place in the body ("" or "/3")."""
 
     run: RunId
@@ -45,10 +45,10 @@ class Trigger(msgspec.Struct, frozen=True, array_like=True, tag="Trigger", gc=Fa
     `repeated`: see `DeleteRun`.
     """
 
-    runs: tuple[Requested, ...]
+    runs: tuple[RunRequest, ...]
     internal: bool
     key: IdempotencyKey | None = None
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[FieldError, ...] = ()
     repeated: bool = False
 
 
@@ -65,7 +65,7 @@ class DeleteRun(msgspec.Struct, frozen=True, array_like=True, tag="DeleteRun", g
     repeated: bool = False
 
 
-class Declared(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class DeclaredDefinition(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A definition and its source."""
 
     definition: Definition
@@ -78,7 +78,7 @@ class Configure(msgspec.Struct, frozen=True, array_like=True, tag="Configure", g
     `only_first`: nobody wrote this configuration, so it takes effect only if there is none yet.
     """
 
-    definitions: Mapping[str, Declared]
+    definitions: Mapping[str, DeclaredDefinition]
     schedules: Mapping[str, tuple[Plan, ...]] = {}
     only_first: bool = False
 
@@ -91,7 +91,7 @@ class AddSchedule(msgspec.Struct, frozen=True, array_like=True, tag="AddSchedule
     plan: Plan
     internal: bool
     key: IdempotencyKey | None = None
-    problems: tuple[Problem, ...] = ()
+    problems: tuple[FieldError, ...] = ()
     paused: bool = False
     repeated: bool = False
 
@@ -163,7 +163,7 @@ Command = (
 )
 
 
-class Accepted(msgspec.Struct, frozen=True, tag="Accepted", gc=False):
+class RunsAccepted(msgspec.Struct, frozen=True, tag="Accepted", gc=False):
     """The runs are in the log, in the order of the request. `replayed`: by an earlier request with the same key."""
 
     runs: tuple[RunId, ...]
@@ -176,14 +176,14 @@ class Deleted(msgspec.Struct, frozen=True, tag="Deleted", gc=False):
     promised: bool
 
 
-class ScheduleMade(msgspec.Struct, frozen=True, tag="ScheduleMade", gc=False):
+class ScheduleCreated(msgspec.Struct, frozen=True, tag="ScheduleMade", gc=False):
     """The schedule is in force. `replayed`: by an earlier request with the same key."""
 
     schedule: ScheduleId
     replayed: bool = False
 
 
-class ScheduleSet(msgspec.Struct, frozen=True, tag="ScheduleSet", gc=False):
+class ScheduleUpdated(msgspec.Struct, frozen=True, tag="ScheduleSet", gc=False):
     """The schedule is as requested: paused, active again, or gone."""
 
 
@@ -222,5 +222,13 @@ class ClockResetResult(msgspec.Struct, frozen=True, tag="ClockResetResult", gc=F
 
 
 Result = (
-    Accepted | Deleted | ScheduleMade | ScheduleSet | Restored | Configured | Transferred | Removed | ClockResetResult
+    RunsAccepted
+    | Deleted
+    | ScheduleCreated
+    | ScheduleUpdated
+    | Restored
+    | Configured
+    | Transferred
+    | Removed
+    | ClockResetResult
 )

@@ -2,6 +2,6 @@
 
 Nothing is stored for a client: the log is on the disk of every node, and a client is a place in it.
 
-Reading order: `places` (where a client is, and the pages that it gets), `filtering` (which job an event is about, and
+Reading order: `cursor` (where a client is, and the pages that it gets), `filter` (which job an event is about, and
 who may see it), `rendering` (an event as JSON and as a line), `feed` (pages of events, from the disk).
 """

@@ -16,17 +16,17 @@ from typing import Final, NamedTuple, Protocol
 import msgspec
 import trio
 
-from slimjobs.core.decide.refusals import EventsGone
-from slimjobs.core.event_feed.filtering import ByState, EventFilter, known_from
-from slimjobs.core.event_feed.places import END, OLDEST, EventPage, Place, ShownEvent, Wanted
-from slimjobs.core.event_feed.rendering import in_words
+from slimjobs.core.decide.errors import EventsGone
+from slimjobs.core.event_feed.cursor import END, OLDEST, Cursor, EventPage, EventQuery, RenderedEvent
+from slimjobs.core.event_feed.filter import EventFilter, StateResolver, known_from
+from slimjobs.core.event_feed.rendering import render_event
 from slimjobs.core.machine.machine import Machine
 from slimjobs.eventlog.events.record import Record, decode_record
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Index
-from slimjobs.eventlog.storage.pages import BatchPosition, Gone, Page
+from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
 from slimjobs.projections.state import State
 
-PULSE_SECONDS: Final = 0.1
+WAKE_INTERVAL_SECONDS: Final = 0.1
 """The greatest delay until a waiting client gets an event."""
 
 READ_BYTES: Final = 32 * 1024
@@ -47,17 +47,19 @@ SEARCHED_UNTIL_ENTRIES: Final = 64
 FIRST: Final = Index(1)
 
 RETENTION: Final = "older ones are no longer kept"
-ANEW: Final = "it started there from a snapshot; another node may have older ones"
-FORGOTTEN: Final = "for older ones the job is not known; use 'slimjobs log cat --job'"
+STARTED_FROM_SNAPSHOT: Final = "it started there from a snapshot; another node may have older ones"
+JOB_UNKNOWN: Final = "for older ones the job is not known; use 'slimjobs log cat --job'"
 
 
 class ReadPage(Protocol):
     """Reads the log, in any thread, one call at a time (see `PageReader.read`)."""
 
-    def __call__(self, index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Gone: ...
+    def __call__(
+        self, index: Index, near: BatchPosition | None, through: Index, max_bytes: int
+    ) -> Page | Compacted: ...
 
 
-class _Found(NamedTuple):
+class _Records(NamedTuple):
     """The records of a page by index (None for entries that are no records), and where the next entry is."""
 
     records: list[tuple[Index, Record | None]]
@@ -71,9 +73,9 @@ class EventFeed:
         self._machine, self._read, self._turned = machine, read, turned
         self._telling = trio.Lock()
         self._thread = trio.CapacityLimiter(1)  # an abandoned thread counts until it returns
-        self._told: dict[tuple[tuple[Index, int], Wanted], tuple[float, State, EventPage]] = {}
+        self._told: dict[tuple[tuple[Index, int], EventQuery], tuple[float, State, EventPage]] = {}
 
-    async def events(self, place: Place, wanted: Wanted) -> EventPage | EventsGone:
+    async def events(self, place: Cursor, wanted: EventQuery) -> EventPage | EventsGone:
         """See `Service.events`."""
         while True:
             await self._until_settled(max(place.index, FIRST))
@@ -97,19 +99,19 @@ class EventFeed:
             return
         while self._machine.settled < index:
             await self._turned()
-        await trio.sleep_until(math.floor(trio.current_time() / PULSE_SECONDS + 1) * PULSE_SECONDS)
+        await trio.sleep_until(math.floor(trio.current_time() / WAKE_INTERVAL_SECONDS + 1) * WAKE_INTERVAL_SECONDS)
 
-    def _told_already(self, place: Place, wanted: Wanted) -> EventPage | None:
+    def _told_already(self, place: Cursor, wanted: EventQuery) -> EventPage | None:
         """The page that another client has just got at this place."""
-        told_at, judge, page = self._told.get((place.of_event, wanted), (-math.inf, None, None))
+        told_at, judge, page = self._told.get((place.key, wanted), (-math.inf, None, None))
         return page if judge is self._machine.state and trio.current_time() < told_at + SHARED_SECONDS else None
 
-    async def _tell(self, place: Place, wanted: Wanted) -> EventPage | EventsGone | None:
+    async def _tell(self, place: Cursor, wanted: EventQuery) -> EventPage | EventsGone | None:
         """The page at this place; None if the state, which knows the jobs of runs, was rebuilt meanwhile."""
-        begin = Place(self._known_from(wanted)) if place == OLDEST else place
+        begin = Cursor(self._known_from(wanted)) if place == OLDEST else place
         found = await self._find(begin)
-        if isinstance(found, Gone) and place == OLDEST:
-            begin = Place(found.oldest)
+        if isinstance(found, Compacted) and place == OLDEST:
+            begin = Cursor(found.oldest)
             found = await self._find(begin)
         # Times never decrease in a log whose clock was never reset. Otherwise all of it is read.
         is_ordered = not self._machine.state.clock.resets
@@ -117,83 +119,83 @@ class EventFeed:
             begin = await self._shortly_before(wanted.since, begin.index)
             found = await self._find(begin)
         begins_early = is_ordered and wanted.since is not None and _first_time(found) < wanted.since
-        if isinstance(found, Gone):
-            return EventsGone(found.oldest, ANEW if found.anew else RETENTION)
+        if isinstance(found, Compacted):
+            return EventsGone(found.oldest, STARTED_FROM_SNAPSHOT if found.from_snapshot else RETENTION)
         if not found.records:
             return EventPage((), begin, _complete_from(place, begin))
         if self._machine.settled < found.records[-1][0]:
             return None
         if begin.index < (known_from := self._known_from(wanted)):
             if place != OLDEST:
-                return EventsGone(known_from, FORGOTTEN)
-            begin, begins_early = Place(known_from), False
-        told = _page(begin, found, EventFilter(ByState(self._machine.state), wanted), wanted)
+                return EventsGone(known_from, JOB_UNKNOWN)
+            begin, begins_early = Cursor(known_from), False
+        told = _page(begin, found, EventFilter(StateResolver(self._machine.state), wanted), wanted)
         if is_ordered and wanted.until is not None and wanted.until <= _first_time(found) < math.inf:
             told = EventPage((), END)
         told = msgspec.structs.replace(told, complete_from=None if begins_early else _complete_from(place, begin))
-        self._told.pop((place.of_event, wanted), None)
+        self._told.pop((place.key, wanted), None)
         if len(self._told) == SHARED_PAGES:
             del self._told[next(iter(self._told))]
-        self._told[place.of_event, wanted] = trio.current_time(), self._machine.state, told
+        self._told[place.key, wanted] = trio.current_time(), self._machine.state, told
         return told
 
-    async def _shortly_before(self, since: int, low: Index) -> Place:
+    async def _shortly_before(self, since: int, low: Index) -> Cursor:
         """A place from `low` on before which all records are older than this time, by binary search."""
         high = self._machine.settled
         while high - low > SEARCHED_UNTIL_ENTRIES:
             middle = Index((low + high) // 2)
-            if _first_time(await self._find(Place(middle))) < since:
+            if _first_time(await self._find(Cursor(middle))) < since:
                 low = middle
             else:
                 high = middle
-        return Place(low)
+        return Cursor(low)
 
-    def _known_from(self, wanted: Wanted) -> Index:
+    def _known_from(self, wanted: EventQuery) -> Index:
         """The first index from which this caller can get events, if the log has it."""
         return FIRST if wanted.all_jobs else known_from(self._machine.state)
 
-    async def _find(self, place: Place) -> _Found | Gone:
+    async def _find(self, place: Cursor) -> _Records | Compacted:
         """The committed records from a place on; none if the log is not there yet."""
         settled = self._machine.settled
         if settled < place.index:
-            return _Found([], None)
+            return _Records([], None)
         return await trio.to_thread.run_sync(
             self._read_records, place, settled, abandon_on_cancel=True, limiter=self._thread
         )
 
-    def _read_records(self, place: Place, through: Index) -> _Found | Gone:
+    def _read_records(self, place: Cursor, through: Index) -> _Records | Compacted:
         page = self._read(place.index, place.near, through, READ_BYTES)
-        if isinstance(page, Gone):
+        if isinstance(page, Compacted):
             return page
-        return _Found([(entry.index, _record_in(entry)) for entry in page.entries], page.near)
+        return _Records([(entry.index, _record_in(entry)) for entry in page.entries], page.near)
 
 
-def _complete_from(wanted: Place, begin: Place) -> Index | None:
+def _complete_from(wanted: Cursor, begin: Cursor) -> Index | None:
     return begin.index if wanted == OLDEST and begin.index > FIRST else None
 
 
-def _first_time(found: _Found | Gone) -> float:
+def _first_time(found: _Records | Compacted) -> float:
     """The time of the first record; infinite if there is none."""
-    records = () if isinstance(found, Gone) else found.records
+    records = () if isinstance(found, Compacted) else found.records
     return next((record.at for _, record in records if record is not None), math.inf)
 
 
-def _page(place: Place, found: _Found, whose: EventFilter, wanted: Wanted) -> EventPage:
-    events: list[ShownEvent] = []
+def _page(place: Cursor, found: _Records, whose: EventFilter, wanted: EventQuery) -> EventPage:
+    events: list[RenderedEvent] = []
     size = 0
     for index, record in found.records:
         if record is None or not wanted.covers(record.at):
             continue
         for position, event in enumerate(record.events):
-            if (index, position) < place.of_event or (told := whose.told(event)) is None:
+            if (index, position) < place.key or (told := whose.select(event)) is None:
                 continue
-            at = Place(index, position, place.near)
-            words = in_words(at, record, told.event, told.job, internal=wanted.internal)
-            events.append(ShownEvent(at, msgspec.json.encode(words)))
+            at = Cursor(index, position, place.near)
+            words = render_event(at, record, told.event, told.job, internal=wanted.internal)
+            events.append(RenderedEvent(at, msgspec.json.encode(words)))
             size += len(events[-1].json)
             if len(events) == PAGE_EVENTS or size >= PAGE_BYTES:
-                return EventPage(tuple(events), Place(index, position + 1, place.near))
-    return EventPage(tuple(events), Place(Index(found.records[-1][0] + 1), 0, found.near))
+                return EventPage(tuple(events), Cursor(index, position + 1, place.near))
+    return EventPage(tuple(events), Cursor(Index(found.records[-1][0] + 1), 0, found.near))
 
 
 def _record_in(entry: Entry) -> Record | None:

@@ -16,7 +16,7 @@ from typing import Any, Final, get_args
 import msgspec
 
 from slimjobs.core.configuration.rendering import redact
-from slimjobs.core.event_feed.places import Place
+from slimjobs.core.event_feed.cursor import Cursor
 from slimjobs.core.event_feed.redaction import redacted
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
@@ -32,17 +32,17 @@ OUTSIDE: Final = "external"
 _HEAD: Final = frozenset({"Index", "At", "Cause", "Type", "Job", "Id"})
 _NOTHING: Final[tuple[object, ...]] = (None, "", {})
 
-Words = dict[str, Any]  # JSON, for which Python has no exact type
+EventJson = dict[str, Any]  # JSON, for which Python has no exact type
 _Show = Callable[[Any, bool], Any]
 
 
-def in_words(place: Place, record: Record, event: Event, job: str | None, *, internal: bool = True) -> Words:
+def render_event(place: Cursor, record: Record, event: Event, job: str | None, *, internal: bool = True) -> EventJson:
     """An event of a record, and of this job if it has one.
 
     External callers see only the names of variables, no pod templates, no names of Secrets, no actors, and no cause
     but their own.
     """
-    words: Words = {"Index": str(place), "At": record.at}
+    words: EventJson = {"Index": str(place), "At": record.at}
     if internal or record.cause == OUTSIDE:
         words["Cause"] = record.cause
     words["Type"] = type_name(event)
@@ -54,14 +54,14 @@ def in_words(place: Place, record: Record, event: Event, job: str | None, *, int
     return words
 
 
-def actor_fields(actor: Actor) -> Words:
+def actor_fields(actor: Actor) -> EventJson:
     """An actor as a JSON object, without its empty fields. For internal callers only."""
-    words: Words = {}
+    words: EventJson = {}
     _add_fields(words, actor, internal=True)
     return words
 
 
-def text_of(words: Mapping[str, Any], *, as_json: bool) -> str:
+def format_event(words: Mapping[str, Any], *, as_json: bool) -> str:
     """An event as one line of JSON or text.
 
     The text has the place, time, cause, type, run (`NAME/ID`, as commands accept it), and the other fields.
@@ -74,7 +74,7 @@ def text_of(words: Mapping[str, Any], *, as_json: bool) -> str:
     return " ".join(filter(None, (words["Index"], at, words.get("Cause", ""), words["Type"], whose, *rest)))
 
 
-def _add_fields(words: Words, struct: msgspec.Struct, internal: bool) -> None:
+def _add_fields(words: EventJson, struct: msgspec.Struct, internal: bool) -> None:
     for field, name, show in _fields_of(type(struct)):
         value = getattr(struct, field)
         if show is not None:
@@ -107,7 +107,7 @@ def _show(value: Any, internal: bool) -> Any:
             shown = {"name": name, "value": text, "valueFrom": _document(reference, internal)}
             return {key: each for key, each in shown.items() if each is not None}
         case msgspec.Struct():
-            words: Words = {}
+            words: EventJson = {}
             visible = redact(value) if isinstance(value, Definition | Overrides) and not internal else value
             _add_fields(words, visible, internal)
             if isinstance(value, Definition) and value.pod_template is not None and not internal:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Protocol, TypeVar
 
-from slimjobs.core.decide.refusals import Refusal
+from slimjobs.core.decide.errors import Refusal
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.views import (
     ChangeFilter,

@@ -17,7 +17,7 @@ import structlog
 import trio
 
 from slimjobs.core.history.api import HistoryError, HistoryUnavailable
-from slimjobs.core.machine.peer_messages import BackfillMessage, BackfillRequest, BackfillResponse
+from slimjobs.core.machine.cluster.messages import BackfillMessage, BackfillRequest, BackfillResponse
 from slimjobs.eventlog.raft import NodeId
 
 POLL_SECONDS: Final = 1.0

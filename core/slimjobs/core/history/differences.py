@@ -7,8 +7,8 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.event_feed.places import OLDEST
-from slimjobs.core.event_feed.rendering import in_words
+from slimjobs.core.event_feed.cursor import OLDEST
+from slimjobs.core.event_feed.rendering import render_event
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.projections.history.rows import StoredChange
 from slimjobs.projections.history.views import FieldChange
@@ -37,7 +37,7 @@ def changed_fields(change: StoredChange, *, internal: bool) -> tuple[FieldChange
 def _fields(event: Event | None, internal: bool) -> dict[str, object]:
     if event is None:
         return {}
-    shown = in_words(OLDEST, Record(0, "", ()), event, None, internal=internal)
+    shown = render_event(OLDEST, Record(0, "", ()), event, None, internal=internal)
     document = msgspec.json.decode(msgspec.json.encode({key: shown[key] for key in shown if key not in _NOT_SETTINGS}))
     fields: dict[str, object] = {}
     for path, value in _leaves("", document):

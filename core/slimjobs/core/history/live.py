@@ -17,8 +17,8 @@ from typing import Final, TypeVar
 import structlog
 import trio
 
-from slimjobs.core.decide.refusals import Refusal
-from slimjobs.core.decide.triggering import is_public
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.runs.trigger import is_public
 from slimjobs.core.history import transfer
 from slimjobs.core.history.api import (
     HistoryDamaged,
@@ -33,7 +33,7 @@ from slimjobs.core.history.schema import STORE_NAME, is_damage, is_full, open_fo
 from slimjobs.core.history.trimming import BoundedWriter, StoreDisplaced
 from slimjobs.core.history.writer import LogSource, StoreOutdated
 from slimjobs.core.machine.machine import Machine
-from slimjobs.core.machine.queries import ListRuns
+from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.program import Node
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.projections.history.statistics import DAY_MS

@@ -15,7 +15,6 @@ from slimjobs.core.history.tables import EACH, LAST_SEQ, Tables, Value, json_arr
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.runs import RunBound, RunEnqueued, RunId, run_id_text
-from slimjobs.projections.effective import effective
 from slimjobs.projections.history.rows import (
     POSITION_BITS,
     UNKNOWN_POSITIONS,
@@ -27,7 +26,7 @@ from slimjobs.projections.history.rows import (
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS, Sums, sums_prefix
 from slimjobs.projections.history.views import (
     ChangeFilter,
-    ChangeKind,
+    ChangeSubject,
     HistoryChange,
     HistoryOutput,
     HistoryResult,
@@ -41,7 +40,8 @@ from slimjobs.projections.history.views import (
     StepStats,
 )
 from slimjobs.projections.history.waiting import attempts_of, queue_exit, rebased, waits_of
-from slimjobs.projections.why import IDS_SHOWN
+from slimjobs.projections.runs.effective import effective
+from slimjobs.projections.runs.why import MAX_IDS
 
 PAGE_BYTES: Final = 512 * 1024
 """A page ends with the row that reaches this size."""
@@ -312,7 +312,7 @@ class HistoryReader:
         select = "SELECT body FROM changes WHERE seq BETWEEN ? AND ? AND kind = ?"
         return [
             HistoryRunEvent(each.seq >> POSITION_BITS, 0, each.at, each.cause, each.after, each.actor)
-            for each in self.tables.bodies(StoredChange, select, (row.seq, end, ChangeKind.CLUSTER.value))
+            for each in self.tables.bodies(StoredChange, select, (row.seq, end, ChangeSubject.CLUSTER.value))
             if isinstance(each.after, ClockReset)
         ]
 
@@ -340,11 +340,11 @@ class HistoryReader:
             where.add(str(sql), *parameters)
             where.add("admitted_at <= ? AND seq != ?", since, row.seq)
             where.add("definition IN (SELECT number FROM definitions WHERE name = ?)", row.queue or row.job)
-            select = f"SELECT body FROM runs INDEXED BY runs_by_end WHERE {where.sql} LIMIT {IDS_SHOWN}"
+            select = f"SELECT body FROM runs INDEXED BY runs_by_end WHERE {where.sql} LIMIT {MAX_IDS}"
             holders += self.tables.bodies(StoredRun, select, where.parameters)
         # Several runs may pass through a slot within one millisecond, so the log's order decides.
         held = (each for each in holders if each.ended_at < 0 or each.end_index > row.index)
-        return tuple(run_id_text(each.id) for each in sorted(held, key=lambda each: each.seq)[:IDS_SHOWN])
+        return tuple(run_id_text(each.id) for each in sorted(held, key=lambda each: each.seq)[:MAX_IDS])
 
     @_query
     def output(self, run: RunId, attempt: int | None = None) -> HistoryResult[HistoryOutput | None]:

@@ -14,9 +14,9 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from slimjobs.core.configuration.rendering import render_definition
-from slimjobs.core.event_feed.places import Place
+from slimjobs.core.event_feed.cursor import Cursor
 from slimjobs.core.event_feed.redaction import redacted
-from slimjobs.core.event_feed.rendering import in_words
+from slimjobs.core.event_feed.rendering import render_event
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
@@ -25,7 +25,7 @@ from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.history.views import (
-    ChangeKind,
+    ChangeSubject,
     HistoryChange,
     HistoryOutput,
     HistoryRun,
@@ -37,7 +37,7 @@ from slimjobs.projections.history.views import (
     Percentiles,
     StepStats,
 )
-from slimjobs.projections.listing import event_detail
+from slimjobs.projections.runs.listing import event_detail
 from slimjobs.projections.views import WhyKind
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"
@@ -158,7 +158,7 @@ class ChangeJson(msgspec.Struct, frozen=True, rename="pascal"):
 
     index: int
     at: int
-    kind: ChangeKind
+    kind: ChangeSubject
     name: str
     job: str
     action: str
@@ -230,7 +230,7 @@ def history_detail_json(detail: HistoryRunDetail, internal: bool, position_in_qu
 def _log_event(each: HistoryRunEvent, job: str, internal: bool) -> Mapping[str, JsonValue]:
     record = Record(each.at, each.cause, (), () if each.actor is None else ((0, each.actor),))
     of_job = None if isinstance(each.event, ClockReset) else job
-    return in_words(Place(Index(each.index), each.position), record, each.event, of_job, internal=internal)
+    return render_event(Cursor(Index(each.index), each.position), record, each.event, of_job, internal=internal)
 
 
 def stats_json(step: StepStats) -> StatsJson:

@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.mapping import NewRows
-from slimjobs.projections.history.rows import Progress, StoredRun, Subject
+from slimjobs.projections.history.rows import HistoryProgress, StoredRun, Subject
 from slimjobs.projections.history.statistics import DAY_MS, Sums
 
 _T = TypeVar("_T")
@@ -57,7 +57,7 @@ class Meta(msgspec.Struct):
 
     incarnation: str
     entry: bytes
-    progress: Progress
+    progress: HistoryProgress
 
 
 class Tables:

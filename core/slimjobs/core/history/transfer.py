@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.levels import encode
 from slimjobs.projections.history.mapping import NewRows, RowMapper
 from slimjobs.projections.history.rows import (
     POSITION_BITS,
-    Progress,
+    HistoryProgress,
     StoredChange,
     StoredDependency,
     StoredRun,
@@ -71,7 +71,7 @@ class _Chunk(msgspec.Struct):
     dependencies: list[StoredDependency] = []
 
 
-def first_request(progress: Progress, max_age_ms: int = NO_LIMIT) -> bytes | None:
+def first_request(progress: HistoryProgress, max_age_ms: int = NO_LIMIT) -> bytes | None:
     """The request for what precedes this history; None if there is nothing, or the store has dropped it itself."""
     if progress.start.index <= progress.dropped.index:
         return None
@@ -82,7 +82,7 @@ def first_request(progress: Progress, max_age_ms: int = NO_LIMIT) -> bytes | Non
     return encode(msgspec.structs.replace(cursor, **limits))
 
 
-def export_chunk(tables: Tables, progress: Progress, encoded: bytes) -> bytes:
+def export_chunk(tables: Tables, progress: HistoryProgress, encoded: bytes) -> bytes:
     """The chunk for a peer's request. Raises `HistoryUnavailable`."""
     try:
         request = msgspec.msgpack.decode(encoded, type=ChunkCursor)

@@ -19,7 +19,7 @@ from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
 from slimjobs.projections.history.mapping import RowMapper
-from slimjobs.projections.history.rows import POSITION_BITS, Progress, StoredRun
+from slimjobs.projections.history.rows import POSITION_BITS, HistoryProgress, StoredRun
 from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.history.views import HistoryStart
 
@@ -183,7 +183,7 @@ def _drop_runs(writer: HistoryWriter, mapper: RowMapper, runs: list[StoredRun]) 
         writer.tables.connection.execute(f"DELETE FROM {table} WHERE seq IN {EACH}", (seqs,))
 
 
-def _move_start(progress: Progress, index: int, at: int) -> None:
+def _move_start(progress: HistoryProgress, index: int, at: int) -> None:
     """Note that something of this index and time was dropped. A time after the present is from before a clock reset."""
     at = min(at, progress.at or at)
     progress.dropped = HistoryStart(max(progress.dropped.index, index + 1), max(progress.dropped.at, at + 1))

@@ -21,10 +21,10 @@ from slimjobs.eventlog.events.record import Record, decode_record
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import Files
-from slimjobs.eventlog.storage.pages import BatchPosition, Gone, PageReader
+from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, PageReader
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 from slimjobs.projections.history.mapping import RowMapper, locate, slices
-from slimjobs.projections.history.rows import Progress
+from slimjobs.projections.history.rows import HistoryProgress
 from slimjobs.projections.history.seeding import rows_of_state, slices_before
 from slimjobs.projections.history.views import HistoryStart
 from slimjobs.projections.snapshot import restore, run_histories
@@ -73,7 +73,7 @@ class HistoryWriter:
             elif self.tables.number("SELECT count(*) FROM definitions"):
                 raise StoreOutdated("an earlier rebuild was interrupted")
             else:
-                meta, self._seeding = Meta(log.incarnation, b"", Progress()), self._seed(first_index)
+                meta, self._seeding = Meta(log.incarnation, b"", HistoryProgress()), self._seed(first_index)
         except BaseException:
             self.close()
             raise
@@ -122,7 +122,7 @@ class HistoryWriter:
             if later := [index for index in snapshot_indices(self._log.files) if index >= following]:
                 raise StoreOutdated(f"the log is damaged: {damage.finding}", min(later) + 1) from damage
             raise
-        if isinstance(page, Gone):
+        if isinstance(page, Compacted):
             raise StoreOutdated(f"it ends at index {following - 1}, but the log begins at {page.oldest}")
         with self.transaction() as mapper:
             # A record can have thousands of runs. In one transaction, their rows could fill a small volume.
@@ -142,7 +142,7 @@ class HistoryWriter:
         """The index of the log's oldest entry."""
         with suppress(Damage):  # `advance` deals with it
             newest = max(snapshot_indices(self._log.files), default=Index(1))
-            if isinstance(oldest := self._log.pages.read(Index(1), None, newest, 0), Gone):
+            if isinstance(oldest := self._log.pages.read(Index(1), None, newest, 0), Compacted):
                 return oldest.oldest
         return 1
 
@@ -205,7 +205,7 @@ def check_belongs(meta: Meta, log: LogSource) -> None:
             page = log.pages.read(index, None, index, 0)
         except Damage as damage:
             raise StoreOutdated(f"the log is damaged: {damage.finding}") from damage
-        if not isinstance(page, Gone) and _digest(page.entries[0]) != meta.entry:
+        if not isinstance(page, Compacted) and _digest(page.entries[0]) != meta.entry:
             raise StoreOutdated(f"it was made from another entry at index {index}")
 
 

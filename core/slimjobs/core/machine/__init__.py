@@ -2,8 +2,8 @@
 
 It contains consensus, state, decisions, plan and every timer, so a simulation drives exactly what runs in production.
 
-Read `inputs`, `outputs` and `machine` first, then follow a request: `requests`, `callers`, `journal`, `answers`,
-`outbox`. `leading` is what a leader does in each call, part by part; `forwarding` is what a follower does instead. What
-makes several nodes one cluster: `peer_messages`, `members`, `reports`, `checkpoints`, `fetching`. The other modules are
-their tools.
+Read `inputs`, `outputs` and `machine` first, then follow a request: `pending`, `dispatcher`, `journal`, `responses`,
+`outbox`. `leader` is what a leader does in each call, part by part; `forwarder` is what a follower does instead. What
+makes several nodes one cluster: `messages`, `members`, `reports`, `checkpoints`, `snapshot_transfer`. The other modules
+are their tools.
 """

@@ -14,7 +14,7 @@ from collections import deque
 
 from slimjobs.core.machine.inputs import Now
 from slimjobs.eventlog.storage.batch import footprint_of
-from slimjobs.eventlog.storage.requests import Persist, Persisted, Space, Ticket
+from slimjobs.eventlog.storage.requests import Persist, Persisted, Ticket, VolumeUsage
 
 HEADROOM_BYTES = 1 << 20
 """Not available to new work, but to the ends, bindings and deletions of existing runs. Less with small segments."""
@@ -65,7 +65,7 @@ class Demand:
 class DiskGauge:
     """`room`: what the disk reported last. `decided_bytes`: what it is about to get, besides what it has already got.
 
-    `stands_still`: it has not written its oldest request for `patience_seconds`.
+    `is_stalled`: it has not written its oldest request for `patience_seconds`.
 
     `space`: the disk's last measurement; None before the first. `state_bytes`: an upper estimate of a snapshot, with
     the overrides of queued runs counted twice, as they will be once admitted. `grown_bytes`: all growth ever estimated.
@@ -73,13 +73,13 @@ class DiskGauge:
     """
 
     def __init__(self, room: int, patience_seconds: float) -> None:
-        self.room = room
+        self.writable_bytes = room
         self.decided_bytes = 0
-        self.stands_still = False
-        self.space: Space | None = None
+        self.is_stalled = False
+        self.space: VolumeUsage | None = None
         self.state_bytes = self.grown_bytes = 0
         self.is_out_of_space = False
-        self.room_demand, self.space_demand = Demand(), Demand()
+        self.preallocation_demand, self.space_demand = Demand(), Demand()
         self.reserving: int | None = None
         self._refused_reservation = 0
         self._is_state_counted = False
@@ -101,19 +101,19 @@ class DiskGauge:
 
     def written(self, persisted: Persisted) -> None:
         """The disk has written everything up to a ticket."""
-        self.room = persisted.room
+        self.writable_bytes = persisted.writable_bytes
         while self._requests and self._requests[0][0] <= persisted.ticket:
             self._requested_bytes -= self._requests.popleft()[1]
 
-    def measured(self, space: Space) -> None:
+    def measured(self, space: VolumeUsage) -> None:
         """The disk has measured its volume."""
         if not self._is_state_counted:
             self._is_state_counted = True
             self.state_grew(space.stored, 0)
-        self.space, self.room, self._headroom = space, space.room, space.headroom
+        self.space, self.writable_bytes, self._headroom = space, space.writable_bytes, space.headroom
         if space.reserved is not None:
             self.reserving = None
-            self._refused_reservation = space.reserved if space.room < space.reserved else 0
+            self._refused_reservation = space.reserved if space.writable_bytes < space.reserved else 0
 
     def take_refused_reservation(self) -> int:
         """The size that the disk could not reserve since the last call; 0 if there was none."""
@@ -138,12 +138,12 @@ class DiskGauge:
             self.space_demand.add(needed)
             return False
         headroom = self._headroom if new_work else self._headroom // FLOOR_SHARE
-        if self.space is not None and size + headroom > self.room:
-            self.room_demand.add(size + headroom)
+        if self.space is not None and size + headroom > self.writable_bytes:
+            self.preallocation_demand.add(size + headroom)
         return self._fits(size, headroom)
 
     def _fits(self, size: int, headroom: int) -> bool:
-        return self.room - self._requested_bytes - self.decided_bytes - size >= headroom
+        return self.writable_bytes - self._requested_bytes - self.decided_bytes - size >= headroom
 
     @property
     def is_full(self) -> bool:
@@ -151,9 +151,9 @@ class DiskGauge:
         return self.is_out_of_space or not self._fits(self._headroom // FLOOR_SHARE, self._headroom)
 
     @property
-    def is_making_room(self) -> bool:
+    def is_reclaiming(self) -> bool:
         """Whether a record waits for room or space that may still come."""
-        return self.room_demand.size + self.space_demand.size > 0
+        return self.preallocation_demand.size + self.space_demand.size > 0
 
     @property
     def is_behind(self) -> bool:
@@ -196,13 +196,13 @@ class DiskGauge:
 
     # Time -----------------------------------------------------------------------------------------------------------
 
-    def has_stopped(self, now: Now) -> bool:
+    def check_stalled(self, now: Now) -> bool:
         """Check whether the disk stands still. True only when that has just begun."""
         if self._oldest != self._slowest:
             self._slowest, self._slow_since_ns = self._oldest, now.monotonic_ns
-        stood_still = self.stands_still
-        self.stands_still = bool(self._slowest) and now.monotonic_ns - self._slow_since_ns >= self._patience_ns
-        return self.stands_still and not stood_still
+        stood_still = self.is_stalled
+        self.is_stalled = bool(self._slowest) and now.monotonic_ns - self._slow_since_ns >= self._patience_ns
+        return self.is_stalled and not stood_still
 
 
 def _growth(size: int, events: int) -> int:

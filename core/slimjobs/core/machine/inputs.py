@@ -7,13 +7,13 @@ from typing import NewType
 import msgspec
 
 from slimjobs.core.decide.commands import Command
-from slimjobs.core.machine.peer_messages import PeerMessage
-from slimjobs.core.machine.queries import Query
-from slimjobs.core.orchestrators.ports import Observation, Outcome, SurroundingsObservation
+from slimjobs.core.machine.cluster.messages import PeerMessage
+from slimjobs.core.machine.requests.queries import Query
+from slimjobs.core.orchestrators.ports import DiscoveryEvent, Observation, Outcome
 from slimjobs.core.supervisor.output_reads import OutputRead
 from slimjobs.eventlog.events.actors import Actor
-from slimjobs.eventlog.storage.requests import DiskAnswer
-from slimjobs.eventlog.transport.greeting import PeerConnected, PeerDisconnected
+from slimjobs.eventlog.storage.requests import DiskResponse
+from slimjobs.eventlog.transport.hello import PeerConnected, PeerDisconnected
 
 Token = NewType("Token", int)
 """A caller that waits for an answer, numbered by the program around the machine."""
@@ -30,7 +30,7 @@ class Started(msgspec.Struct, frozen=True):
     """The node has started. Always the first input."""
 
 
-class Called(msgspec.Struct, frozen=True, gc=False):
+class CommandRequest(msgspec.Struct, frozen=True, gc=False):
     """A caller sends a command. `cause` and `actor` say who, for the log."""
 
     token: Token
@@ -39,7 +39,7 @@ class Called(msgspec.Struct, frozen=True, gc=False):
     actor: Actor | None = None
 
 
-class Asked(msgspec.Struct, frozen=True, gc=False):
+class QueryRequest(msgspec.Struct, frozen=True, gc=False):
     """A caller sends a query. `stale`: answer from this node's own state, however old it is."""
 
     token: Token
@@ -53,18 +53,18 @@ class Abandoned(msgspec.Struct, frozen=True):
     token: Token
 
 
-class Observed(msgspec.Struct, frozen=True):
+class JobObserved(msgspec.Struct, frozen=True):
     """An observation of the orchestrator's objects, by the watch that `Observe` of the same number started."""
 
     watch: int
     observation: Observation
 
 
-class SurroundingsObserved(msgspec.Struct, frozen=True):
+class DiscoveryObserved(msgspec.Struct, frozen=True):
     """An observation of services or CronJobs, by the watch that `Observe` of the same number started."""
 
     watch: int
-    sight: SurroundingsObservation
+    event: DiscoveryEvent
 
 
 class ScalingEnded(msgspec.Struct, frozen=True):
@@ -87,7 +87,7 @@ class ConfigurationRefused(msgspec.Struct, frozen=True):
     problems: tuple[str, ...]
 
 
-class BackupTold(msgspec.Struct, frozen=True):
+class BackupStatus(msgspec.Struct, frozen=True):
     """What is wrong with the backups of this node; empty if nothing is."""
 
     problem: str
@@ -122,17 +122,17 @@ class Tick(msgspec.Struct, frozen=True):
 
 Input = (
     Started
-    | Called
-    | Asked
+    | CommandRequest
+    | QueryRequest
     | Abandoned
     | PeerMessage
-    | Observed
-    | SurroundingsObserved
+    | JobObserved
+    | DiscoveryObserved
     | ScalingEnded
     | EffectEnded
     | OutputRead
     | ConfigurationRefused
-    | BackupTold
+    | BackupStatus
     | HistoryProblem
     | MemoryMeasured
     | PeersExpected
@@ -140,5 +140,5 @@ Input = (
     | PeerConnected
     | PeerDisconnected
     | Tick
-    | DiskAnswer
+    | DiskResponse
 )

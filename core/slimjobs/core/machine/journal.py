@@ -37,26 +37,26 @@ from slimjobs.eventlog.storage.batch import footprint
 from slimjobs.projections.fold import apply, apply_events, begin_record, end_record
 from slimjobs.projections.state import State
 
-NAMES_MEMBERS = frozenset({ClusterFounded, MemberNamed, MemberDropped})
+MEMBER_EVENTS = frozenset({ClusterFounded, MemberNamed, MemberDropped})
 
-SHARED_BYTES = 64 << 10
+MAX_SHARED_RECORD_BYTES = 64 << 10
 """The greatest size of a record that decisions share."""
 
-ONLY_QUEUES = frozenset[type[Event]]({RunEnqueued, KeyUsed})
+ENQUEUE_EVENTS = frozenset[type[Event]]({RunEnqueued, KeyUsed})
 """With these events a run only joins a queue, and nothing else follows."""
 
 TIMED_CHECKPOINTS = 3
 """After this many checkpoints, `retention` can remove the segment of a record."""
 
 
-class Written(msgspec.Struct, frozen=True, gc=False):
+class LogPosition(msgspec.Struct, frozen=True, gc=False):
     """The place of a record in the log, if it is committed."""
 
     index: Index
     term: Term
 
 
-class Applied(Written, frozen=True, gc=False):
+class Applied(LogPosition, frozen=True, gc=False):
     """A record that is in the state, and its place in the log."""
 
     record: Record
@@ -132,7 +132,7 @@ class Journal:
 
     # Logs that have an entry in common are equal up to it (Raft §5.3), so it is enough to check the last one.
     @property
-    def is_astray(self) -> bool:
+    def has_diverged(self) -> bool:
         """Whether the state contains a record that another leader has replaced in the log."""
         last = self._uncommitted[-1] if self._uncommitted else None
         return last is not None and not self._batch and self.term_at(last.index) != last.term
@@ -144,7 +144,7 @@ class Journal:
         self._state_is_away = True
         self.named_at = Index(0)
 
-    def begin_anew(self, state: State, index: Index) -> None:
+    def reset(self, state: State, index: Index) -> None:
         """Continue from the state of the snapshot at `index`, all of which is committed."""
         self.state = state
         self.applied_index = index
@@ -163,7 +163,7 @@ class Journal:
 
     def append(
         self, events: Sequence[Event], cause: str, wall_ms: int, *, new_work: bool, actors: RecordActors = ()
-    ) -> Written | None:
+    ) -> LogPosition | None:
         """Stamp and apply a decision. Returns None, and does nothing, without events or without room on the disk.
 
         The caller has checked that the event level allows these events. Optional fields above it are left out here.
@@ -191,10 +191,10 @@ class Journal:
         self._open_bytes += size
         self.disk.decided_bytes += size
         self.disk.state_grew(len(payload), len(events))
-        written = Written(self.state.index, self._raft.term)
+        written = LogPosition(self.state.index, self._raft.term)
         if not only_queues:
             self.seal()
-        if type(events[0]) in NAMES_MEMBERS:
+        if type(events[0]) in MEMBER_EVENTS:
             self.named_at = written.index
         return written
 
@@ -204,7 +204,7 @@ class Journal:
 
     # In a record with actors, a decision without one would be attributed to the actor before it.
     def _may_join(self, decided: Record, size: int) -> bool:
-        if not self._open or self._open_bytes + size > SHARED_BYTES:
+        if not self._open or self._open_bytes + size > MAX_SHARED_RECORD_BYTES:
             return False
         return self._open[0].cause == decided.cause and bool(self._open[0].actors) == bool(decided.actors)
 
@@ -282,4 +282,4 @@ def _merged(decisions: Sequence[Record]) -> Record:
 
 # Most records have one event, for which `issuperset` takes three times as long as `in`.
 def _only_queues(events: Sequence[Event]) -> bool:
-    return type(events[0]) in ONLY_QUEUES and (len(events) == 1 or ONLY_QUEUES.issuperset(map(type, events)))
+    return type(events[0]) in ENQUEUE_EVENTS and (len(events) == 1 or ENQUEUE_EVENTS.issuperset(map(type, events)))

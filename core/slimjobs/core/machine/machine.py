@@ -13,83 +13,83 @@ from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, get_args
 
-from slimjobs.core.machine.callers import Callers
-from slimjobs.core.machine.checkpoints import Checkpoints
-from slimjobs.core.machine.compaction import Compaction
+from slimjobs.core.machine.cluster.checkpoints import Checkpoints
+from slimjobs.core.machine.cluster.compaction import Compaction
+from slimjobs.core.machine.cluster.level_gate import LevelGate
+from slimjobs.core.machine.cluster.members import Members
+from slimjobs.core.machine.cluster.messages import (
+    BackfillMessage,
+    BackfillRequest,
+    BackfillResponse,
+    ChunkRequest,
+    ForwardedRequest,
+    ForwardedResponse,
+    MemberReport,
+    NotLeader,
+    PeerMessage,
+    RequestCancelled,
+    SnapshotChunk,
+)
+from slimjobs.core.machine.cluster.reports import MemberReports
+from slimjobs.core.machine.cluster.retention import RetentionTimer
+from slimjobs.core.machine.cluster.snapshot_transfer import SnapshotTransfer
+from slimjobs.core.machine.cluster.status import RaftStatus
+from slimjobs.core.machine.cluster.ticker import ELECTION_TICKS, Ticker
 from slimjobs.core.machine.disk_gauge import DiskGauge
-from slimjobs.core.machine.fetching import Fetching
-from slimjobs.core.machine.forwarding import Forwarding
 from slimjobs.core.machine.inputs import (
     Abandoned,
-    Asked,
-    BackupTold,
-    Called,
+    BackupStatus,
+    CommandRequest,
     ConfigurationRefused,
+    DiscoveryObserved,
     EffectEnded,
     HandOver,
     HistoryProblem,
     Input,
+    JobObserved,
     MemoryMeasured,
     Now,
-    Observed,
     PeersExpected,
+    QueryRequest,
     ScalingEnded,
     Started,
-    SurroundingsObserved,
     Tick,
 )
 from slimjobs.core.machine.journal import Journal
-from slimjobs.core.machine.leading import Leading
-from slimjobs.core.machine.level_gate import LevelGate
-from slimjobs.core.machine.members import Members
+from slimjobs.core.machine.leader.leader import Leader
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
-from slimjobs.core.machine.outputs import Output, Stop, StopReason, Tell, WakeAt
-from slimjobs.core.machine.peer_messages import (
-    Answered,
-    BackfillMessage,
-    BackfillRequest,
-    BackfillResponse,
-    Forwarded,
-    NotLeading,
-    PeerMessage,
-    Piece,
-    PieceWanted,
-    Report,
-    Withdrawn,
-)
-from slimjobs.core.machine.reports import Reports
-from slimjobs.core.machine.retention import RetentionTimer
+from slimjobs.core.machine.outputs import LogMessage, Output, Stop, StopReason, WakeAt
+from slimjobs.core.machine.requests.dispatcher import RequestDispatcher
+from slimjobs.core.machine.requests.forwarder import Forwarder
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.machine.standing import Standing
-from slimjobs.core.machine.ticking import TICKS, Ticking
-from slimjobs.core.machine.timetables import Timetables
 from slimjobs.core.supervisor.output_reads import OutputRead
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import UnreadableRecord, runs_of
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Entry, EntryKind, Index, NodeId, Raft, Ready, Role, Start, Term
-from slimjobs.eventlog.raft.messages import Append, AppendAnswer, CommitNotice, Message
+from slimjobs.eventlog.raft.messages import Append, AppendResponse, CommitNotice, Message
 from slimjobs.eventlog.storage.requests import (
+    ChunkLoaded,
+    ChunkSaved,
+    FreeSpace,
     Load,
     Loaded,
     LoadState,
     LogStart,
     Persist,
     Persisted,
-    PieceLoaded,
-    PieceSaved,
-    Room,
     SnapshotInstalled,
     SnapshotPublished,
     SnapshotRefused,
-    Space,
     StateLoaded,
     Ticket,
+    VolumeUsage,
 )
-from slimjobs.eventlog.transport.greeting import NO_BACKUP, BackupMark, Greeting, PeerConnected, PeerDisconnected
-from slimjobs.projections.desired import desired_of
+from slimjobs.eventlog.transport.hello import NO_BACKUP, BackupMark, Hello, PeerConnected, PeerDisconnected
+from slimjobs.projections.runs.desired import desired_of
 from slimjobs.projections.snapshot import restore
 from slimjobs.projections.state import State
 
@@ -99,7 +99,7 @@ LOAD_BYTES: Final = 3 << 20
 TIGHT_LOAD_BYTES: Final = 512 << 10
 """The same in a small pod. In memory, short entries take three times their size."""
 
-APPLIED_AT_ONCE_BYTES: Final = 256 << 10
+APPLY_BATCH_BYTES: Final = 256 << 10
 """After applying so many bytes of entries (some 30 ms of work) a call ends, and the next one goes on."""
 
 BACKLOG: Final = 16
@@ -127,26 +127,26 @@ class Machine:
         checks_addresses: bool = False,
     ) -> None:
         self._settings = settings
-        self._raft = Raft(start, TICKS)
+        self._raft = Raft(start, ELECTION_TICKS)
         self._outbox = Outbox(start.id)
-        self._disk = DiskGauge(room, settings.patience_seconds)
+        self._disk = DiskGauge(room, settings.request_timeout_seconds)
         self._journal = Journal(state, self._raft, self._disk)
         self._supervisor = Supervisor(desired_of(state), settings.installation)
-        self._reports = Reports(self._raft, self._outbox, settings)
+        self._reports = MemberReports(self._raft, self._outbox, settings)
         self._members = Members(
             self._raft, self._journal, self._reports, blank, cluster, backup, settings, checks_addresses
         )
-        self._ticking = Ticking(self._raft, self._members, settings.election_milliseconds)
+        self._ticking = Ticker(self._raft, self._members, settings.election_milliseconds)
         self._gate = LevelGate(self._raft, self._journal, self._members, settings)
         self._memory = MemoryGauge(self._journal, self._reports, self._members, settings.limits, settings.name)
-        timetables = Timetables()
-        self._callers = Callers(
+        timetables = TimetableCache()
+        self._callers = RequestDispatcher(
             self._journal, self._supervisor, self._members, self._gate, self._memory, timetables, self._outbox, settings
         )
-        self._forwarding = Forwarding(
+        self._forwarding = Forwarder(
             self._raft, self._journal, self._members, self._gate, self._callers, self._outbox, settings, start.seed
         )
-        self._fetching = Fetching(self._outbox)
+        self._fetching = SnapshotTransfer(self._outbox)
         self._checkpoints = Checkpoints(self._raft, self._journal, self._outbox, settings)
         self._compaction = Compaction(
             self._raft, self._journal, self._checkpoints, self._members, self._reports, self._outbox
@@ -154,7 +154,7 @@ class Machine:
         self._retention = RetentionTimer(
             self._journal, self._checkpoints, self._reports, self._outbox, settings.retention_days
         )
-        self._leading = Leading(
+        self._leading = Leader(
             self._raft,
             self._journal,
             self._supervisor,
@@ -195,7 +195,7 @@ class Machine:
         return self._journal.settled
 
     @property
-    def leads(self) -> bool:
+    def is_leader(self) -> bool:
         """Whether this node leads and has applied everything that was written before."""
         return self._leading.may_write and not self._states_awaited
 
@@ -215,35 +215,37 @@ class Machine:
         raft = self._raft
         if self._states_awaited:
             return "the state is being rebuilt"
-        if self._disk.stands_still:
+        if self._disk.is_stalled:
             return "the disk accepts no writes: it is full or does not respond"
         if raft.leader and not raft.is_voter:
             return "this node is not a voter yet; it is still catching up"
         if not raft.leader:
-            return self._members.why_no_service() or "no leader is known"
+            return self._members.unavailable_reason() or "no leader is known"
         if not raft.is_caught_up or raft.commit - self._journal.applied_index >= BACKLOG:
             return "this node is catching up"
-        if raft.leader == raft.id and not (self.leads and self._members.has_enough_voters):
-            return self._members.why_no_service() or "this node is taking over as leader"
+        if raft.leader == raft.id and not (self.is_leader and self._members.has_enough_voters):
+            return self._members.unavailable_reason() or "this node is taking over as leader"
         return "" if self.state.configured else "no configuration is active yet"
 
     def problems(self, now: Now) -> tuple[str, ...]:
         """This node's problems at this time, as in the status."""
         self._callers.problems.wall_ms = now.wall_ms
         self._callers.problems.stalled.observe(self.state, now.wall_ms)
-        return self._callers.problems.in_words(self.state)
+        return self._callers.problems.describe(self.state)
 
     @property
-    def standing(self) -> Standing:
+    def raft_status(self) -> RaftStatus:
         """Where this node stands in consensus."""
         raft = self._raft
         applied_index, voters = self._journal.applied_index, len(raft.membership.voters)
-        return Standing(raft.term, self.leads, bool(raft.leader), raft.last_index, raft.commit, applied_index, voters)
+        return RaftStatus(
+            raft.term, self.is_leader, bool(raft.leader), raft.last_index, raft.commit, applied_index, voters
+        )
 
     @property
-    def greeting(self) -> Greeting:
+    def hello(self) -> Hello:
         """How this node introduces itself to others. The sender adds the clock."""
-        return self._members.greeting
+        return self._members.hello
 
     @property
     def checks_peer_addresses(self) -> bool:
@@ -261,12 +263,12 @@ class Machine:
         raft = self._raft
         if self._journal.committed_level == FIRST_LEVEL:
             return []
-        peers = filter(self._members.reaches, self._members.everybody - {raft.id})
+        peers = filter(self._members.is_connected, self._members.all_nodes - {raft.id})
         return sorted(peers, key=lambda node: (node == raft.leader, node))
 
-    def objection(self, greeting: Greeting, wall_ms: int) -> str:
+    def check_peer(self, greeting: Hello, wall_ms: int) -> str:
         """Why this node refuses to talk to that one; empty if it accepts. `wall_ms` is this node's clock."""
-        return self._members.objection(greeting, wall_ms)
+        return self._members.check_peer(greeting, wall_ms)
 
     # A call ---------------------------------------------------------------------------------------------------------
 
@@ -288,20 +290,20 @@ class Machine:
         return outputs
 
     def _work(self, now: Now) -> None:
-        if self.leads:
+        if self.is_leader:
             self._leading.lead(self._touched, self._is_full_turn, now)
             self._touched.clear()
         elif self._raft.role is not Role.LEADER:
             self._follow()
             self._touched.clear()
         else:
-            self._forwarding.look(now)  # it leads, but may not write: it can still answer stale reads
+            self._forwarding.forward_waiting(now)  # it leads, but may not write: it can still answer stale reads
             if self._leading.is_handing_over and not self._states_awaited:
-                self._leading.look_after_callers(self._touched, now)
+                self._leading.notify_waiters(self._touched, now)
                 self._touched.clear()
         self._turn_consensus()
-        self._callers.settle_deletions(now)
-        if self._is_full_turn or self._disk.is_making_room:
+        self._callers.complete_deletions(now)
+        if self._is_full_turn or self._disk.is_reclaiming:
             self._is_full_turn = True
             self._compaction.watch(now)
             self._retention.watch(now)
@@ -319,21 +321,21 @@ class Machine:
                 "of the nodes are right now, run 'slimjobs cluster reset-clock'"
             )
             seconds = (max(self.state.at, self.state.clock.backup_at) - self._now.wall_ms) // 1000
-            self._outbox.outputs.append(Tell(told, {"seconds": seconds}, warning=True))
-        self._callers.refuse_impatient(self._now, lambda: self.not_ready)
-        self._forwarding.refuse_impatient(self._now)
-        self._reports.tell(
+            self._outbox.outputs.append(LogMessage(told, {"seconds": seconds}, warning=True))
+        self._callers.expire_requests(self._now, lambda: self.not_ready)
+        self._forwarding.expire_requests(self._now)
+        self._reports.send_report(
             self._checkpoints.last, self._disk.is_full, self._memory.free, self._gate.accepted_level, self._now
         )
 
     def _follow(self) -> None:
         self._supervisor.follow()
-        self._callers.turn_guests_away()
+        self._callers.reject_forwarded()
         if self._ticking.found_or_campaign():
-            self._outbox.outputs.append(Tell("cluster formed", {"node": self._settings.name}))
-        self._forwarding.look(self._now)
+            self._outbox.outputs.append(LogMessage("cluster formed", {"node": self._settings.name}))
+        self._forwarding.forward_waiting(self._now)
         self._forwarding.serve_reads(self._now)
-        if self._forwarding.is_state_missed(self._now):
+        if self._forwarding.is_state_unavailable(self._now):
             self._reload_state()
 
     # Inputs ---------------------------------------------------------------------------------------------------------
@@ -344,8 +346,8 @@ class Machine:
     def _nothing(self, _: Tick) -> None:
         """Nothing to do here. The call looks at everything, because `Tick` is not in `ROUTINE`."""
 
-    def _said(self, said: Called | Asked) -> None:
-        self._callers.ask(said, self._now)
+    def _said(self, said: CommandRequest | QueryRequest) -> None:
+        self._callers.submit(said, self._now)
 
     def _abandoned(self, abandoned: Abandoned) -> None:
         self._callers.abandon(abandoned.token)
@@ -359,29 +361,29 @@ class Machine:
             _READS[type(message)](self, message)
 
     # A request for an earlier term may have been forwarded to another leader since, and refused there.
-    def _forwarded(self, message: Forwarded) -> None:
+    def _forwarded(self, message: ForwardedRequest) -> None:
         if self._raft.role is Role.LEADER and message.term in (self._raft.term, 0):
-            self._callers.ask_for_guest(message, self._now)
+            self._callers.submit_forwarded(message, self._now)
         else:
-            self._outbox.messages.append(NotLeading(self._raft.id, message.sender, message.token))
+            self._outbox.messages.append(NotLeader(self._raft.id, message.sender, message.token))
 
-    def _answered(self, message: Answered) -> None:
-        self._forwarding.answered(message)
+    def _answered(self, message: ForwardedResponse) -> None:
+        self._forwarding.on_response(message)
 
-    def _denied(self, message: NotLeading) -> None:
-        self._forwarding.denied(message, self._now)
+    def _denied(self, message: NotLeader) -> None:
+        self._forwarding.on_not_leader(message, self._now)
 
-    def _withdrawn(self, message: Withdrawn) -> None:
-        self._callers.abandon_guest(message.sender, message.token)
+    def _withdrawn(self, message: RequestCancelled) -> None:
+        self._callers.abandon_forwarded(message.sender, message.token)
 
-    def _piece_wanted(self, message: PieceWanted) -> None:
-        self._fetching.wanted(message)
+    def _piece_wanted(self, message: ChunkRequest) -> None:
+        self._fetching.on_chunk_request(message)
 
-    def _piece(self, message: Piece) -> None:
-        self._fetching.came(message)
+    def _piece(self, message: SnapshotChunk) -> None:
+        self._fetching.on_chunk(message)
 
-    def _report(self, message: Report) -> None:
-        self._reports.take(message, self._now)
+    def _report(self, message: MemberReport) -> None:
+        self._reports.on_report(message, self._now)
         self._gate.on_report(message)
 
     def _backfill(self, message: BackfillMessage) -> None:
@@ -392,19 +394,19 @@ class Machine:
         self._members.expect(expected.peers)
 
     def _peer_met(self, met: PeerConnected) -> None:
-        self._members.meet(met.greeting)
-        self._gate.on_connected(met.greeting.node)
-        self._raft.reconnected(met.greeting.node)
+        self._members.on_connected(met.hello)
+        self._gate.on_connected(met.hello.node)
+        self._raft.reconnected(met.hello.node)
 
     def _peer_lost(self, lost: PeerDisconnected) -> None:
-        self._members.lose(lost)
+        self._members.on_disconnected(lost)
         if lost.refused and lost.node == self._raft.leader:
             self._raft.leader_gone()
 
     def _hand_over(self, _: HandOver) -> None:
         self._leading.is_leaving = True
 
-    def _observed(self, observed: Observed) -> None:
+    def _observed(self, observed: JobObserved) -> None:
         if observed.watch == self._leading.watch:
             self._supervisor.observe(self.state.cluster, observed.observation)
 
@@ -414,18 +416,18 @@ class Machine:
     def _output_read(self, result: OutputRead) -> None:
         self._supervisor.output_reads.ended(result, self._now.monotonic_ns)
 
-    def _sighted(self, sighted: SurroundingsObserved) -> None:
+    def _sighted(self, sighted: DiscoveryObserved) -> None:
         if sighted.watch == self._leading.watch:
-            self._leading.services.take(sighted.sight)
-            self._leading.discovery.take(sighted.sight)
+            self._leading.services.observe(sighted.event)
+            self._leading.discovery.observe(sighted.event)
 
     def _scaling_ended(self, ended: ScalingEnded) -> None:
-        self._leading.services.scaled(ended.number, ended.outcome, self._now)
+        self._leading.services.on_scaled(ended.number, ended.outcome, self._now)
 
     def _configuration_refused(self, refused: ConfigurationRefused) -> None:
         self._callers.problems.of_configuration = refused.problems
 
-    def _backup_told(self, told: BackupTold) -> None:
+    def _backup_told(self, told: BackupStatus) -> None:
         self._callers.problems.of_backups = told.problem
 
     def _history_problem(self, report: HistoryProblem) -> None:
@@ -440,10 +442,10 @@ class Machine:
         self._disk.written(persisted)
         self._raft.persisted(persisted.ticket)
 
-    def _room(self, room: Room) -> None:
-        self._disk.room = room.room
+    def _room(self, room: FreeSpace) -> None:
+        self._disk.writable_bytes = room.writable_bytes
 
-    def _space(self, space: Space) -> None:
+    def _space(self, space: VolumeUsage) -> None:
         self._disk.measured(space)
 
     def _log_start(self, start: LogStart) -> None:
@@ -453,23 +455,25 @@ class Machine:
         self._raft.loaded(loaded.entries)
 
     def _snapshot_published(self, published: SnapshotPublished) -> None:
-        self._checkpoints.settled(published.index)
+        self._checkpoints.on_snapshot_done(published.index)
         self._raft.compacted(published.index, published.first_index)
 
     def _snapshot_refused(self, refused: SnapshotRefused) -> None:
-        if self._fetching.fetches(refused.index):
-            self._fetching.ended()
+        if self._fetching.is_fetching(refused.index):
+            self._fetching.on_finished()
             self._compaction.fetch_failed(self._now)
-        self._checkpoints.settled(refused.index)  # or the node wrote that one itself, as it got the log after all
+        self._checkpoints.on_snapshot_done(
+            refused.index
+        )  # or the node wrote that one itself, as it got the log after all
 
-    def _piece_loaded(self, piece: PieceLoaded) -> None:
-        self._fetching.loaded(piece)
+    def _piece_loaded(self, piece: ChunkLoaded) -> None:
+        self._fetching.on_chunk_loaded(piece)
 
-    def _piece_saved(self, saved: PieceSaved) -> None:
-        self._fetching.saved(saved)
+    def _piece_saved(self, saved: ChunkSaved) -> None:
+        self._fetching.on_chunk_saved(saved)
 
     def _snapshot_installed(self, installed: SnapshotInstalled) -> None:
-        self._fetching.ended()
+        self._fetching.on_finished()
         header = installed.header
         if self._raft.restored(header.index, header.term, header.membership):
             self._reload_state()
@@ -477,12 +481,12 @@ class Machine:
     # Callers need nothing from the disk of a mere follower. While the other nodes go on, nobody would notice that it
     # has stopped.
     def _watch_disk(self) -> None:
-        if self._disk.has_stopped(self._now):
+        if self._disk.check_stalled(self._now):
             told = (
                 "the disk accepts no writes: it is full or does not respond; this node falls behind, but no data is "
                 "lost"
             )
-            self._outbox.outputs.append(Tell(told, {}, warning=True))
+            self._outbox.outputs.append(LogMessage(told, {}, warning=True))
 
     # Several loads may be under way; the last one has the newest snapshot.
     def _state_loaded(self, loaded: StateLoaded) -> None:
@@ -490,8 +494,8 @@ class Machine:
         if self._states_awaited:
             return
         index = loaded.header.index if loaded.header is not None else Index(0)
-        self._journal.begin_anew(restore(loaded.frames), index)
-        self._supervisor.begin_anew(desired_of(self._journal.state))
+        self._journal.reset(restore(loaded.frames), index)
+        self._supervisor.reset(desired_of(self._journal.state))
         self._raft.replay(self._journal.applied_index)
         self._check_level()
 
@@ -499,7 +503,7 @@ class Machine:
     def _reload_state(self) -> None:
         self._states_awaited += 1
         self._backlog.clear()
-        self._checkpoints.begin_anew()
+        self._checkpoints.reset()
         self._journal.forget_state()
         self._outbox.outputs.append(LoadState())
 
@@ -507,7 +511,7 @@ class Machine:
 
     def _turn_consensus(self) -> None:
         self._journal.propose()
-        barrier = self._callers.answers.barrier_to_ask()
+        barrier = self._callers.responses.barrier_to_request()
         if barrier is not None:
             self._raft.read(barrier)
         self._look_at_role()
@@ -516,13 +520,13 @@ class Machine:
             self._carry_out(ready)
         self._apply_committed()
         self._load_more()
-        self._callers.give_due()
+        self._callers.release_due()
 
     # A truncation must be seen before anything is applied on top of the records that were cut.
     def _look_at_role(self) -> None:
         if self._leading.has_ended:
             self._leading.end()
-        if self._journal.is_astray:
+        if self._journal.has_diverged:
             self._reload_state()
         leader = self._raft.leader, self._raft.term
         if leader == self._leader_told:
@@ -530,7 +534,7 @@ class Machine:
         self._is_full_turn = True
         if name := self._members.name_of(self._raft.leader):
             self._leader_told = leader
-            self._outbox.outputs.append(Tell("leader elected", {"leader": name, "term": self._raft.term}))
+            self._outbox.outputs.append(LogMessage("leader elected", {"leader": name, "term": self._raft.term}))
 
     def _carry_out(self, ready: Ready) -> None:
         if ready.needs_disk:
@@ -543,23 +547,23 @@ class Machine:
         if ready.load is not None:
             self._to_load = ready.load
         if ready.snapshot is not None:
-            self._fetching.offered(ready.snapshot)
+            self._fetching.on_offer(ready.snapshot)
         # Entries that are handed out while the state is being loaded are handed out again afterwards.
         if not self._states_awaited:
             self._backlog.extend(ready.committed_entries)
             self._apply_committed()
         for number, index in ready.reads:
             if number > 0:
-                self._callers.answers.confirm(number)
+                self._callers.responses.confirm(number)
             else:
-                self._forwarding.index_known(number, index)
+                self._forwarding.on_read_index(number, index)
         for number in ready.lost_reads:
-            self._forwarding.index_lost(number)
+            self._forwarding.on_read_index_lost(number)
 
     # A snapshot shows the state at its checkpoint, so entries committed after that wait for the next call. So does work
     # that would take long: a busy node neither hears the others nor is heard.
     def _apply_committed(self) -> None:
-        while self._backlog and not self._saving and not self._stopped and self._applied_bytes < APPLIED_AT_ONCE_BYTES:
+        while self._backlog and not self._saving and not self._stopped and self._applied_bytes < APPLY_BATCH_BYTES:
             entry = self._backlog.popleft()
             self._applied_bytes += len(entry.payload)
             self._commit(entry)
@@ -583,13 +587,13 @@ class Machine:
             return
         self._check_level()
         self._supervisor.commit(applied.record)
-        if self.leads:
-            self._leading.tell_failures(applied.record)
+        if self.is_leader:
+            self._leading.log_failures(applied.record)
         if self._callers.has_status_waits:
             self._touched.update(dict.fromkeys(runs_of(applied.record)))
         self._saving = self._checkpoints.committed(applied)
         if difference := self._checkpoints.difference(applied):
-            self._stop(StopReason.DIFFERS, difference)
+            self._stop(StopReason.STATE_DIVERGED, difference)
 
     def _pass(self, entry: Entry) -> None:
         """Take in a committed entry of consensus itself."""
@@ -625,18 +629,29 @@ class Machine:
     @property
     def _is_not_done(self) -> bool:
         """Whether there is something to do that no input will announce."""
-        return bool(self._backlog) or self._checkpoints.can_be_published or (self.leads and self._callers.has_more)
+        return bool(self._backlog) or self._checkpoints.can_be_published or (self.is_leader and self._callers.has_more)
 
     def _next_wake_ns(self) -> int | None:
         wakes = [self._callers.next_deadline_ns(), *self._forwarding.deadlines(), self._ticking.next_due_ns()]
         wakes += self._compaction.next_wake_ns, self._retention.next_wake_ns
-        if self.leads:
+        if self.is_leader:
             wakes.append(self._leading.next_wake_ns(self._now))
         return min((wake for wake in wakes if wake is not None), default=None)
 
 
 ROUTINE: Final = frozenset[type[Input | PeerMessage]](
-    {Called, Asked, Forwarded, Answered, Append, AppendAnswer, CommitNotice, Persisted, Room, MemoryMeasured}
+    {
+        CommandRequest,
+        QueryRequest,
+        ForwardedRequest,
+        ForwardedResponse,
+        Append,
+        AppendResponse,
+        CommitNotice,
+        Persisted,
+        FreeSpace,
+        MemoryMeasured,
+    }
 )
 """There are thousands of these per second. If a call brings nothing else and no tick is due, the rest has to wait.
 
@@ -644,13 +659,13 @@ Such a call skips clocks, deadlines and members, which would take most of its ti
 tick, so nothing is more than a tick late."""
 
 _READS: Final[Mapping[type[PeerMessage], Callable[[Machine, Any], None]]] = {
-    Forwarded: Machine._forwarded,
-    Answered: Machine._answered,
-    NotLeading: Machine._denied,
-    Withdrawn: Machine._withdrawn,
-    PieceWanted: Machine._piece_wanted,
-    Piece: Machine._piece,
-    Report: Machine._report,
+    ForwardedRequest: Machine._forwarded,
+    ForwardedResponse: Machine._answered,
+    NotLeader: Machine._denied,
+    RequestCancelled: Machine._withdrawn,
+    ChunkRequest: Machine._piece_wanted,
+    SnapshotChunk: Machine._piece,
+    MemberReport: Machine._report,
     BackfillRequest: Machine._backfill,
     BackfillResponse: Machine._backfill,
 }
@@ -662,32 +677,32 @@ _TAKES: Final[Mapping[type, Callable[[Machine, Any], None]]] = {
     **dict.fromkeys(get_args(Message), Machine._heard),
     **dict.fromkeys(_READS, Machine._received),
     Started: Machine._started,
-    Called: Machine._said,
-    Asked: Machine._said,
+    CommandRequest: Machine._said,
+    QueryRequest: Machine._said,
     Abandoned: Machine._abandoned,
     PeersExpected: Machine._peers_expected,
     PeerConnected: Machine._peer_met,
     PeerDisconnected: Machine._peer_lost,
     HandOver: Machine._hand_over,
-    Observed: Machine._observed,
-    SurroundingsObserved: Machine._sighted,
+    JobObserved: Machine._observed,
+    DiscoveryObserved: Machine._sighted,
     ScalingEnded: Machine._scaling_ended,
     EffectEnded: Machine._effect_ended,
     OutputRead: Machine._output_read,
     ConfigurationRefused: Machine._configuration_refused,
-    BackupTold: Machine._backup_told,
+    BackupStatus: Machine._backup_told,
     HistoryProblem: Machine._history_problem,
     MemoryMeasured: Machine._memory_measured,
     Tick: Machine._nothing,
     Persisted: Machine._persisted,
-    Room: Machine._room,
-    Space: Machine._space,
+    FreeSpace: Machine._room,
+    VolumeUsage: Machine._space,
     LogStart: Machine._log_start,
     Loaded: Machine._loaded,
     SnapshotPublished: Machine._snapshot_published,
     SnapshotRefused: Machine._snapshot_refused,
     StateLoaded: Machine._state_loaded,
-    PieceLoaded: Machine._piece_loaded,
-    PieceSaved: Machine._piece_saved,
+    ChunkLoaded: Machine._piece_loaded,
+    ChunkSaved: Machine._piece_saved,
     SnapshotInstalled: Machine._snapshot_installed,
 }

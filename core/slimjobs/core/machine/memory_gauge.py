@@ -11,14 +11,14 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.commands import Accepted
+from slimjobs.core.decide.commands import RunsAccepted
 from slimjobs.core.decide.decision import Decision, Limits
-from slimjobs.core.decide.refusals import NoLeader, QueueFull, Refusal
+from slimjobs.core.decide.errors import NoLeader, QueueFull, Refusal
+from slimjobs.core.machine.cluster.members import Members
+from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.inputs import MemoryMeasured
 from slimjobs.core.machine.journal import Journal
-from slimjobs.core.machine.members import Members
-from slimjobs.core.machine.queries import View
-from slimjobs.core.machine.reports import Reports
+from slimjobs.core.machine.requests.queries import View
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.projections.views import RunDetail, RunPage, ScheduleList
 
@@ -50,7 +50,7 @@ REQUEST_REFUSED: Final = f"This node is short of memory; nothing was done. Try a
 class MemoryGauge:
     """The last measurement of this node, and the reports of the others. Without measurements, nothing is refused."""
 
-    def __init__(self, journal: Journal, reports: Reports, members: Members, limits: Limits, name: str) -> None:
+    def __init__(self, journal: Journal, reports: MemberReports, members: Members, limits: Limits, name: str) -> None:
         self._journal = journal
         self._reports = reports
         self._members = members
@@ -88,7 +88,9 @@ class MemoryGauge:
         decision = decide(self._limits)
         if (self._measured is None and not self._reports.free_memory) or not isinstance(decision, Decision):
             return decision
-        is_batch = isinstance(decision.result, Accepted) and len(decision.result.runs) > 1  # the reserve covers one run
+        is_batch = (
+            isinstance(decision.result, RunsAccepted) and len(decision.result.runs) > 1
+        )  # the reserve covers one run
         refusal = self.refusal(RECORD_COPIES * len(encode(decision.events)) if is_batch else 0)
         return decision if refusal is None or isinstance(decide(self._minimum), Decision) else refusal
 

@@ -5,10 +5,10 @@ A caller of another node is a *guest*: it has a token here like any other caller
 
 from __future__ import annotations
 
+from slimjobs.core.machine.cluster.messages import ForwardedResponse, NotLeader, PeerMessage
 from slimjobs.core.machine.inputs import Token
-from slimjobs.core.machine.outputs import Answer, Output, Send
-from slimjobs.core.machine.peer_messages import Answered, NotLeading, PeerMessage
-from slimjobs.core.machine.requests import Value
+from slimjobs.core.machine.outputs import Output, Response, Send
+from slimjobs.core.machine.requests.pending import Value
 from slimjobs.eventlog.events.levels import without_optional
 from slimjobs.eventlog.raft import Index, NodeId
 
@@ -35,7 +35,7 @@ class Outbox:
             self.messages = []
         return outputs
 
-    def welcome(self, sender: NodeId, token: int) -> Token | None:
+    def register_forwarded(self, sender: NodeId, token: int) -> Token | None:
         """A token for a guest (they are negative); None if the same request waits here already."""
         guest = sender, token
         if guest in self._guest_tokens:
@@ -45,29 +45,29 @@ class Outbox:
         self._guests[own_token] = guest
         return own_token
 
-    def guest(self, sender: NodeId, token: int) -> Token | None:
+    def forwarded_token(self, sender: NodeId, token: int) -> Token | None:
         """The token of a guest that waits; None if it does not."""
         return self._guest_tokens.get((sender, token))
 
-    def is_guest(self, token: Token) -> bool:
+    def is_forwarded(self, token: Token) -> bool:
         """Whether another node waits for this answer."""
         return token in self._guests
 
-    def dismiss(self, token: Token) -> tuple[NodeId, int]:
+    def unregister_forwarded(self, token: Token) -> tuple[NodeId, int]:
         """Forget a guest, and return its node and token there."""
         guest = self._guests.pop(token)
         del self._guest_tokens[guest]
         return guest
 
-    def answer(self, token: Token, index: Index, value: Value) -> None:
+    def respond(self, token: Token, index: Index, value: Value) -> None:
         """Answer a caller, wherever it is."""
         if token in self._guests:
-            sender, own_token = self.dismiss(token)
-            self.messages.append(Answered(self.node, sender, own_token, index, value))
+            sender, own_token = self.unregister_forwarded(token)
+            self.messages.append(ForwardedResponse(self.node, sender, own_token, index, value))
         else:
-            self.outputs.append(Answer(token, index, value))
+            self.outputs.append(Response(token, index, value))
 
-    def turn_away(self, token: Token) -> None:
+    def reject_not_leader(self, token: Token) -> None:
         """Tell a guest that this node does not lead, and that nothing was done."""
-        sender, own_token = self.dismiss(token)
-        self.messages.append(NotLeading(self.node, sender, own_token))
+        sender, own_token = self.unregister_forwarded(token)
+        self.messages.append(NotLeader(self.node, sender, own_token))

@@ -8,17 +8,17 @@ from collections.abc import Iterator, Mapping, Sequence
 import msgspec
 
 from slimjobs.core.decide.commands import Result
-from slimjobs.core.decide.refusals import Refusal
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.machine.cluster.messages import BackfillMessage, PeerMessage
 from slimjobs.core.machine.inputs import Token
-from slimjobs.core.machine.peer_messages import BackfillMessage, PeerMessage
-from slimjobs.core.machine.queries import View
+from slimjobs.core.machine.requests.queries import View
 from slimjobs.core.orchestrators.ports import Effect, Scale
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.requests import DiskRequest, SnapshotHeader
 
 
-class Answer(msgspec.Struct, frozen=True, gc=False):
+class Response(msgspec.Struct, frozen=True, gc=False):
     """The answer to a caller, and the log index that it reflects."""
 
     token: Token
@@ -62,18 +62,18 @@ class Send(msgspec.Struct, frozen=True):
     messages: Sequence[PeerMessage]
 
 
-class Tell(msgspec.Struct, frozen=True):
+class LogMessage(msgspec.Struct, frozen=True):
     """A message for the operator, in the node's own log."""
 
     text: str
-    facts: Mapping[str, str | int]
+    fields: Mapping[str, str | int]
     warning: bool = False
 
 
 class StopReason(enum.Enum):
     """Why a node cannot go on."""
 
-    DIFFERS = "this node's state differs from the majority's"
+    STATE_DIVERGED = "this node's state differs from the majority's"
     TOO_OLD = "the log has events that this version does not support"
 
 
@@ -92,7 +92,7 @@ class WakeAt(msgspec.Struct, frozen=True):
 
 Output = (
     BackfillMessage
-    | Answer
+    | Response
     | StartEffect
     | ReadOutput
     | StartScaling
@@ -100,7 +100,7 @@ Output = (
     | SaveSnapshot
     | Send
     | Stop
-    | Tell
+    | LogMessage
     | WakeAt
     | DiskRequest
 )

@@ -9,7 +9,7 @@ from slimjobs.eventlog.events.levels import EVENT_LEVEL
 
 
 class MachineSettings(msgspec.Struct, frozen=True):
-    """Times are in the unit of the name. `patience_seconds` is how long a caller waits at most.
+    """Times are in the unit of the name. `request_timeout_seconds` is how long a caller waits at most.
 
     `image_required`: the orchestrator runs nothing without an image. `peers`: all nodes that there should be at the
     start, including this one, with their addresses; empty if it is alone. `event_level`: the highest that this node
@@ -20,7 +20,7 @@ class MachineSettings(msgspec.Struct, frozen=True):
     """
 
     limits: Limits = Limits()
-    patience_seconds: float = 5.0
+    request_timeout_seconds: float = 5.0
     election_milliseconds: int = 1000
     snapshot_interval_entries: int = 50_000
     snapshot_interval_bytes: int = 32 << 20

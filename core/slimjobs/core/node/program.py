@@ -19,55 +19,55 @@ import structlog
 import trio
 
 from slimjobs.core.decide.commands import Command
-from slimjobs.core.decide.refusals import EventsGone
+from slimjobs.core.decide.errors import EventsGone
+from slimjobs.core.event_feed.cursor import Cursor, EventPage, EventQuery
 from slimjobs.core.event_feed.feed import EventFeed, ReadPage
-from slimjobs.core.event_feed.places import EventPage, Place, Wanted
 from slimjobs.core.history.api import HistoryService, NoHistory
+from slimjobs.core.machine.cluster.messages import BackfillMessage, BackfillRequest, BackfillResponse, PeerMessage
+from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.inputs import (
     Abandoned,
-    Asked,
-    BackupTold,
-    Called,
+    BackupStatus,
+    CommandRequest,
     ConfigurationRefused,
     HandOver,
     HistoryProblem,
     Input,
     MemoryMeasured,
     PeersExpected,
+    QueryRequest,
     Started,
     Tick,
     Token,
 )
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.outputs import (
-    Answer,
+    LogMessage,
     Observe,
     Output,
+    Response,
     SaveSnapshot,
     Send,
     StartEffect,
     StartScaling,
     Stop,
     StopReason,
-    Tell,
     WakeAt,
 )
-from slimjobs.core.machine.peer_messages import BackfillMessage, BackfillRequest, BackfillResponse, PeerMessage
-from slimjobs.core.machine.queries import Query
-from slimjobs.core.machine.standing import Standing
+from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.node.clock import Clock
 from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.core.node.orchestrator_tasks import OrchestratorTasks
 from slimjobs.core.node.service import Reply
-from slimjobs.core.node.world_tasks import WorldTasks
-from slimjobs.core.orchestrators.ports import Orchestrator, Surroundings
+from slimjobs.core.orchestrators.ports import Discovery, Orchestrator
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import StorageError
-from slimjobs.eventlog.storage.requests import DiskAnswer, DiskRequest, Persist, SnapshotHeader, SnapshotRefused
-from slimjobs.eventlog.transport.greeting import Greeting, PeerConnected, PeerDisconnected
-from slimjobs.projections.listing import queued_row
+from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Persist, SnapshotHeader, SnapshotRefused
+from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
+from slimjobs.projections.runs.listing import queued_row
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.node")
 
@@ -96,7 +96,7 @@ class NodeDisk(Protocol):
         """Reads pages of the log, independently of the queued requests."""
 
 
-StartDisk = Callable[[Callable[[Sequence[DiskAnswer]], None], Callable[[StorageError], None]], NodeDisk]
+StartDisk = Callable[[Callable[[Sequence[DiskResponse]], None], Callable[[StorageError], None]], NodeDisk]
 """Starts the disk with two callbacks, for answers and for its final failure. Both are called in the disk's thread."""
 
 
@@ -104,17 +104,20 @@ class NodeStopped(Exception):
     """The node must not go on. The message says why, and what to do."""
 
 
-class StateDiffers(NodeStopped):
+class StateDiverged(NodeStopped):
     """This node's state differs from that of the majority."""
 
 
-class TooOld(NodeStopped):
+class VersionTooOld(NodeStopped):
     """The log contains something that this version does not understand."""
 
 
 _STOPS = {
-    StopReason.DIFFERS: (StateDiffers, "rename this node's directory and start it again: the others send their state"),
-    StopReason.TOO_OLD: (TooOld, "start a newer version"),
+    StopReason.STATE_DIVERGED: (
+        StateDiverged,
+        "rename this node's directory and start it again: the others send their state",
+    ),
+    StopReason.TOO_OLD: (VersionTooOld, "start a newer version"),
 }
 
 
@@ -135,7 +138,7 @@ class Node:
         start_disk: StartDisk,
         orchestrator: Orchestrator,
         clock: Clock,
-        surroundings: Surroundings | None = None,
+        surroundings: Discovery | None = None,
         memory: MemoryBudget | None = None,
     ) -> None:
         self._memory = memory if memory is not None and memory.limit is not None else None
@@ -146,7 +149,7 @@ class Node:
         self._inbox: list[Input] = [Started()]
         self._parked: trio.lowlevel.Task | None = None
         self._turned = trio.lowlevel.ParkingLot()
-        self._world = WorldTasks(orchestrator, surroundings, self._post, self._turned)
+        self._world = OrchestratorTasks(orchestrator, surroundings, self._post, self._turned)
         self._wake_at = math.inf
         self._sleeping = trio.CancelScope()
         self._last_token = 0
@@ -162,11 +165,11 @@ class Node:
     async def command(self, command: Command, actor: Actor | None = None) -> Reply:
         """See `Service`."""
         cause = "internal" if getattr(command, "internal", True) else "external"
-        return await self._ask(lambda token: Called(token, command, cause, actor))
+        return await self._ask(lambda token: CommandRequest(token, command, cause, actor))
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
         """See `Service`."""
-        return await self._ask(lambda token: Asked(token, query, stale))
+        return await self._ask(lambda token: QueryRequest(token, query, stale))
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
@@ -174,7 +177,7 @@ class Node:
         """See `Service`."""
         return self._orchestrator.output(name, uid, attempt, tail_lines, follow)
 
-    async def events(self, place: Place, wanted: Wanted) -> EventPage | EventsGone:
+    async def events(self, place: Cursor, wanted: EventQuery) -> EventPage | EventsGone:
         """See `Service`."""
         assert self._feed is not None, "the node does not run yet"
         return await self._feed.events(place, wanted)
@@ -195,9 +198,9 @@ class Node:
         return self._machine.not_ready
 
     @property
-    def standing(self) -> Standing:
+    def raft_status(self) -> RaftStatus:
         """See `Service`."""
-        return self._machine.standing
+        return self._machine.raft_status
 
     def problems(self) -> tuple[str, ...]:
         """What is wrong now, as `/jobs/status` of this node lists it."""
@@ -207,15 +210,15 @@ class Node:
         """Report problems of the changed configuration (none: it is valid again). Queries show them."""
         self._post(ConfigurationRefused(problems))
 
-    def backup_told(self, problem: str) -> None:
+    def report_backup_status(self, problem: str) -> None:
         """Report what is wrong with this node's backups (empty: nothing any more). Queries show it."""
-        self._post(BackupTold(problem))
+        self._post(BackupStatus(problem))
 
     def report_history_problem(self, problem: str) -> None:
         """Report what is wrong with this node's history store (empty: nothing any more). Queries show it."""
         self._post(HistoryProblem(problem))
 
-    async def _ask(self, said: Callable[[Token], Called | Asked]) -> Reply:
+    async def _ask(self, said: Callable[[Token], CommandRequest | QueryRequest]) -> Reply:
         self._last_token += 1
         token = Token(self._last_token)
         self._callers[token] = trio.lowlevel.current_task()
@@ -226,24 +229,24 @@ class Node:
             self._post(Abandoned(token))
             return trio.lowlevel.Abort.SUCCEEDED
 
-        answer: Answer = await trio.lowlevel.wait_task_rescheduled(abandon)
+        answer: Response = await trio.lowlevel.wait_task_rescheduled(abandon)
         return Reply(answer.index, answer.value)
 
     # Peers ----------------------------------------------------------------------------------------------------------
 
     @property
-    def greeting(self) -> Greeting:
+    def hello(self) -> Hello:
         """How this node introduces itself to its peers."""
-        return msgspec.structs.replace(self._machine.greeting, wall_ms=self._clock.now().wall_ms)
+        return msgspec.structs.replace(self._machine.hello, wall_ms=self._clock.now().wall_ms)
 
     @property
     def checks_peer_addresses(self) -> bool:
         """Whether plaintext peers must connect from their own addresses, unless a setting decides that."""
         return self._machine.checks_peer_addresses
 
-    def objection(self, greeting: Greeting) -> str:
+    def check_peer(self, greeting: Hello) -> str:
         """Why this node refuses to talk to that peer. Empty if it does not."""
-        return self._machine.objection(greeting, self._clock.now().wall_ms)
+        return self._machine.check_peer(greeting, self._clock.now().wall_ms)
 
     def expect(self, peers: dict[str, str]) -> None:
         """Set which nodes there should be from now on, including this one: their addresses by name."""
@@ -270,7 +273,7 @@ class Node:
         """
         token = trio.lowlevel.current_trio_token()
 
-        def from_disk_thread(result: Sequence[DiskAnswer] | StorageError) -> None:
+        def from_disk_thread(result: Sequence[DiskResponse] | StorageError) -> None:
             with suppress(trio.RunFinishedError):
                 token.run_sync_soon(self._disk_said, result)
 
@@ -345,7 +348,7 @@ class Node:
     # Ordered by frequency: a case that does not match costs more than most of what is done here.
     def _carry_out(self, output: Output, disk: NodeDisk, nursery: trio.Nursery) -> None:
         match output:
-            case Answer():
+            case Response():
                 task = self._callers.pop(output.token, None)
                 if task is not None:
                     trio.lowlevel.reschedule(task, outcome.Value(output))
@@ -367,7 +370,7 @@ class Node:
                 self._save_snapshot(output, disk)
             case BackfillRequest() | BackfillResponse():
                 self.on_backfill(output)
-            case Tell(text, facts, warning):
+            case LogMessage(text, facts, warning):
                 (_log.warning if warning else _log.info)(text, **facts)
             case Stop(reason, detail):
                 error, remedy = _STOPS[reason]
@@ -377,7 +380,7 @@ class Node:
 
     # The disk -------------------------------------------------------------------------------------------------------
 
-    def _disk_said(self, said: Sequence[DiskAnswer] | StorageError) -> None:
+    def _disk_said(self, said: Sequence[DiskResponse] | StorageError) -> None:
         if isinstance(said, StorageError):
             self._fail(said)
         else:

@@ -8,11 +8,11 @@ from typing import Protocol
 import msgspec
 
 from slimjobs.core.decide.commands import Command, Result
-from slimjobs.core.decide.refusals import EventsGone, Refusal
-from slimjobs.core.event_feed.places import EventPage, Place, Wanted
+from slimjobs.core.decide.errors import EventsGone, Refusal
+from slimjobs.core.event_feed.cursor import Cursor, EventPage, EventQuery
 from slimjobs.core.history.api import HistoryService
-from slimjobs.core.machine.queries import Query, View
-from slimjobs.core.machine.standing import Standing
+from slimjobs.core.machine.cluster.status import RaftStatus
+from slimjobs.core.machine.requests.queries import Query, View
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
@@ -25,7 +25,7 @@ class Reply(msgspec.Struct, frozen=True):
     value: Result | View | Refusal
 
 
-class Service(Protocol):
+class NodeService(Protocol):
     """A running node. Every command and query ends within a bounded time, with an answer or a refusal."""
 
     async def command(self, command: Command, actor: Actor | None = None) -> Reply:
@@ -41,7 +41,7 @@ class Service(Protocol):
     ) -> AsyncIterator[bytes]:
         """The output of an attempt of a bound run, as the orchestrator keeps it. Raises `OutputMissing`."""
 
-    async def events(self, place: Place, wanted: Wanted) -> EventPage | EventsGone:
+    async def events(self, place: Cursor, wanted: EventQuery) -> EventPage | EventsGone:
         """The next events from a place on, all committed and in the order of the log. Waits for them without a limit. A
         page is empty if none of the new events are wanted.
         """
@@ -62,5 +62,5 @@ class Service(Protocol):
         """Why this node cannot serve. Empty if it is a caught-up voter with a leader and a committed configuration."""
 
     @property
-    def standing(self) -> Standing:
+    def raft_status(self) -> RaftStatus:
         """This node's place in the cluster, as Raft has it."""

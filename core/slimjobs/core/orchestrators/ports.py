@@ -235,14 +235,14 @@ class DefinitionsFound(msgspec.Struct, frozen=True, tag="DefinitionsFound"):
     found: tuple[FoundDefinition, ...]
 
 
-class SurroundingsUnobserved(msgspec.Struct, frozen=True, tag="SurroundingsUnobserved"):
+class DiscoveryUnavailable(msgspec.Struct, frozen=True, tag="SurroundingsUnobserved"):
     """Services or definitions cannot be observed now. What was last seen still holds, but grows old."""
 
     what: Literal["services", "definitions"]
     detail: str
 
 
-SurroundingsObservation = ServicesListed | ServiceChanged | ServiceVanished | DefinitionsFound | SurroundingsUnobserved
+DiscoveryEvent = ServicesListed | ServiceChanged | ServiceVanished | DefinitionsFound | DiscoveryUnavailable
 
 
 # Outcomes of effects ------------------------------------------------------------------------------------------------
@@ -317,29 +317,29 @@ class Orchestrator(Protocol):
         """
 
 
-class Surroundings(Protocol):
+class Discovery(Protocol):
     """What runs depend on, and jobs that are declared outside our configuration. Never raises for outside failures."""
 
     async def scale(self, effect: Scale) -> Outcome:
         """Request this many replicas. Cancellation leaves the outcome unknown, which is harmless."""
 
-    def look_around(self) -> AsyncIterator[SurroundingsObservation]:
+    def watch(self) -> AsyncIterator[DiscoveryEvent]:
         """List and watch services and definitions for ever: for each a complete list, then the changes in order, and a
         complete list again after every gap. Ends only by cancellation.
         """
 
 
-class Workload(msgspec.Struct, frozen=True, gc=False):
+class CallerIdentity(msgspec.Struct, frozen=True, gc=False):
     """The pod and the service account of a caller; empty where unknown."""
 
     pod: str = ""
     service_account: str = ""
 
 
-UNKNOWN_WORKLOAD = Workload()
+UNKNOWN_IDENTITY = CallerIdentity()
 
 
-class Insiders(Protocol):
+class Authenticator(Protocol):
     """Tells whether a caller comes from inside the platform that runs the jobs. Every node asks, not only the leader.
 
     Never raises for outside failures: in doubt, a caller is external.
@@ -357,15 +357,15 @@ class Insiders(Protocol):
         `address` is the caller's. One that sends many tokens may be refused without a check.
         """
 
-    def workload_at(self, address: str) -> Workload:
+    def workload_at(self, address: str) -> CallerIdentity:
         """The pod that certainly has this address now, trusted or not."""
 
-    def workload_of(self, token: str) -> Workload:
+    def workload_of(self, token: str) -> CallerIdentity:
         """The owner of a token that `has_token` has accepted."""
 
 
-class NoInsiders:
-    """`Insiders` for the process runner: there, only networks decide who is internal."""
+class NullAuthenticator:
+    """`Authenticator` for the process runner: there, only networks decide who is internal."""
 
     def has_address(self, address: str) -> bool:
         """See the port."""
@@ -379,10 +379,10 @@ class NoInsiders:
         """See the port."""
         return False
 
-    def workload_at(self, address: str) -> Workload:
+    def workload_at(self, address: str) -> CallerIdentity:
         """See the port."""
-        return UNKNOWN_WORKLOAD
+        return UNKNOWN_IDENTITY
 
-    def workload_of(self, token: str) -> Workload:
+    def workload_of(self, token: str) -> CallerIdentity:
         """See the port."""
-        return UNKNOWN_WORKLOAD
+        return UNKNOWN_IDENTITY

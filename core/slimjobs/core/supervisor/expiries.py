@@ -15,13 +15,13 @@ from slimjobs.eventlog.events.runs import RunId
 QUIET_SECONDS: Final = 3
 """An expiry waits until no other effect was started for this long. The last runs of a burst need time to start."""
 
-LONGEST_WAIT_SECONDS: Final = 60
+MAX_WAIT_SECONDS: Final = 60
 """The longest wait, so that not too many pile up. Half of the time to live ends it too, if that is earlier."""
 
 _SECOND_NS: Final = 1_000_000_000
 
 
-class Expiries:
+class ExpiryQueue:
     """The runs whose expiry waits. Times are monotonic, in ns."""
 
     def __init__(self) -> None:
@@ -36,10 +36,10 @@ class Expiries:
         """Let the expiry of a run wait, unless it does already."""
         if run not in self._waiting:
             self._waiting.add(run)
-            longest = min(ttl_seconds // 2, LONGEST_WAIT_SECONDS) * _SECOND_NS
+            longest = min(ttl_seconds // 2, MAX_WAIT_SECONDS) * _SECOND_NS
             heapq.heappush(self._by_deadline, (now_ns + longest, run))
 
-    def disturb(self, now_ns: int) -> None:
+    def postpone(self, now_ns: int) -> None:
         """Another effect was started."""
         self._quiet_at_ns = now_ns + QUIET_SECONDS * _SECOND_NS
 

@@ -1,4 +1,4 @@
-"""The Jobs of other clusters that concern this one. `Mirror` has the cluster's own.
+"""The Jobs of other clusters that concern this one. `JobCache` has the cluster's own.
 
     installation label      whose it is                     what is done
     the same as ours        a predecessor's                 reported; holds a slot while it runs; expires

@@ -21,9 +21,9 @@ import enum
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.core.decide.observing import Seen
+from slimjobs.core.decide.runs.observation import ObjectState
 from slimjobs.core.orchestrators.ports import Phase
-from slimjobs.projections.desired import DesiredRun, Wanted
+from slimjobs.projections.runs.desired import DesiredPhase, DesiredRun
 
 
 class Step(enum.Enum):
@@ -38,35 +38,35 @@ class Step(enum.Enum):
     CHECK_ORPHAN = enum.auto()
 
 
-_STEPS: Final[Mapping[Wanted, Step]] = {
-    Wanted.RELEASED: Step.RELEASE,
-    Wanted.GIVEN_UP: Step.GIVE_UP,
-    Wanted.EXPIRES: Step.EXPIRE,
-    Wanted.GONE: Step.DELETE,
+_STEPS: Final[Mapping[DesiredPhase, Step]] = {
+    DesiredPhase.RELEASED: Step.RELEASE,
+    DesiredPhase.GIVEN_UP: Step.GIVE_UP,
+    DesiredPhase.EXPIRES: Step.EXPIRE,
+    DesiredPhase.GONE: Step.DELETE,
 }
 
 
 # Each name is used only once. So another object of that name proves that the bound one is gone, and is never bound.
-def is_stranger(desired: DesiredRun | None, seen: Seen) -> bool:
+def is_other_object(desired: DesiredRun | None, seen: ObjectState) -> bool:
     """Whether the object seen is not the run's bound one, but another of the same name."""
     bound = desired.uid if desired is not None else ""
     return bool(bound) and seen.job is not None and not seen.gone and seen.job.uid != bound
 
 
-def plan(desired: DesiredRun | None, seen: Seen, accepted: Step | None) -> Step:
+def plan(desired: DesiredRun | None, seen: ObjectState, accepted: Step | None) -> Step:
     """The next step for a run. `accepted` is the last step for this object that the orchestrator accepted."""
     there = seen.job is not None and not seen.gone
     if desired is None:
         ending = seen.job is not None and seen.job.ending
         return Step.CHECK_ORPHAN if there and not ending and accepted is not Step.DELETE else Step.NOTHING
-    if desired.wanted is Wanted.EXISTS:
+    if desired.phase is DesiredPhase.EXISTS:
         return Step.NOTHING if there else Step.CREATE
     if seen.gone:
         return Step.NOTHING
-    if seen.job is not None and is_stranger(desired, seen):
+    if seen.job is not None and is_other_object(desired, seen):
         return Step.NOTHING if seen.job.ending or accepted is Step.DELETE else Step.DELETE
     started = seen.job is not None and seen.job.phase is not Phase.SUSPENDED
-    if desired.wanted is Wanted.RELEASED and started:
+    if desired.phase is DesiredPhase.RELEASED and started:
         return Step.NOTHING
-    step = _STEPS[desired.wanted]
+    step = _STEPS[desired.phase]
     return Step.NOTHING if step is accepted else step

@@ -1,6 +1,6 @@
 """The supervisor: which runs need a look, which effects are under way, and what came of them.
 
-It joins what the committed log wants (`Desired`), what was seen (`Mirror`) and the plan. It keeps at most one effect
+It joins what the committed log wants (`Desired`), what was seen (`JobCache`) and the plan. It keeps at most one effect
 per run under way, retries temporary failures, and bounds the requests to the orchestrator. It decides nothing: the node
 machine turns what it learns about runs into records.
 """
@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.observing import Seen
+from slimjobs.core.decide.runs.observation import ObjectState
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     AlreadyExists,
@@ -34,25 +34,25 @@ from slimjobs.core.orchestrators.ports import (
     Release,
     Unavailable,
 )
-from slimjobs.core.supervisor.expiries import Expiries
+from slimjobs.core.supervisor.expiries import ExpiryQueue
 from slimjobs.core.supervisor.foreign_jobs import ForeignJobs
-from slimjobs.core.supervisor.mirror import Mirror
+from slimjobs.core.supervisor.job_cache import JobCache
 from slimjobs.core.supervisor.output_reads import OutputReads
-from slimjobs.core.supervisor.plan import Step, is_stranger, plan
+from slimjobs.core.supervisor.plan import Step, is_other_object, plan
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import OutputKept, RunId
-from slimjobs.eventlog.raft.entropy import Entropy
-from slimjobs.projections.desired import Desired, DesiredRun, Wanted
+from slimjobs.eventlog.raft.splitmix import SplitMix64
+from slimjobs.projections.runs.desired import Desired, DesiredPhase, DesiredRun
 from slimjobs.projections.views import Why
 
-EFFECTS_AT_ONCE = 32
-EXPIRIES_AT_ONCE = 4
+MAX_CONCURRENT_EFFECTS = 32
+MAX_CONCURRENT_EXPIRIES = 4
 """Half of the calls that the Kubernetes client makes at once, so that slow expiries leave room for runs."""
 
 EXPIRY_GRACE_SECONDS = 5
 """How long after its run has left the lists an object may take to expire by itself."""
 
-FIRST_RETRY_SECONDS, LAST_RETRY_SECONDS = 1, 30
+INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS = 1, 30
 
 FAILURES_TO_REPORT = 3
 """An effect that has failed so often in a row, which takes three seconds, is a problem of the service."""
@@ -66,20 +66,20 @@ _STEPS: Final = {
 }
 
 
-class Progress(msgspec.Struct, gc=False):
-    """The progress with one run's object. `trouble` is why the last try failed."""
+class EffectProgress(msgspec.Struct, gc=False):
+    """The progress with one run's object. `error` is why the last try failed."""
 
-    under_way: int | None = None
+    in_flight: int | None = None
     accepted: Step | None = None
     accepted_uid: str = ""
     failures: int = 0
     retry_at_ns: int = 0
-    trouble: str = ""
-    trouble_since_ms: int = -1
+    error: str = ""
+    error_since_ms: int = -1
     rejected: str = ""
 
 
-_NO_PROGRESS = Progress()
+_NO_PROGRESS = EffectProgress()
 
 
 class RunLookup(msgspec.Struct, frozen=True):
@@ -94,21 +94,21 @@ class Supervisor:
     """The leader's work on the orchestrator's objects. A follower only keeps track.
 
     Most objects have ended and need no more work. So of an accepted expiry only the object's uid is kept, in
-    `_expiring`, and no `Progress`. Until it is requested, it waits in `_expiries`.
+    `_expiring`, and no `EffectProgress`. Until it is requested, it waits in `_expiries`.
 
     `held_back`: the admitted runs that get no object while Jobs of a predecessor hold their slots, and why.
     """
 
     def __init__(self, desired: Desired, installation: str | None = None) -> None:
         self.desired = desired
-        self.mirror = Mirror()
+        self.cache = JobCache()
         self.foreign = ForeignJobs(installation)
         self.output_reads = OutputReads()
         self.held_back: Mapping[RunId, Why] = {}
         self._foreign_expiry: tuple[int, Expire] | None = None
-        self._progress: dict[RunId, Progress] = {}
+        self._progress: dict[RunId, EffectProgress] = {}
         self._expiring: dict[RunId, str] = {}
-        self._expiries = Expiries()
+        self._expiries = ExpiryQueue()
         self._effects: dict[int, tuple[RunId, Effect]] = {}
         self._next_effect = self._first_of_reign = 1
         self._to_look_at: dict[RunId, None] = dict.fromkeys(desired.runs)
@@ -132,12 +132,12 @@ class Supervisor:
     def observe(self, cluster: str, observation: Observation) -> None:
         """Take in an observation."""
         self.foreign.observe(cluster, observation)
-        for run in self.mirror.observe(cluster, observation, self._bound):
+        for run in self.cache.observe(cluster, observation, self._bound):
             self._to_look_at[run] = None
         if isinstance(observation, Listed):
             # An object may have been created and deleted before the list was made, and no event will say so. So its
             # effect is requested once more, and the answer tells.
-            for run in self.mirror.unlisted:
+            for run in self.cache.unlisted:
                 self._expiring.pop(run, None)
                 if (progress := self._progress.get(run)) is not None:
                     progress.accepted = None
@@ -155,7 +155,7 @@ class Supervisor:
             return
         run, effect = known
         progress = self._progress[run]
-        progress.under_way = None
+        progress.in_flight = None
         self._to_look_at[run] = None
         if effect_id < self._first_of_reign:
             return  # from an earlier leadership: what is still wanted is requested again
@@ -166,17 +166,17 @@ class Supervisor:
             case Rejected(detail):
                 progress.rejected = detail
             case Created(job) | AlreadyExists(job):
-                self.mirror.answered(job)
+                self.cache.on_response(job)
             case Missing():
                 if self._is_about(run, effect):
-                    self.mirror.missing(run)
+                    self.cache.on_missing(run)
             case Accepted() if isinstance(effect, Expire):
                 self._expiring[run] = effect.uid
                 del self._progress[run]
             case Accepted():
                 progress.accepted = _STEPS[type(effect)]
                 progress.accepted_uid = "" if isinstance(effect, Create) else effect.uid
-        progress.failures, progress.trouble, progress.trouble_since_ms = 0, "", -1
+        progress.failures, progress.error, progress.error_since_ms = 0, "", -1
         self._failing.pop(run, None)
 
     def _failure(self, effect: Effect, outcome: Outcome) -> Unavailable | None:
@@ -188,34 +188,34 @@ class Supervisor:
                 return Unavailable(detail)
             case AlreadyExists(job) if not _is_ours(job, effect):
                 return Unavailable(f"'{job.name}' already exists and belongs to somebody else")
-            case AlreadyExists(job) if self.mirror.has_another(job):
+            case AlreadyExists(job) if self.cache.has_another(job):
                 return Unavailable(f"it is not clear whose object '{job.name}' is")
         return None
 
     # Another object may have the name. That the one that the effect was about is missing says nothing about it.
     def _is_about(self, run: RunId, effect: Effect) -> bool:
-        job = self.mirror.seen(run).job
+        job = self.cache.get(run).job
         return job is None or isinstance(effect, Create) or job.uid == effect.uid
 
     def _try_again(self, run: RunId, failure: Unavailable, now_ns: int, now_ms: int) -> None:
         progress = self._progress[run]
         self._pause(run, _retry_seconds(run, progress.failures, failure.retry_after_seconds), now_ns)
         progress.failures += 1
-        progress.trouble = failure.detail
-        progress.trouble_since_ms = now_ms if progress.trouble_since_ms < 0 else progress.trouble_since_ms
+        progress.error = failure.detail
+        progress.error_since_ms = now_ms if progress.error_since_ms < 0 else progress.error_since_ms
         if progress.failures >= FAILURES_TO_REPORT:
             self._failing[run] = failure.detail
 
     def _pause(self, run: RunId, seconds: float, now_ns: int) -> None:
-        progress = self._progress.setdefault(run, Progress())
+        progress = self._progress.setdefault(run, EffectProgress())
         progress.retry_at_ns = now_ns + int(seconds * 1_000_000_000)
         heapq.heappush(self._retries, (progress.retry_at_ns, run))
 
     # What to do -----------------------------------------------------------------------------------------------------
 
-    def begin_to_lead(self) -> None:
+    def on_elected(self) -> None:
         """Start to lead: every wanted object needs a look, as soon as there is a list."""
-        self.mirror = Mirror()
+        self.cache = JobCache()
         self._first_of_reign = self._next_effect
         for progress in self._progress.values():
             progress.accepted, progress.rejected = None, ""
@@ -223,15 +223,15 @@ class Supervisor:
         self._failing.clear()
         self._to_look_at.update(dict.fromkeys(self.desired.runs))
 
-    def end_leading(self) -> None:
+    def on_step_down(self) -> None:
         """Stop leading: what was seen is out of date from now on. Effects under way still end here."""
-        self.mirror = Mirror()
-        self._expiries = Expiries()
+        self.cache = JobCache()
+        self._expiries = ExpiryQueue()
         self.foreign = ForeignJobs(self.foreign.installation)
         self.held_back = {}
         self.output_reads.clear()
 
-    def begin_anew(self, desired: Desired) -> None:
+    def reset(self, desired: Desired) -> None:
         """The state was rebuilt, and with it what is wanted. Changes went unseen, so look at all runs in progress."""
         self.desired = desired
         self._to_look_at.update(
@@ -250,24 +250,24 @@ class Supervisor:
         None before the first list, or existing objects would be requested again. Start the effect of each run before
         you take the next.
         """
-        if not self.mirror.listed:
+        if not self.cache.listed:
             return
         while self._retries and self._retries[0][0] <= now_ns:
             self._to_look_at[heapq.heappop(self._retries)[1]] = None
         runs = list(self._to_look_at)
         self._to_look_at.clear()
         yield from runs
-        while self._crowded_out and self.has_room:
+        while self._crowded_out and self.has_capacity:
             run = next(iter(self._crowded_out))
             del self._crowded_out[run]
             yield run
 
     @property
-    def has_room(self) -> bool:
+    def has_capacity(self) -> bool:
         """Whether another effect may be started."""
-        return len(self._effects) < EFFECTS_AT_ONCE
+        return len(self._effects) < MAX_CONCURRENT_EFFECTS
 
-    def look_later(self, run: RunId) -> None:
+    def requeue(self, run: RunId) -> None:
         """Return this run again at the next call of `due`."""
         self._to_look_at[run] = None
 
@@ -290,11 +290,11 @@ class Supervisor:
     # One at a time, since there may be thousands and nobody waits for them.
     @property
     def _may_expire_foreign(self) -> bool:
-        return self._foreign_expiry is None and not self.mirror.trouble
+        return self._foreign_expiry is None and not self.cache.watch_error
 
     def next_due_ns(self) -> int | None:
         """When the next retry or expiry is due, on the monotonic clock."""
-        if not self.mirror.listed:
+        if not self.cache.listed:
             return None
         due = [self._retries[0][0]] if self._retries else []
         if self.output_reads.next_due_ns is not None:
@@ -310,40 +310,40 @@ class Supervisor:
         progress = self._progress.get(run)
         return progress.rejected if progress is not None else ""
 
-    def trouble(self, run: RunId) -> tuple[str, int]:
+    def error(self, run: RunId) -> tuple[str, int]:
         """What keeps a run from going on, and since when (Unix ms; -1 if unknown). Empty if nothing does.
 
         This is why the last effect for it failed, or what the orchestrator says about an object that has not ended.
         """
-        progress, job = self._progress.get(run, _NO_PROGRESS), self.mirror.seen(run).job
-        if not (progress.trouble or self.mirror.listed) and run in self.desired.runs:
-            return self.mirror.trouble, -1
-        if progress.trouble or job is None or job.phase in (Phase.SUCCEEDED, Phase.FAILED):
-            return progress.trouble, progress.trouble_since_ms
+        progress, job = self._progress.get(run, _NO_PROGRESS), self.cache.get(run).job
+        if not (progress.error or self.cache.listed) and run in self.desired.runs:
+            return self.cache.watch_error, -1
+        if progress.error or job is None or job.phase in (Phase.SUCCEEDED, Phase.FAILED):
+            return progress.error, progress.error_since_ms
         return job.detail or job.reason, -1
 
     @property
-    def failing(self) -> str:
+    def persistent_error(self) -> str:
         """Why an effect keeps failing, of all such the one that began first. Empty if there is none."""
         return next(iter(self._failing.values()), "")
 
     def deletion_accepted(self, run: RunId) -> bool:
         """Whether the orchestrator has accepted the deletion of the run's object, or the object is gone."""
-        desired, seen = self.desired.runs.get(run), self.mirror.seen(run)
-        if desired is None or seen.gone or is_stranger(desired, seen):
+        desired, seen = self.desired.runs.get(run), self.cache.get(run)
+        if desired is None or seen.gone or is_other_object(desired, seen):
             return True
         progress = self._progress.get(run, _NO_PROGRESS)
         return progress.accepted is Step.DELETE and progress.accepted_uid == desired.uid
 
     def step(self, run: RunId, now_ns: int) -> Step:
         """The next step for a run; NOTHING while an effect is under way or a retry is not due yet."""
-        desired, seen = self.desired.runs.get(run), self.mirror.seen(run)
+        desired, seen = self.desired.runs.get(run), self.cache.get(run)
         progress = self._progress.get(run, _NO_PROGRESS)
-        if progress.under_way is not None:
+        if progress.in_flight is not None:
             return Step.NOTHING
         if self._forget_if_over(run) or progress.retry_at_ns > now_ns:
             return Step.NOTHING
-        if progress.rejected and desired is not None and desired.wanted is Wanted.EXISTS:
+        if progress.rejected and desired is not None and desired.phase is DesiredPhase.EXISTS:
             return Step.NOTHING
         step = plan(desired, seen, self._accepted(run, _uid_in_question(desired, seen)))
         if step is Step.CREATE and run in self.held_back:
@@ -362,19 +362,19 @@ class Supervisor:
         return progress.accepted if progress.accepted_uid == uid else None
 
     def _forget_if_over(self, run: RunId) -> bool:
-        seen, progress = self.mirror.seen(run), self._progress.get(run, _NO_PROGRESS)
-        if run in self.desired.runs or progress.under_way is not None or not (seen.gone or seen.job is None):
+        seen, progress = self.cache.get(run), self._progress.get(run, _NO_PROGRESS)
+        if run in self.desired.runs or progress.in_flight is not None or not (seen.gone or seen.job is None):
             return False
         self._progress.pop(run, None)
         self._expiring.pop(run, None)
         self._failing.pop(run, None)
         self.output_reads.done.pop(run, None)
-        self.mirror.forget(run)
+        self.cache.forget(run)
         return True
 
     def expire_later(self, run: RunId, lookup: RunLookup, now_ns: int) -> None:
         """Let an object's expiry wait for its turn, unless an earlier leader has seen to it."""
-        ttl, desired, job = lookup.ttl_seconds(run), self.desired.runs[run], self.mirror.seen(run).job
+        ttl, desired, job = lookup.ttl_seconds(run), self.desired.runs[run], self.cache.get(run).job
         if ttl is None:
             return
         if job is not None and job.ttl_seconds == ttl:
@@ -388,7 +388,7 @@ class Supervisor:
     # in between would be a fourth write for nearly every run.
     def leave_to_expire(self, run: RunId, now_ns: int) -> bool:
         """Give an unwanted object that has its time to live a moment to go by itself, once. Returns whether it did."""
-        job = self.mirror.seen(run).job
+        job = self.cache.get(run).job
         if job is None or self._expiring.pop(run, None) != job.uid:
             return False
         self._pause(run, EXPIRY_GRACE_SECONDS, now_ns)
@@ -401,35 +401,35 @@ class Supervisor:
     @property
     def _has_room_for_expiry(self) -> bool:
         under_way = sum(type(effect) is Expire for _, effect in self._effects.values())
-        return self.has_room and under_way < EXPIRIES_AT_ONCE
+        return self.has_capacity and under_way < MAX_CONCURRENT_EXPIRIES
 
     def start(self, run: RunId, step: Step, lookup: RunLookup, now_ns: int) -> tuple[int, Effect] | None:
         """Start a step. Returns its effect with a number, or None if it has to wait or the run has moved on."""
         if step is not Step.EXPIRE:
-            self._expiries.disturb(now_ns)
-        if not self.has_room:
+            self._expiries.postpone(now_ns)
+        if not self.has_capacity:
             self._crowded_out[run] = None
             return None
-        effect = _effect(run, step, self.desired.runs.get(run), self.mirror.seen(run), lookup)
+        effect = _effect(run, step, self.desired.runs.get(run), self.cache.get(run), lookup)
         if effect is None:
             return None
         effect_id, self._next_effect = self._next_effect, self._next_effect + 1
         self._effects[effect_id] = run, effect
-        self._progress.setdefault(run, Progress()).under_way = effect_id
+        self._progress.setdefault(run, EffectProgress()).in_flight = effect_id
         return effect_id, effect
 
 
 # Effects that were refused together must not come back together. The jitter follows from the run's id, which is random.
 def _retry_seconds(run: RunId, failures: int, asked_seconds: float) -> float:
     """The pause after this many earlier failures: doubled or as asked for, up to half longer, 30 s at most."""
-    least = max(FIRST_RETRY_SECONDS << min(failures, 10), asked_seconds)
-    jitter = Entropy(int.from_bytes(run) + failures).below(500) / 1000
-    return min(least * (1 + jitter), LAST_RETRY_SECONDS)
+    least = max(INITIAL_RETRY_SECONDS << min(failures, 10), asked_seconds)
+    jitter = SplitMix64(int.from_bytes(run) + failures).below(500) / 1000
+    return min(least * (1 + jitter), MAX_RETRY_SECONDS)
 
 
-def _uid_in_question(desired: DesiredRun | None, seen: Seen) -> str:
+def _uid_in_question(desired: DesiredRun | None, seen: ObjectState) -> str:
     """The object that a step would be about: the bound one, or the one that has its name."""
-    if desired is not None and not is_stranger(desired, seen):
+    if desired is not None and not is_other_object(desired, seen):
         return desired.uid
     return seen.job.uid if seen.job is not None else ""
 
@@ -438,7 +438,7 @@ def _is_ours(job: ObservedJob, effect: Effect) -> bool:
     return isinstance(effect, Create) and (job.run, job.cluster) == (effect.job.run, effect.job.cluster)
 
 
-def _effect(run: RunId, step: Step, desired: DesiredRun | None, seen: Seen, lookup: RunLookup) -> Effect | None:
+def _effect(run: RunId, step: Step, desired: DesiredRun | None, seen: ObjectState, lookup: RunLookup) -> Effect | None:
     if step is Step.CREATE:
         job = lookup.job(run)
         return None if job is None else Create(job)

@@ -11,78 +11,80 @@ from itertools import filterfalse
 from pathlib import Path
 from typing import Final
 
-from slimjobs.core.audit.schedules import FIRES_AT_ONCE, Audit, Line, Verdict, partial_lines
+from slimjobs.core.audit.schedules import MAX_FIRES_PER_PASS, AuditLine, InstantOutcome, ScheduleAudit, partial_lines
 from slimjobs.core.configuration.cron import is_time_zone
-from slimjobs.core.machine.timetables import Timetables
-from slimjobs.deploy.cli.log import UNUSABLE, Folding, Overtaken, folding, starting_over
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.deploy.cli.log import UNUSABLE, LogCompacted, Replayer, open_replayer, retry_if_compacted
 from slimjobs.deploy.cli.options import MAX_MS
 from slimjobs.deploy.cli.tables import print_line
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.streams import tell
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft import Index
-from slimjobs.projections.schedules import LATE_MS
+from slimjobs.projections.schedules.tables import LATE_MS
 
-WRONG: Final = frozenset({Verdict.UNACCOUNTED, Verdict.TWICE})
+WRONG: Final = frozenset({InstantOutcome.UNACCOUNTED, InstantOutcome.TWICE})
 
 
 def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: bool) -> None:
     """Print a line for each instant; instants that were skipped together share one.
 
-    Raises `Ended`: 1 if an instant is unaccounted for or fired twice, or if the log does not cover the period; 4 if the
-    log cannot be read. The defaults, 0 and `MAX_MS`, stand for the beginning and the end of the log.
+    Raises `CommandError`: 1 if an instant is unaccounted for or fired twice, or if the log does not cover the period; 4
+    if the log cannot be read. The defaults, 0 and `MAX_MS`, stand for the beginning and the end of the log.
     """
-    counts: Counter[Verdict] = Counter()
+    counts: Counter[InstantOutcome] = Counter()
 
-    def show(lines: Iterable[Line]) -> None:
+    def show(lines: Iterable[AuditLine]) -> None:
         for line in lines:
             if job in (None, line.job) and from_ms <= line.until and line.instant <= to_ms:
                 counts[line.verdict] += line.count
                 print_line(_json(line) if as_json else _text(line))
 
     try:
-        log, whole, indices = starting_over(lambda: _read(directory))
+        log, whole, indices = retry_if_compacted(lambda: _read(directory))
         if unknown := sorted(filterfalse(is_time_zone, whole.time_zones())):
             text = f"this machine does not know the time zone '{unknown[0]}'; run the audit on a machine that does"
-            raise Ended(Exit.USAGE, text)
+            raise CommandError(ExitCode.USAGE, text)
         if from_ms <= log.start_ms:
             show(line for _, record in log.partial() for line in partial_lines(record))
-        show(whole.lines(from_ms, to_ms, Timetables()))
+        show(whole.lines(from_ms, to_ms, TimetableCache()))
         gaps = [log.describe_start()] if 0 < from_ms < log.start_ms or to_ms < log.start_ms else []
         if to_ms < MAX_MS or from_ms > whole.at:
             past_ms = min(to_ms, time.time_ns() // 1_000_000 - LATE_MS)
-            if (due := whole.first_due_after_log(from_ms, past_ms, job, Timetables())) is not None:
+            if (due := whole.first_due_after_log(from_ms, past_ms, job, TimetableCache())) is not None:
                 gaps.append(f"the log in {directory} ends before {_time(due)}, when a schedule was due")
         parts, ends_at = whole.parts(job), whole.at
         del whole  # a long log is read again for each part, and only one audit fits in memory
         for part in parts:
-            show(_read_part(directory, part, indices).lines(from_ms, to_ms, Timetables()))
+            show(_read_part(directory, part, indices).lines(from_ms, to_ms, TimetableCache()))
     except UNUSABLE as error:
-        raise Ended(Exit.DAMAGE, str(error)) from None
-    summary = ", ".join(f"{counts[verdict]} {verdict.lower()}" for verdict in Verdict if counts[verdict])
+        raise CommandError(ExitCode.DAMAGE, str(error)) from None
+    summary = ", ".join(f"{counts[verdict]} {verdict.lower()}" for verdict in InstantOutcome if counts[verdict])
     if gaps:
-        raise Ended(Exit.NO, f"this period cannot be audited in full ({summary or 'no instant is known'})", *gaps)
+        raise CommandError(
+            ExitCode.FAILED, f"this period cannot be audited in full ({summary or 'no instant is known'})", *gaps
+        )
     begins = f"can be audited from {_time(log.start_ms)} and " if log.start_ms else ""
-    tell(f"slimjobs: {summary or 'nothing was due'} in this period; the log {begins}ends at {_time(ends_at)}")
+    print_stderr(f"slimjobs: {summary or 'nothing was due'} in this period; the log {begins}ends at {_time(ends_at)}")
     if any(counts[verdict] for verdict in WRONG):
-        raise Ended(Exit.NO)
+        raise CommandError(ExitCode.FAILED)
 
 
-def _read(directory: Path) -> tuple[Folding, Audit, tuple[Index, Index]]:
+def _read(directory: Path) -> tuple[Replayer, ScheduleAudit, tuple[Index, Index]]:
     """The log, its first audit, and the indices of the states at which that begins and ends."""
-    log = folding(directory, with_runs=False)
-    found, begin = Audit(log.state.schedules, limit=FIRES_AT_ONCE), log.state.index
+    log = open_replayer(directory, with_runs=False)
+    found, begin = ScheduleAudit(log.state.schedules, limit=MAX_FIRES_PER_PASS), log.state.index
     for record in log:
         found.read(record)
     return log, found, (begin, log.state.index)
 
 
-def _read_part(directory: Path, part: set[int], indices: tuple[Index, Index]) -> Audit:
-    log = folding(directory, with_runs=False)
+def _read_part(directory: Path, part: set[int], indices: tuple[Index, Index]) -> ScheduleAudit:
+    log = open_replayer(directory, with_runs=False)
     if log.state.index != indices[0]:
-        raise Overtaken
-    found = Audit(log.state.schedules, part)
+        raise LogCompacted
+    found = ScheduleAudit(log.state.schedules, part)
     for record in log:
         if log.state.index > indices[1]:
             break
@@ -90,7 +92,7 @@ def _read_part(directory: Path, part: set[int], indices: tuple[Index, Index]) ->
     return found
 
 
-def _json(line: Line) -> str:
+def _json(line: AuditLine) -> str:
     said = {
         "Schedule": schedule_id_text(line.schedule),
         "Job": line.job,
@@ -107,7 +109,7 @@ def _json(line: Line) -> str:
     return json.dumps(said)
 
 
-def _text(line: Line) -> str:
+def _text(line: AuditLine) -> str:
     name = f"{line.job}/{schedule_id_text(line.schedule)}"
     when = _time(line.instant) if line.count == 1 else f"{_time(line.instant)} to {_time(line.until)} ({line.count})"
     more = f" run {run_id_text(line.run)}, {line.late_ms} ms late" if line.run else ""

@@ -10,7 +10,7 @@ from pathlib import Path
 import click
 
 from slimjobs.core.backups.document import (
-    Head,
+    BackupHead,
     UnusableBackup,
     document,
     document_parts,
@@ -19,16 +19,16 @@ from slimjobs.core.backups.document import (
     read_head,
     split,
 )
-from slimjobs.core.backups.keeping import Step, next_step
+from slimjobs.core.backups.policy import BackupAction, next_action
 from slimjobs.core.backups.summary import read_summary
 from slimjobs.deploy.cli.client import Client
-from slimjobs.deploy.cli.log import UNUSABLE, folding, starting_over
+from slimjobs.deploy.cli.log import UNUSABLE, open_replayer, retry_if_compacted
 from slimjobs.deploy.cli.options import FileName, takes_directory, takes_url
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.streams import tell
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.schedules import BackupRestored, schedule_id_text
-from slimjobs.eventlog.storage.files import write_whole
-from slimjobs.projections.backups import BackedSchedule, Backup, backup_of
+from slimjobs.eventlog.storage.files import write_atomically
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule, backup_of
 from slimjobs.projections.state import State
 
 
@@ -53,53 +53,60 @@ def back_up(directory: Path, file: Path | None, *, dry_run: bool, as_json: bool)
         try:
             _write(file, document_parts(head))
         except OSError as error:
-            raise Ended(Exit.NO, f"{file} cannot be written: {error.strerror}; its old content is unchanged") from None
+            raise CommandError(
+                ExitCode.FAILED, f"{file} cannot be written: {error.strerror}; its old content is unchanged"
+            ) from None
     said = f"{len(head.schedules)} schedules of the cluster {head.cluster}, at index {head.index}"
     if as_json and (dry_run or file is not None):
         click.echo(json.dumps({"Cluster": head.cluster, "Index": head.index, "Schedules": len(head.schedules)}))
     else:
-        tell(f"slimjobs: {said}{'; nothing was written' if dry_run else ''}")
+        print_stderr(f"slimjobs: {said}{'; nothing was written' if dry_run else ''}")
 
 
-# A device or a pipe is written to, and a link followed: `write_whole` would put a file in their place.
+# A device or a pipe is written to, and a link followed: `write_atomically` would put a file in their place.
 def _write(file: Path, content: Iterable[bytes]) -> None:
     if file.exists() and not file.is_file():
         with file.open("wb") as opened:
             opened.writelines(content)
     else:
-        write_whole(file.resolve(), content)
+        write_atomically(file.resolve(), content)
 
 
 def _state_in(directory: Path) -> State:
     def read() -> State:
-        log = folding(directory, with_runs=False)
+        log = open_replayer(directory, with_runs=False)
         for _ in log:
             pass
         return log.state
 
     try:
-        return starting_over(read)
+        return retry_if_compacted(read)
     except UNUSABLE as error:
-        raise Ended(Exit.DAMAGE, str(error)) from None
+        raise CommandError(ExitCode.DAMAGE, str(error)) from None
 
 
 # A nightly backup also runs after the log was lost. Then the existing file may be all that is left.
-def _refuse_to_replace(file: Path, own: Head, restored: BackupRestored | None) -> None:
+def _refuse_to_replace(file: Path, own: BackupHead, restored: BackupRestored | None) -> None:
     if not file.is_file():
         return
     try:
         with file.open("rb") as opened:
             found = read_summary(opened) if opened.peek(1) else None
     except UnusableBackup as error:
-        raise Ended(Exit.NO, f"{file} is not a readable backup ({error}); it was not changed") from None
+        raise CommandError(ExitCode.FAILED, f"{file} is not a readable backup ({error}); it was not changed") from None
     except OSError as error:
-        raise Ended(Exit.NO, f"{file} cannot be read: {error.strerror}; it was not changed") from None
+        raise CommandError(ExitCode.FAILED, f"{file} cannot be read: {error.strerror}; it was not changed") from None
     if found is not None and found.cluster == own.cluster and found.index > own.index:
         said = f"{file} was made at index {found.index}, but this log ends at {own.index}: another node has more"
-        raise Ended(Exit.NO, f"{said}; it was not changed: back up that node's log, or write to another file")
-    if found is not None and next_step(own, restored, found, is_there=True) in (Step.REFUSE, Step.SET_ASIDE):
+        raise CommandError(
+            ExitCode.FAILED, f"{said}; it was not changed: back up that node's log, or write to another file"
+        )
+    if found is not None and next_action(own, restored, found, is_there=True) in (
+        BackupAction.REFUSE,
+        BackupAction.SET_ASIDE,
+    ):
         said = f"{file} belongs to the cluster {found.cluster}, but this log to {own.cluster}"
-        raise Ended(Exit.NO, f"{said}; it was not changed: restore it, or write to another file")
+        raise CommandError(ExitCode.FAILED, f"{said}; it was not changed: restore it, or write to another file")
 
 
 @click.command("restore")
@@ -118,7 +125,7 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
         backup = read(head)
     except UnusableBackup as error:
         hint = " (--edited accepts it)" if "edited" in str(error) else ""
-        raise Ended(Exit.USAGE, f"this backup cannot be used: {error}{hint}") from None
+        raise CommandError(ExitCode.USAGE, f"this backup cannot be used: {error}{hint}") from None
     client = Client(url)
     if dry_run:
         _tell_what_would_come(client, backup, as_json)
@@ -128,7 +135,7 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
         answer = client.request("POST", "/cluster/restore", document(part)).body
         restored, known = restored + answer["Restored"], known + answer["Known"]
         if len(part.schedules) < len(head.schedules):
-            tell(f"slimjobs: {restored + known} of {len(head.schedules)} schedules")
+            print_stderr(f"slimjobs: {restored + known} of {len(head.schedules)} schedules")
     if as_json:
         click.echo(json.dumps({"Restored": restored, "Known": known}))
     else:
@@ -139,7 +146,7 @@ def _content(file: Path) -> bytes:
     try:
         return sys.stdin.buffer.read() if str(file) == "-" else file.read_bytes()
     except OSError as error:
-        raise Ended(Exit.USAGE, f"{file} cannot be read: {error.strerror}") from None
+        raise CommandError(ExitCode.USAGE, f"{file} cannot be read: {error.strerror}") from None
 
 
 def _tell_what_would_come(client: Client, backup: Backup, as_json: bool) -> None:
@@ -153,7 +160,7 @@ def _tell_what_would_come(client: Client, backup: Backup, as_json: bool) -> None
         return
     for each in new:
         click.echo(f"{each.job}/{_id(each)} {each.plan.expression} {each.plan.time_zone}")
-    tell(f"slimjobs: {len(new)} schedules would be restored; {known} already exist; nothing was changed")
+    print_stderr(f"slimjobs: {len(new)} schedules would be restored; {known} already exist; nothing was changed")
 
 
 def _ids(client: Client, job: str) -> set[str]:
@@ -161,5 +168,5 @@ def _ids(client: Client, job: str) -> set[str]:
         return {row["Id"] for row in reader.values()}
 
 
-def _id(backed: BackedSchedule) -> str:
+def _id(backed: BackupSchedule) -> str:
     return schedule_id_text(backed.schedule)

@@ -12,17 +12,17 @@ from typing import Final
 
 import click
 
+from slimjobs.core.configuration.host import detect_environment
 from slimjobs.core.configuration.jobs import Configuration, read_configuration
 from slimjobs.core.configuration.names import DEFAULT
-from slimjobs.core.configuration.place import find_place
 from slimjobs.core.configuration.settings import read_settings
 from slimjobs.core.configuration.source import ConfigurationSource
-from slimjobs.core.decide.commands import Requested
-from slimjobs.core.decide.references import defined_variables, first_container, is_confidential
-from slimjobs.core.decide.triggering import why_not_allowed
+from slimjobs.core.decide.commands import RunRequest
+from slimjobs.core.decide.overrides.references import defined_variables, first_container, is_confidential
+from slimjobs.core.decide.runs.trigger import validate_runs
 from slimjobs.deploy.cli.options import FileName
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.streams import tell
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.definitions import Definition, Visibility
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.state import Version
@@ -45,7 +45,7 @@ def check_configuration(file: Path | None, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps({"Valid": configuration is not None, "Problems": problems, "Warnings": warnings}))
     if configuration is None:
-        raise Ended(Exit.USAGE, *(() if as_json else problems))
+        raise CommandError(ExitCode.USAGE, *(() if as_json else problems))
     if not as_json:
         names = sorted(configuration.definitions)
         schedules = _counted(sum(map(len, configuration.schedules.values())), "schedule")
@@ -66,8 +66,8 @@ def _refused_schedules(configuration: Configuration) -> Iterator[str]:
         name = job if job in definitions else DEFAULT
         version = Version(0, name, configuration.source_of(name), definitions[name])
         for schedule in schedules:
-            asked = Requested(RunId(b""), job, schedule.overrides)
-            refused = why_not_allowed([(asked, version)], (), image_required=False, names=definitions, internal=True)
+            asked = RunRequest(RunId(b""), job, schedule.overrides)
+            refused = validate_runs([(asked, version)], (), image_required=False, names=definitions, internal=True)
             if refused is not None:
                 yield f"the schedule {schedule.expression.text!r} of {job} would never start a run: {refused.detail}"
 
@@ -113,11 +113,11 @@ def _read(file: Path | None) -> tuple[Configuration | None, list[str]]:
     if file is not None:
         source = ConfigurationSource("", file)
     else:
-        settings = read_settings(os.environ, {}, find_place(os.environ))
+        settings = read_settings(os.environ, {}, detect_environment(os.environ))
         if settings.settings is None:
             return None, list(settings.problems)
         source = ConfigurationSource.of(settings.settings)
         if source.is_absent:
-            tell("slimjobs: no FILE given and none set in the environment: checking the empty configuration")
-    source.look()
+            print_stderr("slimjobs: no FILE given and none set in the environment: checking the empty configuration")
+    source.reload()
     return source.configuration, [str(problem) for problem in source.problems]

@@ -15,9 +15,9 @@ from typing import Any, Final, NamedTuple
 
 from slimjobs.deploy.cli.https import CA_FILE, start_tls
 from slimjobs.deploy.cli.json_stream import JsonReader, MalformedJson
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import local_token_headers
-from slimjobs.deploy.streams import tell
+from slimjobs.deploy.streams import print_stderr
 
 DEFAULT_URL: Final = "http://127.0.0.1:5000"
 TIMEOUT_SECONDS: Final = 30.0
@@ -33,7 +33,7 @@ Row = Mapping[str, Any]
 """A JSON object from the service."""
 
 
-class Response(NamedTuple):
+class ClientResponse(NamedTuple):
     """A successful response. `body` is parsed JSON, whose shape only the caller knows."""
 
     status: int
@@ -41,26 +41,26 @@ class Response(NamedTuple):
     body: Any
 
 
-class Unreachable(Ended):
+class ServiceUnreachable(CommandError):
     """No node answers at any of the addresses."""
 
-    def __init__(self, silences: Sequence[_Silence]) -> None:
+    def __init__(self, silences: Sequence[_NoResponse]) -> None:
         where = ", nor at ".join(f"{each.url} ({each.reason})" for each in silences)
         message = f"no service answers at {where}; start one with 'slimjobs serve', or give --url"
         if any(isinstance(each.cause, ssl.SSLCertVerificationError) for each in silences):
             message = f"no trusted service answers at {where}; for a private CA, set {CA_FILE}"
-        super().__init__(Exit.NO, message)
+        super().__init__(ExitCode.FAILED, message)
 
 
-class Lost(Ended):
+class ResponseLost(CommandError):
     """The connection broke before the response was complete. `perhaps_done`: the request changes something."""
 
     def __init__(self, url: str, cause: Exception, perhaps_done: bool) -> None:
         known = "; the request may or may not have been carried out" if perhaps_done else ""
-        super().__init__(Exit.NO, f"no complete response from {url} ({cause}){known}")
+        super().__init__(ExitCode.FAILED, f"no complete response from {url} ({cause}){known}")
 
 
-class Refused(Ended):
+class RequestRefused(CommandError):
     """The service refused the request. Its problem document says why (RFC 9457)."""
 
     def __init__(self, status: int, problem: Row, headers: http.client.HTTPMessage | None = None) -> None:
@@ -68,7 +68,7 @@ class Refused(Ended):
         lines += (f"  {each.get('pointer') or '/'}: {each.get('detail')}" for each in _further_errors(problem))
         if (place := str(problem.get("Location", ""))).startswith("/job/"):
             lines.append(f"  slimjobs show {place.removeprefix('/job/')}")
-        super().__init__(Exit.USAGE if status == 400 else Exit.NO, *lines)
+        super().__init__(ExitCode.USAGE if status == 400 else ExitCode.FAILED, *lines)
         self.status, self.problem, self.headers = status, problem, headers or http.client.HTTPMessage()
 
 
@@ -79,19 +79,19 @@ def _further_errors(problem: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
     return () if is_told and str(errors[0].get("pointer")).count("/") <= 1 else errors
 
 
-class Foreign(Ended):
+class UnexpectedServer(CommandError):
     """The server at the address is not slimjobs."""
 
     def __init__(self, url: str, status: int) -> None:
-        super().__init__(Exit.NO, f"the server at {url} is not slimjobs (it answered {status}); check --url")
+        super().__init__(ExitCode.FAILED, f"the server at {url} is not slimjobs (it answered {status}); check --url")
         self.status = status
 
 
-AWAY: Final = frozenset({502, 503, 504})
+UNAVAILABLE: Final = frozenset({502, 503, 504})
 """Statuses with which the service, or a proxy in front of it, says that it is temporarily unavailable."""
 
 
-class _Silence(Exception):
+class _NoResponse(Exception):
     """An address gave no response. `arrived`: the request may have got there."""
 
     def __init__(self, url: str, cause: Exception, arrived: bool) -> None:
@@ -133,7 +133,7 @@ class _Request(NamedTuple):
         return not self.changes or "Idempotency-Key" in self.headers
 
 
-class _Answer(NamedTuple):
+class _ResponseHead(NamedTuple):
     """The head of a response; its body is still to be read from the connection."""
 
     node: _Node
@@ -153,23 +153,25 @@ class Client:
         self.url = url.rstrip("/")
         token = os.environ.get(TOKEN, "").strip()
         if not (token.isascii() and (token.isprintable() or not token)):
-            raise Ended(Exit.USAGE, f"{TOKEN} is not a valid token: it must be one line of ASCII")
+            raise CommandError(ExitCode.USAGE, f"{TOKEN} is not a valid token: it must be one line of ASCII")
         self._credentials = {"Authorization": f"Bearer {token}"} if token else {}
 
     def request(
         self, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None
-    ) -> Response:
-        """Send a request; a body of bytes is sent unchanged. Raises `Refused`, `Unreachable`, `Lost`, `Foreign`."""
+    ) -> ClientResponse:
+        """Send a request; a body of bytes is sent unchanged. Raises `RequestRefused`, `ServiceUnreachable`,
+        `ResponseLost`, `UnexpectedServer`.
+        """
         content = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         with self._sent(_Request(method, path, content, self._with(headers), TIMEOUT_SECONDS)) as answer:
             if INDEX not in answer.response.headers:
-                raise Foreign(answer.node.url, answer.response.status)
+                raise UnexpectedServer(answer.node.url, answer.response.status)
             read = answer.response.read()
             if answer.response.status == http.HTTPStatus.NO_CONTENT:
-                return Response(answer.response.status, dict(answer.response.getheaders()), None)
+                return ClientResponse(answer.response.status, dict(answer.response.getheaders()), None)
             if answer.response.headers.get_content_type() != "application/json":
-                raise Foreign(answer.node.url, answer.response.status)
-            return Response(answer.response.status, dict(answer.response.getheaders()), json.loads(read))
+                raise UnexpectedServer(answer.node.url, answer.response.status)
+            return ClientResponse(answer.response.status, dict(answer.response.getheaders()), json.loads(read))
 
     # A page is read whole before it is printed, so that a slow reader of stdout keeps no connection open.
     def pages(self, path: str, on_headers: Callable[[http.client.HTTPMessage], None] | None = None) -> Iterator[Row]:
@@ -195,11 +197,11 @@ class Client:
     ) -> Generator[bytes, None, None]:
         """The output behind a path, as it arrives. `timeout` is the longest silence in seconds; None for no limit.
 
-        Raises `Refused`, `Unreachable`, `Lost`, `Foreign`.
+        Raises `RequestRefused`, `ServiceUnreachable`, `ResponseLost`, `UnexpectedServer`.
         """
         with self._sent(_Request("GET", path, None, self._with(headers), timeout)) as answer:
             if INDEX not in answer.response.headers:
-                raise Foreign(answer.node.url, answer.response.status)
+                raise UnexpectedServer(answer.node.url, answer.response.status)
             if on_headers is not None:
                 on_headers(answer.response.headers)
             while block := answer.response.read1(_BLOCK_BYTES):
@@ -207,64 +209,66 @@ class Client:
 
     @contextmanager
     def read_json(self, path: str) -> Iterator[JsonReader]:
-        """A reader of the JSON behind a path, as it arrives. Raises `Refused`, `Unreachable`, `Lost`, `Foreign`."""
+        """A reader of the JSON behind a path, as it arrives. Raises `RequestRefused`, `ServiceUnreachable`,
+        `ResponseLost`, `UnexpectedServer`.
+        """
         answer = self._first_answer(_Request("GET", path, None, self._with(None), TIMEOUT_SECONDS))
         with closing(answer.connection):
             headers = answer.response.headers
             if INDEX not in headers or headers.get_content_type() != "application/json":
-                raise Foreign(answer.node.url, answer.response.status)
+                raise UnexpectedServer(answer.node.url, answer.response.status)
             try:
                 yield JsonReader(_blocks(answer))
             except MalformedJson as error:
-                raise Lost(answer.node.url, error, perhaps_done=False) from error
+                raise ResponseLost(answer.node.url, error, perhaps_done=False) from error
 
     def _with(self, headers: Mapping[str, str] | None) -> Mapping[str, str]:
         for name, value in (headers or {}).items():
             if not (value.isascii() and (value.isprintable() or not value)):
-                raise Ended(Exit.USAGE, f"an {name} must be one line of ASCII, not '{value}'")
+                raise CommandError(ExitCode.USAGE, f"an {name} must be one line of ASCII, not '{value}'")
         return {**self._credentials, **(headers or {})}
 
     @contextmanager
-    def _sent(self, request: _Request) -> Iterator[_Answer]:
+    def _sent(self, request: _Request) -> Iterator[_ResponseHead]:
         answer = self._first_answer(request)
         with closing(answer.connection):
             try:
                 yield answer
             except (OSError, http.client.HTTPException) as error:
-                raise Lost(answer.node.url, error, request.changes) from error
+                raise ResponseLost(answer.node.url, error, request.changes) from error
 
-    def _first_answer(self, request: _Request) -> _Answer:
+    def _first_answer(self, request: _Request) -> _ResponseHead:
         """The response of the first node that responds."""
-        nothing_done: Refused | None = None
-        silences: list[_Silence] = []
+        nothing_done: RequestRefused | None = None
+        silences: list[_NoResponse] = []
         for node in tuple(self._nodes):
             try:
                 answer = _ask(node, request)
-            except Refused as refused:
+            except RequestRefused as refused:
                 if refused.status != http.HTTPStatus.SERVICE_UNAVAILABLE:
                     raise
                 nothing_done = refused
-            except _Silence as silence:
+            except _NoResponse as silence:
                 if silence.arrived and not request.repeatable:
-                    raise Lost(node.url, silence.cause, request.changes) from silence
+                    raise ResponseLost(node.url, silence.cause, request.changes) from silence
                 silences.append(silence)
             else:
                 self._nodes.sort(key=lambda each: each is not node)
                 return answer
-        raise nothing_done or Unreachable(silences)
+        raise nothing_done or ServiceUnreachable(silences)
 
 
 # Only errors of reading mean that the node is lost. Those of the caller, such as a closed stdout, pass unchanged.
-def _blocks(answer: _Answer) -> Iterator[bytes]:
+def _blocks(answer: _ResponseHead) -> Iterator[bytes]:
     try:
         while block := answer.response.read1(_BLOCK_BYTES):
             yield block
     except (OSError, http.client.HTTPException) as error:
-        raise Lost(answer.node.url, error, perhaps_done=False) from error
+        raise ResponseLost(answer.node.url, error, perhaps_done=False) from error
 
 
-def _ask(node: _Node, request: _Request) -> _Answer:
-    """Ask one node. Raises `Refused`, `Foreign`, `_Silence`."""
+def _ask(node: _Node, request: _Request) -> _ResponseHead:
+    """Ask one node. Raises `RequestRefused`, `UnexpectedServer`, `_NoResponse`."""
     default_port = http.client.HTTPS_PORT if node.secure else http.client.HTTP_PORT
     arrived = False
     with ExitStack() as stack:
@@ -283,19 +287,19 @@ def _ask(node: _Node, request: _Request) -> _Answer:
             if response.status >= 400:
                 raise _refusal(node, response)
         except (OSError, http.client.HTTPException) as error:
-            raise _Silence(node.url, error, arrived) from error
+            raise _NoResponse(node.url, error, arrived) from error
         stack.pop_all()
-        return _Answer(node, connection, response)
+        return _ResponseHead(node, connection, response)
 
 
-def _refusal(node: _Node, response: http.client.HTTPResponse) -> Refused | Foreign:
+def _refusal(node: _Node, response: http.client.HTTPResponse) -> RequestRefused | UnexpectedServer:
     if response.headers.get_content_type() != "application/problem+json":
-        return Foreign(node.url, response.status)
-    return Refused(response.status, json.loads(response.read()), response.headers)
+        return UnexpectedServer(node.url, response.status)
+    return RequestRefused(response.status, json.loads(response.read()), response.headers)
 
 
 def _node(url: str) -> _Node:
-    """Parse the URL of a node. Raises `Ended`."""
+    """Parse the URL of a node. Raises `CommandError`."""
     try:
         split = urllib.parse.urlsplit(url)
         if split.scheme in ("http", "https") and split.hostname and split.hostname.encode("idna"):
@@ -303,23 +307,25 @@ def _node(url: str) -> _Node:
             return _Node(url.rstrip("/"), split.scheme == "https", split.hostname, split.port, path)
     except ValueError:
         pass
-    raise Ended(Exit.USAGE, f"--url must be http://HOST:PORT, not '{url}'")
+    raise CommandError(ExitCode.USAGE, f"--url must be http://HOST:PORT, not '{url}'")
 
 
-def pause_while_away(gone: Lost | Unreachable | Refused | Foreign) -> None:
+def wait_for_service(gone: ResponseLost | ServiceUnreachable | RequestRefused | UnexpectedServer) -> None:
     """Report that the service is unavailable, and wait before the next try.
 
     Raises `gone` itself if its status is not temporary.
     """
-    if isinstance(gone, Refused | Foreign) and gone.status not in AWAY:
+    if isinstance(gone, RequestRefused | UnexpectedServer) and gone.status not in UNAVAILABLE:
         raise gone
-    tell(f"slimjobs: {gone}; retrying")
+    print_stderr(f"slimjobs: {gone}; retrying")
     time.sleep(PAUSE_SECONDS)
 
 
 # Escaping would not help: the service unescapes the path, and 'greet/ID' would be another route.
 def quoted(part: str) -> str:
-    """A name or an id as one part of a path, with all special characters escaped. Raises `Ended` if it has a slash."""
+    """A name or an id as one part of a path, with all special characters escaped. Raises `CommandError` if it has a
+    slash.
+    """
     if not part or "/" in part:
-        raise Ended(Exit.USAGE, f"expected a name alone, not '{part}'")
+        raise CommandError(ExitCode.USAGE, f"expected a name alone, not '{part}'")
     return urllib.parse.quote(part, safe="", errors="surrogateescape")

@@ -9,12 +9,12 @@ from typing import Final
 
 import click
 
-from slimjobs.core.machine.queries import MemberRole
+from slimjobs.core.machine.requests.queries import MemberRole
 from slimjobs.deploy.cli.client import Client, Row, quoted
 from slimjobs.deploy.cli.options import settings_of, takes_url
 from slimjobs.deploy.cli.tables import print_table
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.streams import tell
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL
 
 CONTACT_MS: Final = 5000
@@ -51,7 +51,7 @@ def cluster_status(url: str, as_json: bool) -> None:
 
 
 def show_cluster(url: str, as_json: bool) -> None:
-    """Show the cluster. Raises `Ended` with 1 if it has no leader, or a member that is out of contact."""
+    """Show the cluster. Raises `CommandError` with 1 if it has no leader, or a member that is out of contact."""
     view = Client(url).request("GET", "/cluster").body
     if as_json:
         click.echo(json.dumps(view))
@@ -61,12 +61,14 @@ def show_cluster(url: str, as_json: bool) -> None:
         print_table(COLUMNS, rows, nothing="no members")
     for row in view["Members"]:
         if _is_none(row, view):
-            tell(f"slimjobs: {row['Name']} is not a member: it was removed, or has not joined yet")
+            print_stderr(f"slimjobs: {row['Name']} is not a member: it was removed, or has not joined yet")
     if view["Leader"] and (level := view.get("EventLevel", FIRST_LEVEL)) < EVENT_LEVEL:
-        tell(f"slimjobs: the cluster is at event level {level} of {EVENT_LEVEL}; nodes can still be rolled back")
+        print_stderr(
+            f"slimjobs: the cluster is at event level {level} of {EVENT_LEVEL}; nodes can still be rolled back"
+        )
     wrong = list(_wrong(view))
     if wrong:
-        raise Ended(Exit.NO, *wrong)
+        raise CommandError(ExitCode.FAILED, *wrong)
 
 
 def _heading(view: Row) -> str:

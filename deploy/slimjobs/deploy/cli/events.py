@@ -12,14 +12,21 @@ from urllib.parse import urlencode
 
 import click
 
-from slimjobs.core.event_feed.places import COMPLETE_FROM
-from slimjobs.core.event_feed.rendering import text_of
-from slimjobs.deploy.cli.client import PAUSE_SECONDS, Client, Lost, Refused, Unreachable, pause_while_away
+from slimjobs.core.event_feed.cursor import COMPLETE_FROM
+from slimjobs.core.event_feed.rendering import format_event
+from slimjobs.deploy.cli.client import (
+    PAUSE_SECONDS,
+    Client,
+    RequestRefused,
+    ResponseLost,
+    ServiceUnreachable,
+    wait_for_service,
+)
 from slimjobs.deploy.cli.options import TimeParameter, takes_url
 from slimjobs.deploy.cli.tables import print_line
-from slimjobs.deploy.streams import tell
+from slimjobs.deploy.streams import print_stderr
 
-SILENCE_SECONDS: Final = 40.0
+IDLE_TIMEOUT_SECONDS: Final = 40.0
 """The longest silence of a stream. The service sends a heartbeat every 15 s."""
 
 
@@ -66,13 +73,15 @@ def print_events(
     events = _follow(client, path) if follow else map(json.loads, _lines(client.stream(path, on_headers=_warn_of_gap)))
     for event in events:
         if "Index" not in event:  # the log no longer has the next events, and this is the problem document
-            raise Refused(event["status"], event)
-        print_line(text_of(event, as_json=as_json))
+            raise RequestRefused(event["status"], event)
+        print_line(format_event(event, as_json=as_json))
 
 
 def _warn_of_gap(headers: HTTPMessage) -> None:
     if (index := headers.get(COMPLETE_FROM)) is not None:
-        tell(f"slimjobs: incomplete: events before index {index} are missing; 'slimjobs log cat' may have older ones")
+        print_stderr(
+            f"slimjobs: incomplete: events before index {index} are missing; 'slimjobs log cat' may have older ones"
+        )
 
 
 def _follow(client: Client, path: str) -> Iterator[Any]:
@@ -80,16 +89,16 @@ def _follow(client: Client, path: str) -> Iterator[Any]:
     headers = {"Accept": "text/event-stream"}
     while True:
         try:
-            with closing(client.stream(path, headers, SILENCE_SECONDS, _warn_of_gap)) as blocks:
+            with closing(client.stream(path, headers, IDLE_TIMEOUT_SECONDS, _warn_of_gap)) as blocks:
                 for name, value in _fields(blocks):
                     if name == "data":
                         yield json.loads(value)
                     elif name == "id":
                         headers["Last-Event-ID"] = value
-        except (Lost, Unreachable, Refused) as gone:
+        except (ResponseLost, ServiceUnreachable, RequestRefused) as gone:
             if "Last-Event-ID" not in headers:
                 raise
-            pause_while_away(gone)
+            wait_for_service(gone)
         else:
             time.sleep(PAUSE_SECONDS)
 

@@ -9,14 +9,14 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
-from slimjobs.core.event_feed.rendering import text_of
+from slimjobs.core.event_feed.rendering import format_event
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.history_source import find_run, open_source
 from slimjobs.deploy.cli.options import data_directory, takes_url_or_directory
 from slimjobs.deploy.cli.runs import name_and_id
 from slimjobs.deploy.cli.tables import print_line
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.streams import tell
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.identity import IDENTITY
 
@@ -34,7 +34,7 @@ def explain(named: str, as_json: bool, url: str, directory: Path | None) -> None
     """
     job, run_id = name_and_id(named, listed="history")
     if parse_run_id(run_id) is None:
-        raise Ended(Exit.USAGE, f"'{run_id}' is not a run id; 'slimjobs history {job}' shows them")
+        raise CommandError(ExitCode.USAGE, f"'{run_id}' is not a run id; 'slimjobs history {job}' shows them")
     # Release 0.1.0 read the default directory and ignored SLIMJOBS_URL, so the directory comes first.
     run, url_from = None, click.get_current_context().get_parameter_source("url")
     if directory is None and url_from is not ParameterSource.COMMANDLINE:
@@ -47,7 +47,7 @@ def explain(named: str, as_json: bool, url: str, directory: Path | None) -> None
         with open_source(url, directory) as source:
             run = find_run(source, job, run_id)
     if run["Partial"]:
-        tell(f"slimjobs: incomplete: {named} was triggered before the history begins, so details are missing")
+        print_stderr(f"slimjobs: incomplete: {named} was triggered before the history begins, so details are missing")
     if as_json:
         print_line(json.dumps({"Job": run["Job"], "Events": run["LogEvents"], "HeldBack": run["Waits"]}))
         return
@@ -55,7 +55,9 @@ def explain(named: str, as_json: bool, url: str, directory: Path | None) -> None
     for event in run["LogEvents"]:
         while waits and waits[0]["Index"] < int(event["Index"].partition(".")[0]):
             print_line(_wait_text(waits.pop(0)))
-        print_line(text_of({key: value for key, value in event.items() if key not in ("Job", "Id")}, as_json=False))
+        print_line(
+            format_event({key: value for key, value in event.items() if key not in ("Job", "Id")}, as_json=False)
+        )
     for wait in waits:
         print_line(_wait_text(wait))
 

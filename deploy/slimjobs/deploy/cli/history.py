@@ -14,13 +14,13 @@ from typing import Final, TypeVar
 import click
 
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.history_source import HistoryFilter, HistorySource, Listing, NoOutput, open_source
+from slimjobs.deploy.cli.history_source import HistoryFilter, HistorySource, Listing, OutputNotFound, open_source
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.options import TimeParameter, takes_url_or_directory
 from slimjobs.deploy.cli.runs import actor_text, write_output
 from slimjobs.deploy.cli.tables import local_time, print_line, print_table, shortened
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.streams import printable, progress, tell
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr, printable, progress
 
 DEFAULT_ROWS: Final = 50
 """The limit for text output without --since."""
@@ -172,7 +172,7 @@ def _print_listing(
     as_csv: bool,
     as_json: bool,
 ) -> None:
-    """Print what the history has. Then raise `Ended` with 1 if it does not cover the period."""
+    """Print what the history has. Then raise `CommandError` with 1 if it does not cover the period."""
     since, until, active_at = where.since, where.until, where.active_at
     if as_csv and as_json:
         raise click.UsageError("Give only one of --csv and --json.")
@@ -203,11 +203,11 @@ def _print_listing(
     if source.partial:
         begins += " (older entries are partial)"
     if any(at is not None and at < source.begins_at for at in (since, active_at, until and until - 1)):
-        raise Ended(Exit.NO, f"incomplete: {begins}, so it does not cover the requested period")
+        raise CommandError(ExitCode.FAILED, f"incomplete: {begins}, so it does not cover the requested period")
     if has_more:
-        tell(f"slimjobs: these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
+        print_stderr(f"slimjobs: these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
     elif source.begins_at and since is None and active_at is None:
-        tell(f"slimjobs: {begins}")
+        print_stderr(f"slimjobs: {begins}")
 
 
 def _print_csv(blocks: Iterable[bytes], report: Callable[[int, int | None], None]) -> None:
@@ -227,7 +227,7 @@ def _print_blocks(blocks: Iterable[list[str]], nothing: str) -> None:
         for line in lines if count == 1 else ("", *lines):
             print_line(line)
     if not count:
-        tell(nothing)
+        print_stderr(nothing)
 
 
 def _run_columns(run: Row) -> tuple[str, ...]:
@@ -266,7 +266,7 @@ def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
     if tail and run["Attempts"]:
         try:
             text = _tail(source, run, tail).replace("\r\n", "\n").expandtabs()
-        except NoOutput as missing:
+        except OutputNotFound as missing:
             return [*lines, f"  output: not available. {missing}"]
         lines += [f"  | {line}" for line in text.removesuffix("\n").split("\n")] if text else ["  output: empty"]
     return lines
@@ -275,7 +275,7 @@ def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
 def _with_output(source: HistorySource, run: Row, tail: int) -> Row:
     try:
         return {**run, "Output": _tail(source, run, tail)}
-    except NoOutput:
+    except OutputNotFound:
         return {**run, "Output": None}
 
 

@@ -9,9 +9,9 @@ from http.client import HTTPMessage
 from pathlib import Path
 from typing import Final, Literal, NamedTuple, Protocol
 
-from slimjobs.deploy.cli.client import Client, Refused, Row, quoted
+from slimjobs.deploy.cli.client import Client, RequestRefused, Row, quoted
 from slimjobs.deploy.cli.tables import local_time
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.exits import CommandError, ExitCode
 
 PAGE_ROWS: Final = 500
 
@@ -38,21 +38,21 @@ class HistoryFilter(NamedTuple):
         return {names.get(field, field): value for field, value in values.items()}
 
 
-class ServerTooOld(Ended):
+class ServerTooOld(CommandError):
     def __init__(self, url: str) -> None:
         advice = "upgrade it, or read its data directory with --directory"
-        super().__init__(Exit.NO, f"the server at {url} is too old to have a history; {advice}")
+        super().__init__(ExitCode.FAILED, f"the server at {url} is too old to have a history; {advice}")
 
 
-class NoOutput(Ended):
+class OutputNotFound(CommandError):
     """The output of a run is not available. The message says why."""
 
     def __init__(self, reason: str) -> None:
-        super().__init__(Exit.NO, reason)
+        super().__init__(ExitCode.FAILED, reason)
 
 
 class HistorySource(Protocol):
-    """All methods raise `Ended`. The attributes describe what was read last."""
+    """All methods raise `CommandError`. The attributes describe what was read last."""
 
     location: str
     """The URL or directory, for messages."""
@@ -76,7 +76,7 @@ class HistorySource(Protocol):
         """A run as `GET /runs/{id}` shows it."""
 
     def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
-        """The output of an attempt, by default of the last one. Raises `NoOutput`."""
+        """The output of an attempt, by default of the last one. Raises `OutputNotFound`."""
 
 
 @contextmanager
@@ -92,14 +92,14 @@ def open_source(url: str, directory: Path | None) -> Iterator[HistorySource]:
 
 
 def find_run(source: HistorySource, job: str, run_id: str) -> Row:
-    """The run of this job. Raises `Ended` with 1 if the history does not have it."""
+    """The run of this job. Raises `CommandError` with 1 if the history does not have it."""
     run = source.run(run_id)
     if run is not None and run["Job"] == job.lower():
         return run
     if run is not None:
-        raise Ended(Exit.NO, f"there is no run {job}/{run_id}; did you mean {run['Job']}/{run_id}?")
+        raise CommandError(ExitCode.FAILED, f"there is no run {job}/{run_id}; did you mean {run['Job']}/{run_id}?")
     begins = f"; it begins at {local_time(source.begins_at, dated=True)}" if source.begins_at else ""
-    raise Ended(Exit.NO, f"the history at {source.location} has no run {job}/{run_id}{begins}")
+    raise CommandError(ExitCode.FAILED, f"the history at {source.location} has no run {job}/{run_id}{begins}")
 
 
 class RemoteHistory:
@@ -127,7 +127,7 @@ class RemoteHistory:
             with self._route():
                 run: Row = self._client.request("GET", f"/runs/{quoted(run_id)}").body
                 return run
-        except Refused as refused:
+        except RequestRefused as refused:
             if refused.status != 404:
                 raise
             self._read_headers(refused.headers)
@@ -137,8 +137,8 @@ class RemoteHistory:
         path = _path(f"/runs/{quoted(run_id)}/logs", {"attempt": attempt, "tail": tail})
         try:
             yield from self._client.stream(path, on_headers=self._read_headers)
-        except Refused as refused:
-            raise NoOutput(refused.problem.get("detail", str(refused))) from None
+        except RequestRefused as refused:
+            raise OutputNotFound(refused.problem.get("detail", str(refused))) from None
 
     def _read_headers(self, headers: HTTPMessage) -> None:
         # The next page may come from another node, or after retention has dropped more.
@@ -151,7 +151,7 @@ class RemoteHistory:
         """Recognize a server without the route: the 404 for an unknown run has a problem type."""
         try:
             yield
-        except Refused as refused:
+        except RequestRefused as refused:
             if refused.status == 404 and refused.problem.get("type") == "about:blank":
                 raise ServerTooOld(self._client.url) from None
             raise

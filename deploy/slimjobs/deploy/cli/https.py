@@ -8,7 +8,7 @@ import ssl
 from pathlib import Path
 from typing import Final
 
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import is_local, node_setting
 
 CA_FILE: Final = "SLIMJOBS_CA_FILE"
@@ -18,7 +18,7 @@ OWN_CERTIFICATE: Final = "SlimFaas__HttpTlsCertificate"
 
 
 def start_tls(connection: socket.socket, host: str) -> ssl.SSLSocket:
-    """Complete the handshake. Raises `OSError`, or `Ended` if the file with the trusted certificate is unusable.
+    """Complete the handshake. Raises `OSError`, or `CommandError` if the file with the trusted certificate is unusable.
 
     Beside a node, as in its pod, exactly that node's certificate is trusted: it is rarely issued for 127.0.0.1.
     """
@@ -34,5 +34,7 @@ def start_tls(connection: socket.socket, host: str) -> ssl.SSLSocket:
             context = ssl.create_default_context(cafile=authority or None)
     except (OSError, ValueError) as error:
         cause = "no certificate in PEM format" if isinstance(error, ssl.SSLError | ValueError) else error.strerror
-        raise Ended(Exit.USAGE, f"{CA_FILE if authority else OWN_CERTIFICATE}: {authority or own}: {cause}") from error
+        raise CommandError(
+            ExitCode.USAGE, f"{CA_FILE if authority else OWN_CERTIFICATE}: {authority or own}: {cause}"
+        ) from error
     return context.wrap_socket(connection, server_hostname=host)

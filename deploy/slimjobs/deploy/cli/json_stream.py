@@ -69,22 +69,22 @@ class JsonReader:
 
     def skip(self) -> None:
         """Pass over the next value; over an array one element at a time."""
-        for _ in self.pieces(1):
+        for _ in self.chunks(1):
             pass
 
-    def pieces(self, depth: int) -> Iterator[str]:
+    def chunks(self, depth: int) -> Iterator[str]:
         """The next value as `json.dumps` writes it. Only values nested `depth` levels deep are read as a whole."""
         if depth and self._peek() == "[":
             yield "["
             for number, _ in enumerate(self.elements()):
                 yield ", " if number else ""
-                yield from self.pieces(depth - 1)
+                yield from self.chunks(depth - 1)
             yield "]"
         elif depth and self._peek() == "{":
             yield "{"
             for number, key in enumerate(self.members()):
                 yield f"{', ' if number else ''}{json.dumps(key)}: "
-                yield from self.pieces(depth - 1)
+                yield from self.chunks(depth - 1)
             yield "}"
         else:
             yield json.dumps(self.value())
@@ -118,7 +118,7 @@ class JsonReader:
         return bool(more)
 
 
-def print_pieces(pieces: Iterable[str]) -> None:
+def print_chunks(pieces: Iterable[str]) -> None:
     """Print the pieces as one line."""
     sys.stdout.writelines(pieces)
     sys.stdout.write("\n")
@@ -130,4 +130,4 @@ def print_array(values: Iterable[object]) -> None:
     number = 0
     for number, value in enumerate(values, 1):
         sys.stdout.write(("[" if number == 1 else ", ") + json.dumps(value))
-    print_pieces(["]" if number else "[]"])
+    print_chunks(["]" if number else "[]"])

@@ -13,19 +13,19 @@ from typing import Final, TypeVar
 
 import click
 
-from slimjobs.core.event_feed.filtering import ByReading, EventFilter
-from slimjobs.core.event_feed.places import OLDEST, Place, Wanted, parse_place
-from slimjobs.core.event_feed.rendering import in_words, text_of
+from slimjobs.core.event_feed.cursor import OLDEST, Cursor, EventQuery, parse_cursor
+from slimjobs.core.event_feed.filter import EventFilter, LogResolver
+from slimjobs.core.event_feed.rendering import format_event, render_event
 from slimjobs.deploy.cli.options import FIRST_TIME, takes_directory
 from slimjobs.deploy.cli.tables import print_line
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.record import Record, UnreadableRecord, decode_record
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.errors import Damage, StorageError
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
-from slimjobs.eventlog.storage.log_reader import LOOKS, LogReader, LogStat, read_log
+from slimjobs.eventlog.storage.log_reader import READ_ATTEMPTS, LogReader, LogStat, read_log
 from slimjobs.eventlog.storage.snapshots import SnapshotReader
 from slimjobs.projections.fold import BrokenLog, apply
 from slimjobs.projections.snapshot import UnreadableSnapshot, restore, state_hash
@@ -39,20 +39,20 @@ WHY_PARTIAL: Final = "no snapshot is left from which they could be replayed"
 _T = TypeVar("_T")
 
 
-class Overtaken(Ended):
+class LogCompacted(CommandError):
     """The running node has removed a part of the log that was still to be read."""
 
     def __init__(self) -> None:
-        super().__init__(Exit.NO, "the running node has removed a part of the log while it was read; try again")
+        super().__init__(ExitCode.FAILED, "the running node has removed a part of the log while it was read; try again")
 
 
-def starting_over(read: Callable[[], _T]) -> _T:
+def retry_if_compacted(read: Callable[[], _T]) -> _T:
     """Read a log, and start over if the running node has removed a part of it meanwhile.
 
-    Raises `Overtaken` if that happens repeatedly.
+    Raises `LogCompacted` if that happens repeatedly.
     """
-    for _ in range(LOOKS - 1):
-        with suppress(Overtaken):
+    for _ in range(READ_ATTEMPTS - 1):
+        with suppress(LogCompacted):
             return read()
     return read()
 
@@ -74,27 +74,27 @@ def cat(directory: Path, first: str | None, job: str | None, as_json: bool) -> N
 
     Exits with 1 if the event at --from is no longer kept.
     """
-    begin = OLDEST if first is None else parse_place(first)
+    begin = OLDEST if first is None else parse_cursor(first)
     if begin is None:
-        raise Ended(Exit.USAGE, f"--from must be an index such as 17 or 17.2, not '{first}'")
-    heard = ByReading()
-    whose = EventFilter(heard, Wanted(job, internal=True))
+        raise CommandError(ExitCode.USAGE, f"--from must be an index such as 17 or 17.2, not '{first}'")
+    heard = LogResolver()
+    whose = EventFilter(heard, EventQuery(job, internal=True))
     try:
         reader = _reader(directory)
         first_index, replayable = reader.start()
         for entry, record in _records(reader):
             for position, event in enumerate(record.events):
-                heard.hear(event)
-                place = Place(entry.index, position)
-                if place.of_event >= begin.of_event and (told := whose.told(event)) is not None:
-                    words = in_words(place, record, told.event, told.job)
+                heard.observe(event)
+                place = Cursor(entry.index, position)
+                if place.key >= begin.key and (told := whose.select(event)) is not None:
+                    words = render_event(place, record, told.event, told.job)
                     if entry.index < replayable:
                         words["Partial"] = True
-                    print_line(text_of(words, as_json=as_json))
+                    print_line(format_event(words, as_json=as_json))
     except (StorageError, UnreadableRecord) as error:
-        raise Ended(Exit.DAMAGE, str(error)) from None
+        raise CommandError(ExitCode.DAMAGE, str(error)) from None
     if 1 < begin.index < first_index:
-        raise Ended(Exit.NO, f"the log in {directory} begins later, at index {first_index}")
+        raise CommandError(ExitCode.FAILED, f"the log in {directory} begins later, at index {first_index}")
 
 
 @log_group.command("verify")
@@ -110,7 +110,7 @@ def verify(directory: Path, as_json: bool) -> None:
     first_index, records, partial = 1, 0, 0
     if not problems:
         try:
-            first_index, records, partial = starting_over(lambda: _replayed(directory))
+            first_index, records, partial = retry_if_compacted(lambda: _replayed(directory))
         except UNUSABLE as error:
             problems.append(str(error))
     torn = verdict.torn
@@ -131,12 +131,12 @@ def verify(directory: Path, as_json: bool) -> None:
     else:
         click.echo(f"not usable; the log can be read up to index {verdict.last_index}")
     if problems:
-        raise Ended(Exit.DAMAGE, *(() if as_json else problems))
+        raise CommandError(ExitCode.DAMAGE, *(() if as_json else problems))
 
 
 def _replayed(directory: Path) -> tuple[Index, int, int]:
     """The first index of the log, the number of records that were replayed, and that of the partial ones."""
-    log = folding(directory)
+    log = open_replayer(directory)
     partial = sum(1 for _ in log.partial())
     return log.first_index, sum(1 for _ in log), partial
 
@@ -149,9 +149,9 @@ def stat(directory: Path, as_json: bool) -> None:
     Prints its indices, size and snapshots, its events by type, and the hash of the state.
     """
     try:
-        found, state, events = starting_over(lambda: _counted(directory))
+        found, state, events = retry_if_compacted(lambda: _counted(directory))
     except UNUSABLE as error:
-        raise Ended(Exit.DAMAGE, str(error)) from None
+        raise CommandError(ExitCode.DAMAGE, str(error)) from None
     said = {
         "Cluster": state.cluster,
         "FirstIndex": found.first_index,
@@ -177,38 +177,38 @@ def stat(directory: Path, as_json: bool) -> None:
 def _counted(directory: Path) -> tuple[LogStat, State, Counter[str]]:
     """The extent of the log, the state that it leads to, and its events by type."""
     reader = _reader(directory)
-    found, log = reader.stat(), Folding(DirectoryOnDisk(directory), reader)
+    found, log = reader.stat(), Replayer(DirectoryOnDisk(directory), reader)
     records = chain((record for _, record in log.partial()), log)
     events = Counter(type_name(event) for record in records for event in record.events)
     return found, log.state, events
 
 
-def folding(directory: Path, *, with_runs: bool = True) -> Folding:
-    """The fold of the log of a directory, from as far back as it reaches. Raises `Ended` if there is no log."""
-    return Folding(DirectoryOnDisk(directory), _reader(directory), with_runs=with_runs)
+def open_replayer(directory: Path, *, with_runs: bool = True) -> Replayer:
+    """The fold of the log of a directory, from as far back as it reaches. Raises `CommandError` if there is no log."""
+    return Replayer(DirectoryOnDisk(directory), _reader(directory), with_runs=with_runs)
 
 
 def state_at(directory: Path, wanted: int) -> State:
     """The state after a log index, or after the last record up to a time (Unix ms; see `FIRST_TIME`).
 
-    Raises `Ended`: 1 if the log does not reach that far, 4 if it cannot be read.
+    Raises `CommandError`: 1 if the log does not reach that far, 4 if it cannot be read.
     """
     try:
-        return starting_over(lambda: _state_at(directory, wanted))
+        return retry_if_compacted(lambda: _state_at(directory, wanted))
     except UNUSABLE as error:
-        raise Ended(Exit.DAMAGE, str(error)) from None
+        raise CommandError(ExitCode.DAMAGE, str(error)) from None
 
 
 def _state_at(directory: Path, wanted: int) -> State:
     reader = _reader(directory)
     found = reader.stat()
     if wanted < FIRST_TIME and wanted > found.last_index:
-        raise Ended(Exit.NO, f"the log in {directory} ends at index {found.last_index}")
+        raise CommandError(ExitCode.FAILED, f"the log in {directory} ends at index {found.last_index}")
     state = _begin(DirectoryOnDisk(directory), found, wanted)
     if state is None and reader.stat().snapshots != found.snapshots:
-        raise Overtaken
+        raise LogCompacted
     if state is None:
-        raise Ended(Exit.NO, folding(directory, with_runs=False).describe_start())
+        raise CommandError(ExitCode.FAILED, open_replayer(directory, with_runs=False).describe_start())
     last = wanted
     if wanted >= FIRST_TIME:  # a clock reset may follow a record that is later than this, so all of them count
         earlier = (entry.index for entry, record in _records(reader, state.index + 1) if record.at <= wanted)
@@ -246,29 +246,29 @@ def _reader(directory: Path) -> LogReader:
     try:
         return read_log(directory)
     except Damage as damage:
-        raise Ended(Exit.DAMAGE, str(damage)) from None
+        raise CommandError(ExitCode.DAMAGE, str(damage)) from None
     except (StorageError, OSError) as error:
-        raise Ended(Exit.USAGE, str(error)) from None
+        raise CommandError(ExitCode.USAGE, str(error)) from None
 
 
 def _records(reader: LogReader, first: int | None = None) -> Iterator[tuple[Entry, Record]]:
-    """The records from this index on, or all that there are. Raises `Overtaken` where one of them is gone."""
+    """The records from this index on, or all that there are. Raises `LogCompacted` where one of them is gone."""
     following = first
     try:
         with progress("log entries") as report:
             for entry in reader.entries(None if first is None else Index(first), report):
                 if following is not None and entry.index > following:
-                    raise Overtaken
+                    raise LogCompacted
                 following = max(following or 0, entry.index + 1)
                 if entry.kind is EntryKind.RECORD:
                     yield entry, decode_record(entry.payload)
     except FileNotFoundError:
-        raise Overtaken from None
+        raise LogCompacted from None
     if first is not None and following == first and reader.start().first_index > first:
-        raise Overtaken
+        raise LogCompacted
 
 
-class Folding:
+class Replayer:
     """Applies the records of a log one by one. `state` is the result so far.
 
     Starts from the empty state, or from the oldest snapshot if retention has removed the beginning of the log. At every
@@ -320,5 +320,5 @@ class Folding:
             if (state := _restored(self._files, self._snapshots.pop(0), with_runs=self._with_runs)) is not None:
                 return state
         if _usable_snapshots(found):
-            raise Overtaken
+            raise LogCompacted
         raise BrokenLog("the beginning of the log is missing, and there is no snapshot to start from")

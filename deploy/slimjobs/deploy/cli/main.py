@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import click
 
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.streams import complete_streams, discard_output, printable, tell
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import complete_streams, discard_output, print_stderr, printable
 
 EPILOG: Final = (
     "Exit codes: 0 success; 1 the run failed, or the request was rejected; 2 bad usage or configuration; 3 the "
@@ -109,30 +109,30 @@ def main() -> None:
 
 def _run() -> int:
     if sys.platform != "linux":
-        tell(f"slimjobs: runs only on Linux, not on {sys.platform}")
-        return Exit.USAGE
+        print_stderr(f"slimjobs: runs only on Linux, not on {sys.platform}")
+        return ExitCode.USAGE
     try:
         _invoke()
-    except Ended as ended:
+    except CommandError as ended:
         if str(ended):
-            tell("\n".join(map(printable, f"slimjobs: {ended}".split("\n"))))
+            print_stderr("\n".join(map(printable, f"slimjobs: {ended}".split("\n"))))
         return ended.code
     except click.ClickException as error:
         said = io.StringIO()
         error.show(said)
-        tell(said.getvalue().rstrip())
-        return Exit.USAGE
+        print_stderr(said.getvalue().rstrip())
+        return ExitCode.USAGE
     except (click.Abort, KeyboardInterrupt):
         if sys.stderr.isatty():
-            tell("")  # ends the line on which the terminal has echoed ^C
-        return Exit.INTERRUPTED
+            print_stderr("")  # ends the line on which the terminal has echoed ^C
+        return ExitCode.INTERRUPTED
     except BrokenPipeError:  # the reader of stdout has closed it, as `head` does
         discard_output()
     except OSError as error:  # for example, stdout is a file on a full disk
         discard_output()
-        tell(f"slimjobs: {error}")
-        return Exit.NO
-    return Exit.DONE
+        print_stderr(f"slimjobs: {error}")
+        return ExitCode.FAILED
+    return ExitCode.OK
 
 
 # click's own `main` is used only for shell completion. At ctrl-C it writes an empty line to stderr, which may be a

@@ -23,17 +23,17 @@ from slimjobs.core.history.rendering import (
     why_no_output,
 )
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.history_source import PAGE_ROWS, HistoryFilter, Listing, NoOutput
+from slimjobs.deploy.cli.history_source import PAGE_ROWS, HistoryFilter, Listing, OutputNotFound
 from slimjobs.deploy.cli.log import UNUSABLE
 from slimjobs.deploy.cli.replay import parse_job_name, plain_json
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.eventlog.storage.errors import NewerFormat, NotALog
 from slimjobs.projections.history.views import (
     ChangeFilter,
-    ChangeKind,
+    ChangeSubject,
     HistoryResult,
     HistoryRunDetail,
     HistoryStatus,
@@ -45,17 +45,17 @@ _T = TypeVar("_T")
 
 @contextmanager
 def open_offline_history(directory: Path) -> Iterator[OfflineHistory]:
-    """Open the node's store, or build a temporary one from the log. Raises `Ended`."""
+    """Open the node's store, or build a temporary one from the log. Raises `CommandError`."""
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))  # so that a temporary store is removed
     try:
         with progress("log entries") as report, open_history(directory, report) as queries:
             yield OfflineHistory(queries, str(directory))
     except (NotALog, NewerFormat, PermissionError) as error:
-        raise Ended(Exit.USAGE, str(error)) from None
+        raise CommandError(ExitCode.USAGE, str(error)) from None
     except UNUSABLE as error:
-        raise Ended(Exit.DAMAGE, str(error)) from None
+        raise CommandError(ExitCode.DAMAGE, str(error)) from None
     except HistoryError as error:
-        raise Ended(Exit.NO, str(error)) from None
+        raise CommandError(ExitCode.FAILED, str(error)) from None
 
 
 class OfflineHistory:
@@ -81,10 +81,10 @@ class OfflineHistory:
 
     def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
         if (detail := self._detail(run_id)) is None:
-            raise NoOutput(f"The history no longer has the run {run_id}.")
+            raise OutputNotFound(f"The history no longer has the run {run_id}.")
         kept = self._value(self._queries.output(detail.run.id, attempt))
         if kept is None or kept.error:
-            raise NoOutput(why_no_output(detail, attempt, kept, internal=True))
+            raise OutputNotFound(why_no_output(detail, attempt, kept, internal=True))
         self.truncated = kept.truncated
         yield last_lines(kept.output, tail)
 
@@ -95,7 +95,9 @@ class OfflineHistory:
     def _runs(self, where: HistoryFilter, limit: int | None) -> Iterator[list[HistoryRunJson]]:
         schedule = None if where.schedule is None else parse_run_id(where.schedule)
         if schedule is None and where.schedule is not None:
-            raise Ended(Exit.USAGE, f"'{where.schedule}' is not a schedule id; 'slimjobs schedule list' shows them")
+            raise CommandError(
+                ExitCode.USAGE, f"'{where.schedule}' is not a schedule id; 'slimjobs schedule list' shows them"
+            )
         run_filter = RunFilter(
             job=where.job and parse_job_name(where.job),
             statuses=tuple(map(HistoryStatus, where.statuses)),
@@ -111,7 +113,7 @@ class OfflineHistory:
             yield [history_run_json(run) for run in page]
 
     def _changes(self, where: HistoryFilter, limit: int | None) -> Iterator[list[ChangeJson]]:
-        job, kind = where.job and parse_job_name(where.job), ChangeKind(where.kind) if where.kind else None
+        job, kind = where.job and parse_job_name(where.job), ChangeSubject(where.kind) if where.kind else None
         change_filter = ChangeFilter(job, kind, where.since, where.until, where.caller)
         for page in self._pages(partial(self._queries.changes, change_filter), limit):
             yield [change_json(change) for change in page]

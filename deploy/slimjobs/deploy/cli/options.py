@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import click
 from click.core import ParameterSource
 
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.streams import tell
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
 
 if TYPE_CHECKING:
     from slimjobs.core.configuration.settings import Settings
@@ -66,20 +66,20 @@ class TimeParameter(click.ParamType[int]):
 
 
 def settings_of(flags: Mapping[str, str | None], *, is_node: bool = True) -> Settings:
-    """The settings from the environment and the given flags. Raises `Ended` with all problems.
+    """The settings from the environment and the given flags. Raises `CommandError` with all problems.
 
     Commands that run no node ignore the peers, which the nodes' settings may have put into the environment.
     """
-    from slimjobs.core.configuration.place import find_place
+    from slimjobs.core.configuration.host import detect_environment
     from slimjobs.core.configuration.settings import SETTINGS, read_settings
 
     given = {each.flag: value for each in SETTINGS if (value := flags.get(each.field)) is not None}
     environment = {key: value for key, value in os.environ.items() if is_node or key.casefold() != PEERS}
-    reading = read_settings(environment, given, find_place(environment))
+    reading = read_settings(environment, given, detect_environment(environment))
     for warning in reading.warnings:
-        tell(f"slimjobs: {warning}")
+        print_stderr(f"slimjobs: {warning}")
     if reading.settings is None:
-        raise Ended(Exit.USAGE, *reading.problems)
+        raise CommandError(ExitCode.USAGE, *reading.problems)
     return reading.settings
 
 

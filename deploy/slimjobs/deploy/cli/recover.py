@@ -6,43 +6,43 @@ import click
 import msgspec
 
 from slimjobs.core.configuration.settings import Settings
-from slimjobs.core.node.recovering import NothingToRecover, recover_directory
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.core.node.recovery import NothingToRecover, recover_directory
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.directory import DirectoryUnusable, usable
 from slimjobs.deploy.server.process import Exits
-from slimjobs.eventlog.storage.errors import DirectoryTaken, NewerFormat, StorageError
+from slimjobs.eventlog.storage.errors import DirectoryLocked, NewerFormat, StorageError
 from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.projections.fold import BrokenLog
 from slimjobs.projections.snapshot import UnreadableSnapshot
 
 _EXITS: Exits = {
-    NothingToRecover: Exit.NO,
-    DirectoryUnusable: Exit.USAGE,
-    DirectoryTaken: Exit.TAKEN,
-    NewerFormat: Exit.USAGE,
-    StorageError: Exit.DAMAGE,
-    BrokenLog: Exit.DAMAGE,
-    UnreadableSnapshot: Exit.DAMAGE,
+    NothingToRecover: ExitCode.FAILED,
+    DirectoryUnusable: ExitCode.USAGE,
+    DirectoryLocked: ExitCode.IN_USE,
+    NewerFormat: ExitCode.USAGE,
+    StorageError: ExitCode.DAMAGE,
+    BrokenLog: ExitCode.DAMAGE,
+    UnreadableSnapshot: ExitCode.DAMAGE,
 }
 
 
 def recover_cluster(settings: Settings, *, yes: bool, as_json: bool) -> None:
-    """Turn the directory into a cluster of its own, if `yes` confirms it. Raises `Ended`."""
+    """Turn the directory into a cluster of its own, if `yes` confirms it. Raises `CommandError`."""
     if not yes:
-        raise Ended(
-            Exit.USAGE,
+        raise CommandError(
+            ExitCode.USAGE,
             f"{settings.directory} would become a cluster of its own; everything that only the other nodes have would "
             "be lost.",
             "If those nodes are lost for good, confirm with --yes. Nothing was changed.",
         )
     if not settings.directory.exists():
-        raise Ended(
-            Exit.NO, f"{settings.directory} does not exist; set SlimData__Directory to the directory of the log"
+        raise CommandError(
+            ExitCode.FAILED, f"{settings.directory} does not exist; set SlimData__Directory to the directory of the log"
         )
     try:
         done = recover_directory(usable(settings.directory), StorageOptions(), settings.node_name)
     except tuple(_EXITS) as error:
-        raise Ended(next(code for kind, code in _EXITS.items() if isinstance(error, kind)), str(error)) from None
+        raise CommandError(next(code for kind, code in _EXITS.items() if isinstance(error, kind)), str(error)) from None
     if as_json:
         click.echo(msgspec.json.encode(done).decode())
         return

@@ -11,17 +11,23 @@ from typing import Any, Final
 import click
 import msgspec
 
-from slimjobs.core.decide.deleting import unknown_run
+from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.deploy.cli.json_stream import JsonReader, print_array
 from slimjobs.deploy.cli.log import state_at
 from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, takes_directory
 from slimjobs.deploy.cli.runs import name_and_id, print_run, print_runs, print_status
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.streams import tell
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.http.schemas.responses import run_json, status_json
-from slimjobs.projections.listing import detail_of_run, first_page, page_of_runs, parse_cursor, status_of_definitions
+from slimjobs.projections.runs.listing import (
+    detail_of_run,
+    first_page,
+    page_of_runs,
+    parse_cursor,
+    status_of_definitions,
+)
 from slimjobs.projections.state import State
 from slimjobs.projections.views import Status
 
@@ -49,7 +55,7 @@ def replay(directory: Path, at: int, job: str | None, as_json: bool) -> None:
     named = None if job is None else _run(job) if "/" in job else (parse_job_name(job), None)
     state = state_at(directory, at)
     when = f"at index {state.index}, {_time(state.at)}" if state.index else "before the log began"
-    tell(f"slimjobs: state {when}")
+    print_stderr(f"slimjobs: state {when}")
     match named:
         case None:
             definitions = status_of_definitions(state, lambda _: True)
@@ -74,7 +80,7 @@ def _runs(state: State, job: str) -> Iterator[Any]:
 def _run_then(state: State, job: str, run: RunId) -> Any:
     detail = detail_of_run(state, run, state.dependencies)
     if detail is None or detail.job != job:
-        raise Ended(Exit.NO, unknown_run(state, job, run).detail)
+        raise CommandError(ExitCode.FAILED, unknown_run(state, job, run).detail)
     return plain_json(run_json(detail, internal=True))
 
 
@@ -85,13 +91,13 @@ def plain_json(view: object) -> Any:  # parsed JSON, which Python's types cannot
 def _run(named: str) -> tuple[str, RunId]:
     name, text = name_and_id(named)
     if (run := parse_run_id(text)) is None:
-        raise Ended(Exit.USAGE, f"'{text}' is not a run id; 'slimjobs history {name}' shows them")
+        raise CommandError(ExitCode.USAGE, f"'{text}' is not a run id; 'slimjobs history {name}' shows them")
     return parse_job_name(name), run
 
 
 def parse_job_name(text: str) -> str:
     if (name := job_name(text)) is None:
-        raise Ended(Exit.USAGE, f"'{text}' is not a valid job name: {JOB_NAME_RULE}")
+        raise CommandError(ExitCode.USAGE, f"'{text}' is not a valid job name: {JOB_NAME_RULE}")
     return name
 
 

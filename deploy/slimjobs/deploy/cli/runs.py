@@ -12,13 +12,23 @@ from typing import Final
 import click
 
 from slimjobs.core.configuration.nearest import nearest
-from slimjobs.deploy.cli.client import AWAY, Client, Foreign, Lost, Refused, Row, Unreachable, pause_while_away, quoted
+from slimjobs.deploy.cli.client import (
+    UNAVAILABLE,
+    Client,
+    RequestRefused,
+    ResponseLost,
+    Row,
+    ServiceUnreachable,
+    UnexpectedServer,
+    quoted,
+    wait_for_service,
+)
 from slimjobs.deploy.cli.history_source import RemoteHistory, find_run, open_source
-from slimjobs.deploy.cli.json_stream import JsonReader, print_array, print_pieces
+from slimjobs.deploy.cli.json_stream import JsonReader, print_array, print_chunks
 from slimjobs.deploy.cli.options import takes_url, takes_url_or_directory
 from slimjobs.deploy.cli.tables import local_time, print_line, print_table, shortened
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.streams import discard_output, printable, tell
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import discard_output, print_stderr, printable
 
 FINAL: Final = frozenset({"Succeeded", "Failed"})
 WAIT_SECONDS: Final = 20
@@ -64,22 +74,22 @@ def run_job(
     if not wait and not logs:
         click.echo(json.dumps({"Id": run_id}) if as_json else f"{name}/{run_id}")
         return
-    tell(f"{name}/{run_id} was accepted")
+    print_stderr(f"{name}/{run_id} was accepted")
     try:
         detail = _until_ended(client, name, run_id, logs=logs)
     except KeyboardInterrupt:
         told = f"{name}/{run_id} continues; `slimjobs delete {name}/{run_id}` stops it"
-        raise Ended(Exit.INTERRUPTED, told) from None
+        raise CommandError(ExitCode.INTERRUPTED, told) from None
     if as_json:
         click.echo(json.dumps(detail))
     elif not logs:
         click.echo(f"{name}/{run_id} {_outcome(detail)}")
     if detail["Status"] != "Succeeded":
         if logs or as_json:
-            raise Ended(Exit.NO, f"{name}/{run_id} {_outcome(detail)}")
-        raise Ended(Exit.NO, *([f"see `slimjobs logs {name}/{run_id}`"] if detail["Attempts"] else []))
+            raise CommandError(ExitCode.FAILED, f"{name}/{run_id} {_outcome(detail)}")
+        raise CommandError(ExitCode.FAILED, *([f"see `slimjobs logs {name}/{run_id}`"] if detail["Attempts"] else []))
     if logs:
-        tell(f"{name}/{run_id} {_outcome(detail)}")
+        print_stderr(f"{name}/{run_id} {_outcome(detail)}")
 
 
 def _outcome(detail: Row) -> str:
@@ -103,7 +113,7 @@ def _wait_for_end(client: Client, name: str, run_id: str) -> Row:
     path = f"/job/{quoted(name)}/{run_id}"
     detail = _detail(client, path)
     while detail["Status"] not in FINAL:
-        tell(f"{name}/{run_id} is {_where(detail)}")
+        print_stderr(f"{name}/{run_id} is {_where(detail)}")
         detail = _detail(client, f"{path}?wait={WAIT_SECONDS}")
     return detail
 
@@ -114,15 +124,15 @@ def _detail(client: Client, path: str) -> Row:
         try:
             detail: Row = client.request("GET", path).body
             return detail
-        except (Lost, Unreachable, Refused, Foreign) as gone:
+        except (ResponseLost, ServiceUnreachable, RequestRefused, UnexpectedServer) as gone:
             if (expired := _from_history(client, gone)) is not None and expired["Status"] in FINAL:
                 return expired
-            pause_while_away(gone)
+            wait_for_service(gone)
 
 
-def _from_history(client: Client, error: Ended) -> Row | None:
+def _from_history(client: Client, error: CommandError) -> Row | None:
     """The run that a 404 points to, if it has left the lists but is in the history."""
-    path = error.problem.get("History") if isinstance(error, Refused) else None
+    path = error.problem.get("History") if isinstance(error, RequestRefused) else None
     return None if path is None else RemoteHistory(client).run(path.rpartition("/")[2])
 
 
@@ -145,7 +155,7 @@ def _follow_output(client: Client, name: str, run_id: str) -> None:
         elif detail["Status"] in FINAL:
             return
         else:
-            tell(f"{name}/{run_id} is {_where(detail)}")
+            print_stderr(f"{name}/{run_id} is {_where(detail)}")
             detail = _detail(client, f"{path}?wait={WAIT_SECONDS}")
 
 
@@ -164,15 +174,15 @@ def _whole_output(client: Client, path: str, attempt: int) -> Iterator[bytes]:
                 given = max(given, position)
             if position < given:
                 rest = f"slimjobs logs {path.removeprefix('/job/')}"
-                tell(f"slimjobs: part of this output was skipped here; `{rest}` shows what was kept")
+                print_stderr(f"slimjobs: part of this output was skipped here; `{rest}` shows what was kept")
             return
-        except (Lost, Unreachable, Foreign) as gone:
-            pause_while_away(gone)
-        except Refused as refused:
-            if refused.status not in AWAY or is_over:
-                tell(f"slimjobs: the output of attempt {attempt} is not available: {refused}")
+        except (ResponseLost, ServiceUnreachable, UnexpectedServer) as gone:
+            wait_for_service(gone)
+        except RequestRefused as refused:
+            if refused.status not in UNAVAILABLE or is_over:
+                print_stderr(f"slimjobs: the output of attempt {attempt} is not available: {refused}")
                 return
-            pause_while_away(refused)
+            wait_for_service(refused)
             detail = _detail(client, path)
             is_over = detail["Status"] in FINAL or detail["Attempts"] > attempt
 
@@ -207,9 +217,11 @@ def list_runs(url: str, name: str, status: str | None, as_json: bool) -> None:
         with client.read_json("/jobs/status") as reader:
             defined = {each["Name"] for each in _definitions(reader, [])}
         if name.lower() in defined:
-            tell(f"slimjobs: ended runs leave the list after a while; `slimjobs history {name}` still shows them")
+            print_stderr(
+                f"slimjobs: ended runs leave the list after a while; `slimjobs history {name}` still shows them"
+            )
         elif (meant := nearest(name, defined)) is not None:
-            tell(f"slimjobs: '{name}' is not defined; did you mean '{meant}'?")
+            print_stderr(f"slimjobs: '{name}' is not defined; did you mean '{meant}'?")
 
 
 def print_runs(name: str, rows: Iterable[Row], which: str = "") -> bool:
@@ -233,7 +245,7 @@ def list_definitions(url: str, as_json: bool) -> None:
 def print_status(reader: JsonReader, as_json: bool) -> None:
     """Print every definition of the status that the reader has, a line each."""
     if as_json:
-        print_pieces(reader.pieces(STATUS_DEPTH))
+        print_chunks(reader.chunks(STATUS_DEPTH))
         return
     problems: list[str] = []
     rows = (
@@ -248,7 +260,7 @@ def print_status(reader: JsonReader, as_json: bool) -> None:
     )
     print_table(("NAME", "QUEUED", "SLOTS HELD", "VISIBILITY", "LAST ENDED"), rows, nothing="no definitions")
     for problem in problems:
-        tell(printable(problem))
+        print_stderr(printable(problem))
 
 
 def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
@@ -286,7 +298,7 @@ def show_run(run: str, url: str, directory: Path | None, as_json: bool) -> None:
     client = Client(url)
     try:
         detail = client.request("GET", f"/job/{name}/{run_id}").body
-    except Refused as refused:
+    except RequestRefused as refused:
         if (detail := _from_history(client, refused)) is None:
             raise
     print_run(detail, as_json)
@@ -337,24 +349,24 @@ def show_output(
     """
     if follow and directory is not None:
         raise click.UsageError("--follow needs a running service, not --directory.")
-    refusal: Refused | None = None
+    refusal: RequestRefused | None = None
     if directory is None:
         try:
             write_output(_live_output(Client(url), run, follow=follow, tail=tail, attempt=attempt))
             return
-        except Refused as refused:
-            if refused.status not in (404, 410, *AWAY):
+        except RequestRefused as refused:
+            if refused.status not in (404, 410, *UNAVAILABLE):
                 raise
             refusal = refused
     try:
         with open_source(url, directory) as source:
             write_output(source.output(find_run(source, *name_and_id(run))["Id"], attempt, tail))
-    except Ended:
+    except CommandError:
         if refusal is None or "History" in refusal.problem:
             raise
         raise refusal from None
     if source.truncated:
-        tell("slimjobs: only the end of this output was kept (KeepFailedOutputBytes)")
+        print_stderr("slimjobs: only the end of this output was kept (KeepFailedOutputBytes)")
 
 
 def _live_output(client: Client, run: str, *, follow: bool, tail: int | None, attempt: int | None) -> Iterator[bytes]:
@@ -365,7 +377,7 @@ def _live_output(client: Client, run: str, *, follow: bool, tail: int | None, at
     if follow:
         detail = client.request("GET", path).body
         while detail["Attempts"] < (attempt or 1) and detail["Status"] not in FINAL:
-            tell(f"{run} is {_where(detail)}")
+            print_stderr(f"{run} is {_where(detail)}")
             detail = client.request("GET", f"{path}?wait={WAIT_SECONDS}").body
     return client.stream(f"{path}/logs?{query}")
 
@@ -385,7 +397,7 @@ def delete_run(url: str, run: str, as_json: bool) -> None:
     elif answer.status == 200:
         click.echo(f"{run} is deleted")
     else:
-        tell(f"{run} will be deleted; the orchestrator has not confirmed it yet")
+        print_stderr(f"{run} will be deleted; the orchestrator has not confirmed it yet")
 
 
 def _name_and_id(run: str) -> tuple[str, str]:
@@ -394,8 +406,10 @@ def _name_and_id(run: str) -> tuple[str, str]:
 
 
 def name_and_id(text: str, what: str = "run", listed: str = "list") -> tuple[str, str]:
-    """Split NAME/ID. `what` is the kind of thing it names, and `listed` the command that lists them. Raises `Ended`."""
+    """Split NAME/ID. `what` is the kind of thing it names, and `listed` the command that lists them. Raises
+    `CommandError`.
+    """
     name, slash, its_id = text.strip("/").partition("/")
     if not slash or not name or not its_id or "/" in its_id:
-        raise Ended(Exit.USAGE, f"'{text}' is not NAME/ID; 'slimjobs {listed} NAME' shows the ids")
+        raise CommandError(ExitCode.USAGE, f"'{text}' is not NAME/ID; 'slimjobs {listed} NAME' shows the ids")
     return name, its_id

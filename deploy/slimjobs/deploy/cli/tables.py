@@ -14,9 +14,9 @@ from typing import Final
 
 import click
 
-from slimjobs.deploy.streams import clear_progress, printable, tell
+from slimjobs.deploy.streams import clear_progress, print_stderr, printable
 
-MOST_COLUMNS: Final = 200
+MAX_COLUMNS: Final = 200
 """The width of tables, even in a narrower terminal: wrapped lines are better than truncated ids."""
 
 SAMPLE_ROWS: Final = 1000
@@ -61,7 +61,7 @@ def print_table(
     remaining = ([printable(cell) for cell in row] for row in rows)
     sample, is_complete = _sample(remaining)
     if not sample:
-        tell(nothing)
+        print_stderr(nothing)
         return False
     needed = [max(map(_width, column)) for column in zip(header, *sample, strict=True)]
     if not is_complete:
@@ -94,8 +94,8 @@ def _total(widths: Sequence[int]) -> int:
 
 def _fitted(needed: Sequence[int]) -> list[int]:
     """Narrow the widest columns until the table fits, with a margin of one character on each side."""
-    widths = [min(width, MOST_COLUMNS) for width in needed]
-    while _total(widths) > MOST_COLUMNS - 2:
+    widths = [min(width, MAX_COLUMNS) for width in needed]
+    while _total(widths) > MAX_COLUMNS - 2:
         widths[widths.index(max(widths))] -= 1
     return widths
 

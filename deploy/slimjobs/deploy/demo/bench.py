@@ -20,12 +20,12 @@ import msgspec
 import trio
 
 from slimjobs.deploy.cli.tables import print_table
-from slimjobs.deploy.demo.local_cluster import NODES, Place, failure, ports_of_nodes, running
-from slimjobs.deploy.demo.measurements import Measured, fdatasyncs, load, measured
-from slimjobs.deploy.demo.node_client import ask, in_thread, leader_of
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.demo.local_cluster import NODES, LocalCluster, failure, ports_of_nodes, running
+from slimjobs.deploy.demo.measurements import Measurement, fdatasyncs, load, summarize
+from slimjobs.deploy.demo.node_client import in_thread, leader_of, request
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.process import failures_as_exit_codes
-from slimjobs.deploy.streams import tell
+from slimjobs.deploy.streams import print_stderr
 
 PREFIX: Final = "slimjobs-bench-"
 CALLERS: Final = (1, 64)
@@ -67,12 +67,12 @@ def measure(directory: Path, seconds: int, as_json: bool) -> None:
 
     Starts three temporary nodes, which accept runs but start none, and removes them afterwards.
     """
-    with failures_as_exit_codes({OSError: Exit.NO}):
+    with failures_as_exit_codes({OSError: ExitCode.FAILED}):
         disk, triggers = trio.run(_measure, directory, seconds)
     show(disk, triggers, as_json)
 
 
-def show(disk: Measured, triggers: Mapping[int, Measured], as_json: bool) -> None:
+def show(disk: Measurement, triggers: Mapping[int, Measurement], as_json: bool) -> None:
     """Show the results; `triggers` by the number of callers."""
     if as_json:
         rows = [{"Callers": callers, **msgspec.to_builtins(each)} for callers, each in triggers.items()]
@@ -87,12 +87,12 @@ def _callers(count: int) -> str:
     return "1 caller" if count == 1 else f"{count} callers"
 
 
-def _row(what: str, each: Measured, disk: Measured) -> tuple[str, ...]:
+def _row(what: str, each: Measurement, disk: Measurement) -> tuple[str, ...]:
     times = f"{each.p50_ms / disk.p50_ms:.1f}"
     return what, f"{each.per_second:,.0f}", f"{each.p50_ms:.2f} ms", f"{each.p99_ms:.2f} ms", times
 
 
-def _meaning(disk: Measured) -> str:
+def _meaning(disk: Measurement) -> str:
     if disk.p50_ms < NO_DISK_MS:
         return "This directory is not on a disk, since fdatasync takes no time: choose another with --directory."
     if disk.p50_ms > SLOW_DISK_MS:
@@ -101,13 +101,13 @@ def _meaning(disk: Measured) -> str:
     return f"Every response waits for an fdatasync; the rest is CPU time: the three nodes share {count} CPUs."
 
 
-async def _measure(directory: Path, seconds: int) -> tuple[Measured, Mapping[int, Measured]]:
+async def _measure(directory: Path, seconds: int) -> tuple[Measurement, Mapping[int, Measurement]]:
     async with _ending_on_signal():
         with _folder_in(directory) as folder:
-            tell("measuring fdatasync ...")
+            print_stderr("measuring fdatasync ...")
             disk = await in_thread(_measure_disk, folder)
             http_ports = await ports_of_nodes(random.choice(PORTS))
-            place = Place(folder, http_ports, await ports_of_nodes(max(http_ports.values()) + 1), JOBS, SETTINGS)
+            place = LocalCluster(folder, http_ports, await ports_of_nodes(max(http_ports.values()) + 1), JOBS, SETTINGS)
             async with _nodes(place):
                 return disk, await _measure_triggers(place, seconds)
 
@@ -148,21 +148,21 @@ async def _ending_on_signal() -> AsyncIterator[None]:
 
 async def _end_at_first(signals: AsyncIterator[int]) -> None:
     async for _ in signals:
-        raise Ended(Exit.INTERRUPTED)
+        raise CommandError(ExitCode.INTERRUPTED)
 
 
-def _measure_disk(directory: Path) -> Measured:
+def _measure_disk(directory: Path) -> Measurement:
     taken = list[float]()
     until = time.monotonic() + DISK_SECONDS
     for each in fdatasyncs(directory):
         taken.append(each)
         if time.monotonic() > until:
             break
-    return measured(taken, sum(taken))
+    return summarize(taken, sum(taken))
 
 
 @asynccontextmanager
-async def _nodes(place: Place) -> AsyncIterator[None]:
+async def _nodes(place: LocalCluster) -> AsyncIterator[None]:
     """Run three nodes during the block. If one of them ends, so does the block."""
     async with trio.open_nursery() as nursery:
         for name in NODES:
@@ -171,21 +171,21 @@ async def _nodes(place: Place) -> AsyncIterator[None]:
         nursery.cancel_scope.cancel()
 
 
-async def _live(place: Place, name: str) -> None:
+async def _live(place: LocalCluster, name: str) -> None:
     async with running(place, name) as process:
         code = await process.wait()
-    raise failure(place, name, code) if code > 0 else Ended(Exit.NO, f"{name} was killed from outside")
+    raise failure(place, name, code) if code > 0 else CommandError(ExitCode.FAILED, f"{name} was killed from outside")
 
 
-async def _measure_triggers(place: Place, seconds: int) -> Mapping[int, Measured]:
+async def _measure_triggers(place: LocalCluster, seconds: int) -> Mapping[int, Measurement]:
     """How fast the leader accepts triggers, by the number of callers."""
-    tell("starting three nodes ...")
+    print_stderr("starting three nodes ...")
     for name in NODES:
-        await ask(place.url(name), "GET", "/ready")
+        await request(place.url(name), "GET", "/ready")
     port = place.http_ports[await leader_of(place.url())]
     triggers = {}
     for callers in CALLERS:
-        tell(f"{_callers(callers)}, {seconds} s ...")
+        print_stderr(f"{_callers(callers)}, {seconds} s ...")
         try:
             triggers[callers] = await in_thread(load, port, f"/job/{JOB}", b'{"Args":["42"]}', callers, seconds)
         except OSError:

@@ -17,14 +17,14 @@ Rows = Mapping[str, Row]
 FINAL: Final = frozenset({"Succeeded", "Failed"})
 
 
-class Witnessed(msgspec.Struct, frozen=True):
+class ProcessCounts(msgspec.Struct, frozen=True):
     """How many processes of each run started, and how many reached their end, by run id."""
 
     began: Mapping[str, int]
     ended: Mapping[str, int]
 
 
-def witnessed(lines: Sequence[str]) -> Witnessed:
+def count_processes(lines: Sequence[str]) -> ProcessCounts:
     """Count the recorded lines. Each is a run's id and `began` or `ended`."""
     began: dict[str, int] = {}
     ended: dict[str, int] = {}
@@ -32,11 +32,11 @@ def witnessed(lines: Sequence[str]) -> Witnessed:
         run_id, _, word = line.partition(" ")
         counts = ended if word == "ended" else began
         counts[run_id] = counts.get(run_id, 0) + 1
-    return Witnessed(began, ended)
+    return ProcessCounts(began, ended)
 
 
-def broken_promises(
-    accepted: Collection[str], older: Collection[str], listed: Mapping[str, Rows], seen: Witnessed
+def failed_checks(
+    accepted: Collection[str], older: Collection[str], listed: Mapping[str, Rows], seen: ProcessCounts
 ) -> Iterator[str]:
     """All checks that failed, a line each.
 
@@ -54,7 +54,7 @@ def broken_promises(
             yield from _broken_by(run_id, known[0], seen, may_repeat=run_id in older)
 
 
-def _broken_by(run_id: str, row: Row, seen: Witnessed, *, may_repeat: bool) -> Iterator[str]:
+def _broken_by(run_id: str, row: Row, seen: ProcessCounts, *, may_repeat: bool) -> Iterator[str]:
     attempts, began, ended = row["Attempts"], seen.began.get(run_id, 0), seen.ended.get(run_id, 0)
     if row["Status"] != "Succeeded":
         yield f"{run_id} is {row['Status'].lower()} {row['Reason']}".rstrip()

@@ -7,16 +7,16 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from slimjobs.deploy.demo.local_cluster import NODES, PORTS_TRIED, Place, free_ports, ports_of_nodes
+from slimjobs.deploy.demo.local_cluster import NODES, PORTS_TRIED, LocalCluster, free_ports, ports_of_nodes
 from slimjobs.deploy.server.peering import RAFT_PORT
 
 RUNNER: Final = "runner"
 JOB: Final = "fibonacci"
 SERVICE: Final = "fibonacci1"
-SERVICE_PORT_BEYOND: Final = 3081
+SERVICE_PORT_OFFSET: Final = 3081
 SERVICE_SLEEPS_AFTER_SECONDS: Final = 60
 SLOTS: Final = 3
-WITNESSED: Final = "witnessed"
+PROCESS_LOG: Final = "witnessed"
 
 # Retry soon: whoever has just killed a run wants to see it start again.
 SETTINGS: Final = {"SlimFaas__BackoffSeconds": "1"}
@@ -45,33 +45,35 @@ with socket.create_server(("127.0.0.1", int(sys.argv[1]))) as server:
 """
 
 
-class Stage(Place, frozen=True):
+class DemoCluster(LocalCluster, frozen=True):
     """The place of a demonstration, with the port of the service that its jobs depend on."""
 
     service_port: int
 
     @property
-    def witnessed(self) -> Path:
+    def process_log(self) -> Path:
         """The file in which the jobs' processes record their starts and ends."""
         return _witnessed(self.directory)
 
 
 def _witnessed(directory: Path) -> Path:
-    return directory.absolute() / WITNESSED
+    return directory.absolute() / PROCESS_LOG
 
 
-async def stage_with_free_ports(directory: Path, http_port: int) -> Stage:
-    """A stage with the first free ports from `http_port` on, and from the default ones for peers. Raises `Ended`."""
+async def cluster_with_free_ports(directory: Path, http_port: int) -> DemoCluster:
+    """A stage with the first free ports from `http_port` on, and from the default ones for peers. Raises
+    `CommandError`.
+    """
     http_ports, raft_ports = await ports_of_nodes(http_port), await ports_of_nodes(RAFT_PORT)
     # While the service sleeps, nothing listens on its port. So it is derived from the first node's port, which no other
     # demonstration can have.
-    first = http_ports[NODES[0]] + SERVICE_PORT_BEYOND
-    (service_port,) = await free_ports(first if first + PORTS_TRIED < 65536 else first - 2 * SERVICE_PORT_BEYOND, 1)
+    first = http_ports[NODES[0]] + SERVICE_PORT_OFFSET
+    (service_port,) = await free_ports(first if first + PORTS_TRIED < 65536 else first - 2 * SERVICE_PORT_OFFSET, 1)
     jobs = {
         "Configurations": {JOB: _definition(_witnessed(directory))},
         "Dependencies": {SERVICE: _service(service_port)},
     }
-    return Stage(directory, http_ports, raft_ports, jobs, SETTINGS, service_port)
+    return DemoCluster(directory, http_ports, raft_ports, jobs, SETTINGS, service_port)
 
 
 def _service(port: int) -> Mapping[str, object]:

@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 import trio
 
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.http.server import AddressUnavailable, listen
 
 NODES: Final = ("node-0", "node-1", "node-2")
@@ -24,7 +24,7 @@ SOCKET: Final = "runner.sock"
 PREFIXES: Final = ("slimfaas__", "slimdata__")
 
 
-class Place(msgspec.Struct, frozen=True):
+class LocalCluster(msgspec.Struct, frozen=True):
     """What the processes share: a working directory, ports by node, a jobs configuration, and special settings."""
 
     directory: Path
@@ -67,12 +67,12 @@ class Place(msgspec.Struct, frozen=True):
 
 
 async def ports_of_nodes(first: int) -> Mapping[str, int]:
-    """The first free ports from `first` on, one for each node, by name. Raises `Ended`."""
+    """The first free ports from `first` on, one for each node, by name. Raises `CommandError`."""
     return dict(zip(NODES, await free_ports(first, len(NODES)), strict=True))
 
 
 async def free_ports(first: int, count: int) -> list[int]:
-    """The first `count` ports from `first` on that nobody listens on. Raises `Ended`."""
+    """The first `count` ports from `first` on that nobody listens on. Raises `CommandError`."""
     last = min(first + PORTS_TRIED, 65535)
     free: list[int] = []
     for port in range(first, last + 1):
@@ -80,7 +80,7 @@ async def free_ports(first: int, count: int) -> list[int]:
             free.append(port)
         if len(free) == count:
             return free
-    raise Ended(Exit.TAKEN, f"fewer than {count} ports from {first} to {last} are free")
+    raise CommandError(ExitCode.IN_USE, f"fewer than {count} ports from {first} to {last} are free")
 
 
 async def _is_free(port: int) -> bool:
@@ -95,7 +95,7 @@ async def _is_free(port: int) -> bool:
 
 # It gets its own process group, because ctrl-C is for the command that started it, which then ends it in order.
 @asynccontextmanager
-async def running(place: Place, name: str, inherited: Sequence[int] = ()) -> AsyncIterator[trio.Process]:
+async def running(place: LocalCluster, name: str, inherited: Sequence[int] = ()) -> AsyncIterator[trio.Process]:
     """Run this process during the block, with `inherited` descriptors. However the block ends, so does the process."""
     watchdog = [sys.executable, "-P", "-m", "slimjobs.deploy.demo.parent_watchdog", str(place.directory)]
     with place.log(name).open("ab") as log:
@@ -116,8 +116,8 @@ async def running(place: Place, name: str, inherited: Sequence[int] = ()) -> Asy
             await process.wait()
 
 
-def failure(place: Place, name: str, code: int) -> Ended:
+def failure(place: LocalCluster, name: str, code: int) -> CommandError:
     """The reason why a process has ended, from the last line of its stderr."""
     lines = place.log(name).read_text(errors="replace").splitlines()
     words = lines[-1].removeprefix("slimjobs: ") if lines else "it ended without a message"
-    return Ended(Exit(code) if code in list(Exit) else Exit.NO, f"{name}: {words}")
+    return CommandError(ExitCode(code) if code in list(ExitCode) else ExitCode.FAILED, f"{name}: {words}")

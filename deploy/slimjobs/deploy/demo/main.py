@@ -13,19 +13,19 @@ import click
 import trio
 
 from slimjobs.core.configuration.settings import LogFormat, LogLevel
-from slimjobs.deploy.demo.configuration import stage_with_free_ports
+from slimjobs.deploy.demo.configuration import cluster_with_free_ports
 from slimjobs.deploy.demo.processes import open_children
-from slimjobs.deploy.demo.scenario import Show
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.demo.scenario import DemoScenario
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.directory import DirectoryUnusable, held
 from slimjobs.deploy.server.log_messages import configure_messages
 from slimjobs.deploy.server.process import failures_as_exit_codes, stop_on_signal
-from slimjobs.deploy.streams import tell
-from slimjobs.eventlog.storage.errors import DirectoryTaken
+from slimjobs.deploy.streams import print_stderr
+from slimjobs.eventlog.storage.errors import DirectoryLocked
 
-EXITS: Final[Mapping[type[BaseException], Exit]] = {
-    DirectoryTaken: Exit.TAKEN,
-    DirectoryUnusable: Exit.USAGE,
+EXITS: Final[Mapping[type[BaseException], ExitCode]] = {
+    DirectoryLocked: ExitCode.IN_USE,
+    DirectoryUnusable: ExitCode.USAGE,
 }
 
 
@@ -65,18 +65,18 @@ async def _demonstrate(directory: Path, port: int, exit_when_done: bool) -> None
         await nursery.start(stop_on_signal, stop, begun)
         async with held(directory) as lock_fd:
             begun.set()
-            place = await stage_with_free_ports(directory, port)
+            place = await cluster_with_free_ports(directory, port)
             async with open_children(place, lock_fd) as children:
-                broken += await _shown(Show(place, children), stop)
+                broken += await _shown(DemoScenario(place, children), stop)
                 if not exit_when_done and not stop.is_set():
-                    tell("\nThe nodes keep running; press ctrl-C to stop them.")
+                    print_stderr("\nThe nodes keep running; press ctrl-C to stop them.")
                     await stop.wait()
         nursery.cancel_scope.cancel()
     if broken and exit_when_done:
-        raise Ended(Exit.NO, *broken)
+        raise CommandError(ExitCode.FAILED, *broken)
 
 
-async def _shown(show: Show, stop: trio.Event) -> list[str]:
+async def _shown(show: DemoScenario, stop: trio.Event) -> list[str]:
     """Run the scenario until it is over or stopped. Returns the checks that failed."""
     broken: list[str] = []
     async with trio.open_nursery() as nursery:

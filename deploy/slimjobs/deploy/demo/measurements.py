@@ -15,14 +15,14 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.deploy.cli.client import Refused
+from slimjobs.deploy.cli.client import RequestRefused
 
 WARM_UP_SECONDS: Final = 1.0
 FILE_BYTES: Final = 1 << 20
 WRITE_BYTES: Final = 256
 
 
-class Measured(msgspec.Struct, frozen=True, rename="pascal"):
+class Measurement(msgspec.Struct, frozen=True, rename="pascal"):
     """How often something was done per second, and the median and 99th percentile of its duration."""
 
     per_second: float
@@ -30,11 +30,11 @@ class Measured(msgspec.Struct, frozen=True, rename="pascal"):
     p99_ms: float
 
 
-def measured(taken: Sequence[float], seconds: float) -> Measured:
+def summarize(taken: Sequence[float], seconds: float) -> Measurement:
     """Summarise durations in seconds (at least one), of things done within `seconds`."""
     ordered = sorted(taken)
     p50, p99 = (1000 * ordered[len(ordered) * part // 100] for part in (50, 99))
-    return Measured(len(ordered) / seconds, p50, p99)
+    return Measurement(len(ordered) / seconds, p50, p99)
 
 
 # Writes like the log does, and never to the same place twice: the second time would be cheaper.
@@ -56,10 +56,11 @@ def post_request(path: str, body: bytes) -> bytes:
     return f"POST {path} HTTP/1.1\r\nhost: bench\r\ncontent-length: {len(body)}\r\n\r\n".encode() + body
 
 
-def load(port: int, path: str, body: bytes, callers: int, seconds: float) -> Measured:
+def load(port: int, path: str, body: bytes, callers: int, seconds: float) -> Measurement:
     """POST this body for `seconds` after a short warm-up, with `callers` loopback connections.
 
-    Each connection has one request at a time. Raises `Refused` for any answer but 202, `OSError` if a connection ends.
+    Each connection has one request at a time. Raises `RequestRefused` for any answer but 202, `OSError` if a connection
+    ends.
     """
     request = post_request(path, body)
     begun = dict[socket.socket, float]()
@@ -73,7 +74,7 @@ def load(port: int, path: str, body: bytes, callers: int, seconds: float) -> Mea
         _exchange(selector, request, begun, WARM_UP_SECONDS)
         started = time.perf_counter()
         taken = _exchange(selector, request, begun, seconds)
-        return measured(taken, time.perf_counter() - started)
+        return summarize(taken, time.perf_counter() - started)
 
 
 def _exchange(
@@ -101,7 +102,7 @@ def _read_answer(connection: socket.socket) -> None:
             raise ConnectionResetError("the node closed a connection instead of answering")
         received += more
     if not received.startswith(b"HTTP/1.1 202 "):
-        raise Refused(int(received.split(maxsplit=2)[1]), json.loads(received.partition(b"\r\n\r\n")[2]))
+        raise RequestRefused(int(received.split(maxsplit=2)[1]), json.loads(received.partition(b"\r\n\r\n")[2]))
 
 
 def is_complete(received: bytes) -> bool:

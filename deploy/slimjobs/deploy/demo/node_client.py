@@ -10,17 +10,17 @@ from typing import Final, TypeVar, TypeVarTuple, Unpack
 
 import trio
 
-from slimjobs.deploy.cli.client import Client, Lost, Refused, Response, Unreachable
+from slimjobs.deploy.cli.client import Client, ClientResponse, RequestRefused, ResponseLost, ServiceUnreachable
 
-PATIENCE_SECONDS: Final = 60.0
-LOOKED_AT_SECONDS: Final = 0.2
-PASSING: Final = frozenset({HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT})
+TIMEOUT_SECONDS: Final = 60.0
+POLL_SECONDS: Final = 0.2
+TRANSIENT_STATUSES: Final = frozenset({HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT})
 
 Args = TypeVarTuple("Args")
-Answered = TypeVar("Answered")
+NodeResponse = TypeVar("NodeResponse")
 
 
-async def ask(url: str, method: str, path: str, body: object = None) -> Response:
+async def request(url: str, method: str, path: str, body: object = None) -> ClientResponse:
     """The response of the first node at these URLs that responds. An idempotency key makes repetitions harmless."""
     headers = {} if method == "GET" else {"Idempotency-Key": uuid.uuid4().hex}
     return await _patiently(Client(url).request, method, path, body, headers)
@@ -28,7 +28,7 @@ async def ask(url: str, method: str, path: str, body: object = None) -> Response
 
 async def leader_of(url: str) -> str:
     """The name of the leader, according to the first node at these URLs that answers."""
-    leader: str = (await ask(url, "GET", "/cluster")).body["Leader"]
+    leader: str = (await request(url, "GET", "/cluster")).body["Leader"]
     return leader
 
 
@@ -41,21 +41,23 @@ async def output(url: str, path: str) -> str:
     return (await _patiently(read)).decode(errors="replace").strip()
 
 
-async def _patiently(call: Callable[[Unpack[Args]], Answered], *arguments: *Args) -> Answered:
+async def _patiently(call: Callable[[Unpack[Args]], NodeResponse], *arguments: *Args) -> NodeResponse:
     """The result of a call, which is repeated while no node can answer, or if the answering one was killed.
 
     Raises `Client`'s other errors at once, and these after PATIENCE_SECONDS.
     """
-    deadline = time.monotonic() + PATIENCE_SECONDS
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while True:
         try:
             return await in_thread(call, *arguments)
-        except (Refused, Unreachable, Lost) as error:
-            if (isinstance(error, Refused) and error.status not in PASSING) or time.monotonic() >= deadline:
+        except (RequestRefused, ServiceUnreachable, ResponseLost) as error:
+            if (
+                isinstance(error, RequestRefused) and error.status not in TRANSIENT_STATUSES
+            ) or time.monotonic() >= deadline:
                 raise
-        await trio.sleep(LOOKED_AT_SECONDS)
+        await trio.sleep(POLL_SECONDS)
 
 
-async def in_thread(call: Callable[[Unpack[Args]], Answered], *arguments: *Args) -> Answered:
+async def in_thread(call: Callable[[Unpack[Args]], NodeResponse], *arguments: *Args) -> NodeResponse:
     """Run a blocking call in a thread. If the task is cancelled, the thread is abandoned."""
     return await trio.to_thread.run_sync(call, *arguments, abandon_on_cancel=True)

@@ -10,7 +10,7 @@ import click
 import trio
 
 from slimjobs.deploy.demo.configuration import RUNNER
-from slimjobs.deploy.demo.local_cluster import NODES, Place, failure, running
+from slimjobs.deploy.demo.local_cluster import NODES, LocalCluster, failure, running
 
 STOP_SECONDS: Final = 10.0
 """Twice the time that a node needs at most."""
@@ -19,7 +19,7 @@ STOP_SECONDS: Final = 10.0
 class Child:
     """A process that is started again whenever somebody ends it."""
 
-    def __init__(self, name: str, place: Place, lock_fd: int) -> None:
+    def __init__(self, name: str, place: LocalCluster, lock_fd: int) -> None:
         self.name = name
         self._place = place
         self._lock_fd = lock_fd
@@ -36,8 +36,8 @@ class Child:
         assert self._process is not None
         return self._process.pid
 
-    async def live(self) -> None:
-        """Keep a process running until `stop`. Raises `Ended` if one fails, with its exit code and last message."""
+    async def supervise(self) -> None:
+        """Keep a process running until `stop`. Raises `CommandError` with the exit code and message of a failure."""
         while not self._stopping:
             async with self._running() as process:
                 code = await process.wait()
@@ -68,17 +68,17 @@ class Child:
         else:
             self._begun.set()
 
-    async def begun(self) -> None:
+    async def wait_started(self) -> None:
         """Return once there is a process."""
         await self._begun.wait()
 
     def kill(self) -> None:
-        """End the process with SIGKILL. It stays dead until `revive`."""
+        """End the process with SIGKILL. It stays dead until `restart`."""
         assert self._process is not None
         self._begun, self._may_begin = trio.Event(), trio.Event()
         self._process.kill()
 
-    async def revive(self) -> None:
+    async def restart(self) -> None:
         """Start it again."""
         self._may_begin.set()
         await self._begun.wait()
@@ -93,14 +93,14 @@ class Child:
 
 
 @asynccontextmanager
-async def open_children(place: Place, lock_fd: int) -> AsyncIterator[dict[str, Child]]:
+async def open_children(place: LocalCluster, lock_fd: int) -> AsyncIterator[dict[str, Child]]:
     """Start all processes, by name; they may not be ready yet. However the block ends, so do they."""
     children = {name: Child(name, place, lock_fd) for name in (RUNNER, *NODES)}
     async with trio.open_nursery() as nursery:
         for child in children.values():
-            nursery.start_soon(child.live)
+            nursery.start_soon(child.supervise)
         for child in children.values():
-            await child.begun()
+            await child.wait_started()
         yield children
         with trio.move_on_after(STOP_SECONDS):
             await _stop(children)

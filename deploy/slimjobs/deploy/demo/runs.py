@@ -10,22 +10,22 @@ import trio
 
 from slimjobs.deploy.demo.checks import FINAL, Row, Rows
 from slimjobs.deploy.demo.configuration import JOB
-from slimjobs.deploy.demo.node_client import LOOKED_AT_SECONDS, ask, output
+from slimjobs.deploy.demo.node_client import POLL_SECONDS, output, request
 
 
 async def list_runs(url: str) -> Rows:
     """All runs by id, the oldest first and then the queue. They are few enough for one page."""
-    rows: list[Row] = (await ask(url, "GET", f"/job/{JOB}")).body
+    rows: list[Row] = (await request(url, "GET", f"/job/{JOB}")).body
     return {row["Id"]: row for row in sorted(rows, key=itemgetter("PositionInQueue", "InQueueTimestamp"))}
 
 
 async def trigger(url: str, number: int) -> str:
     """Trigger a run and return its id. It is then on the disks of a majority."""
-    run_id: str = (await ask(url, "POST", f"/job/{JOB}", {"Args": [str(number)]})).body["Id"]
+    run_id: str = (await request(url, "POST", f"/job/{JOB}", {"Args": [str(number)]})).body["Id"]
     return run_id
 
 
-class Runs:
+class RunWatcher:
     """The runs as last seen. Polls every LOOKED_AT_SECONDS and prints what has changed."""
 
     def __init__(self, url: str, known: Rows) -> None:
@@ -42,7 +42,7 @@ class Runs:
             self._rows = rows  # set after printing, since whoever waits for the end then cancels this task
             seen, self._seen = self._seen, trio.Event()
             seen.set()
-            await trio.sleep(LOOKED_AT_SECONDS)
+            await trio.sleep(POLL_SECONDS)
 
     async def until(self, holds: Callable[[Rows], bool]) -> Rows:
         """Wait until this holds for the runs, and return them."""

@@ -10,23 +10,23 @@ from typing import Final
 import click
 import trio
 
-from slimjobs.core.orchestrators.process.answering import answers
+from slimjobs.core.orchestrators.process.port_probe import is_listening
 from slimjobs.deploy.cli.cluster import show_cluster
-from slimjobs.deploy.demo.checks import FINAL, Rows, broken_promises, witnessed
-from slimjobs.deploy.demo.configuration import JOB, RUNNER, SERVICE, SLOTS, Stage
+from slimjobs.deploy.demo.checks import FINAL, Rows, count_processes, failed_checks
+from slimjobs.deploy.demo.configuration import JOB, RUNNER, SERVICE, SLOTS, DemoCluster
 from slimjobs.deploy.demo.local_cluster import NODES, SOCKET
-from slimjobs.deploy.demo.node_client import LOOKED_AT_SECONDS, ask, in_thread, leader_of
+from slimjobs.deploy.demo.node_client import POLL_SECONDS, in_thread, leader_of, request
 from slimjobs.deploy.demo.processes import Child
-from slimjobs.deploy.demo.runs import Runs, list_runs, trigger, with_status
-from slimjobs.deploy.exits import Ended
+from slimjobs.deploy.demo.runs import RunWatcher, list_runs, trigger, with_status
+from slimjobs.deploy.exits import CommandError
 
 RUNS: Final = 8
 
 
-class Show:
+class DemoScenario:
     """Runs the steps, and prints what the nodes report."""
 
-    def __init__(self, place: Stage, children: Mapping[str, Child]) -> None:
+    def __init__(self, place: DemoCluster, children: Mapping[str, Child]) -> None:
         self._place = place
         self._children = children
         self._accepted: list[str] = []
@@ -37,13 +37,13 @@ class Show:
         """Run all steps. Returns the checks that failed, a line each."""
         click.echo("Starting three nodes and a runner ...")
         for name in NODES:
-            await ask(self._place.url(name), "GET", "/ready")
+            await request(self._place.url(name), "GET", "/ready")
         await self._welcome()
         known = await self._take_up()
-        was_awake = await answers(self._place.service_port)
+        was_awake = await is_listening(self._place.service_port)
         await self._trigger(RUNS - len(self._older))
         await self._see_it_awake(was_awake)
-        runs = Runs(self._place.url(), known)
+        runs = RunWatcher(self._place.url(), known)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(runs.watch)
             await self._lose_the_leader(runs)
@@ -88,14 +88,14 @@ class Show:
 
     async def _see_it_awake(self, was_awake: bool) -> None:
         """Wait until the service of the runs answers. It was asleep, unless there were runs from before."""
-        while not await answers(self._place.service_port):  # noqa: ASYNC110  # a port sets no event
-            await trio.sleep(LOOKED_AT_SECONDS)
+        while not await is_listening(self._place.service_port):  # noqa: ASYNC110  # a port sets no event
+            await trio.sleep(POLL_SECONDS)
         told = "was awake" if was_awake else "was asleep and has been started for them"
         click.echo(f"  {SERVICE}  {told}: it answers on port {self._place.service_port}")
 
     # The leader's death ---------------------------------------------------------------------------------------------
 
-    async def _lose_the_leader(self, runs: Runs) -> None:
+    async def _lose_the_leader(self, runs: RunWatcher) -> None:
         """Kill the leader as soon as new runs hold all slots, and start it again later."""
         before = await self._full_swing(runs)
         running = with_status(before, "Running")
@@ -108,7 +108,7 @@ class Show:
         await self._bring_back(lost, index)
 
     # On a very slow machine, all runs may end before this is seen. Then more are triggered.
-    async def _full_swing(self, runs: Runs) -> Rows:
+    async def _full_swing(self, runs: RunWatcher) -> Rows:
         while True:
             rows = await runs.until(lambda rows: _in_full_swing(rows) or runs.have_ended(self._expected))
             if _in_full_swing(rows):
@@ -122,7 +122,7 @@ class Show:
         run_id = await trigger(survivors, 10 * (RUNS + 1))
         self._accepted.append(run_id)
         click.echo(f"  {run_id}  accepted by the other nodes {1000 * (time.monotonic() - killed):.0f} ms later")
-        cluster = (await ask(survivors, "GET", "/cluster")).body
+        cluster = (await request(survivors, "GET", "/cluster")).body
         now = await list_runs(survivors)
         click.echo(
             f"\n{cluster['Leader']} is the new leader, in term {cluster['Term']}. The runs that were running when "
@@ -137,9 +137,9 @@ class Show:
 
     async def _bring_back(self, lost: str, index: int) -> None:
         begun = time.monotonic()
-        await self._children[lost].revive()
+        await self._children[lost].restart()
         click.echo(f"\n{lost} has been restarted, pid {self._children[lost].pid}")
-        await ask(self._place.url(lost), "GET", "/ready")
+        await request(self._place.url(lost), "GET", "/ready")
         took = time.monotonic() - begun
         missed = await self._index(lost) - index
         click.echo(f"\n{lost} has caught up {took:.1f} s after its start: it had missed {missed} records")
@@ -149,8 +149,8 @@ class Show:
     async def _sum_up(self) -> None:
         """Check the outcome of all runs at every node, and print it."""
         listed = {name: await list_runs(self._place.url(name)) for name in NODES}
-        lines = self._place.witnessed.read_text(encoding="utf-8").splitlines()
-        self._broken += broken_promises(self._accepted, self._older, listed, witnessed(lines))
+        lines = self._place.process_log.read_text(encoding="utf-8").splitlines()
+        self._broken += failed_checks(self._accepted, self._older, listed, count_processes(lines))
         if self._broken:
             click.echo(f"\nNot all of {len(self._expected)} runs went as expected:")
             for line in self._broken:
@@ -161,12 +161,12 @@ class Show:
         click.echo("")
         try:
             await in_thread(show_cluster, self._place.url(), False)
-        except Ended as not_whole:
+        except CommandError as not_whole:
             self._broken.append(str(not_whole))
 
     async def _index(self, name: str) -> int:
         """The last log index of this node."""
-        members = (await ask(self._place.url(name), "GET", "/cluster")).body["Members"]
+        members = (await request(self._place.url(name), "GET", "/cluster")).body["Members"]
         return next(int(member["Index"]) for member in members if member["Name"] == name)
 
 

@@ -17,28 +17,28 @@ import structlog
 import trio
 
 from slimjobs.core.backups.folder import BackupFolder
-from slimjobs.core.configuration.settings import Orchestrator, Settings
+from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.source import ConfigurationSource
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.history.backfill import Backfill
 from slimjobs.core.history.live import LiveHistory
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.node.backing_up import back_up_forever, mark_in
+from slimjobs.core.node.backup_task import back_up_forever, restorable_backup
 from slimjobs.core.node.clock import SystemClock
-from slimjobs.core.node.configuring import propose_forever
-from slimjobs.core.node.opening import Opened, open_machine
+from slimjobs.core.node.configuration_task import propose_forever
+from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.node.problem_log import log_problems_forever
 from slimjobs.core.node.program import Node
-from slimjobs.core.orchestrators.declared import Declaration, DeclaredServices
+from slimjobs.core.node.startup import OpenedNode, open_machine
 from slimjobs.core.orchestrators.kubernetes.access import Access
-from slimjobs.core.orchestrators.ports import Insiders, NoInsiders, Surroundings
+from slimjobs.core.orchestrators.ports import Authenticator, Discovery, NullAuthenticator
 from slimjobs.core.orchestrators.ports import Orchestrator as JobsOrchestrator
 from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.shared import claim_runner, open_remote
 from slimjobs.deploy.local_token import write_local_token
 from slimjobs.deploy.server.directory import held, usable
 from slimjobs.deploy.server.heap import memory_budget
-from slimjobs.deploy.server.peer_discovery import Pod
+from slimjobs.deploy.server.peer_discovery import OwnPod
 from slimjobs.deploy.server.peering import expect_peers, is_one_of_several, listen_for_peers, peers_by_name, transport
 from slimjobs.deploy.server.process import allow_descriptors
 from slimjobs.deploy.server.runner import runner_settings
@@ -46,13 +46,13 @@ from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
 from slimjobs.http.application import create_app
-from slimjobs.http.meters import Meters
+from slimjobs.http.context import ApiSettings, api_settings
+from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.server import ServerCertificate, listen, port_of, serve
-from slimjobs.http.surface import SurfaceSettings, surface_settings
 
 if TYPE_CHECKING:
     from slimjobs.core.orchestrators.kubernetes.api import Api
-    from slimjobs.deploy.server.scaling import Siblings
+    from slimjobs.deploy.server.scaling import StatefulSetPeers
 
 # The longest that the disk thread waits for the GIL while the event loop is busy. Python's default of 5 ms is many
 # times the duration of an fsync.
@@ -67,7 +67,7 @@ DESCRIPTORS_KEPT: Final = 256
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
-class Running(msgspec.Struct, frozen=True):
+class RunningNode(msgspec.Struct, frozen=True):
     """A node that answers at `url`. `ready` is set once it can serve, as `/ready` says; `ended` at its end."""
 
     url: str
@@ -80,10 +80,10 @@ async def run_node(
     source: ConfigurationSource,
     stop: trio.Event,
     access: Access | None = None,
-    pod: Pod | None = None,
+    pod: OwnPod | None = None,
     in_pod: bool = False,
     *,
-    task_status: trio.TaskStatus[Running] = trio.TASK_STATUS_IGNORED,
+    task_status: trio.TaskStatus[RunningNode] = trio.TASK_STATUS_IGNORED,
 ) -> None:
     """Run a node until `stop` is set. Then accept nothing more, finish what is in flight, and end within 5 s.
 
@@ -92,7 +92,7 @@ async def run_node(
     `access` leads to Kubernetes, for a node whose jobs run there; the API server may be away at times. `pod` is the
     node's own pod if it belongs to a StatefulSet, which may be scaled. `in_pod` holds for any pod.
 
-    Raises `DirectoryUnusable`, `DirectoryTaken`, `Damage`, `AddressUnavailable` and similar errors if the node cannot
+    Raises `DirectoryUnusable`, `DirectoryLocked`, `Damage`, `AddressUnavailable` and similar errors if the node cannot
     start, and `DiskFailed` if it cannot go on.
     """
     sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
@@ -100,7 +100,7 @@ async def run_node(
     if settings.http_tls_certificate is not None and settings.http_tls_key is not None:
         certificate = ServerCertificate(settings.http_tls_certificate, settings.http_tls_key)
     listeners = await listen(settings.http_host, settings.http_port)
-    running = Running(_url(settings, port_of(listeners)), trio.Event(), trio.Event())
+    running = RunningNode(_url(settings, port_of(listeners)), trio.Event(), trio.Event())
     peer_listeners = await listen_for_peers(settings) if is_one_of_several(settings) or pod is not None else []
     folder = None if settings.backup_directory is None else BackupFolder(settings.backup_directory)
     declaration = Declaration(source.configuration.services if source.configuration is not None else {})
@@ -112,22 +112,22 @@ async def run_node(
             storage_options(settings),
             for_machine,
             one_of_several=is_one_of_several(settings),
-            backup=mark_in(folder),
+            backup=restorable_backup(folder),
         ) as opened,
         open_world(settings, opened, declaration, access) as world,
         trio.open_nursery() as nursery,
     ):
         memory = memory_budget(settings.max_memory_bytes)
-        node = Node(opened.machine, opened.start_disk, world.orchestrator, SystemClock(), world.surroundings, memory)
+        node = Node(opened.machine, opened.start_disk, world.orchestrator, SystemClock(), world.discovery, memory)
         node.history = history = LiveHistory(
             node, opened.machine, opened.log_source(files), storage_options(settings).retention
         )
         siblings = _siblings(pod, settings, world.api)
         if peer_listeners:
-            watches_peers = pod is not None and pod.of.namespace == settings.namespace
-            way = transport(node, settings, world.insiders if watches_peers else None)
+            watches_peers = pod is not None and pod.stateful_set.namespace == settings.namespace
+            way = transport(node, settings, world.authenticator if watches_peers else None)
             await nursery.start(way.run, peer_listeners)
-            backfill = Backfill(history, node.greeting.node, lambda: opened.machine.backfill_peers, way.send)
+            backfill = Backfill(history, node.hello.node, lambda: opened.machine.backfill_peers, way.send)
             node.on_backfill = backfill.receive
             nursery.start_soon(backfill.run)
             if siblings is not None:
@@ -139,13 +139,13 @@ async def run_node(
             nursery.start_soon(back_up_forever, node, folder, settings.node_name, settings.backup_interval_seconds)
         nursery.start_soon(log_problems_forever, node.problems)
         nursery.start_soon(_say_ready, node, running)
-        surface = within_descriptors(surface_settings(settings, _local_token(settings) if in_pod else None))
+        surface = within_descriptors(api_settings(settings, _local_token(settings) if in_pod else None))
         task_status.started(running)
         closing = trio.Event()
         nursery.start_soon(_hand_over, node, settings, siblings, stop, closing)
         volume = None if settings.max_bytes is None else opened.volume
-        meters = Meters(for_machine.limits, opened.syncs, world.calls, settings.directory, volume, memory)
-        app = create_app(node, surface, closing, meters, world.insiders)
+        meters = ProcessMetrics(for_machine.limits, opened.syncs, world.calls, settings.directory, volume, memory)
+        app = create_app(node, surface, closing, meters, world.authenticator)
         await serve(app, listeners, surface.connections, closing, meters, certificate)
         nursery.cancel_scope.cancel()
     running.ended.set()
@@ -159,28 +159,28 @@ def _local_token(settings: Settings) -> str:
         return ""
 
 
-def _siblings(pod: Pod | None, settings: Settings, api: Api | None) -> Siblings | None:
+def _siblings(pod: OwnPod | None, settings: Settings, api: Api | None) -> StatefulSetPeers | None:
     if pod is None or api is None:
         return None
     # Imported only here, since a node that runs processes does not need it.
-    from slimjobs.deploy.server.scaling import Siblings
+    from slimjobs.deploy.server.scaling import StatefulSetPeers
 
-    return Siblings(pod, settings, api)
+    return StatefulSetPeers(pod, settings, api)
 
 
 # A leader goes on serving until another node leads, and a voter that is scaled away until the others can decide without
 # it. So clients do not notice.
 async def _hand_over(
-    node: Node, settings: Settings, siblings: Siblings | None, stop: trio.Event, closing: trio.Event
+    node: Node, settings: Settings, siblings: StatefulSetPeers | None, stop: trio.Event, closing: trio.Event
 ) -> None:
     await stop.wait()
     await node.hand_over(settings.election_milliseconds / 1000)
     if siblings is not None:
-        await siblings.let_go(node)
+        await siblings.wait_until_removed(node)
     closing.set()
 
 
-async def _say_ready(node: Node, running: Running) -> None:
+async def _say_ready(node: Node, running: RunningNode) -> None:
     await node.until_ready()
     running.ready.set()
 
@@ -191,13 +191,13 @@ def _url(settings: Settings, port: int) -> str:
     return f"{scheme}://{f'[{host}]' if ':' in host else host}:{port}"
 
 
-class World(NamedTuple):
+class Backend(NamedTuple):
     """What runs a node's jobs, the services that these depend on, who is an internal caller, and the API server if
     any."""
 
     orchestrator: JobsOrchestrator
-    surroundings: Surroundings
-    insiders: Insiders
+    discovery: Discovery
+    authenticator: Authenticator
     api: Api | None = None
 
     @property
@@ -209,28 +209,28 @@ class World(NamedTuple):
 @asynccontextmanager
 async def open_kubernetes(
     access: Access, namespace: str, installation: str, cluster: Callable[[], str]
-) -> AsyncIterator[World]:
+) -> AsyncIterator[Backend]:
     """A namespace of the Kubernetes cluster that `access` leads to."""
     # Imported only here: it takes 0.7 MiB, which a node that runs processes saves.
     from slimjobs.core.orchestrators.kubernetes.api import open_api
-    from slimjobs.core.orchestrators.kubernetes.insiders import open_insiders
+    from slimjobs.core.orchestrators.kubernetes.authenticator import open_authenticator
+    from slimjobs.core.orchestrators.kubernetes.discovery import open_discovery
     from slimjobs.core.orchestrators.kubernetes.jobs import open_jobs
     from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
-    from slimjobs.core.orchestrators.kubernetes.surroundings import open_surroundings
 
     async with (
         open_api(access) as api,
         open_jobs(api, namespace, lambda: Ownership(cluster(), installation)) as jobs,
-        open_surroundings(api, namespace) as around,
-        open_insiders(api, namespace) as insiders,
+        open_discovery(api, namespace) as around,
+        open_authenticator(api, namespace) as insiders,
     ):
-        yield World(jobs, around, insiders, api)
+        yield Backend(jobs, around, insiders, api)
 
 
 @asynccontextmanager
 async def open_world(
-    settings: Settings, opened: Opened, declaration: Declaration, access: Access | None
-) -> AsyncIterator[World]:
+    settings: Settings, opened: OpenedNode, declaration: Declaration, access: Access | None
+) -> AsyncIterator[Backend]:
     """What runs the jobs: Kubernetes if there is access to it, else the shared runner, else the node's own.
 
     The node's own runner locks its folder in the node's directory, so that no `slimjobs runner` can use that.
@@ -243,14 +243,14 @@ async def open_world(
     elif settings.runner is not None:
         with claim_runner(settings.runner, opened.incarnation):
             async with open_remote(settings.runner) as remote:
-                yield World(remote, DeclaredServices(remote, declaration), NoInsiders())
+                yield Backend(remote, DeclaredServices(remote, declaration), NullAuthenticator())
     else:
         own = settings.directory / "runner"
         async with (
             held(own),
             open_runner(own, runner_settings(settings), lock_fd=opened.lock_fd, volume=opened.volume) as inside,
         ):
-            yield World(inside, DeclaredServices(inside, declaration), NoInsiders())
+            yield Backend(inside, DeclaredServices(inside, declaration), NullAuthenticator())
 
 
 def storage_options(settings: Settings) -> StorageOptions:
@@ -273,8 +273,8 @@ def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize) -> Mac
         retention_days=settings.retention_days,
         snapshot_interval_entries=settings.snapshot_interval_entries,
         snapshot_interval_bytes=settings.snapshot_interval_bytes,
-        image_required=settings.orchestrator is Orchestrator.KUBERNETES,
-        installation=(settings.installation or "") if settings.orchestrator is Orchestrator.KUBERNETES else None,
+        image_required=settings.orchestrator is OrchestratorKind.KUBERNETES,
+        installation=(settings.installation or "") if settings.orchestrator is OrchestratorKind.KUBERNETES else None,
         name=settings.node_name,
         peers=peers_by_name(settings.peers),
         hold_event_level=settings.hold_event_level,
@@ -297,7 +297,7 @@ def _key_limits(settings: Settings, volume_bytes: int) -> dict[str, int]:
     return limits
 
 
-def within_descriptors(surface: SurfaceSettings) -> SurfaceSettings:
+def within_descriptors(surface: ApiSettings) -> ApiSettings:
     """Limit the connections to the file descriptors that the process may have, minus those that the node itself needs.
 
     Raises that limit as far as needed and allowed. If connections took the last descriptor, the log would get none.

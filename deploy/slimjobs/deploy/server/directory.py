@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from slimjobs.core.node.locking import once_free
+from slimjobs.core.node.lock import acquire_with_retry
 from slimjobs.eventlog.storage.files import LOCK, DirectoryOnDisk
 from slimjobs.eventlog.storage.limited import LimitedDirectory
 
@@ -37,9 +37,9 @@ def usable(directory: Path, max_bytes: int | None = None) -> DirectoryOnDisk:
 
 @asynccontextmanager
 async def held(directory: Path) -> AsyncIterator[int]:
-    """Lock the directory during the block. Yields the descriptor. Raises `DirectoryUnusable`, `DirectoryTaken`."""
+    """Lock the directory during the block. Yields the descriptor. Raises `DirectoryUnusable`, `DirectoryLocked`."""
     files = usable(directory)
-    descriptor = await once_free(files.lock)
+    descriptor = await acquire_with_retry(files.lock)
     try:
         yield descriptor
     finally:

@@ -11,10 +11,10 @@ from typing import Final
 
 import structlog
 
-from slimjobs.core.configuration.place import Place
+from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.settings import Settings
-from slimjobs.core.configuration.stateful_set import numbered
-from slimjobs.deploy.server.peer_discovery import Pod
+from slimjobs.core.configuration.stateful_set import parse_pod_name
+from slimjobs.deploy.server.peer_discovery import OwnPod
 
 MOUNT_INFO: Final = Path("/proc/self/mountinfo")
 
@@ -23,9 +23,9 @@ _LABEL_LENGTH: Final = 63
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
-def with_installation(settings: Settings, place: Place, pod: Pod | None) -> Settings:
+def with_installation(settings: Settings, place: Environment, pod: OwnPod | None) -> Settings:
     """The settings of a node in a pod, with the name of its StatefulSet as the installation unless one is set."""
-    name = pod.of.name if pod is not None else _stateful_set_of_peers(settings, place)
+    name = pod.stateful_set.name if pod is not None else _stateful_set_of_peers(settings, place)
     if settings.installation or not name:
         return settings
     # StatefulSets of the same name in several namespaces may run their jobs in one.
@@ -39,8 +39,8 @@ def with_installation(settings: Settings, place: Place, pod: Pod | None) -> Sett
 
 # With SlimData__Peers the API server is not asked. The pods of a StatefulSet might then form several clusters, but only
 # one of these has pod 0.
-def _stateful_set_of_peers(settings: Settings, place: Place) -> str:
-    own = numbered(place.host_name)
+def _stateful_set_of_peers(settings: Settings, place: Environment) -> str:
+    own = parse_pod_name(place.host_name)
     names = {name for peer in settings.peers for name in (peer.name, peer.host.partition(".")[0])}
     return own.name if own is not None and f"{own.name}-0" in names else ""
 

@@ -11,7 +11,7 @@ import structlog
 from structlog.typing import EventDict, ExcInfo, Processor, WrappedLogger
 
 from slimjobs.core.configuration.settings import LogFormat, LogLevel
-from slimjobs.deploy.streams import printable, tell
+from slimjobs.deploy.streams import print_stderr, printable
 
 _LEVELS: Final = {
     LogLevel.DEBUG: logging.DEBUG,
@@ -21,16 +21,16 @@ _LEVELS: Final = {
 }
 
 
-class _Teller:
+class _StderrLogger:
     """Writes messages of every level to stderr. Logging must never disturb other work, so this cannot fail."""
 
     def msg(self, message: str) -> None:
-        tell(message)
+        print_stderr(message)
 
     debug = info = warning = error = critical = msg
 
 
-class _Passing(logging.Handler):
+class _StructlogHandler(logging.Handler):
     """Forwards to structlog what the event log writes with the standard library's `logging`."""
 
     def emit(self, record: logging.LogRecord) -> None:
@@ -65,10 +65,10 @@ def configure_messages(level: LogLevel, form: LogFormat) -> None:
             *last,
         ],
         wrapper_class=structlog.make_filtering_bound_logger(_LEVELS[level]),
-        logger_factory=lambda *_: _Teller(),
+        logger_factory=lambda *_: _StderrLogger(),
         cache_logger_on_first_use=True,
     )
-    logging.getLogger().handlers = [_Passing()]  # libraries log from WARNING on
+    logging.getLogger().handlers = [_StructlogHandler()]  # libraries log from WARNING on
     ours = logging.getLogger("slimjobs")
-    ours.handlers, ours.propagate = [_Passing()], False
+    ours.handlers, ours.propagate = [_StructlogHandler()], False
     ours.setLevel(_LEVELS[level])

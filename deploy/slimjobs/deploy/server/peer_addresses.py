@@ -16,8 +16,8 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.addresses import IpAddress, parse_address
-from slimjobs.core.orchestrators.ports import Insiders
+from slimjobs.core.addresses import IpAddress, parse_address
+from slimjobs.core.orchestrators.ports import Authenticator
 from slimjobs.eventlog.transport.sockets import PeerAddress
 
 CACHE_SECONDS: Final = 1.0
@@ -34,7 +34,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 class PeerAddressCheck:
     """`setting` is SlimData__CheckPeerAddresses; if it is unset, `cluster_default` decides."""
 
-    def __init__(self, setting: bool | None, cluster_default: Callable[[], bool], pods: Insiders | None) -> None:
+    def __init__(self, setting: bool | None, cluster_default: Callable[[], bool], pods: Authenticator | None) -> None:
         self._setting, self._cluster_default, self._pods = setting, cluster_default, pods
         self._hosts: defaultdict[str, _CachedLookup] = defaultdict(_CachedLookup)
         self._has_warned = False

@@ -13,15 +13,15 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 import structlog
 
-from slimjobs.core.configuration.place import find_place
-from slimjobs.core.configuration.setting_kinds import Peer
-from slimjobs.core.configuration.settings import Settings, contradictions
-from slimjobs.core.configuration.stateful_set import StatefulSet, numbered, peers_of, why_no_peers
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.core.configuration.host import detect_environment
+from slimjobs.core.configuration.setting_types import Peer
+from slimjobs.core.configuration.settings import Settings, conflicts
+from slimjobs.core.configuration.stateful_set import StatefulSet, parse_pod_name, peers_of, why_no_peers
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.peering import RAFT_PORT
 
 if TYPE_CHECKING:
-    from slimjobs.core.orchestrators.kubernetes.stateful_sets import Patience
+    from slimjobs.core.orchestrators.kubernetes.stateful_sets import Timeouts
 
 # Every container has this variable, even without a service account's token.
 IN_A_POD: Final = "KUBERNETES_SERVICE_HOST"
@@ -29,10 +29,10 @@ IN_A_POD: Final = "KUBERNETES_SERVICE_HOST"
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
-class Pod(NamedTuple):
+class OwnPod(NamedTuple):
     """The node's own pod, as one of a StatefulSet."""
 
-    of: StatefulSet
+    stateful_set: StatefulSet
     ordinal: int
 
 
@@ -40,44 +40,44 @@ async def find_peers(
     settings: Settings,
     environment: Mapping[str, str],
     service_account: Path,
-    patience: Patience | None = None,
-) -> tuple[Settings, Pod | None]:
+    patience: Timeouts | None = None,
+) -> tuple[Settings, OwnPod | None]:
     """The settings, with peers from the StatefulSet if they name none and this pod belongs to one; and that pod.
 
-    The pod's name is taken from SlimData__Name, and then from the host name if that differs. Raises `Ended` if the
-    peers cannot be determined, or if the settings contradict them.
+    The pod's name is taken from SlimData__Name, and then from the host name if that differs. Raises `CommandError` if
+    the peers cannot be determined, or if the settings contradict them.
     """
     if settings.peers or IN_A_POD not in environment:
         return settings, None
-    place = find_place(environment, service_account)
-    asking = _Asking(service_account, environment, place.namespace, patience)
+    place = detect_environment(environment, service_account)
+    asking = _Lookup(service_account, environment, place.namespace, patience)
     for name in dict.fromkeys((settings.node_name, place.host_name)):
-        of = numbered(name)
+        of = parse_pod_name(name)
         stateful_set = None if of is None else await _stateful_set(of.name, settings, asking)
         if of is not None and stateful_set is not None:
-            pod = Pod(stateful_set, of.ordinal)
+            pod = OwnPod(stateful_set, of.ordinal)
             return _with_peers_of(pod, settings), pod
     _log.info("running as a single node: the pod belongs to no StatefulSet, and SlimData__Peers is not set")
     return settings, None
 
 
-def peers_in(pod: Pod, settings: Settings) -> tuple[Peer, ...]:
+def peers_in(pod: OwnPod, settings: Settings) -> tuple[Peer, ...]:
     """All nodes that there should be, from this pod's point of view."""
-    return peers_of(pod.of, pod.ordinal, settings.raft_port or RAFT_PORT)
+    return peers_of(pod.stateful_set, pod.ordinal, settings.raft_port or RAFT_PORT)
 
 
-class _Asking(NamedTuple):
+class _Lookup(NamedTuple):
     service_account: Path
     environment: Mapping[str, str]
     namespace: str | None
-    patience: Patience | None
+    timeouts: Timeouts | None
 
 
-async def _stateful_set(name: str, settings: Settings, asking: _Asking) -> StatefulSet | None:
+async def _stateful_set(name: str, settings: Settings, asking: _Lookup) -> StatefulSet | None:
     # Imported only here, since a node outside of a pod does not need it.
     from slimjobs.core.orchestrators.kubernetes.access import PodAccess
     from slimjobs.core.orchestrators.kubernetes.api import open_api
-    from slimjobs.core.orchestrators.kubernetes.stateful_sets import Unanswered, find_stateful_set
+    from slimjobs.core.orchestrators.kubernetes.stateful_sets import LookupTimeout, find_stateful_set
 
     service_account, environment, namespace, patience = asking
     if namespace is None:
@@ -85,7 +85,7 @@ async def _stateful_set(name: str, settings: Settings, asking: _Asking) -> State
     try:
         async with open_api(PodAccess(service_account, environment)) as api:
             return await find_stateful_set(api, namespace, name, patience)
-    except Unanswered as error:
+    except LookupTimeout as error:
         raise _unknown(
             settings,
             f"the API server did not answer whether the StatefulSet {name} exists in {namespace}: {error}",
@@ -93,22 +93,26 @@ async def _stateful_set(name: str, settings: Settings, asking: _Asking) -> State
         ) from None
 
 
-def _with_peers_of(pod: Pod, settings: Settings) -> Settings:
-    if why := why_no_peers(pod.of):
+def _with_peers_of(pod: OwnPod, settings: Settings) -> Settings:
+    if why := why_no_peers(pod.stateful_set):
         raise _unknown(settings, why)
     if settings.raft_port == 0:
         raise _unknown(settings, "SlimData__Port is 0 (any free port), but the other pods must know the port")
     peers = peers_in(pod, settings)
     found = dataclasses.replace(settings, peers=peers)
-    if problems := [*contradictions(found)]:
-        raise Ended(Exit.USAGE, *problems, f"The peers are the pods of the StatefulSet {pod.of.name}.")
-    _log.info("using the pods of the StatefulSet as peers", name=pod.of.name, peers=[peer.name for peer in peers])
+    if problems := [*conflicts(found)]:
+        raise CommandError(
+            ExitCode.USAGE, *problems, f"The peers are the pods of the StatefulSet {pod.stateful_set.name}."
+        )
+    _log.info(
+        "using the pods of the StatefulSet as peers", name=pod.stateful_set.name, peers=[peer.name for peer in peers]
+    )
     return found
 
 
-def _unknown(settings: Settings, reason: str, *advice: str) -> Ended:
-    return Ended(
-        Exit.USAGE,
+def _unknown(settings: Settings, reason: str, *advice: str) -> CommandError:
+    return CommandError(
+        ExitCode.USAGE,
         f"SlimData__Peers is not set, and the peers of {settings.node_name} cannot be determined: {reason}",
         *advice,
         f"Or set SlimData__Peers; for a single node: {settings.node_name}=127.0.0.1:{RAFT_PORT}. Nothing was started.",

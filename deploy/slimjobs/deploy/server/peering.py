@@ -8,13 +8,13 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.setting_kinds import Peer
+from slimjobs.core.configuration.setting_types import Peer
 from slimjobs.core.configuration.settings import Settings
-from slimjobs.core.machine.peer_messages import PeerMessage, decode_message, encode_letter, malformed
+from slimjobs.core.machine.cluster.messages import PeerMessage, decode_message, encode_message, validate_message
 from slimjobs.core.node.program import Node
-from slimjobs.core.orchestrators.ports import Insiders
+from slimjobs.core.orchestrators.ports import Authenticator
 from slimjobs.deploy.server.peer_addresses import PeerAddressCheck
-from slimjobs.eventlog.transport.greeting import Greeting
+from slimjobs.eventlog.transport.hello import Hello
 from slimjobs.eventlog.transport.sockets import PeerAddress, listen
 from slimjobs.eventlog.transport.tls import TlsFiles
 from slimjobs.eventlog.transport.transport import Transport
@@ -33,14 +33,14 @@ class MessageCodec:
 
     def encode(self, message: PeerMessage) -> bytes:
         """The message as one MessagePack value."""
-        return encode_letter(message)
+        return encode_message(message)
 
-    def decode(self, body: bytes, sender: Greeting) -> PeerMessage:
+    def decode(self, body: bytes, sender: Hello) -> PeerMessage:
         """Decode a message. Raises `MsgspecError` if it is invalid, `ValueError` if the sender may not send it."""
         message: PeerMessage = decode_message(body)
         if message.sender != sender.node:
             raise ValueError(f"a message of node {message.sender:x}, sent by {sender.name} as node {sender.node:x}")
-        if wrong := malformed(message):
+        if wrong := validate_message(message):
             raise ValueError(wrong)
         return message
 
@@ -75,7 +75,7 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
-def transport(node: Node, settings: Settings, pods: Insiders | None) -> Transport[PeerMessage]:
+def transport(node: Node, settings: Settings, pods: Authenticator | None) -> Transport[PeerMessage]:
     """Create the transport between this node and its peers. Raises `TlsUnusable`.
 
     `pods` watches the namespace of the node's StatefulSet, if the peers are its pods.
@@ -84,8 +84,8 @@ def transport(node: Node, settings: Settings, pods: Insiders | None) -> Transpor
     way = Transport(
         settings.node_name,
         _addresses(settings.peers),
-        lambda: node.greeting,
-        node.objection,
+        lambda: node.hello,
+        node.check_peer,
         MessageCodec(),
         node.deliver,
         tls_files(settings),

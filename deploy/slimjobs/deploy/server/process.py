@@ -10,9 +10,9 @@ from contextlib import contextmanager
 import structlog
 import trio
 
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.exits import CommandError, ExitCode
 
-Exits = Mapping[type[BaseException], Exit]
+Exits = Mapping[type[BaseException], ExitCode]
 """Exit codes by type of exception; the first match counts."""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
@@ -20,7 +20,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 @contextmanager
 def failures_as_exit_codes(exits: Exits) -> Iterator[None]:
-    """Turn the expected failures of a command into `Ended`, with their message and exit code.
+    """Turn the expected failures of a command into `CommandError`, with their message and exit code.
 
     Nurseries wrap exceptions in groups, which this unpacks. If the command was told to end, that takes precedence over
     failures that followed. Unexpected exceptions pass unchanged.
@@ -29,16 +29,16 @@ def failures_as_exit_codes(exits: Exits) -> Iterator[None]:
         yield
     except BaseExceptionGroup as group:
         causes = list(_leaves(group))
-        ends = [cause for cause in causes if isinstance(cause, Ended | BrokenPipeError | KeyboardInterrupt)]
+        ends = [cause for cause in causes if isinstance(cause, CommandError | BrokenPipeError | KeyboardInterrupt)]
         codes = [code for cause in causes if (code := _exit_of(cause, exits)) is not None]
         if len(ends) + len(codes) < len(causes):
             raise
         if ends:
             raise ends[0] from None
-        raise Ended(codes[0], *map(str, causes)) from None
+        raise CommandError(codes[0], *map(str, causes)) from None
 
 
-def _exit_of(cause: BaseException, exits: Exits) -> Exit | None:
+def _exit_of(cause: BaseException, exits: Exits) -> ExitCode | None:
     return next((code for kind, code in exits.items() if isinstance(cause, kind)), None)
 
 
@@ -59,10 +59,10 @@ async def stop_on_signal(
         received: AsyncIterator[int] = signals
         async for number in received:
             if stop.is_set():
-                raise Ended(Exit.NO, f"stopped immediately by a second {signal.Signals(number).name}")
+                raise CommandError(ExitCode.FAILED, f"stopped immediately by a second {signal.Signals(number).name}")
             _log.info("stopping", signal=signal.Signals(number).name)
             if not begun.is_set():
-                raise Ended(Exit.DONE)
+                raise CommandError(ExitCode.OK)
             stop.set()
 
 

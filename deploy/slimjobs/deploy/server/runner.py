@@ -17,34 +17,34 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.setting_kinds import RUNNER, RunnerAddress
+from slimjobs.core.configuration.setting_types import RUNNER, RunnerAddress
 from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.orchestrators.process import DamagedObject, RunnerSettings, open_runner
 from slimjobs.core.orchestrators.shared import AddressTaken, listening, serve_runner, shown
-from slimjobs.deploy.exits import Ended, Exit
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.directory import DirectoryUnusable, held
 from slimjobs.deploy.server.log_messages import configure_messages
 from slimjobs.deploy.server.process import allow_descriptors, failures_as_exit_codes, stop_on_signal
-from slimjobs.eventlog.storage.errors import DirectoryTaken
+from slimjobs.eventlog.storage.errors import DirectoryLocked
 
 DESCRIPTORS: Final = 4096
 """For connections, for output that is being read, and a few for each active job."""
 
-EXITS: Final[Mapping[type[BaseException], Exit]] = {
-    AddressTaken: Exit.TAKEN,
-    DirectoryTaken: Exit.TAKEN,
-    DirectoryUnusable: Exit.USAGE,
-    DamagedObject: Exit.DAMAGE,
+EXITS: Final[Mapping[type[BaseException], ExitCode]] = {
+    AddressTaken: ExitCode.IN_USE,
+    DirectoryLocked: ExitCode.IN_USE,
+    DirectoryUnusable: ExitCode.USAGE,
+    DamagedObject: ExitCode.DAMAGE,
 }
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
 def run_until_stopped(settings: Settings) -> None:
-    """Run a shared runner until SIGTERM or SIGINT. Raises `Ended` if it cannot start."""
+    """Run a shared runner until SIGTERM or SIGINT. Raises `CommandError` if it cannot start."""
     configure_messages(settings.log_level, settings.log_format)
     if settings.runner is None:
-        raise Ended(Exit.USAGE, f"SlimFaas__Runner is not set; it must be {RUNNER.takes}")
+        raise CommandError(ExitCode.USAGE, f"SlimFaas__Runner is not set; it must be {RUNNER.description}")
     with failures_as_exit_codes(EXITS):
         trio.run(_run, settings, settings.runner)
 

@@ -12,32 +12,32 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.setting_kinds import Peer
+from slimjobs.core.configuration.setting_types import Peer
 from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.configuration.stateful_set import StatefulSet, is_scaled_away, why_no_peers
-from slimjobs.core.machine.queries import ClusterView, ShowCluster
-from slimjobs.core.node.service import Service
+from slimjobs.core.machine.requests.queries import ClusterView, ShowCluster
+from slimjobs.core.node.service import NodeService
 from slimjobs.core.orchestrators.kubernetes.api import Api
 from slimjobs.core.orchestrators.kubernetes.stateful_sets import (
-    Patience,
-    Unanswered,
+    LookupTimeout,
+    Timeouts,
     find_stateful_set,
     follow_stateful_set,
 )
-from slimjobs.deploy.server.peer_discovery import Pod, peers_in
+from slimjobs.deploy.server.peer_discovery import OwnPod, peers_in
 
 LEAVING_SECONDS: Final = 3.0
-LOOKS_AGAIN_SECONDS: Final = 0.05
-A_MOMENT: Final = Patience(total_seconds=1.0, attempt_seconds=1.0, pause_seconds=0.1)
+POLL_SECONDS: Final = 0.05
+SHORT_TIMEOUTS: Final = Timeouts(total_seconds=1.0, attempt_seconds=1.0, pause_seconds=0.1)
 """How long a node that was told to stop waits for an API server that does not answer."""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
-class Siblings:
+class StatefulSetPeers:
     """The pods of this node's own StatefulSet."""
 
-    def __init__(self, pod: Pod, settings: Settings, api: Api) -> None:
+    def __init__(self, pod: OwnPod, settings: Settings, api: Api) -> None:
         self._pod, self._settings, self._api = pod, settings, api
 
     async def follow(self, expect: Callable[[tuple[Peer, ...]], None]) -> None:
@@ -49,26 +49,28 @@ class Siblings:
 
         def tell(stateful_set: StatefulSet) -> None:
             nonlocal known
-            peers = peers_in(Pod(stateful_set, self._pod.ordinal), self._settings)
+            peers = peers_in(OwnPod(stateful_set, self._pod.ordinal), self._settings)
             if peers != known and not why_no_peers(stateful_set):
                 known = peers
                 _log.info("the StatefulSet was scaled", name=stateful_set.name, peers=[peer.name for peer in peers])
                 expect(peers)
 
-        await follow_stateful_set(self._api, self._pod.of.namespace, self._pod.of.name, tell)
+        await follow_stateful_set(self._api, self._pod.stateful_set.namespace, self._pod.stateful_set.name, tell)
 
-    async def let_go(self, service: Service) -> None:
+    async def wait_until_removed(self, service: NodeService) -> None:
         """If this pod is scaled away, wait until the others decide without it, for `LEAVING_SECONDS` at most.
 
         If most nodes leave at once, those that stay need the votes of the others to remove them.
         """
-        with trio.move_on_after(LEAVING_SECONDS), suppress(Unanswered):
-            stateful_set = await find_stateful_set(self._api, self._pod.of.namespace, self._pod.of.name, A_MOMENT)
+        with trio.move_on_after(LEAVING_SECONDS), suppress(LookupTimeout):
+            stateful_set = await find_stateful_set(
+                self._api, self._pod.stateful_set.namespace, self._pod.stateful_set.name, SHORT_TIMEOUTS
+            )
             if stateful_set is not None and is_scaled_away(stateful_set, self._pod.ordinal):
                 while await self._decides(service):  # noqa: ASYNC110 - nothing notifies a removed node
-                    await trio.sleep(LOOKS_AGAIN_SECONDS)
+                    await trio.sleep(POLL_SECONDS)
 
-    async def _decides(self, service: Service) -> bool:
+    async def _decides(self, service: NodeService) -> bool:
         """Whether this node is still a voter. True if nobody can say."""
         view = (await service.query(ShowCluster())).value
         own = self._settings.node_name

@@ -10,15 +10,15 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.place import SERVICE_ACCOUNT, find_place
-from slimjobs.core.configuration.settings import Orchestrator, Settings
+from slimjobs.core.configuration.host import SERVICE_ACCOUNT, detect_environment
+from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.source import ConfigurationSource
-from slimjobs.core.node.program import StateDiffers, TooOld
+from slimjobs.core.node.program import StateDiverged, VersionTooOld
 from slimjobs.core.orchestrators.kubernetes.access import Access, AccessUnusable, PodAccess, find_access
 from slimjobs.core.orchestrators.process import DamagedObject
 from slimjobs.core.orchestrators.shared import AddressTaken
-from slimjobs.deploy.exits import Ended, Exit
-from slimjobs.deploy.server.assembly import Running, run_node
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.server.assembly import RunningNode, run_node
 from slimjobs.deploy.server.directory import DirectoryUnusable
 from slimjobs.deploy.server.heap import release_free_memory
 from slimjobs.deploy.server.installation import warn_without_volume, with_installation
@@ -26,7 +26,7 @@ from slimjobs.deploy.server.log_messages import configure_messages
 from slimjobs.deploy.server.peer_discovery import IN_A_POD, find_peers
 from slimjobs.deploy.server.peering import PortUnavailable
 from slimjobs.deploy.server.process import failures_as_exit_codes, stop_on_signal
-from slimjobs.eventlog.storage.errors import DirectoryTaken, NewerFormat, StorageError
+from slimjobs.eventlog.storage.errors import DirectoryLocked, NewerFormat, StorageError
 from slimjobs.eventlog.transport.tls import TlsUnusable
 from slimjobs.http.server import AddressUnavailable, CertificateUnusable
 from slimjobs.projections.fold import BrokenLog
@@ -36,7 +36,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
 def serve_until_stopped(settings: Settings, service_account: Path = SERVICE_ACCOUNT) -> None:
-    """Run a node until SIGTERM or SIGINT. Raises `Ended` if it cannot start or go on."""
+    """Run a node until SIGTERM or SIGINT. Raises `CommandError` if it cannot start or go on."""
     configure_messages(settings.log_level, settings.log_format)
     source = readable_configuration(settings)
     access = usable_access(settings, service_account)
@@ -49,22 +49,22 @@ def serve_until_stopped(settings: Settings, service_account: Path = SERVICE_ACCO
 
 
 def usable_access(settings: Settings, service_account: Path) -> Access | None:
-    """Access to Kubernetes, for a node whose jobs run there. Raises `Ended` if it cannot work."""
-    if settings.orchestrator is not Orchestrator.KUBERNETES:
+    """Access to Kubernetes, for a node whose jobs run there. Raises `CommandError` if it cannot work."""
+    if settings.orchestrator is not OrchestratorKind.KUBERNETES:
         return None
     access = find_access(os.environ, service_account)
     try:
         access.load()
     except AccessUnusable as error:
         advice = "Set KUBECONFIG, run in a pod with a service account, or set SlimFaas__Orchestrator to Process."
-        raise Ended(Exit.USAGE, f"cannot access Kubernetes: {error}", advice) from None
+        raise CommandError(ExitCode.USAGE, f"cannot access Kubernetes: {error}", advice) from None
     return access
 
 
 def readable_configuration(settings: Settings) -> ConfigurationSource:
-    """Read the configuration that the settings name. Raises `Ended` with all its problems and their places."""
+    """Read the configuration that the settings name. Raises `CommandError` with all its problems and their places."""
     source = ConfigurationSource.of(settings)
-    source.look()
+    source.reload()
     if source.configuration is None:
         told = ["the jobs configuration is invalid:", *map(str, source.problems)]
         if settings.jobs_configuration.strip().endswith(".json"):
@@ -72,7 +72,7 @@ def readable_configuration(settings: Settings) -> ConfigurationSource:
                 "SlimFaas__JobsConfiguration takes the JSON itself; to name a file, use "
                 "SlimFaas__JobsConfigurationFile."
             )
-        raise Ended(Exit.USAGE, *told)
+        raise CommandError(ExitCode.USAGE, *told)
     return source
 
 
@@ -87,21 +87,21 @@ def warn_of_ignored_services(source: ConfigurationSource) -> None:
 
 
 # The first match counts, so subclasses of `StorageError` come before it.
-EXITS: Final[Mapping[type[BaseException], Exit]] = {
-    DirectoryTaken: Exit.TAKEN,
-    AddressUnavailable: Exit.TAKEN,
-    AddressTaken: Exit.TAKEN,
-    PortUnavailable: Exit.TAKEN,
-    TlsUnusable: Exit.USAGE,
-    CertificateUnusable: Exit.USAGE,
-    StateDiffers: Exit.DIFFERS,
-    TooOld: Exit.USAGE,
-    DirectoryUnusable: Exit.USAGE,
-    NewerFormat: Exit.USAGE,
-    StorageError: Exit.DAMAGE,
-    BrokenLog: Exit.DAMAGE,
-    UnreadableSnapshot: Exit.DAMAGE,
-    DamagedObject: Exit.DAMAGE,
+EXITS: Final[Mapping[type[BaseException], ExitCode]] = {
+    DirectoryLocked: ExitCode.IN_USE,
+    AddressUnavailable: ExitCode.IN_USE,
+    AddressTaken: ExitCode.IN_USE,
+    PortUnavailable: ExitCode.IN_USE,
+    TlsUnusable: ExitCode.USAGE,
+    CertificateUnusable: ExitCode.USAGE,
+    StateDiverged: ExitCode.DIVERGED,
+    VersionTooOld: ExitCode.USAGE,
+    DirectoryUnusable: ExitCode.USAGE,
+    NewerFormat: ExitCode.USAGE,
+    StorageError: ExitCode.DAMAGE,
+    BrokenLog: ExitCode.DAMAGE,
+    UnreadableSnapshot: ExitCode.DAMAGE,
+    DamagedObject: ExitCode.DAMAGE,
 }
 
 
@@ -114,15 +114,15 @@ async def _serve(settings: Settings, source: ConfigurationSource, service_accoun
         followed = pod if isinstance(access, PodAccess) else None  # otherwise Kubernetes may be another cluster
         in_pod = "KUBERNETES_SERVICE_HOST" in os.environ  # a pod need not mount a service account
         if isinstance(access, PodAccess):
-            settings = with_installation(settings, find_place(os.environ, service_account), pod)
-        running: Running = await nursery.start(run_node, settings, source, stop, access, followed, in_pod)
+            settings = with_installation(settings, detect_environment(os.environ, service_account), pod)
+        running: RunningNode = await nursery.start(run_node, settings, source, stop, access, followed, in_pod)
         begun.set()
         nursery.start_soon(_tell_when_ready, running, settings)
         await running.ended.wait()
         nursery.cancel_scope.cancel()
 
 
-async def _tell_when_ready(running: Running, settings: Settings) -> None:
+async def _tell_when_ready(running: RunningNode, settings: Settings) -> None:
     await running.ready.wait()
     _log.info(
         "ready",

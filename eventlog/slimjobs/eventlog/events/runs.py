@@ -3,7 +3,7 @@
     RunEnqueued -> RunAdmitted -> RunBound -> AttemptStarted/AttemptEnded ... -> RunSucceeded | RunFailed -> RunsExpired
     RunDeleted may come at any time before RunsExpired. RunGone follows once the object of a bound run is gone.
 
-`slimjobs.projections.run_states` has the states and their transitions.
+`slimjobs.projections.runs.states` has the states and their transitions.
 """
 
 from __future__ import annotations

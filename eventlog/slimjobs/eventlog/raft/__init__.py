@@ -7,7 +7,7 @@ opaque to it.
 Structure and terms are those of the paper and of etcd's raft (`step`, `tick`, `ready`, `Progress`, pre-vote together
 with check-quorum). Writes are asynchronous: a message that depends on the disk is held back until `persisted`.
 
-Read `types`, `messages`, `options` and `ready` first. Then read `state`, `election`, `following`, `leading` and
+Read `types`, `messages`, `options` and `ready` first. Then read `state`, `election`, `follower`, `leader` and
 `replication` beside the paper's figure 2, and `core` last. The other modules are their tools.
 """
 

@@ -5,60 +5,60 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from slimjobs.eventlog.raft import election, following, leading, replication
+from slimjobs.eventlog.raft import election, follower, leader, replication
 from slimjobs.eventlog.raft.membership import encode_membership
 from slimjobs.eventlog.raft.messages import (
     Append,
-    AppendAnswer,
+    AppendResponse,
     CommitNotice,
     Heartbeat,
-    HeartbeatAnswer,
+    HeartbeatResponse,
     Message,
-    PreVoteAnswer,
     PreVoteRequest,
-    ReadAnswer,
+    PreVoteResponse,
     ReadRequest,
+    ReadResponse,
     SnapshotOffer,
     TimeoutNow,
-    VoteAnswer,
     VoteRequest,
+    VoteResponse,
 )
 from slimjobs.eventlog.raft.options import Options, Start
 from slimjobs.eventlog.raft.ready import Ready
-from slimjobs.eventlog.raft.state import NOBODY, State
+from slimjobs.eventlog.raft.state import NOBODY, RaftState
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Index, Membership, MembershipChange, NodeId, Role, Term
 
 FOUNDING_TERM: Final = Term(1)
 
-FOR_ALL: Final = frozenset[type[Message]]({PreVoteRequest, VoteRequest, ReadRequest, ReadAnswer})
-OF_A_LEADER: Final = frozenset[type[Message]]({Append, Heartbeat, CommitNotice, SnapshotOffer})
+HANDLERS: Final = frozenset[type[Message]]({PreVoteRequest, VoteRequest, ReadRequest, ReadResponse})
+LEADER_HANDLERS: Final = frozenset[type[Message]]({Append, Heartbeat, CommitNotice, SnapshotOffer})
 
 HANDLED: Final[Mapping[Role, frozenset[type[Message]]]] = {
-    Role.FOLLOWER: FOR_ALL | OF_A_LEADER | {TimeoutNow},
-    Role.PRE_CANDIDATE: FOR_ALL | OF_A_LEADER | {PreVoteAnswer},
-    Role.CANDIDATE: FOR_ALL | OF_A_LEADER | {VoteAnswer},
-    Role.LEADER: FOR_ALL | {AppendAnswer, HeartbeatAnswer},
+    Role.FOLLOWER: HANDLERS | LEADER_HANDLERS | {TimeoutNow},
+    Role.PRE_CANDIDATE: HANDLERS | LEADER_HANDLERS | {PreVoteResponse},
+    Role.CANDIDATE: HANDLERS | LEADER_HANDLERS | {VoteResponse},
+    Role.LEADER: HANDLERS | {AppendResponse, HeartbeatResponse},
 }
 """The messages that each role handles. Others are late or no longer matter, and are ignored."""
 
-_TAKES: Final[Mapping[type[Message], Callable[[State, Any], None]]] = {
-    Append: following.on_append,
-    AppendAnswer: replication.on_append_answer,
-    Heartbeat: following.on_heartbeat,
-    HeartbeatAnswer: replication.on_heartbeat_answer,
-    CommitNotice: following.on_commit_notice,
-    SnapshotOffer: following.on_snapshot_offer,
-    ReadRequest: leading.on_read_request,
-    ReadAnswer: following.on_read_answer,
+_TAKES: Final[Mapping[type[Message], Callable[[RaftState, Any], None]]] = {
+    Append: follower.on_append,
+    AppendResponse: replication.on_append_response,
+    Heartbeat: follower.on_heartbeat,
+    HeartbeatResponse: replication.on_heartbeat_response,
+    CommitNotice: follower.on_commit_notice,
+    SnapshotOffer: follower.on_snapshot_offer,
+    ReadRequest: leader.on_read_request,
+    ReadResponse: follower.on_read_response,
     PreVoteRequest: election.on_pre_vote_request,
-    PreVoteAnswer: election.on_answer,
+    PreVoteResponse: election.on_vote_response,
     VoteRequest: election.on_vote_request,
-    VoteAnswer: election.on_answer,
+    VoteResponse: election.on_vote_response,
     TimeoutNow: election.on_timeout_now,
 }
 
 
-class Raft(State):
+class Raft(RaftState):
     """One node of a Raft cluster. No method blocks, reads a clock or touches a disk.
 
     Readable at any time: `role`, `term`, `leader` (0: unknown), `membership`, `commit`, `applied`, `last_index`,
@@ -96,14 +96,16 @@ class Raft(State):
         """Call this at every tick of the clock."""
         self._has_news = True
         if self.role is Role.LEADER:
-            leading.tick(self)
+            leader.tick(self)
         else:
             election.tick(self)
 
-    def tick_without_standing(self) -> None:
+    def tick_without_campaign(self) -> None:
         """Call this instead of `tick` while this follower must not stand for election, whatever its log says."""
         self._has_news = True
-        election.tick_without_standing(self)
+        election.tick_without_campaign(self)
+
+    tick_without_standing = tick_without_campaign  # the released name
 
     @property
     def ticks_until_due(self) -> int:
@@ -111,7 +113,7 @@ class Raft(State):
         if self.role is Role.LEADER:
             until_heartbeat = self.options.heartbeat_ticks - self.heartbeat_elapsed
             return 1 if replication.owes_notice(self) else until_heartbeat
-        if not election.may_stand(self):
+        if not election.promotable(self):
             return self.options.election_ticks
         until_election = self.election_timeout - self.election_elapsed
         if not self.requests:
@@ -142,21 +144,21 @@ class Raft(State):
     def transfer(self, to: NodeId) -> bool:
         """Hands leadership to that voter. Returns False if this node does not lead, or that one cannot."""
         self._has_news = True
-        return leading.transfer(self, to)
+        return leader.transfer(self, to)
 
     def propose(self, payloads: Sequence[tuple[EntryKind, bytes]]) -> Index | None:
         """Appends entries other than memberships. Returns the index of the first, or None if this node accepts none."""
         self._has_news = True
         if self.role is not Role.LEADER or self.transferee:
             return None
-        return leading.append(self, payloads)
+        return leader.append(self, payloads)
 
     def change_membership(self, change: MembershipChange) -> Index | None:
         """Appends the changed membership. Returns None if this is not possible now, or would change nothing."""
         self._has_news = True
         if self.role is not Role.LEADER or self.transferee:
             return None
-        return leading.change_membership(self, change)
+        return leader.change_membership(self, change)
 
     def read(self, token: int) -> bool:
         """Asks which index a read must see. False: no leader is known, or it does not know yet what is committed.
@@ -164,8 +166,8 @@ class Raft(State):
         The answer comes in `Ready.reads` or `Ready.lost_reads`, or is lost with a message, so ask again after a while.
         """
         self._has_news = True
-        if self.role is Role.LEADER and leading.has_committed(self):
-            self.reads.ask(self.id, self.reads.number(token), self.log.commit)
+        if self.role is Role.LEADER and leader.has_committed(self):
+            self.reads.add(self.id, self.reads.number(token), self.log.commit)
             return True
         if self.role is Role.LEADER or self.leader == NOBODY:
             return False
@@ -188,21 +190,21 @@ class Raft(State):
         if message.term == self.term:
             return True
         if isinstance(message, PreVoteRequest):
-            return not election.is_loyal(self)
-        if isinstance(message, VoteRequest) and not message.forced and election.is_loyal(self):
+            return not election.in_lease(self)
+        if isinstance(message, VoteRequest) and not message.forced and election.in_lease(self):
             return False
-        if not (isinstance(message, PreVoteAnswer) and message.granted):
-            self.become_follower(message.term, message.sender if type(message) in OF_A_LEADER else NOBODY)
+        if not (isinstance(message, PreVoteResponse) and message.granted):
+            self.become_follower(message.term, message.sender if type(message) in LEADER_HANDLERS else NOBODY)
         return True
 
     def _refuse_old_term(self, message: Message) -> None:
         """Tells a candidate or leader of an older term about the current one."""
         if isinstance(message, PreVoteRequest):
-            self.send(PreVoteAnswer(self.id, message.sender, self.term, granted=False))
+            self.send(PreVoteResponse(self.id, message.sender, self.term, granted=False))
         elif isinstance(message, VoteRequest):
-            self.send(VoteAnswer(self.id, message.sender, self.term, granted=False))
-        elif type(message) in OF_A_LEADER:
-            self.send(AppendAnswer(self.id, message.sender, self.term, accepted=False, index=Index(0)))
+            self.send(VoteResponse(self.id, message.sender, self.term, granted=False))
+        elif type(message) in LEADER_HANDLERS:
+            self.send(AppendResponse(self.id, message.sender, self.term, accepted=False, index=Index(0)))
 
     def persisted(self, ticket: int) -> None:
         """Everything that `ready()` gave to persist is durable, up to this ticket."""
@@ -210,7 +212,7 @@ class Raft(State):
         last, released = self.disk.persisted(ticket)
         self.log.saved(last)
         if self.role is Role.LEADER:
-            leading.advance_commit(self)
+            leader.advance_commit(self)
         for message in released:
             if message.to == self.id:
                 self.step(message)
@@ -239,7 +241,7 @@ class Raft(State):
         """The process of the current leader has ended."""
         self._has_news = True
         if self.role is Role.FOLLOWER and self.leader != NOBODY:
-            election.expect_no_leader(self)
+            election.shorten_election_timeout(self)
 
     def compacted(self, index: Index, first_index: Index) -> None:
         """A snapshot of `index` is durable, and the log before `first_index` may be gone."""
@@ -253,7 +255,7 @@ class Raft(State):
         If False, the log already reaches as far, and the caller keeps its state.
         """
         self._has_news = True
-        return following.restore(self, index, term, membership)
+        return follower.restore(self, index, term, membership)
 
     def ready(self) -> Ready | None:
         """Returns all new outputs, each of them once; None if there are none."""
@@ -272,7 +274,7 @@ class Raft(State):
         ):
             return None
         self._told_commit = self.log.commit
-        hard_state = self.disk.hand_out(self.hard_state, self.log.last_index, self.log.has_unsaved)
+        hard_state = self.disk.start_write(self.hard_state, self.log.last_index, self.log.has_unsaved)
         restart_after, truncate_after, entries = self.log.take_unsaved()
         return Ready(
             ticket=self.disk.ticket,

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import deque
 from typing import Final
 
-from slimjobs.eventlog.raft.messages import AppendAnswer, HeartbeatAnswer, Message, PreVoteAnswer, PreVoteRequest
+from slimjobs.eventlog.raft.messages import AppendResponse, HeartbeatResponse, Message, PreVoteRequest, PreVoteResponse
 from slimjobs.eventlog.raft.types import HardState, Index, Term
 
-PROMISE_NOTHING: Final = frozenset({PreVoteRequest, PreVoteAnswer})
+SENT_WITHOUT_SYNC: Final = frozenset({PreVoteRequest, PreVoteResponse})
 
 
 class Durability:
@@ -34,11 +34,11 @@ class Durability:
     # message promises at least the sender's term, and a vote also itself. A pre-vote promises nothing (thesis §9.6).
     def send(self, message: Message, hard_state: HardState, entries_pending: bool) -> None:
         """Releases the message once everything that it promises is durable."""
-        if type(message) in PROMISE_NOTHING:
+        if type(message) in SENT_WITHOUT_SYNC:
             needed = 0
         elif hard_state != self.hard_state:
             needed = self.ticket + 1
-        elif type(message) is AppendAnswer and message.accepted:
+        elif type(message) is AppendResponse and message.accepted:
             needed = self.ticket + 1 if entries_pending else self._writes[-1][0] if self._writes else 0
         else:
             needed = self._hard_state_ticket
@@ -55,7 +55,7 @@ class Durability:
         """Drops held messages of terms before this one."""
         self._held = [(needed, message) for needed, message in self._held if message.term >= term]
 
-    def hand_out(self, hard_state: HardState, last_index: Index, entries_changed: bool) -> HardState | None:
+    def start_write(self, hard_state: HardState, last_index: Index, entries_changed: bool) -> HardState | None:
         """Numbers the next write. Returns the hard state if it has changed."""
         self.ticket += 1
         changed = hard_state != self.hard_state
@@ -65,7 +65,7 @@ class Durability:
             self._writes.append((self.ticket, last_index))
         return hard_state if changed else None
 
-    def cut(self, after: Index) -> None:
+    def truncate(self, after: Index) -> None:
         """The log was truncated: outstanding writes no longer make anything after `after` durable."""
         self._writes = deque((ticket, min(last, after)) for ticket, last in self._writes)
 
@@ -90,6 +90,6 @@ def _says_it_all(later: Message, before: Message) -> bool:
     """Whether the later answer makes the earlier one to the same node redundant."""
     if later.to != before.to:
         return False
-    if isinstance(later, AppendAnswer) and isinstance(before, AppendAnswer):
+    if isinstance(later, AppendResponse) and isinstance(before, AppendResponse):
         return (later.accepted, later.index) >= (before.accepted, before.index)
-    return type(later) is type(before) is HeartbeatAnswer
+    return type(later) is type(before) is HeartbeatResponse

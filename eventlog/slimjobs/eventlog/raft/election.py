@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from slimjobs.eventlog.raft import leading
-from slimjobs.eventlog.raft.messages import PreVoteAnswer, PreVoteRequest, TimeoutNow, VoteAnswer, VoteRequest
-from slimjobs.eventlog.raft.quorum import Outcome, outcome
-from slimjobs.eventlog.raft.state import NOBODY, State
+from slimjobs.eventlog.raft import leader
+from slimjobs.eventlog.raft.messages import PreVoteRequest, PreVoteResponse, TimeoutNow, VoteRequest, VoteResponse
+from slimjobs.eventlog.raft.quorum import VoteResult, vote_result
+from slimjobs.eventlog.raft.state import NOBODY, RaftState
 from slimjobs.eventlog.raft.types import NodeId, Role, Term
 
 
-def tick(state: State) -> None:
+def tick(state: RaftState) -> None:
     """Counts a tick on a node that does not lead."""
     state.election_elapsed += 1
     state.heartbeat_elapsed += 1
@@ -19,11 +19,11 @@ def tick(state: State) -> None:
         campaign(state)
     elif state.heartbeat_elapsed >= state.options.heartbeat_ticks:
         state.heartbeat_elapsed = 0
-        ask_again(state)
+        resend_requests(state)
 
 
 # Another node may need this vote. So the loyalty to a silent leader must still end, or nobody could be elected.
-def tick_without_standing(state: State) -> None:
+def tick_without_campaign(state: RaftState) -> None:
     """Counts a tick without standing for election. Once this node may stand again, a whole timeout passes first."""
     state.election_elapsed += 1
     if state.leader == NOBODY or state.election_elapsed >= state.options.election_ticks:
@@ -32,28 +32,28 @@ def tick_without_standing(state: State) -> None:
 
 # A timeout only suggests that the leader is gone. Voters that know it owe no loyalty and need not wait. All learn it at
 # once, so they stand one after the other, a heartbeat apart: two at the same time might split the vote.
-def expect_no_leader(state: State) -> None:
+def shorten_election_timeout(state: RaftState) -> None:
     """Stands for election within some heartbeats, unless a leader is heard."""
     successors = sorted(voter for voter in state.membership.voters if voter != state.leader)
     turn = successors.index(state.id) if state.id in successors else len(successors)
-    wait = 1 + turn * state.options.heartbeat_ticks + state.entropy.below(2)
+    wait = 1 + turn * state.options.heartbeat_ticks + state.random.below(2)
     state.election_elapsed = max(state.election_elapsed, state.options.election_ticks)
     state.election_timeout = state.election_elapsed + wait
 
 
-def campaign(state: State) -> None:
+def campaign(state: RaftState) -> None:
     """Stands for election, unless this node leads or may not stand."""
-    if state.role is Role.LEADER or not may_stand(state):
+    if state.role is Role.LEADER or not promotable(state):
         return
     if state.options.pre_vote:
-        stand_provisionally(state)
+        become_pre_candidate(state)
     else:
-        stand(state, forced=False)
+        become_candidate(state, forced=False)
 
 
 # Raft §5.2: voters stand for election; thesis §4.2.1: learners do not. Thesis §4.2.2: a removed voter still stands
 # until it knows that its removal is committed, since only its log may be able to win. It does not count its own vote.
-def may_stand(state: State) -> bool:
+def promotable(state: RaftState) -> bool:
     """Whether this node is a voter in any membership that may be the last committed one."""
     if state.memberships.changed_at <= state.log.commit:
         return state.is_voter
@@ -61,27 +61,32 @@ def may_stand(state: State) -> bool:
 
 
 # Thesis §9.6: only a node that could win raises the term, so one that was cut off deposes no leader when it returns.
-def stand_provisionally(state: State) -> None:
+def become_pre_candidate(state: RaftState) -> None:
     """Asks the voters whether they would vote for this node in the next term."""
-    state.turn(Role.PRE_CANDIDATE, NOBODY)
+    state.set_role(Role.PRE_CANDIDATE, NOBODY)
     term, log = Term(state.term + 1), state.log
-    ask(state, [PreVoteRequest(state.id, to, term, log.last_index, log.terms.last_term) for to in others(state)])
-    count(state, state.id, granted=True)
+    request_votes(
+        state, [PreVoteRequest(state.id, to, term, log.last_index, log.terms.last_term) for to in other_voters(state)]
+    )
+    record_vote(state, state.id, granted=True)
 
 
 # Figure 2, candidates. A candidate's own vote is a message to itself, held back like any other until it is durable. So
 # it counts only when no crash can undo it, nor the log that the other voters compared with theirs.
-def stand(state: State, *, forced: bool) -> None:
+def become_candidate(state: RaftState, *, forced: bool) -> None:
     """Starts a new term and requests votes in it."""
     state.enter_term(Term(state.term + 1))
-    state.turn(Role.CANDIDATE, NOBODY)
+    state.set_role(Role.CANDIDATE, NOBODY)
     state.vote = state.id
     term, log = state.term, state.log
-    ask(state, [VoteRequest(state.id, to, term, log.last_index, log.terms.last_term, forced) for to in others(state)])
-    state.send(VoteAnswer(state.id, state.id, state.term, granted=True))
+    request_votes(
+        state,
+        [VoteRequest(state.id, to, term, log.last_index, log.terms.last_term, forced) for to in other_voters(state)],
+    )
+    state.send(VoteResponse(state.id, state.id, state.term, granted=True))
 
 
-def ask(state: State, requests: Sequence[PreVoteRequest | VoteRequest]) -> None:
+def request_votes(state: RaftState, requests: Sequence[PreVoteRequest | VoteRequest]) -> None:
     """Sends the requests of this election, and keeps them to repeat them."""
     state.requests = requests
     for request in requests:
@@ -90,67 +95,67 @@ def ask(state: State, requests: Sequence[PreVoteRequest | VoteRequest]) -> None:
 
 # Raft §5.5: requests are repeated until they are answered. This also shortens elections: a voter that heard the old
 # leader a moment later than this node is still loyal at first, and does not answer.
-def ask_again(state: State) -> None:
+def resend_requests(state: RaftState) -> None:
     for request in state.requests:
         if request.to not in state.votes:
             state.send(request)
 
 
-def others(state: State) -> tuple[NodeId, ...]:
+def other_voters(state: RaftState) -> tuple[NodeId, ...]:
     """The voters other than this node."""
     return tuple(voter for voter in state.membership.voters if voter != state.id)
 
 
 # Thesis §4.2.3, §6.4.1: a node that heard a leader within the shortest election timeout does not help to depose it,
 # unless the leader itself asked for the election.
-def is_loyal(state: State) -> bool:
+def in_lease(state: RaftState) -> bool:
     """Whether this node hears its leader, and so ignores elections."""
     hears_it = state.role is Role.LEADER or state.election_elapsed < state.options.election_ticks
     return state.options.check_quorum and state.leader != NOBODY and hears_it
 
 
-def on_pre_vote_request(state: State, asked: PreVoteRequest) -> None:
+def on_pre_vote_request(state: RaftState, asked: PreVoteRequest) -> None:
     """Answers as it would to a vote request in that term, but promises nothing."""
-    free = asked.term > state.term or is_free_to_vote(state, asked.sender)
+    free = asked.term > state.term or can_vote(state, asked.sender)
     granted = free and state.log.is_behind_or_equal(asked.last_index, asked.last_term)
     term = asked.term if granted else state.term
-    state.send(PreVoteAnswer(state.id, asked.sender, term, granted))
+    state.send(PreVoteResponse(state.id, asked.sender, term, granted))
 
 
 # Figure 2, RequestVote: the first candidate gets the vote, if its log is at least as up to date as this one.
-def on_vote_request(state: State, asked: VoteRequest) -> None:
+def on_vote_request(state: RaftState, asked: VoteRequest) -> None:
     """Votes at most once in a term."""
     up_to_date = state.log.is_behind_or_equal(asked.last_index, asked.last_term)
-    granted = up_to_date and is_free_to_vote(state, asked.sender)
+    granted = up_to_date and can_vote(state, asked.sender)
     if granted:
         state.vote = asked.sender
         state.election_elapsed = 0
-    state.send(VoteAnswer(state.id, asked.sender, state.term, granted))
+    state.send(VoteResponse(state.id, asked.sender, state.term, granted))
 
 
-def is_free_to_vote(state: State, candidate: NodeId) -> bool:
+def can_vote(state: RaftState, candidate: NodeId) -> bool:
     """Whether this node can vote for that candidate in this term."""
     return state.vote == candidate or (state.vote == NOBODY and state.leader == NOBODY)
 
 
-def on_answer(state: State, answer: PreVoteAnswer | VoteAnswer) -> None:
-    count(state, answer.sender, granted=answer.granted)
+def on_vote_response(state: RaftState, answer: PreVoteResponse | VoteResponse) -> None:
+    record_vote(state, answer.sender, granted=answer.granted)
 
 
 # Raft §5.2: a majority of the voters decides, and each of them counts once.
-def count(state: State, voter: NodeId, *, granted: bool) -> None:
+def record_vote(state: RaftState, voter: NodeId, *, granted: bool) -> None:
     """Records a vote, and acts if it decides the election."""
     state.votes.setdefault(voter, granted)
-    result = outcome(state.membership.voters, state.votes)
-    if result is Outcome.LOST:
+    result = vote_result(state.membership.voters, state.votes)
+    if result is VoteResult.LOST:
         state.become_follower(state.term, NOBODY)
-    elif result is Outcome.WON and state.role is Role.PRE_CANDIDATE:
-        stand(state, forced=False)
-    elif result is Outcome.WON:
-        leading.begin(state)
+    elif result is VoteResult.WON and state.role is Role.PRE_CANDIDATE:
+        become_candidate(state, forced=False)
+    elif result is VoteResult.WON:
+        leader.become_leader(state)
 
 
-def on_timeout_now(state: State, _: TimeoutNow) -> None:
+def on_timeout_now(state: RaftState, _: TimeoutNow) -> None:
     """Thesis §3.10: the leader wants this node to succeed it, so it skips both the timeout and the pre-vote."""
-    if may_stand(state):
-        stand(state, forced=True)
+    if promotable(state):
+        become_candidate(state, forced=True)

@@ -17,7 +17,7 @@ ENTRY_OVERHEAD_BYTES: Final = 128
 """Memory for an entry besides its payload, so that empty entries are limited too."""
 
 
-def cost(entries: Sequence[Entry]) -> int:
+def memory_size(entries: Sequence[Entry]) -> int:
     """The approximate memory that these entries take, in bytes."""
     return sum([len(entry.payload) for entry in entries]) + ENTRY_OVERHEAD_BYTES * len(entries)
 
@@ -25,7 +25,7 @@ def cost(entries: Sequence[Entry]) -> int:
 class Log:
     """The indices are ordered: `first_index - 1 <= snapshot_index <= applied <= commit <= last_index`.
 
-    Entries up to `handed` were given to the disk, and those up to `persisted` are durable. Committed entries up to
+    Entries up to `submitted` were given to the disk, and those up to `persisted` are durable. Committed entries up to
     `applied` were handed out.
     """
 
@@ -34,8 +34,8 @@ class Log:
         self.snapshot_index = start.snapshot_index
         self.snapshot_term = start.snapshot_term
         self.first_index = start.first_index
-        self.terms = Terms(known_runs(start), start.last_index)
-        self.persisted = self.handed = start.last_index
+        self.terms = Terms(initial_terms(start), start.last_index)
+        self.persisted = self.submitted = start.last_index
         self.applied = start.snapshot_index
         self.commit = max(start.snapshot_index, min(start.commit, start.last_index))
         self.restart_after: Index | None = None
@@ -56,7 +56,7 @@ class Log:
     def has_unsaved(self) -> bool:
         """Whether there are changes that the disk has not been given."""
         cut = self.restart_after is not None or self.truncate_after is not None
-        return cut or self.handed < self.terms.last_index
+        return cut or self.submitted < self.terms.last_index
 
     def term_at(self, index: Index) -> Term | None:
         """The term at `index`; None if there is no entry, or it is no longer known."""
@@ -76,7 +76,7 @@ class Log:
         for entry in entries if entries[0].term != entries[-1].term else entries[-1:]:
             self.terms.extend(entry.index, entry.term)
         self._cached.extend(entries)
-        self._cached_bytes += cost(entries)
+        self._cached_bytes += memory_size(entries)
 
     def missing(self, entries: Sequence[Entry]) -> Sequence[Entry]:
         """These entries from the first new or conflicting one on (figure 2)."""
@@ -91,12 +91,12 @@ class Log:
             raise AssertionError(f"a committed entry would be cut: after {after}, committed {self.commit}")
         self.terms.truncate(after)
         keep = max(0, after + 1 - self._cached_from)
-        self._cached_bytes -= cost(self._cached[keep:])
+        self._cached_bytes -= memory_size(self._cached[keep:])
         del self._cached[keep:]
         self._cached_from = min(self._cached_from, Index(after + 1))
-        if after < self.handed:
+        if after < self.submitted:
             self.truncate_after = after if self.truncate_after is None else min(after, self.truncate_after)
-        self.handed = min(self.handed, after)
+        self.submitted = min(self.submitted, after)
         self.persisted = min(self.persisted, after)
         self._window = ()
 
@@ -108,7 +108,7 @@ class Log:
         self.terms = Terms([(index, term)], index)
         self._cached, self._cached_bytes, self._cached_from = [], 0, self.first_index
         self._window = ()
-        self.persisted = self.handed = self.commit = self.applied = index
+        self.persisted = self.submitted = self.commit = self.applied = index
         self.restart_after, self.truncate_after = index, None
 
     def compact(self, index: Index, first_index: Index) -> None:
@@ -124,8 +124,8 @@ class Log:
         """Returns `restart_after`, `truncate_after` and `entries` for the next `Ready`."""
         restart_after, self.restart_after = self.restart_after, None
         truncate_after, self.truncate_after = self.truncate_after, None
-        entries = self._cached[self.handed + 1 - self._cached_from :] if self.handed < self.last_index else ()
-        self.handed = self.last_index
+        entries = self._cached[self.submitted + 1 - self._cached_from :] if self.submitted < self.last_index else ()
+        self.submitted = self.last_index
         return restart_after, truncate_after, entries
 
     def saved(self, index: Index) -> None:
@@ -176,7 +176,7 @@ class Log:
         return taken
 
 
-def known_runs(start: Start) -> Sequence[tuple[Index, Term]]:
+def initial_terms(start: Start) -> Sequence[tuple[Index, Term]]:
     """The terms of the log at a start, with that of the entry before the first, if known, to check appends against."""
     before = Index(start.first_index - 1)
     if before == start.snapshot_index:

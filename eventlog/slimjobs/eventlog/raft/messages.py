@@ -10,7 +10,7 @@ import msgspec
 from slimjobs.eventlog.raft.types import Entry, Index, Membership, Natural, NodeId, Term
 
 
-class Addressed(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class BaseMessage(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The fields that every message begins with."""
 
     sender: NodeId
@@ -18,20 +18,20 @@ class Addressed(msgspec.Struct, frozen=True, array_like=True, gc=False):
     term: Term
 
 
-class PreVoteRequest(Addressed, frozen=True, tag=1):
+class PreVoteRequest(BaseMessage, frozen=True, tag=1):
     """Would you vote for me in `term`? This changes nobody's term (thesis §9.6)."""
 
     last_index: Index
     last_term: Term
 
 
-class PreVoteAnswer(Addressed, frozen=True, tag=2):
+class PreVoteResponse(BaseMessage, frozen=True, tag=2):
     """Granted: `term` is the one asked about; else the voter's own."""
 
     granted: bool
 
 
-class VoteRequest(Addressed, frozen=True, tag=3):
+class VoteRequest(BaseMessage, frozen=True, tag=3):
     """RequestVote (figure 2). `forced`: the leader itself asked for this election (thesis §3.10)."""
 
     last_index: Index
@@ -39,13 +39,13 @@ class VoteRequest(Addressed, frozen=True, tag=3):
     forced: bool = False
 
 
-class VoteAnswer(Addressed, frozen=True, tag=4):
+class VoteResponse(BaseMessage, frozen=True, tag=4):
     """The answer to a `VoteRequest`."""
 
     granted: bool
 
 
-class Append(Addressed, frozen=True, tag=5):
+class Append(BaseMessage, frozen=True, tag=5):
     """AppendEntries (figure 2). Without entries it is a probe: do the logs agree at `prev_index`?"""
 
     prev_index: Index
@@ -54,7 +54,7 @@ class Append(Addressed, frozen=True, tag=5):
     entries: tuple[Entry, ...] = ()
 
 
-class AppendAnswer(Addressed, frozen=True, tag=6):
+class AppendResponse(BaseMessage, frozen=True, tag=6):
     """Accepted: the log is durable and equal up to `index`. Refused: `index` is the `prev_index` that did not match.
 
     A refusal hints at the last place where the logs may agree: the follower has no entry in `hint_index+1..index` whose
@@ -67,7 +67,7 @@ class AppendAnswer(Addressed, frozen=True, tag=6):
     hint_term: Term = Term(0)
 
 
-class Heartbeat(Addressed, frozen=True, tag=7):
+class Heartbeat(BaseMessage, frozen=True, tag=7):
     """I still lead, and what you have up to `commit` is committed. An answer to `round` confirms reads.
 
     `leader_commit` is my own commit index. It commits nothing at your end, but tells whether you are behind.
@@ -78,19 +78,19 @@ class Heartbeat(Addressed, frozen=True, tag=7):
     leader_commit: Index = Index(0)
 
 
-class HeartbeatAnswer(Addressed, frozen=True, tag=8):
+class HeartbeatResponse(BaseMessage, frozen=True, tag=8):
     """As far as I know, you still lead."""
 
     round: Natural = 0
 
 
-class CommitNotice(Addressed, frozen=True, tag=9):
+class CommitNotice(BaseMessage, frozen=True, tag=9):
     """What you have up to `commit` is committed. This needs no answer."""
 
     commit: Index
 
 
-class SnapshotOffer(Addressed, frozen=True, tag=10):
+class SnapshotOffer(BaseMessage, frozen=True, tag=10):
     """InstallSnapshot (§7) without its bytes: fetch the snapshot of `index`, the log that you need is gone."""
 
     index: Index
@@ -98,17 +98,17 @@ class SnapshotOffer(Addressed, frozen=True, tag=10):
     membership: Membership
 
 
-class TimeoutNow(Addressed, frozen=True, tag=11):
+class TimeoutNow(BaseMessage, frozen=True, tag=11):
     """Stand for election now; your log is as long as mine (thesis §3.10)."""
 
 
-class ReadRequest(Addressed, frozen=True, tag=12):
+class ReadRequest(BaseMessage, frozen=True, tag=12):
     """Which index must I have applied to answer this read? `read` is unique over all starts of the sender."""
 
     read: Natural
 
 
-class ReadAnswer(Addressed, frozen=True, tag=13):
+class ReadResponse(BaseMessage, frozen=True, tag=13):
     """The index for that read; 0: ask again."""
 
     read: Natural
@@ -117,16 +117,16 @@ class ReadAnswer(Addressed, frozen=True, tag=13):
 
 Message = (
     Append
-    | AppendAnswer
+    | AppendResponse
     | Heartbeat
-    | HeartbeatAnswer
+    | HeartbeatResponse
     | CommitNotice
     | PreVoteRequest
-    | PreVoteAnswer
+    | PreVoteResponse
     | VoteRequest
-    | VoteAnswer
+    | VoteResponse
     | SnapshotOffer
     | TimeoutNow
     | ReadRequest
-    | ReadAnswer
+    | ReadResponse
 )

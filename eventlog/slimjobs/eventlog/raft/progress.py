@@ -10,7 +10,7 @@ from slimjobs.eventlog.raft.options import Options
 from slimjobs.eventlog.raft.types import Index
 
 
-class Sending(enum.Enum):
+class ProgressState(enum.Enum):
     """How a leader sends entries to a follower."""
 
     PROBE = "one append at a time, until the place where the logs agree is found"
@@ -18,10 +18,10 @@ class Sending(enum.Enum):
     SNAPSHOT = "none, until it has restored a snapshot"
 
 
-FOLLOWS: Final = {
-    Sending.PROBE: frozenset({Sending.REPLICATE, Sending.SNAPSHOT}),
-    Sending.REPLICATE: frozenset({Sending.PROBE, Sending.SNAPSHOT}),
-    Sending.SNAPSHOT: frozenset({Sending.REPLICATE}),
+TRANSITIONS: Final = {
+    ProgressState.PROBE: frozenset({ProgressState.REPLICATE, ProgressState.SNAPSHOT}),
+    ProgressState.REPLICATE: frozenset({ProgressState.PROBE, ProgressState.SNAPSHOT}),
+    ProgressState.SNAPSHOT: frozenset({ProgressState.REPLICATE}),
 }
 """The transitions between ways of sending."""
 
@@ -29,36 +29,37 @@ FOLLOWS: Final = {
 class Progress:
     """`match` and `next` are matchIndex and nextIndex of figure 2.
 
-    `had` is the highest `match` before `forget_match`. `has_lost` means that the follower now has less than that.
+    `previous_match` is the highest `match` before `forget_match`. `lost_entries` means that the follower now has less
+    than that.
     """
 
     def __init__(self, last_index: Index) -> None:
         self.match = Index(0)
         self.next = Index(last_index + 1)
-        self.sending = Sending.PROBE
+        self.state = ProgressState.PROBE
         self.silent_ticks = 0
-        self.told_commit = Index(0)
-        self.was_noticed = False
+        self.sent_commit = Index(0)
+        self.notice_sent = False
         self.round = 0
-        self.question_due = True
-        self.had = Index(0)
-        self.has_lost = False
+        self.probe_due = True
+        self.previous_match = Index(0)
+        self.lost_entries = False
         self._inflight: deque[tuple[Index, int]] = deque()
         self._inflight_bytes = 0
 
     def tick(self) -> None:
         """Counts a tick without an answer from this follower."""
         self.silent_ticks += 1
-        self.was_noticed = False
+        self.notice_sent = False
 
-    def turn(self, sending: Sending) -> None:
+    def become(self, sending: ProgressState) -> None:
         """Changes the way of sending, and forgets the appends in flight."""
-        if sending not in FOLLOWS[self.sending]:
-            raise AssertionError(f"{self.sending.name} cannot become {sending.name}")
-        self.sending = sending
+        if sending not in TRANSITIONS[self.state]:
+            raise AssertionError(f"{self.state.name} cannot become {sending.name}")
+        self.state = sending
         self.next = Index(self.match + 1)
-        self.question_due = sending is not Sending.REPLICATE
-        self.told_commit = Index(0)
+        self.probe_due = sending is not ProgressState.REPLICATE
+        self.sent_commit = Index(0)
         self._inflight.clear()
         self._inflight_bytes = 0
 
@@ -66,24 +67,24 @@ class Progress:
     # entries that others have replaced, and the follower must not be told that those are committed.
     def forget_match(self) -> None:
         """Ignores earlier acknowledgements until the follower says again where its log ends."""
-        if self.sending is Sending.REPLICATE:
-            self.turn(Sending.PROBE)
-        self.had, self.match = max(self.had, self.match), Index(0)
+        if self.state is ProgressState.REPLICATE:
+            self.become(ProgressState.PROBE)
+        self.previous_match, self.match = max(self.previous_match, self.match), Index(0)
 
     def may_send_entries(self, options: Options) -> bool:
         """Whether the leader may send one more append with entries."""
-        if self.sending is Sending.PROBE:
-            return self.question_due
+        if self.state is ProgressState.PROBE:
+            return self.probe_due
         return (
-            self.sending is Sending.REPLICATE
+            self.state is ProgressState.REPLICATE
             and len(self._inflight) < options.max_inflight_entries_messages
             and self._inflight_bytes < options.max_inflight_bytes
         )
 
     def sent(self, last: Index, size: int) -> None:
         """An append up to `last` was sent. While replicating, its entries are assumed to arrive."""
-        self.question_due = False
-        if self.sending is Sending.REPLICATE and last >= self.next:
+        self.probe_due = False
+        if self.state is ProgressState.REPLICATE and last >= self.next:
             self.next = Index(last + 1)
             self._inflight.append((last, size))
             self._inflight_bytes += size
@@ -98,13 +99,13 @@ class Progress:
 
     # Figure 2, leaders: a refusal lowers nextIndex, unless it is stale, below what is known to match. If a follower was
     # asked anew and refuses entries that it had, its disk lost them, or it has another disk.
-    def refused(self, prev_index: Index, agreed: Index) -> None:
+    def rejected(self, prev_index: Index, agreed: Index) -> None:
         """The logs differ at `prev_index`, and can agree up to `agreed` at most."""
-        if self.sending is Sending.REPLICATE and prev_index > self.match:
-            self.turn(Sending.PROBE)
+        if self.state is ProgressState.REPLICATE and prev_index > self.match:
+            self.become(ProgressState.PROBE)
             self.next = max(Index(self.match + 1), min(prev_index, Index(agreed + 1)))
-        elif self.sending is Sending.PROBE and prev_index == self.next - 1:
-            self.question_due = True
-            if agreed < self.had:
-                self.had, self.has_lost = agreed, True
+        elif self.state is ProgressState.PROBE and prev_index == self.next - 1:
+            self.probe_due = True
+            if agreed < self.previous_match:
+                self.previous_match, self.lost_entries = agreed, True
             self.next = max(Index(self.match + 1), min(prev_index, Index(agreed + 1)))

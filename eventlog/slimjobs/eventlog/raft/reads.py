@@ -14,7 +14,7 @@ import msgspec
 from slimjobs.eventlog.raft.types import Index, NodeId
 
 
-class Asked(msgspec.Struct, frozen=True):
+class PendingRead(msgspec.Struct, frozen=True):
     """A read that waits for its round. `read` is the number that its origin gave it."""
 
     round: int
@@ -23,7 +23,7 @@ class Asked(msgspec.Struct, frozen=True):
     read: int
 
 
-class Reads:
+class ReadIndexQueue:
     """The reads of this node's callers and, on a leader, those of followers."""
 
     def __init__(self, first_number: int) -> None:
@@ -33,7 +33,7 @@ class Reads:
         self.lost: list[int] = []
         self._number = first_number
         self._tokens: dict[int, int] = {}
-        self._waiting: deque[Asked] = deque()
+        self._waiting: deque[PendingRead] = deque()
 
     @property
     def are_waiting(self) -> bool:
@@ -50,11 +50,11 @@ class Reads:
         self._tokens[self._number] = token
         return self._number
 
-    def ask(self, origin: NodeId, read: int, commit: Index) -> None:
+    def add(self, origin: NodeId, read: int, commit: Index) -> None:
         """Thesis §6.4, step 2: notes the commit index at this moment, and waits for the next round."""
-        self._waiting.append(Asked(self.round + 1, commit, origin, read))
+        self._waiting.append(PendingRead(self.round + 1, commit, origin, read))
 
-    def confirmed(self, reached: int) -> Sequence[Asked]:
+    def confirmed(self, reached: int) -> Sequence[PendingRead]:
         """Removes and returns the reads whose round a majority has answered."""
         confirmed = []
         while self._waiting and self._waiting[0].round <= reached:

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-from slimjobs.eventlog.raft import leading
+from slimjobs.eventlog.raft import leader
 from slimjobs.eventlog.raft.messages import (
     Append,
-    AppendAnswer,
+    AppendResponse,
     CommitNotice,
     Heartbeat,
-    HeartbeatAnswer,
+    HeartbeatResponse,
     SnapshotOffer,
 )
-from slimjobs.eventlog.raft.progress import Progress, Sending
-from slimjobs.eventlog.raft.state import State
+from slimjobs.eventlog.raft.progress import Progress, ProgressState
+from slimjobs.eventlog.raft.state import RaftState
 from slimjobs.eventlog.raft.types import Entry, Index, NodeId
 
 
-def broadcast(state: State) -> None:
+def broadcast(state: RaftState) -> None:
     """Sends every follower what it may get now. Called once for all inputs that arrived together."""
     if state.reads.round_due:
         state.reads.round += 1
@@ -27,45 +27,45 @@ def broadcast(state: State) -> None:
             state.send(Heartbeat(state.id, node, state.term, commit, state.reads.round, state.log.commit))
         replicate(state, node, progress)
     state.heartbeat_due = False
-    leading.confirm_reads(state)
-    leading.leave_if_removed(state)
+    leader.confirm_reads(state)
+    leader.step_down_if_removed(state)
 
 
-def replicate(state: State, node: NodeId, progress: Progress) -> None:
+def replicate(state: RaftState, node: NodeId, progress: Progress) -> None:
     """Sends what the window allows, or a probe if due, then a notice of a commit that no append announced."""
     while progress.next <= state.log.last_index and progress.may_send_entries(state.options):
         entries = next_entries(state, progress)
         if not entries or not send_append(state, node, progress, entries):
             break
-    if progress.question_due:
+    if progress.probe_due:
         send_append(state, node, progress, ())
-    if has_news(state, progress) and may_notice(state, progress):
-        progress.told_commit, progress.was_noticed = min(state.log.commit, progress.match), True
-        state.send(CommitNotice(state.id, node, state.term, progress.told_commit))
+    if has_new_commit(state, progress) and may_send_notice(state, progress):
+        progress.sent_commit, progress.notice_sent = min(state.log.commit, progress.match), True
+        state.send(CommitNotice(state.id, node, state.term, progress.sent_commit))
 
 
 # While commits follow each other, each append announces the one before, and a read brings its own commit index. So one
 # notice per tick may be enough, and saves work on both sides. A removed leader always announces its last commit.
-def may_notice(state: State, progress: Progress) -> bool:
+def may_send_notice(state: RaftState, progress: Progress) -> bool:
     """Whether a follower may get a commit notice now."""
-    return not (state.options.one_notice_a_tick and progress.was_noticed and state.is_voter)
+    return not (state.options.one_notice_a_tick and progress.notice_sent and state.is_voter)
 
 
-def has_news(state: State, progress: Progress) -> bool:
+def has_new_commit(state: RaftState, progress: Progress) -> bool:
     """Whether the follower has committed entries that it does not know to be committed."""
-    return min(state.log.commit, progress.match) > progress.told_commit
+    return min(state.log.commit, progress.match) > progress.sent_commit
 
 
-def owes_notice(state: State) -> bool:
+def owes_notice(state: RaftState) -> bool:
     """Whether a follower is due a commit notice at the next tick."""
-    return any(has_news(state, progress) for progress in state.progress.values())
+    return any(has_new_commit(state, progress) for progress in state.progress.values())
 
 
-def next_entries(state: State, progress: Progress) -> tuple[Entry, ...]:
+def next_entries(state: RaftState, progress: Progress) -> tuple[Entry, ...]:
     """The next entries to send, within the size limit; none if they have to be loaded first."""
     available = state.log.in_memory(progress.next, state.log.last_index)
     if available is None:
-        want_loaded(state, progress)
+        request_load(state, progress)
         return ()
     size, fitting = 0, 0
     for entry in available:
@@ -76,40 +76,40 @@ def next_entries(state: State, progress: Progress) -> tuple[Entry, ...]:
     return tuple(available[:fitting])
 
 
-def want_loaded(state: State, progress: Progress) -> None:
+def request_load(state: RaftState, progress: Progress) -> None:
     """Requests a follower's next entries from the disk, if that still has them and the logs agree before them."""
     if progress.next < state.log.first_index:
-        progress.question_due = True
-    elif progress.sending is Sending.REPLICATE:
+        progress.probe_due = True
+    elif progress.state is ProgressState.REPLICATE:
         state.wanted.append(state.log.to_load(progress.next, state.log.last_index))
 
 
 # Raft §5.3: an append names the entry before its first one. §7: if that entry is gone, the follower needs a snapshot.
-def send_append(state: State, node: NodeId, progress: Progress, entries: tuple[Entry, ...]) -> bool:
+def send_append(state: RaftState, node: NodeId, progress: Progress, entries: tuple[Entry, ...]) -> bool:
     """Sends an append and returns True, or offers a snapshot if the log no longer reaches back far enough."""
     prev_index = Index(progress.next - 1)
     prev_term = state.log.term_at(prev_index)
-    if progress.sending is Sending.SNAPSHOT or prev_term is None:
+    if progress.state is ProgressState.SNAPSHOT or prev_term is None:
         offer_snapshot(state, node, progress)
         return False
     commit, last = state.log.commit, Index(prev_index + len(entries))
     state.send(Append(state.id, node, state.term, prev_index, prev_term, commit, entries))
     progress.sent(last, sum([len(entry.payload) for entry in entries]))
-    progress.told_commit = max(progress.told_commit, min(commit, last))
+    progress.sent_commit = max(progress.sent_commit, min(commit, last))
     return True
 
 
-def offer_snapshot(state: State, node: NodeId, progress: Progress) -> None:
+def offer_snapshot(state: RaftState, node: NodeId, progress: Progress) -> None:
     """Offers the newest snapshot. This repeats with every answered heartbeat until the follower has it."""
-    if progress.sending is not Sending.SNAPSHOT:
-        progress.turn(Sending.SNAPSHOT)
-    progress.question_due = False
+    if progress.state is not ProgressState.SNAPSHOT:
+        progress.become(ProgressState.SNAPSHOT)
+    progress.probe_due = False
     log = state.log
     membership = state.memberships.at(log.snapshot_index)
     state.send(SnapshotOffer(state.id, node, state.term, log.snapshot_index, log.snapshot_term, membership))
 
 
-def on_append_answer(state: State, answer: AppendAnswer) -> None:
+def on_append_response(state: RaftState, answer: AppendResponse) -> None:
     """Records how far a follower's log is, or where to probe next."""
     progress = state.progress.get(answer.sender)
     if progress is None:
@@ -118,10 +118,10 @@ def on_append_answer(state: State, answer: AppendAnswer) -> None:
     if answer.accepted:
         on_accepted(state, answer, progress)
     else:
-        progress.refused(answer.index, agreed_at_most(state, answer))
+        progress.rejected(answer.index, find_conflict(state, answer))
 
 
-def agreed_at_most(state: State, refusal: AppendAnswer) -> Index:
+def find_conflict(state: RaftState, refusal: AppendResponse) -> Index:
     """The last place where both logs may agree.
 
     If the follower knows no term there, its log is compacted up to there, and so committed.
@@ -131,24 +131,24 @@ def agreed_at_most(state: State, refusal: AppendAnswer) -> Index:
     return state.log.terms.last_at_most(refusal.hint_index, refusal.hint_term)[0]
 
 
-def on_accepted(state: State, answer: AppendAnswer, progress: Progress) -> None:
+def on_accepted(state: RaftState, answer: AppendResponse, progress: Progress) -> None:
     """The follower has everything up to that index durably."""
     progress.accepted(answer.index)
-    if progress.sending is not Sending.REPLICATE and state.log.term_at(progress.match) is not None:
-        progress.turn(Sending.REPLICATE)
-    leading.advance_commit(state)
+    if progress.state is not ProgressState.REPLICATE and state.log.term_at(progress.match) is not None:
+        progress.become(ProgressState.REPLICATE)
+    leader.advance_commit(state)
     if answer.sender == state.transferee:
-        leading.hand_over_if_level(state)
+        leader.transfer_if_caught_up(state)
 
 
 # An append may be lost, and all that were streamed after it are then useless. So a follower that answers and is behind
 # gets a probe. If it is only slow, the probe does no harm.
-def on_heartbeat_answer(state: State, answer: HeartbeatAnswer) -> None:
+def on_heartbeat_response(state: RaftState, answer: HeartbeatResponse) -> None:
     """The follower still follows. A majority of such answers confirms reads."""
     progress = state.progress.get(answer.sender)
     if progress is None:
         return
     progress.silent_ticks = 0
     progress.round = max(progress.round, answer.round)
-    progress.question_due = progress.match < state.log.last_index or progress.sending is not Sending.REPLICATE
-    leading.confirm_reads(state)
+    progress.probe_due = progress.match < state.log.last_index or progress.state is not ProgressState.REPLICATE
+    leader.confirm_reads(state)

@@ -6,13 +6,13 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from slimjobs.eventlog.raft.durability import Durability
-from slimjobs.eventlog.raft.entropy import Entropy
 from slimjobs.eventlog.raft.log import Log
 from slimjobs.eventlog.raft.membership import Memberships
 from slimjobs.eventlog.raft.messages import Message, PreVoteRequest, SnapshotOffer, VoteRequest
 from slimjobs.eventlog.raft.options import Options, Start
 from slimjobs.eventlog.raft.progress import Progress
-from slimjobs.eventlog.raft.reads import Reads
+from slimjobs.eventlog.raft.reads import ReadIndexQueue
+from slimjobs.eventlog.raft.splitmix import SplitMix64
 from slimjobs.eventlog.raft.types import Entry, HardState, Index, Membership, NodeId, Role, Term
 
 NOBODY: Final = NodeId(0)
@@ -26,7 +26,7 @@ ROLE_CHANGES: Final[Mapping[Role, frozenset[Role]]] = {
 """Raft, figure 4, with the pre-candidate of thesis §9.6."""
 
 
-class State:
+class RaftState:
     """The state of figure 2, the clocks in ticks, and what waits for the disk or for peers."""
 
     def __init__(self, start: Start, options: Options) -> None:
@@ -40,8 +40,8 @@ class State:
         in_log = [each for each in start.configurations if each[0] <= self.log.last_index]
         self.memberships = Memberships((start.snapshot_index, start.membership), in_log)
         self.disk = Durability(start.hard_state)
-        self.entropy = Entropy(start.seed)
-        self.reads = Reads(self.entropy.draw() >> 2)
+        self.random = SplitMix64(start.seed)
+        self.reads = ReadIndexQueue(self.random.draw() >> 2)
         self.votes: dict[NodeId, bool] = {}
         self.requests: Sequence[PreVoteRequest | VoteRequest] = ()
         self.progress: dict[NodeId, Progress] = {}
@@ -76,9 +76,9 @@ class State:
     def reset_clocks(self) -> None:
         """Restarts the clocks, with a new random election timeout."""
         self.election_elapsed = self.heartbeat_elapsed = self.transfer_elapsed = 0
-        self.election_timeout = self.options.election_ticks + self.entropy.below(self.options.election_ticks)
+        self.election_timeout = self.options.election_ticks + self.random.below(self.options.election_ticks)
 
-    def turn(self, role: Role, leader: NodeId) -> None:
+    def set_role(self, role: Role, leader: NodeId) -> None:
         """Takes another role, and drops the state that belonged to the old one."""
         if role not in ROLE_CHANGES[self.role]:
             raise AssertionError(f"a {self.role.value} cannot become a {role.value}")
@@ -97,7 +97,7 @@ class State:
     def become_follower(self, term: Term, leader: NodeId) -> None:
         """Follows that leader in that term; with `NOBODY`, waits for one."""
         self.enter_term(term)
-        self.turn(Role.FOLLOWER, leader)
+        self.set_role(Role.FOLLOWER, leader)
 
     def append(self, entries: Sequence[Entry]) -> bool:
         """Appends entries to the log. Returns whether that changed the membership."""
@@ -108,7 +108,7 @@ class State:
         """Removes the entries after this index, which another leader's replace."""
         self.log.truncate(after)
         self.memberships.truncate(after)
-        self.disk.cut(after)
+        self.disk.truncate(after)
 
     def commit_to(self, index: Index) -> None:
         """Marks everything up to `index` as committed, as far as it is here. This never goes back."""

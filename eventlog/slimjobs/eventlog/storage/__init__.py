@@ -8,10 +8,10 @@ Read in this order:
 
 - `requests` (what the machine asks for, and the answers), `errors`, `files` (the port)
 - `batch` (the format of entries on disk), `segments` (which files contain which entries), `writer` (appends to them)
-- `slots`, `identity`, `snapshots`, `fetching` (snapshots of other nodes)
-- `recovery` (what a crash can leave, and how it is repaired), `start`, `directory`
+- `slots`, `identity`, `snapshots`, `snapshot_download` (snapshots of other nodes)
+- `recovery` (what a crash can leave, and how it is repaired), `recovery_point`, `directory`
 - `retention` (drops history up to a snapshot), `log_start` (marks that place)
 - `space` (fits the log to its volume), `limited` (a size limit that the volume does not show)
-- `store` (all of it, synchronous), `coalesce` and `work` (what a running node needs), `disk` (the thread for that)
+- `store` (all of it, synchronous), `coalesce` and `worker` (what a running node needs), `disk` (the thread for that)
 - `pages` (reads the log beside that thread), `log_reader` (reads it beside another process), `usage` (disk space)
 """

@@ -16,18 +16,18 @@ from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import LOCK, Files
 from slimjobs.eventlog.storage.identity import IDENTITY, TEMPORARY, Identity, write_identity
 from slimjobs.eventlog.storage.log_start import log_start_names
-from slimjobs.eventlog.storage.recovery import cut
+from slimjobs.eventlog.storage.recovery import truncate_torn_tail
+from slimjobs.eventlog.storage.recovery_point import RecoveryPoint
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, HardStateFile, MarkerFile, create_slots
 from slimjobs.eventlog.storage.snapshots import mark_damaged, snapshot_indices
-from slimjobs.eventlog.storage.start import Start
 
 _ASIDE: Final = re.compile(r"damaged-(\d+)")
 
 
 @contextlib.contextmanager
-def taken(files: Files) -> Iterator[int]:
-    """Locks the directory, and unlocks it only if the block fails. Raises `DirectoryTaken`."""
+def locked(files: Files) -> Iterator[int]:
+    """Locks the directory, and unlocks it only if the block fails. Raises `DirectoryLocked`."""
     files.prepare()
     lock = files.lock()
     try:
@@ -54,7 +54,7 @@ def create_if_missing(files: Files, new_incarnation: str) -> bool:
     return True
 
 
-def settle(files: Files, start: Start, hard_state: HardStateFile, marker: MarkerFile) -> None:
+def clean_up(files: Files, start: RecoveryPoint, hard_state: HardStateFile, marker: MarkerFile) -> None:
     """Cleans up after a crash. Nothing on disk is changed before this, when everything has been checked."""
     hard_state.repair()
     marker.repair()
@@ -63,10 +63,10 @@ def settle(files: Files, start: Start, hard_state: HardStateFile, marker: Marker
     for name in files.names():
         if name.endswith(TEMPORARY):
             files.remove(name)
-    cut(files, start.scanned)
+    truncate_torn_tail(files, start.scanned)
 
 
-def folders_aside(files: Files) -> list[str]:
+def set_aside_folders(files: Files) -> list[str]:
     """The folders with files of damaged directories."""
     return [name for name in files.folders() if _ASIDE.fullmatch(name)]
 
@@ -78,7 +78,7 @@ def set_aside(files: Files) -> str:
 
     Nothing is deleted. The lock stays, because it is held, and so do folders, which are not part of the log.
     """
-    number = max((int(folder.removeprefix("damaged-")) for folder in folders_aside(files)), default=0) + 1
+    number = max((int(folder.removeprefix("damaged-")) for folder in set_aside_folders(files)), default=0) + 1
     folder = f"damaged-{number}"
     names = [name for name in files.names() if name not in {LOCK, HARD_STATE, IDENTITY}]
     present = set(files.names())

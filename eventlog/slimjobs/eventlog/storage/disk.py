@@ -1,7 +1,7 @@
 """The disk thread, which owns the storage of a running node, so that no fdatasync blocks the event loop.
 
-`work` does the work itself. Answers are delivered in lists by a callback in this thread, which passes them to the loop.
-If the disk fails, `failed` is called once, and every later request is refused.
+`worker` does the work itself. Answers are delivered in lists by a callback in this thread, which passes them to the
+loop. If the disk fails, `failed` is called once, and every later request is refused.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from slimjobs.eventlog.storage.errors import DiskFailed
-from slimjobs.eventlog.storage.requests import DiskAnswer, DiskRequest
+from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse
 from slimjobs.eventlog.storage.store import Storage
-from slimjobs.eventlog.storage.work import DiskWork
+from slimjobs.eventlog.storage.worker import DiskWorker
 
 logger: Final = logging.getLogger(__name__)
 
@@ -26,11 +26,11 @@ class DiskThread:
     def __init__(
         self,
         storage: Storage,
-        deliver: Callable[[Sequence[DiskAnswer]], None],
+        deliver: Callable[[Sequence[DiskResponse]], None],
         failed: Callable[[DiskFailed], None],
     ) -> None:
         self._storage, self._failed = storage, failed
-        self._work = DiskWork(storage, deliver)
+        self._work = DiskWorker(storage, deliver)
         self._queue: queue.SimpleQueue[DiskRequest | None] = queue.SimpleQueue()
         self._thread = threading.Thread(target=self._run, name="disk", daemon=True)
         self._refusal: DiskFailed | None = None
@@ -75,7 +75,7 @@ class DiskThread:
         """Returns all waiting requests, and whether more may follow. Waits for one until other work is due."""
         requests: list[DiskRequest] = []
         try:
-            request = self._queue.get(timeout=self._work.patience)
+            request = self._queue.get(timeout=self._work.idle_timeout)
             while request is not None:
                 requests.append(request)
                 request = self._queue.get_nowait()

@@ -28,7 +28,7 @@ class Damage(StorageError):
         self.remedy = remedy
 
 
-class DirectoryTaken(StorageError):
+class DirectoryLocked(StorageError):
     """Another process holds the directory: the one with this id, or a process that it started and left behind."""
 
     def __init__(self, directory: str, pid: int | None) -> None:
@@ -59,7 +59,7 @@ class NotALog(StorageError):
         self.directory = directory
 
 
-class NoRoom(StorageError):
+class OutOfSpace(StorageError):
     """The disk has no space for a write, and nothing of it was written. It may be tried again."""
 
 

@@ -15,7 +15,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
-from slimjobs.eventlog.storage.errors import DirectoryTaken
+from slimjobs.eventlog.storage.errors import DirectoryLocked
 
 OUT_OF_SPACE: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 """A full disk, an exhausted quota, or a limit on file sizes. These may pass; the disk has not failed."""
@@ -23,8 +23,8 @@ OUT_OF_SPACE: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
 OUT_OF_DESCRIPTORS: Final = frozenset({errno.EMFILE, errno.ENFILE})
 """No file descriptors left, in this process or the system. This may pass too."""
 
-UNFINISHED: Final = ".new"
-"""The suffix of a file that `write_whole` has not renamed yet."""
+TEMPORARY_SUFFIX: Final = ".new"
+"""The suffix of a file that `write_atomically` has not renamed yet."""
 
 OWNERS_ONLY: Final = 0o700
 
@@ -58,7 +58,7 @@ class Files(Protocol):
         """Creates the directory if it is missing, durably."""
 
     def lock(self) -> int:
-        """Locks the directory while the descriptor, or a child's copy of it, is open. Raises `DirectoryTaken`."""
+        """Locks the directory while the descriptor, or a child's copy of it, is open. Raises `DirectoryLocked`."""
 
     def unlock(self, descriptor: int) -> None: ...
 
@@ -129,7 +129,7 @@ class DirectoryOnDisk:
         if not _flock(descriptor):
             holder = os.pread(descriptor, 20, 0).strip()
             os.close(descriptor)
-            raise DirectoryTaken(self.location, int(holder) if holder.isdigit() else None)
+            raise DirectoryLocked(self.location, int(holder) if holder.isdigit() else None)
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, b"%d\n" % os.getpid(), 0)
         return descriptor
@@ -229,14 +229,14 @@ def sync_directory(directory: Path) -> None:
         os.close(descriptor)
 
 
-def write_whole(path: Path, content: bytes | Iterable[bytes]) -> None:
+def write_atomically(path: Path, content: bytes | Iterable[bytes]) -> None:
     """Replaces the content of a file atomically and durably, readable by its owner only. Creates missing folders.
 
-    Raises OSError. A crash leaves the old or the new file, and perhaps a temporary one whose name ends in `UNFINISHED`;
-    the next write replaces it.
+    Raises OSError. A crash leaves the old or the new file, and perhaps a temporary one whose name ends in
+    `TEMPORARY_SUFFIX`; the next write replaces it.
     """
     make_directory(path.parent, OWNERS_ONLY)
-    new = path.with_name(f".{path.name}{UNFINISHED}")
+    new = path.with_name(f".{path.name}{TEMPORARY_SUFFIX}")
     descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, SECRET)
     with open(descriptor, "wb") as file:
         file.writelines([content] if isinstance(content, bytes) else content)

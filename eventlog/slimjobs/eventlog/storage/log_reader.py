@@ -21,12 +21,12 @@ from slimjobs.eventlog.storage.files import DirectoryOnDisk, Files
 from slimjobs.eventlog.storage.identity import IDENTITY, read_identity
 from slimjobs.eventlog.storage.log_start import read_log_start
 from slimjobs.eventlog.storage.recovery import ScannedLog, TornTail, scan_log
+from slimjobs.eventlog.storage.recovery_point import find_recovery_point
 from slimjobs.eventlog.storage.segments import SegmentScan, read_entries, segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, read_slots
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
-from slimjobs.eventlog.storage.start import find_start
 
-LOOKS: Final = 3
+READ_ATTEMPTS: Final = 3
 """How often to look when apparent damage is in another place each time."""
 
 
@@ -50,7 +50,7 @@ class RetainedRange(NamedTuple):
     first_replayable: Index
 
 
-class Verdict(msgspec.Struct, frozen=True):
+class VerifyResult(msgspec.Struct, frozen=True):
     """All damage that was found, and what a node would cut from the end of the log when it starts."""
 
     damage: tuple[Damage, ...]
@@ -121,7 +121,7 @@ class LogReader:
         if scanned.damage is not None:
             raise scanned.damage
 
-    def verify(self) -> Verdict:
+    def verify(self) -> VerifyResult:
         """Checks everything that a node may read: segments, including history, snapshots, hard state and marker."""
         damage = [found for name in (HARD_STATE, MARKER) if (found := self._slot_damage(name))]
         damage += [found for index in snapshot_indices(self._files) if (found := self._snapshot_damage(index))]
@@ -130,7 +130,7 @@ class LogReader:
             damage.append(scanned.damage)
         if not damage and (found := self._start_damage()):
             damage.append(found)
-        return Verdict(tuple(damage), scanned.torn, Index(scanned.chain.next_index - 1))
+        return VerifyResult(tuple(damage), scanned.torn, Index(scanned.chain.next_index - 1))
 
     def _first_index(self, scanned: ScannedLog) -> Index:
         return Index(max(scanned.segments.first_index or scanned.chain.next_index, self._dropped() + 1))
@@ -141,7 +141,7 @@ class LogReader:
 
     def _scan(self, low: int = 0) -> ScannedLog:
         scanned = self._look(low)
-        for _ in range(LOOKS - 1):
+        for _ in range(READ_ATTEMPTS - 1):
             if scanned.damage is None:
                 break
             before, scanned = scanned.damage, self._look(low)
@@ -150,7 +150,7 @@ class LogReader:
         return scanned._replace(damage=None)
 
     def _look(self, low: int) -> ScannedLog:
-        for _ in range(LOOKS - 1):
+        for _ in range(READ_ATTEMPTS - 1):
             with suppress(FileNotFoundError):  # retention removed a segment between listing and reading
                 return scan_log(self._files, self._identity.key, max(low, self._dropped() + 1), self._proven())
         return scan_log(self._files, self._identity.key, max(low, self._dropped() + 1), self._proven())
@@ -171,13 +171,13 @@ class LogReader:
         return _lasting_damage(lambda: SnapshotReader(self._files, index).verify())
 
     def _start_damage(self) -> Damage | None:
-        return _lasting_damage(lambda: find_start(self._files, self._identity.key, 0))
+        return _lasting_damage(lambda: find_recovery_point(self._files, self._identity.key, 0))
 
 
 def _lasting_damage(look: Callable[[], object]) -> Damage | None:
     """Returns damage that two looks find in the same place. Retention removed a file that is missing."""
     before: Damage | None = None
-    for _ in range(LOOKS):
+    for _ in range(READ_ATTEMPTS):
         try:
             look()
         except Damage as damage:

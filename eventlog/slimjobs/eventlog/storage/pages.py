@@ -26,7 +26,7 @@ from slimjobs.eventlog.storage.segments import (
     sequence_of,
 )
 
-LOOKS: Final = 3
+READ_ATTEMPTS: Final = 3
 """How often to look for a page when retention removes the file that should have it."""
 
 
@@ -44,14 +44,15 @@ class Page(NamedTuple):
     near: BatchPosition
 
 
-class Gone(NamedTuple):
+class Compacted(NamedTuple):
     """The log no longer has the requested index; `oldest` is the first one that it has.
 
-    `anew`: the log was restarted there after another node's snapshot. Otherwise older entries have been removed.
+    `from_snapshot`: the log was restarted there after another node's snapshot. Otherwise older entries have been
+    removed.
     """
 
     oldest: Index
-    anew: bool
+    from_snapshot: bool
 
 
 class PageReader:
@@ -64,24 +65,24 @@ class PageReader:
         self._files, self._key, self._first = files, key, first
         self._segments = Segments()
 
-    def read(self, index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Gone:
+    def read(self, index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
         """Returns entries from `index` on, up to `through`, which must be committed and durable here.
 
         They are as many as fit into `max_bytes` of payload, at least one. Raises `Damage`. Do not call it concurrently.
         """
         if index < self._first:
-            return Gone(self._first, True)
+            return Compacted(self._first, True)
         # A reader that is under way gets dropped entries while their segment exists: a snapshot should not overtake it.
         if index == 1 and (start := read_log_start(self._files)).dropped:
             self._look_around()
             oldest = max(start.dropped + 1, self._segments.first_index or 1)
-            return Gone(Index(oldest), start.reason is DropReason.REPLACED)
-        for _ in range(LOOKS - 1):
+            return Compacted(Index(oldest), start.reason is DropReason.REPLACED)
+        for _ in range(READ_ATTEMPTS - 1):
             with suppress(FileNotFoundError):
                 return self._read(index, near, through, max_bytes)
         return self._read(index, near, through, max_bytes)
 
-    def _read(self, index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Gone:
+    def _read(self, index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
         self._look_around()
         holding = self._segments.holding(index)
         if holding is None:
@@ -91,11 +92,11 @@ class PageReader:
         offset = near.offset if near is not None and near.segment == segment.name else segment.offset_before(index)
         return self._page(segment, offset, index, last, max_bytes)
 
-    def _gone(self, through: Index) -> Gone:
+    def _gone(self, through: Index) -> Compacted:
         first = self._segments.first_index
         if first is None or (holding := self._segments.holding(first)) is None:
-            return Gone(Index(through + 1), False)
-        return Gone(Index(first), holding[0].restarts)
+            return Compacted(Index(through + 1), False)
+        return Compacted(Index(first), holding[0].restarts)
 
     def _look_around(self) -> None:
         """Updates the list of segments with those that were created or removed."""

@@ -11,7 +11,7 @@ repaired:
   the new segment was to cut a suffix, the suffix is still there; nobody was told that it was cut.
 - A file that a cut (here, after an earlier crash) was about to remove or shorten: judged and cut again the same way.
 - A new segment that restarts the log after an installed snapshot, beside older ones: those are superseded, and removed.
-  If the new segment is torn or missing, `start` restarts the log again.
+  If the new segment is torn or missing, `recovery_point` restarts the log again.
 - A closed segment that was not yet shortened: zeros after its last batch mean nothing.
 - A snapshot that was not renamed: a temporary file, which is removed. If it was renamed, but old segments were not yet
   removed, they are history until retention removes them.
@@ -38,8 +38,8 @@ from slimjobs.eventlog.storage.files import OUT_OF_SPACE, Files
 from slimjobs.eventlog.storage.identity import TEMPORARY
 from slimjobs.eventlog.storage.segments import (
     READ_BYTES,
+    BatchError,
     FoundBatch,
-    Problem,
     Segment,
     Segments,
     SegmentScan,
@@ -69,14 +69,14 @@ class Chain:
         self.synced = 0
         self._started = False
 
-    def refuses(self, header: BatchHeader, starts_segment: bool) -> Problem | None:
+    def mismatch(self, header: BatchHeader, starts_segment: bool) -> BatchError | None:
         """Why this batch cannot follow. The first of all always can, and a segment may start at any index."""
         if not self._started:
             return None
         if header.number != self.number + 1 or header.previous != self.checksum:
-            return Problem(f"batch {header.number} in a wrong place", f"batch {self.number + 1} of the chain")
+            return BatchError(f"batch {header.number} in a wrong place", f"batch {self.number + 1} of the chain")
         if header.first != self.next_index and not starts_segment:
-            return Problem(f"a batch from index {header.first} on", f"one from index {self.next_index} on")
+            return BatchError(f"a batch from index {header.first} on", f"one from index {self.next_index} on")
         return None
 
     def accept(self, header: BatchHeader) -> None:
@@ -99,10 +99,10 @@ class ScannedLog(NamedTuple):
     proven: int
 
 
-class _BadPlace(NamedTuple):
+class _BadBatch(NamedTuple):
     name: str
     offset: int
-    problem: Problem
+    problem: BatchError
 
 
 def scan_log(files: Files, key: bytes, low: int, proven: int) -> ScannedLog:
@@ -119,13 +119,13 @@ def scan_log(files: Files, key: bytes, low: int, proven: int) -> ScannedLog:
     while accepted < len(names) and scan.read(names[accepted]):
         accepted += 1
     leftovers = names[accepted:]
-    bad = scan.bad_place(leftovers)
-    damage = scan.judge(bad, leftovers, proven)
+    bad = scan.first_bad_batch(leftovers)
+    damage = scan.find_damage(bad, leftovers, proven)
     torn = scan.torn_tail(bad, leftovers) if bad is not None and damage is None else None
     return ScannedLog(scan.segments, scan.chain, torn, leftovers, damage, max(proven, scan.chain.synced))
 
 
-def cut(files: Files, scanned: ScannedLog) -> None:
+def truncate_torn_tail(files: Files, scanned: ScannedLog) -> None:
     """Removes what a crash left after the good part, and makes the good part durable.
 
     A killed process may have left whole batches that no fdatasync covered yet. They can be read, so they count. Only
@@ -203,14 +203,14 @@ class _Scan:
         self._files, self._key = files, key
         self.segments = Segments()
         self.chain = Chain()
-        self._stops: dict[str, _BadPlace] = {}
+        self._stops: dict[str, _BadBatch] = {}
 
     def list_unread(self, name: str) -> None:
         """Adds an old segment by its first batch. The rest of it is read when somebody asks for it."""
         scan = SegmentScan(self._files, name, self._key)
         first = next(iter(scan), None)
         if first is None:
-            raise self._damage(name, 0, scan.problem or Problem("zeros", "a batch"))
+            raise self._damage(name, 0, scan.problem or BatchError("zeros", "a batch"))
         restarts = first.header.restarts
         self.segments.append(Segment(sequence_of(name), first.header.first, _size(self._files, name), restarts))
 
@@ -219,9 +219,9 @@ class _Scan:
         scan = SegmentScan(self._files, name, self._key)
         segment: Segment | None = None
         for found in scan:
-            refusal = self.chain.refuses(found.header, segment is None)
+            refusal = self.chain.mismatch(found.header, segment is None)
             if refusal is not None:
-                self._stops[name] = _BadPlace(name, found.offset, refusal)
+                self._stops[name] = _BadBatch(name, found.offset, refusal)
                 return segment is not None
             if segment is None:
                 segment = Segment(sequence_of(name), found.header.first, 0, found.header.restarts)
@@ -229,20 +229,20 @@ class _Scan:
             self.chain.accept(found.header)
             segment.grow(found.header.first, found.offset, scan.offset)
         if scan.problem is not None:
-            self._stops[name] = _BadPlace(name, scan.offset, scan.problem)
+            self._stops[name] = _BadBatch(name, scan.offset, scan.problem)
         return segment is not None
 
-    def bad_place(self, leftovers: list[str]) -> _BadPlace | None:
+    def first_bad_batch(self, leftovers: list[str]) -> _BadBatch | None:
         """The first place after the good part that is not zeros."""
         last = self.segments.last
         places = [(last.name, last.size)] if last is not None else []
         for name, offset in places + [(name, 0) for name in leftovers]:
             if _written_bytes(self._files, name, offset):
-                unknown = Problem("bytes without the start of a batch", "a batch, or zeros")
-                return self._stops.get(name, _BadPlace(name, offset, unknown))
+                unknown = BatchError("bytes without the start of a batch", "a batch, or zeros")
+                return self._stops.get(name, _BadBatch(name, offset, unknown))
         return None
 
-    def judge(self, bad: _BadPlace | None, leftovers: list[str], proven: int) -> Damage | None:
+    def find_damage(self, bad: _BadBatch | None, leftovers: list[str], proven: int) -> Damage | None:
         """Returns damage if something that is bad or missing is proven to have been durable."""
         last = self.segments.last
         for name, offset in _places(bad, last, leftovers):
@@ -250,24 +250,24 @@ class _Scan:
         if proven <= self.chain.number:
             return None
         if bad is None:
-            end = _BadPlace(last.name if last else segment_name(1), last.size if last else 0, Problem("nothing", ""))
+            end = _BadBatch(last.name if last else segment_name(1), last.size if last else 0, BatchError("nothing", ""))
         else:
             end = bad
         missing = f"batch {self.chain.number + 1} of {proven} (from index {self.chain.next_index} on)"
-        return self._damage(end.name, end.offset, Problem(end.problem.found, f"{missing}, which was surely written"))
+        return self._damage(end.name, end.offset, BatchError(end.problem.found, f"{missing}, which was surely written"))
 
-    def torn_tail(self, bad: _BadPlace, leftovers: list[str]) -> TornTail:
+    def torn_tail(self, bad: _BadBatch, leftovers: list[str]) -> TornTail:
         """Describes what is to be cut."""
         dropped = sum(
             _written_bytes(self._files, name, offset) for name, offset in _places(bad, self.segments.last, leftovers)
         )
         return TornTail(bad.name, bad.offset, dropped, self.chain.next_index, bad.problem.found)
 
-    def _damage(self, name: str, offset: int, problem: Problem) -> Damage:
+    def _damage(self, name: str, offset: int, problem: BatchError) -> Damage:
         return Damage(f"{self._files.location}/{name}", offset, *problem)
 
 
-def _places(bad: _BadPlace | None, last: Segment | None, leftovers: list[str]) -> list[tuple[str, int]]:
+def _places(bad: _BadBatch | None, last: Segment | None, leftovers: list[str]) -> list[tuple[str, int]]:
     if bad is None:
         return []
     return ([(last.name, last.size)] if last is not None else []) + [(name, 0) for name in leftovers]

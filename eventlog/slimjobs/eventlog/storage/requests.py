@@ -58,7 +58,7 @@ class LoadState(msgspec.Struct, frozen=True):
     """Reads the newest published snapshot, to rebuild the state from it."""
 
 
-class LoadPiece(msgspec.Struct, frozen=True):
+class LoadChunk(msgspec.Struct, frozen=True):
     """Reads up to `max_bytes` of a published snapshot's file, starting at `offset`, for another node."""
 
     index: Index
@@ -66,7 +66,7 @@ class LoadPiece(msgspec.Struct, frozen=True):
     max_bytes: int
 
 
-class SavePiece(msgspec.Struct, frozen=True):
+class SaveChunk(msgspec.Struct, frozen=True):
     """Writes a piece of another node's snapshot file beside the log. Pieces come in order, the first at offset 0."""
 
     index: Index
@@ -81,7 +81,9 @@ class InstallSnapshot(msgspec.Struct, frozen=True):
 
 
 class Reserve(msgspec.Struct, frozen=True):
-    """Preallocates until `room` is at least this size, if possible. `Space` answers it, also for a size of 0."""
+    """Preallocates until `writable_bytes` is at least this size, if possible. `VolumeUsage` answers it, also for a size
+    of 0.
+    """
 
     size: int
 
@@ -102,34 +104,34 @@ DiskRequest = (
     | PublishSnapshot
     | DiscardSnapshot
     | LoadState
-    | LoadPiece
-    | SavePiece
+    | LoadChunk
+    | SaveChunk
     | InstallSnapshot
     | Reserve
 )
 
 
 class Persisted(msgspec.Struct, frozen=True):
-    """Every `Persist` up to this ticket is durable. `room` is how many bytes can certainly still be written."""
+    """Every `Persist` up to this ticket is durable. `writable_bytes` can certainly still be written."""
 
     ticket: Ticket
-    room: int
+    writable_bytes: int
 
 
-class Room(msgspec.Struct, frozen=True):
+class FreeSpace(msgspec.Struct, frozen=True):
     """How many bytes can certainly still be written, sent when it changed without a write."""
 
-    room: int
+    writable_bytes: int
 
 
-class Space(msgspec.Struct, frozen=True):
+class VolumeUsage(msgspec.Struct, frozen=True):
     """The space of the volume in bytes, sent after enough was written or removed to change it.
 
     - `total`: the size of the volume; `free`: what is free, or is history that storage removes before it is in the way
     - `preallocated`: what the current and the next segment have not used yet
     - `stored`: the snapshot and the log after it; `replaceable`: the part of them that a new snapshot would free
     - `margin`: two segments of the largest size for this volume
-    - `room`: as in `Room`; `headroom`: the part of it that new work must leave for existing runs
+    - `writable_bytes`: as in `FreeSpace`; `headroom`: the part of it that new work must leave for existing runs
     - `reserved`: the size of the `Reserve` that this answers, if any
     """
 
@@ -139,7 +141,7 @@ class Space(msgspec.Struct, frozen=True):
     stored: int
     replaceable: int
     margin: int
-    room: int
+    writable_bytes: int
     headroom: int
     reserved: int | None = None
 
@@ -180,7 +182,7 @@ class StateLoaded(msgspec.Struct, frozen=True):
     frames: Iterator[bytes]
 
 
-class PieceLoaded(msgspec.Struct, frozen=True):
+class ChunkLoaded(msgspec.Struct, frozen=True):
     """A piece of a snapshot's file. `size` is that of the whole file, or 0 if the snapshot no longer exists."""
 
     index: Index
@@ -189,11 +191,11 @@ class PieceLoaded(msgspec.Struct, frozen=True):
     content: bytes
 
 
-class PieceSaved(msgspec.Struct, frozen=True):
+class ChunkSaved(msgspec.Struct, frozen=True):
     """The number of bytes that are now saved of the fetched snapshot."""
 
     index: Index
-    held: int
+    received: int
 
 
 class SnapshotInstalled(msgspec.Struct, frozen=True):
@@ -209,16 +211,16 @@ class LogStart(msgspec.Struct, frozen=True):
     reason: DropReason | None = None
 
 
-DiskAnswer = (
+DiskResponse = (
     LogStart
     | Persisted
-    | Room
-    | Space
+    | FreeSpace
+    | VolumeUsage
     | Loaded
     | SnapshotPublished
     | SnapshotRefused
     | StateLoaded
-    | PieceLoaded
-    | PieceSaved
+    | ChunkLoaded
+    | ChunkSaved
     | SnapshotInstalled
 )

@@ -44,7 +44,7 @@ def sequence_of(name: str) -> int:
     return int(name.removeprefix("segment-").removesuffix(".log"))
 
 
-class Problem(NamedTuple):
+class BatchError(NamedTuple):
     """What was found instead of a batch."""
 
     found: str
@@ -66,7 +66,7 @@ class SegmentScan:
     def __init__(self, files: Files, name: str, key: bytes, offset: int = 0, end: int | None = None) -> None:
         self._files, self._name, self._key, self._end = files, name, key, end
         self.offset = offset
-        self.problem: Problem | None = None
+        self.problem: BatchError | None = None
 
     def __iter__(self) -> Iterator[FoundBatch]:
         file = self._files.open(self._name)
@@ -93,19 +93,19 @@ class SegmentScan:
                 block, base, at = self._files.read(file, max(READ_BYTES, length), self.offset), self.offset, 0
             view = memoryview(block)[at : at + length]
             if not batch.verified(view, self._key, header.checksum):
-                self.problem = Problem("bytes that do not match their checksum", f"batch {header.number}")
+                self.problem = BatchError("bytes that do not match their checksum", f"batch {header.number}")
                 return
             found = FoundBatch(header, self.offset, view)
             self.offset += length
             yield found
 
 
-def _no_batch(header_bytes: bytes, header: BatchHeader, left: int) -> Problem | None:
+def _no_batch(header_bytes: bytes, header: BatchHeader, left: int) -> BatchError | None:
     if not any(header_bytes):
         return None
     if header.magic != batch.MAGIC:
-        return Problem(f"the bytes {header_bytes[:16].hex()}", "the start of a batch, or zeros")
-    return Problem(f"a batch of {header.length} bytes", f"at most the {left} bytes that are left in the file")
+        return BatchError(f"the bytes {header_bytes[:16].hex()}", "the start of a batch, or zeros")
+    return BatchError(f"a batch of {header.length} bytes", f"at most the {left} bytes that are left in the file")
 
 
 class Segment:

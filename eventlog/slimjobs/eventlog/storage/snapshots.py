@@ -26,7 +26,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import Damage, DiskFailed
 from slimjobs.eventlog.storage.files import OUT_OF_DESCRIPTORS, OUT_OF_SPACE, Buffer, Files
 from slimjobs.eventlog.storage.identity import TEMPORARY
-from slimjobs.eventlog.storage.requests import PieceLoaded, SnapshotHeader, SnapshotRefused
+from slimjobs.eventlog.storage.requests import ChunkLoaded, SnapshotHeader, SnapshotRefused
 
 FRAME_BYTES: Final = 64 * 1024
 
@@ -255,14 +255,14 @@ def publish_file(files: Files, name: str, index: Index) -> SnapshotRefused | Non
     return None
 
 
-def load_piece(files: Files, index: Index, offset: int, max_bytes: int) -> PieceLoaded:
+def load_chunk(files: Files, index: Index, offset: int, max_bytes: int) -> ChunkLoaded:
     """Reads up to `max_bytes` of a published snapshot's file, unverified. The receiver verifies the whole file."""
     try:
         file = files.open(snapshot_name(index))
     except FileNotFoundError:
-        return PieceLoaded(index, offset, 0, b"")
+        return ChunkLoaded(index, offset, 0, b"")
     try:
-        return PieceLoaded(index, offset, files.size(file), files.read(file, max_bytes, offset))
+        return ChunkLoaded(index, offset, files.size(file), files.read(file, max_bytes, offset))
     finally:
         files.close(file)
 

@@ -2,7 +2,7 @@
 
 Only the base snapshot and the log after it are needed. Everything older is history, and `retention` gives it up
 from snapshot to snapshot, the oldest first. Making the needed part smaller takes a new snapshot, which the machine
-decides on from the `Space` reported here.
+decides on from the `VolumeUsage` reported here.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ import msgspec
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.files import OUT_OF_DESCRIPTORS, Files, Volume
-from slimjobs.eventlog.storage.requests import Space
+from slimjobs.eventlog.storage.requests import VolumeUsage
 from slimjobs.eventlog.storage.retention import RetainedLog
 from slimjobs.eventlog.storage.segments import Segment
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
@@ -41,7 +41,7 @@ class SpaceManager:
 
     def __init__(self, files: Files, writer: LogWriter, log: RetainedLog, max_segment_bytes: int) -> None:
         self._files, self._writer, self._log, self._max_segment_bytes = files, writer, log, max_segment_bytes
-        self._last: Space | None = None
+        self._last: VolumeUsage | None = None
         self._choose_segment_size(files.volume(), self._snapshot_sizes())
 
     def reclaim(self, extra_bytes: int) -> bool:
@@ -74,29 +74,29 @@ class SpaceManager:
             free += before - self._written_bytes(snapshots)
         self._choose_segment_size(Volume(volume.total, free), snapshots)
 
-    def measure(self, reserved: int | None) -> Space:
+    def measure(self, reserved: int | None) -> VolumeUsage:
         """The space at this moment, or as last measured if that fails. `reserved`: the `Reserve` that this answers."""
         if self._last is None:
             self._last = self._measure()
         else:
             with unless_out_of_descriptors():
                 self._last = self._measure()
-        return msgspec.structs.replace(self._last, room=self._writer.room, reserved=reserved)
+        return msgspec.structs.replace(self._last, writable_bytes=self._writer.writable_bytes, reserved=reserved)
 
-    def _measure(self) -> Space:
+    def _measure(self) -> VolumeUsage:
         writer, snapshots, volume = self._writer, self._snapshot_sizes(), self._files.volume()
         needed = self._needed_segments()
         stored = snapshots.get(self._log.base, 0) + sum(segment.size for segment in needed)
         written = self._written_bytes(snapshots)
         newer = sum(size for index, size in snapshots.items() if index > self._log.base)
-        return Space(
+        return VolumeUsage(
             total=volume.total,
             free=volume.free + written - stored - newer,
             preallocated=writer.unused_bytes,
             stored=stored,
             replaceable=stored - (needed[-1].size if needed else 0),
             margin=2 * self._segment_limit(volume, snapshots),
-            room=writer.room,
+            writable_bytes=writer.writable_bytes,
             headroom=min(MAX_HEADROOM_BYTES, (writer.last_segment_bytes or writer.segment_bytes) // 4),
             reserved=None,
         )

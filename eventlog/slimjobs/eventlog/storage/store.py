@@ -16,23 +16,23 @@ from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.histogram import histogram
 from slimjobs.eventlog.raft.types import Entry, HardState, Index
 from slimjobs.eventlog.storage.batch import footprint_of
-from slimjobs.eventlog.storage.directory import create_if_missing, folders_aside, set_aside, settle, taken
-from slimjobs.eventlog.storage.errors import Damage, NoRoom
-from slimjobs.eventlog.storage.fetching import FetchedSnapshot
+from slimjobs.eventlog.storage.directory import clean_up, create_if_missing, locked, set_aside, set_aside_folders
+from slimjobs.eventlog.storage.errors import Damage, OutOfSpace
 from slimjobs.eventlog.storage.files import Files, Volume
 from slimjobs.eventlog.storage.identity import read_identity
 from slimjobs.eventlog.storage.pages import PageReader
 from slimjobs.eventlog.storage.recovery import TornTail, remove_superseded
+from slimjobs.eventlog.storage.recovery_point import RecoveryPoint, check_terms, find_recovery_point
 from slimjobs.eventlog.storage.requests import (
+    ChunkLoaded,
+    ChunkSaved,
     LogStart,
-    PieceLoaded,
-    PieceSaved,
     SnapshotHeader,
     SnapshotInstalled,
     SnapshotPublished,
     SnapshotRefused,
-    Space,
     StateLoaded,
+    VolumeUsage,
 )
 from slimjobs.eventlog.storage.retention import (
     RetainedLog,
@@ -41,17 +41,17 @@ from slimjobs.eventlog.storage.retention import (
 )
 from slimjobs.eventlog.storage.segments import load, read_entries
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, HardStateFile, MarkerFile, open_slots
+from slimjobs.eventlog.storage.snapshot_download import FetchedSnapshot
 from slimjobs.eventlog.storage.snapshots import (
     SnapshotReader,
     SnapshotWriter,
     discard_snapshot,
     holds_snapshots,
-    load_piece,
+    load_chunk,
     publish_snapshot,
     snapshot_indices,
 )
 from slimjobs.eventlog.storage.space import SpaceManager, unless_out_of_descriptors
-from slimjobs.eventlog.storage.start import Start, check_terms, find_start
 from slimjobs.eventlog.storage.writer import RESTART_BYTES, SEGMENT_BYTES, LogWriter
 
 
@@ -94,7 +94,13 @@ class Storage:
     """A data directory that this process has locked."""
 
     def __init__(
-        self, files: Files, key: bytes, start: Start, hard_state: HardStateFile, marker: MarkerFile, origin: _Origin
+        self,
+        files: Files,
+        key: bytes,
+        start: RecoveryPoint,
+        hard_state: HardStateFile,
+        marker: MarkerFile,
+        origin: _Origin,
     ) -> None:
         self._files, self._key, self._hard_state, self._marker = files, key, hard_state, marker
         self._snapshot = start.snapshot
@@ -116,10 +122,10 @@ class Storage:
     def open(cls, files: Files, new_incarnation: str, options: StorageOptions = DEFAULTS) -> Storage:
         """Locks the directory and recovers its contents. An empty or missing one becomes a new incarnation.
 
-        `new_incarnation` is 16 random bytes in hex, used only for a new directory. Raises `DirectoryTaken`,
+        `new_incarnation` is 16 random bytes in hex, used only for a new directory. Raises `DirectoryLocked`,
         `NewerFormat` or `Damage`, after changing nothing.
         """
-        with taken(files) as lock:
+        with locked(files) as lock:
             return cls._recovered(files, new_incarnation, _Origin(lock, options))
 
     @classmethod
@@ -127,9 +133,9 @@ class Storage:
         """Like `open`, but moves damaged files into a folder of the directory, which becomes a new incarnation.
 
         For a node that is one of several, since the others have what it lost. `report` has the damage and the folder.
-        Raises `DirectoryTaken` or `NewerFormat`, after changing nothing.
+        Raises `DirectoryLocked` or `NewerFormat`, after changing nothing.
         """
-        with taken(files) as lock:
+        with locked(files) as lock:
             origin = _Origin(lock, options)
             try:
                 return cls._recovered(files, new_incarnation, origin)
@@ -146,9 +152,9 @@ class Storage:
             undo.callback(hard_state.close)
             marker = MarkerFile(open_slots(files, MARKER, key))
             undo.callback(marker.close)
-            start = find_start(files, key, marker.number)
+            start = find_recovery_point(files, key, marker.number)
             check_terms(files, key, start.scanned, hard_state.state)
-            settle(files, start, hard_state, marker)
+            clean_up(files, start, hard_state, marker)
             storage = cls(files, key, start, hard_state, marker, origin._replace(created=created))
             undo.pop_all()
         return storage
@@ -182,23 +188,23 @@ class Storage:
         return self._retained.start
 
     @property
-    def blank(self) -> bool:
+    def is_blank(self) -> bool:
         """Whether the directory never had any data: no entry, no snapshot, no vote, no damage.
 
         Term 1 alone does not count: the founder of a cluster writes it before its first entry.
         """
         state = self._hard_state.state
-        held = self._writer.number > 0 or holds_snapshots(self._files) or len(folders_aside(self._files)) > 0
+        held = self._writer.number > 0 or holds_snapshots(self._files) or len(set_aside_folders(self._files)) > 0
         return not held and state.term <= 1 and not state.vote
 
     @property
-    def room(self) -> int:
+    def writable_bytes(self) -> int:
         """How many bytes, counted as by `batch.footprint`, can certainly still be written."""
-        return self._writer.room
+        return self._writer.writable_bytes
 
     @property
     def wants_preallocation(self) -> bool:
-        return not self._writer.ahead
+        return not self._writer.has_spare
 
     @property
     def marker_behind(self) -> bool:
@@ -228,7 +234,7 @@ class Storage:
         """Cuts the log after `truncate_after`, if given, then writes the entries. This is durable after `sync`.
 
         `restart_after` drops the whole log first, so that the next entry is the one after the installed snapshot of
-        that index. All of this is then durable at the return. Raises `NoRoom`; in this case nothing was written.
+        that index. All of this is then durable at the return. Raises `OutOfSpace`; in this case nothing was written.
         """
         if restart_after is not None:
             return self._restart(restart_after, entries)
@@ -247,22 +253,22 @@ class Storage:
         self._writer.sync()
 
     def preallocate(self) -> None:
-        """Prepares the next segment, and removes history if it needs the space. Raises `NoRoom`."""
-        while not self._writer.ahead:
+        """Prepares the next segment, and removes history if it needs the space. Raises `OutOfSpace`."""
+        while not self._writer.has_spare:
             try:
                 self._writer.preallocate()
-            except NoRoom:
+            except OutOfSpace:
                 if not self._retained.drop_oldest(self._retained.droppable, DropReason.SPACE):
                     raise
 
     def reserve(self, size: int) -> None:
-        """Preallocates until `room` is at least `size`. Raises `NoRoom`."""
+        """Preallocates until `writable_bytes` is at least `size`. Raises `OutOfSpace`."""
         self._writer.reserve(size, anew=False)
 
     def reclaim(self, extra_bytes: int = 0) -> SnapshotPublished | None:
         """Adapts the segments to the volume, and removes history if space is low or would be after `extra_bytes`.
 
-        Returns where the log begins now, if that may have changed. This may reduce `room`.
+        Returns where the log begins now, if that may have changed. This may reduce `writable_bytes`.
         """
         return self._compacted() if self._space.reclaim(extra_bytes) else None
 
@@ -283,7 +289,7 @@ class Storage:
         """The size of the volume and its free space. Like `pages`, another thread may use this."""
         return self._files.volume()
 
-    def space(self, reserved: int | None = None) -> Space:
+    def space(self, reserved: int | None = None) -> VolumeUsage:
         """Measures the volume. `reserved` is the size of the `Reserve` that the result answers."""
         return self._space.measure(reserved)
 
@@ -328,11 +334,11 @@ class Storage:
         newest = SnapshotReader(self._files, indices[0])
         return StateLoaded(newest.header, newest.frames())
 
-    def load_piece(self, index: Index, offset: int, max_bytes: int) -> PieceLoaded:
+    def load_chunk(self, index: Index, offset: int, max_bytes: int) -> ChunkLoaded:
         """Reads a piece of a published snapshot's file, for another node."""
-        return load_piece(self._files, index, offset, max_bytes)
+        return load_chunk(self._files, index, offset, max_bytes)
 
-    def save_piece(self, index: Index, offset: int, content: bytes) -> PieceSaved | SnapshotRefused:
+    def save_chunk(self, index: Index, offset: int, content: bytes) -> ChunkSaved | SnapshotRefused:
         """Saves a piece of another node's snapshot. A restart loses it."""
         return self._fetched.save(index, offset, content)
 
@@ -360,7 +366,7 @@ class Storage:
         size = footprint_of(entries) + RESTART_BYTES
         try:
             self._writer.reserve(size, anew=True)
-        except NoRoom:
+        except OutOfSpace:
             self._give_room(index)
             self._writer.reserve(size, anew=True)
         self._writer.restart_after(index)

@@ -1,7 +1,7 @@
 """Appends to the log: batches go to the current segment, and the next one is preallocated.
 
-No write waits for disk space. `reserve` finds the space first, or raises `NoRoom` before anything is written. What is
-appended is durable after `sync`.
+No write waits for disk space. `reserve` finds the space first, or raises `OutOfSpace` before anything is written. What
+is appended is durable after `sync`.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from slimjobs.eventlog.raft.types import Entry
 from slimjobs.eventlog.storage import batch
-from slimjobs.eventlog.storage.errors import NoRoom
+from slimjobs.eventlog.storage.errors import OutOfSpace
 from slimjobs.eventlog.storage.files import OUT_OF_SPACE, Files
 from slimjobs.eventlog.storage.recovery import ScannedLog
 from slimjobs.eventlog.storage.segments import Segment, segment_name
@@ -55,7 +55,7 @@ class LogWriter:
             self.capacity = files.size(self._file)
 
     @property
-    def room(self) -> int:
+    def writable_bytes(self) -> int:
         """How many bytes, counted as by `footprint`, certainly have space, in whatever portions they are written."""
         room = max(self._left, self._spare.capacity if self._spare else 0)
         return max(0, room - RESTART_BYTES) if self._restarting else room
@@ -66,17 +66,17 @@ class LogWriter:
         return self._left + (self._spare.capacity if self._spare else 0)
 
     @property
-    def ahead(self) -> bool:
+    def has_spare(self) -> bool:
         """Whether the next segment is preallocated."""
         return self._spare is not None
 
     @property
     def can_close_segment(self) -> bool:
-        """Whether `close_segment` would leave `room` as it is."""
+        """Whether `close_segment` would leave `writable_bytes` as it is."""
         return self._spare is not None and self._spare.capacity >= self._left
 
     def reserve(self, size: int, anew: bool) -> None:
-        """Reserves space for this many bytes, with `anew` in a new segment. Raises `NoRoom`."""
+        """Reserves space for this many bytes, with `anew` in a new segment. Raises `OutOfSpace`."""
         if self._restarting:
             size += RESTART_BYTES
         if not anew and size <= self._left:
@@ -87,14 +87,14 @@ class LogWriter:
             self._spare = self._spare._replace(capacity=self._allocated(self._spare.file, size))
 
     def preallocate(self, size: int = 0) -> None:
-        """Prepares the next segment, with at least this size. Raises `NoRoom`."""
+        """Prepares the next segment, with at least this size. Raises `OutOfSpace`."""
         last = self.segments.last
         sequence = last.sequence + 1 if last is not None else 1
         name = segment_name(sequence)
         file = self._files.open_writable(name)
         try:
             capacity = self._allocated(file, max(size, self.segment_bytes))
-        except NoRoom:
+        except OutOfSpace:
             self._files.close(file)
             self._files.remove(name)
             raise
@@ -189,7 +189,7 @@ class LogWriter:
         except OSError as error:
             if error.errno not in OUT_OF_SPACE:
                 raise
-            raise NoRoom(
+            raise OutOfSpace(
                 f"no room for a segment of {size} bytes in {self._files.location}: {error.strerror}"
             ) from error
         return size

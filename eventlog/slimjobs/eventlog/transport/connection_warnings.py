@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-AGAIN_SECONDS: Final = 60.0
+REPEAT_SECONDS: Final = 60.0
 MAX_ADDRESSES: Final = 256
 MAX_REASONS: Final = 16
 EVERYONE: Final = "other addresses"
@@ -24,13 +24,13 @@ class ConnectionWarnings:
         self._unsaid: dict[str, int] = {}
         self._reasons: dict[str, set[str]] = {}
 
-    def about_address(self, host: str, reason: str) -> None:
+    def warn_address(self, host: str, reason: str) -> None:
         """Warns once a minute for each address, with the number of warnings that were suppressed."""
         now = self._clock()
         if host not in self._said and len(self._said) >= MAX_ADDRESSES:
             self._forget_old(now)
             host = host if len(self._said) < MAX_ADDRESSES else EVERYONE
-        if now - self._said.get(host, -AGAIN_SECONDS) < AGAIN_SECONDS:
+        if now - self._said.get(host, -REPEAT_SECONDS) < REPEAT_SECONDS:
             self._unsaid[host] = self._unsaid.get(host, 0) + 1
             return
         self._said[host] = now
@@ -39,14 +39,14 @@ class ConnectionWarnings:
         logger.warning("a connection from %s was closed: %s%s", host, _plain(reason), more)
 
     def _forget_old(self, now: float) -> None:
-        for host in [host for host, said_at in self._said.items() if now - said_at >= AGAIN_SECONDS]:
+        for host in [host for host, said_at in self._said.items() if now - said_at >= REPEAT_SECONDS]:
             del self._said[host]
             self._unsaid.pop(host, None)
 
-    def about_peer(self, peer: str, reason: str, level: int = logging.WARNING) -> None:
+    def warn_peer(self, peer: str, reason: str, level: int = logging.WARNING) -> None:
         """Warns once for each reason until `forget`, since a peer is dialed again and again."""
         if peer not in self._reasons and len(self._reasons) >= MAX_ADDRESSES:  # any address can claim a peer's name
-            self.about_address(EVERYONE, f"{peer}: {reason}")
+            self.warn_address(EVERYONE, f"{peer}: {reason}")
             return
         reasons = self._reasons.setdefault(peer, set())
         if reason not in reasons and len(reasons) < MAX_REASONS:

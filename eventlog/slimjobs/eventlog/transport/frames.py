@@ -14,11 +14,11 @@ MAX_FRAME_BYTES: Final = 8 * 1024 * 1024
 _LENGTH: Final = struct.Struct(">I")
 
 
-class Unreadable(Exception):
+class ProtocolError(Exception):
     """The received bytes are invalid; the message says why. The connection cannot continue."""
 
 
-class TooLong(Unreadable):
+class FrameTooLarge(ProtocolError):
     """A frame announces more than the maximum length. HTTP and TLS look like this too."""
 
 
@@ -27,7 +27,7 @@ def frame(body: bytes) -> bytes:
     return _LENGTH.pack(len(body)) + body
 
 
-class Frames:
+class FrameReader:
     """Splits a stream into bodies: `feed` the bytes received, then `take` until it returns None.
 
     Whoever takes everything after each feed never holds more than one frame and one feed.
@@ -51,7 +51,7 @@ class Frames:
         self._position = 0
 
     def take(self) -> bytes | None:
-        """The next body; None if it is incomplete. Raises `TooLong` or `Unreadable`, also at every later call."""
+        """The next body; None if incomplete. Raises `FrameTooLarge` or `ProtocolError`, as does every later call."""
         begin = self._position + _LENGTH.size
         if len(self._bytes) < begin:
             return None
@@ -81,6 +81,6 @@ class Frames:
 
     def _judge(self, length: int) -> None:
         if length == 0:
-            raise Unreadable("an empty frame")
+            raise ProtocolError("an empty frame")
         if length > self.max_bytes:
-            raise TooLong(f"a frame of {length:,} bytes, where {self.max_bytes:,} are the limit")
+            raise FrameTooLarge(f"a frame of {length:,} bytes, where {self.max_bytes:,} are the limit")

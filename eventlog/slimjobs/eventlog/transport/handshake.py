@@ -1,6 +1,6 @@
 """The start of every connection: TLS if configured, then the dialer's greeting, then the other side's.
 
-A frame's body is a `Greeting`. The answer may instead be a string, the reason for a refusal, so that both nodes can log
+A frame's body is a `Hello`. The answer may instead be a string, the reason for a refusal, so that both nodes can log
 why they do not talk.
 """
 
@@ -14,26 +14,26 @@ import msgspec
 import trio
 
 from slimjobs.eventlog.events.levels import encode
-from slimjobs.eventlog.transport.frames import Unreadable, frame
-from slimjobs.eventlog.transport.greeting import PROTOCOL, Greeting
-from slimjobs.eventlog.transport.limits import Limits
+from slimjobs.eventlog.transport.frames import ProtocolError, frame
+from slimjobs.eventlog.transport.hello import PROTOCOL, Hello
+from slimjobs.eventlog.transport.limits import TransportLimits
 from slimjobs.eventlog.transport.link import Link
 from slimjobs.eventlog.transport.sockets import PeerAddress, remote_host
-from slimjobs.eventlog.transport.tls import Certificate, Contexts, certificate_of, secure, speaks_for, starts_with_tls
+from slimjobs.eventlog.transport.tls import Certificate, TlsContexts, certificate_of, certifies, secure, starts_with_tls
 
-REASON_LETTERS: Final = 500
+MAX_REASON_LENGTH: Final = 500
 """The most characters of a reason that are sent, so that it fits into a greeting's frame."""
 
-_decoder: Final[msgspec.msgpack.Decoder[Greeting | str]] = msgspec.msgpack.Decoder(Greeting | str)
+_decoder: Final[msgspec.msgpack.Decoder[Hello | str]] = msgspec.msgpack.Decoder(Hello | str)
 
-Judge = Callable[[Greeting], str]
+PeerCheck = Callable[[Hello], str]
 """Returns why a node with this greeting is refused, or an empty text if it is accepted."""
 
 AddressCheck = Callable[[PeerAddress, str], Awaitable[str]]
 """Returns why this peer may not connect from this IP address, or an empty text if it may."""
 
 
-class Refused(Exception):
+class HandshakeRejected(Exception):
     """One side refuses the other; the message says why. `name` is what the other side calls itself."""
 
     def __init__(self, reason: str, name: str = "") -> None:
@@ -44,17 +44,17 @@ class Refused(Exception):
 class Handshake:
     """Finds out who is at the other end of a connection, and whether to talk to it.
 
-    Both methods return a link after greetings in both directions, or raise `Refused`, `Unreadable` (also after a
-    timeout) or `Lost`. The caller closes the socket.
+    Both methods return a link after greetings in both directions, or raise `HandshakeRejected`, `ProtocolError` (also
+    after a timeout) or `Lost`. The caller closes the socket.
     """
 
     def __init__(
         self,
-        greeting: Callable[[], Greeting],
-        judge: Judge,
+        greeting: Callable[[], Hello],
+        judge: PeerCheck,
         peers: Mapping[str, PeerAddress],
-        contexts: Contexts | None,
-        limits: Limits,
+        contexts: TlsContexts | None,
+        limits: TransportLimits,
         allow_plaintext: bool,
         check_address: AddressCheck | None,
     ) -> None:
@@ -63,30 +63,30 @@ class Handshake:
         self._check_address = check_address
         self.is_tls_optional = contexts is not None and allow_plaintext
 
-    async def meet_dialed(self, socket: trio.SocketStream, judge: Judge, plaintext: bool) -> tuple[Link, Greeting]:
+    async def connect(self, socket: trio.SocketStream, judge: PeerCheck, plaintext: bool) -> tuple[Link, Hello]:
         """Greets first, on a connection that this node dialed. `plaintext`: without TLS, even if it is configured."""
-        with _in_time(self._limits.greeting_seconds):
+        with _in_time(self._limits.handshake_seconds):
             link, certificate = await self._link(socket, plaintext, server_side=False)
-            await link.say(_framed(self._greeting()))
+            await link.send_frame(_framed(self._greeting()))
             answer = await _hear(link)
             if isinstance(answer, str):
-                raise Refused(f"it says {answer!r}")
+                raise HandshakeRejected(f"it says {answer!r}")
             if reason := self._objection(answer, certificate) or judge(answer) or self._judge(answer):
-                raise Refused(reason, answer.name)
+                raise HandshakeRejected(reason, answer.name)
         return link, answer
 
-    async def meet_dialer(self, socket: trio.SocketStream) -> tuple[Link, Greeting]:
+    async def accept(self, socket: trio.SocketStream) -> tuple[Link, Hello]:
         """Waits for the dialer's greeting, then greets back or says why not."""
-        with _in_time(self._limits.greeting_seconds):
+        with _in_time(self._limits.handshake_seconds):
             plaintext = self.is_tls_optional and not await starts_with_tls(socket)
             link, certificate = await self._link(socket, plaintext, server_side=True)
             dialer = await _hear(link)
             if isinstance(dialer, str):
-                raise Unreadable("a refusal where a greeting was due")
+                raise ProtocolError("a refusal where a greeting was due")
             if reason := await self._objection_to_dialer(dialer, certificate, remote_host(socket)):
-                await link.say(_framed(reason[:REASON_LETTERS]))
-                raise Refused(reason, dialer.name)
-            await link.say(_framed(self._greeting()))
+                await link.send_frame(_framed(reason[:MAX_REASON_LENGTH]))
+                raise HandshakeRejected(reason, dialer.name)
+            await link.send_frame(_framed(self._greeting()))
         return link, dialer
 
     async def _link(
@@ -98,19 +98,19 @@ class Handshake:
         secured = await secure(socket, context, server_side)
         return Link(socket, secured), certificate_of(secured)
 
-    def _objection(self, greeting: Greeting, certificate: Certificate | None) -> str:
+    def _objection(self, greeting: Hello, certificate: Certificate | None) -> str:
         if greeting.protocol != PROTOCOL:
             return f"{greeting.name!r} speaks protocol {greeting.protocol}, {self._greeting().name!r} {PROTOCOL}"
         if greeting.guest:
             return "this port is for peers only; clients use HTTP"
         if certificate is not None:
             peer = self._peers.get(greeting.name)
-            if peer is None or not speaks_for(certificate, peer.name, peer.host):
+            if peer is None or not certifies(certificate, peer.name, peer.host):
                 return f"its certificate is not for {greeting.name!r}"
         return ""
 
     # The node's own objections come last, since they reveal the cluster's id and its members.
-    async def _objection_to_dialer(self, greeting: Greeting, certificate: Certificate | None, source: str) -> str:
+    async def _objection_to_dialer(self, greeting: Hello, certificate: Certificate | None, source: str) -> str:
         if reason := self._objection(greeting, certificate):
             return reason
         peer = self._peers.get(greeting.name)
@@ -127,17 +127,17 @@ def _in_time(seconds: float) -> Iterator[None]:
         with trio.fail_after(seconds):
             yield
     except trio.TooSlowError:
-        raise Unreadable(f"no greeting within {seconds:g} s") from None
+        raise ProtocolError(f"no greeting within {seconds:g} s") from None
 
 
-def _framed(said: Greeting | str) -> bytes:
+def _framed(said: Hello | str) -> bytes:
     return frame(encode(said))
 
 
-async def _hear(link: Link) -> Greeting | str:
+async def _hear(link: Link) -> Hello | str:
     while (body := link.frames.take()) is None:
         await link.read()
     try:
         return _decoder.decode(body)
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
-        raise Unreadable(f"no greeting: {error}") from error
+        raise ProtocolError(f"no greeting: {error}") from error

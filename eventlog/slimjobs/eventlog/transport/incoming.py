@@ -13,27 +13,27 @@ from typing import Final, Generic
 import trio
 
 from slimjobs.eventlog.transport.connection_warnings import ConnectionWarnings
-from slimjobs.eventlog.transport.frames import Unreadable
-from slimjobs.eventlog.transport.greeting import Greeting
-from slimjobs.eventlog.transport.handshake import Handshake, Refused
-from slimjobs.eventlog.transport.limits import Limits
-from slimjobs.eventlog.transport.link import Link, Lost
-from slimjobs.eventlog.transport.router import L, MessageRouter
-from slimjobs.eventlog.transport.sockets import remote_host, watch
+from slimjobs.eventlog.transport.frames import ProtocolError
+from slimjobs.eventlog.transport.handshake import Handshake, HandshakeRejected
+from slimjobs.eventlog.transport.hello import Hello
+from slimjobs.eventlog.transport.limits import TransportLimits
+from slimjobs.eventlog.transport.link import Link, LinkClosed
+from slimjobs.eventlog.transport.router import M, MessageRouter
+from slimjobs.eventlog.transport.sockets import enable_keepalive, remote_host
 
 logger: Final = logging.getLogger(__name__)
 
 
-class Incoming(Generic[L]):
+class Incoming(Generic[M]):
     """Accepts connections from the peers with these names."""
 
     def __init__(
         self,
         peers: Set[str],
         handshake: Handshake,
-        router: MessageRouter[L],
+        router: MessageRouter[M],
         warnings: ConnectionWarnings,
-        limits: Limits,
+        limits: TransportLimits,
     ) -> None:
         self._names, self._handshake, self._router = peers, handshake, router
         self._warnings, self._limits = warnings, limits
@@ -44,20 +44,20 @@ class Incoming(Generic[L]):
     async def serve(self, socket: trio.SocketStream) -> None:
         """Serves one connection until it ends. Raises nothing that the other side causes."""
         host = remote_host(socket)
-        watch(socket, self._limits)
+        enable_keepalive(socket, self._limits)
         try:
             await self._serve(socket, host)
-        except Lost as error:
+        except LinkClosed as error:
             logger.debug("a connection from %s ended: %s", host, error)
-        except Unreadable as error:
-            self._warnings.about_address(host, str(error))
+        except ProtocolError as error:
+            self._warnings.warn_address(host, str(error))
         finally:
             socket.socket.close()
 
     async def _serve(self, socket: trio.SocketStream, host: str) -> None:
         try:
             met = await self._meet(socket)
-        except Refused as refused:
+        except HandshakeRejected as refused:
             self._tell(refused, host)
         else:
             link, greeting = met
@@ -66,7 +66,7 @@ class Incoming(Generic[L]):
 
     # A peer introduces itself at once. So when too many connections are silent, the one silent for longest is closed,
     # and strangers cannot keep a peer out.
-    async def _meet(self, socket: trio.SocketStream) -> tuple[Link, Greeting]:
+    async def _meet(self, socket: trio.SocketStream) -> tuple[Link, Hello]:
         while len(self._strangers) >= self._limits.handshakes:
             self._strangers.pop(next(iter(self._strangers))).cancel()
         self._last_stranger += 1
@@ -74,18 +74,18 @@ class Incoming(Generic[L]):
         with trio.CancelScope() as scope:
             self._strangers[number] = scope
             try:
-                return await self._handshake.meet_dialer(socket)
+                return await self._handshake.accept(socket)
             finally:
                 self._strangers.pop(number, None)
-        raise Unreadable(f"{self._limits.handshakes} newer connections arrived before it introduced itself")
+        raise ProtocolError(f"{self._limits.handshakes} newer connections arrived before it introduced itself")
 
-    def _tell(self, refused: Refused, host: str) -> None:
+    def _tell(self, refused: HandshakeRejected, host: str) -> None:
         if refused.name in self._names:
-            self._warnings.about_peer(_whom(refused.name, host), str(refused))
+            self._warnings.warn_peer(_whom(refused.name, host), str(refused))
         else:
-            self._warnings.about_address(host, str(refused))
+            self._warnings.warn_address(host, str(refused))
 
-    async def _serve_peer(self, link: Link, greeting: Greeting) -> None:
+    async def _serve_peer(self, link: Link, greeting: Hello) -> None:
         older = self._peers.get(greeting.name)
         if older is not None:
             older.close()

@@ -11,11 +11,11 @@ from slimjobs.eventlog.transport.frames import MAX_FRAME_BYTES
 READ_BYTES: Final = 256 * 1024
 """The size of one read, whose messages are delivered together."""
 
-GREETING_BYTES: Final = 2048
+MAX_HELLO_BYTES: Final = 2048
 """The longest frame from a node that has not introduced itself."""
 
 
-class Limits(msgspec.Struct, frozen=True):
+class TransportLimits(msgspec.Struct, frozen=True):
     """The defaults suit a cluster of a few nodes with round trips of milliseconds."""
 
     frame_bytes: int = MAX_FRAME_BYTES
@@ -26,16 +26,16 @@ class Limits(msgspec.Struct, frozen=True):
     """The number of accepted connections that have not introduced themselves."""
 
     connect_seconds: float = 2.0
-    greeting_seconds: float = 5.0
+    handshake_seconds: float = 5.0
     dead_after_seconds: float = 5.0
     """A connection is closed if the other side acknowledges nothing for this time."""
 
-    first_redial_seconds: float = 0.05
-    last_redial_seconds: float = 1.0
+    initial_redial_seconds: float = 0.05
+    max_redial_seconds: float = 1.0
     """The pause between two dials doubles from the first value to the last.
 
     After a connection that lasted longer than the last value, the next dial follows at once, and pauses start over.
     """
 
 
-DEFAULT_LIMITS: Final = Limits()
+DEFAULT_LIMITS: Final = TransportLimits()

@@ -15,8 +15,8 @@ from typing import Final
 
 import trio
 
-from slimjobs.eventlog.transport.frames import Frames, Unreadable
-from slimjobs.eventlog.transport.limits import GREETING_BYTES, READ_BYTES
+from slimjobs.eventlog.transport.frames import FrameReader, ProtocolError
+from slimjobs.eventlog.transport.limits import MAX_HELLO_BYTES, READ_BYTES
 
 WRITE_BYTES: Final = READ_BYTES
 """The most that the writer task joins into one write."""
@@ -30,12 +30,12 @@ A new buffer for every read, cut to the few bytes received, fragments memory: a 
 ByteStream = trio.SocketStream | trio.SSLStream[trio.SocketStream]
 
 
-class Lost(Exception):
+class LinkClosed(Exception):
     """The connection ended, by no identifiable fault of the other side; the message says how."""
 
 
 class Link:
-    """One task reads and another runs `write_for_ever`; any task may call `offer` and `close`."""
+    """One task reads and another runs `write_forever`; any task may call `offer` and `close`."""
 
     def __init__(self, plain: trio.SocketStream, stream: ByteStream) -> None:
         self._socket, self._stream = plain.socket, stream
@@ -45,7 +45,7 @@ class Link:
         self._size = 0
         self._wake = trio.Event()
         self._closed = False
-        self.frames = Frames(GREETING_BYTES)
+        self.frames = FrameReader(MAX_HELLO_BYTES)
         """The bytes that were read and not taken yet."""
 
     def open(self, frame_bytes: int, buffered_bytes: int) -> None:
@@ -83,7 +83,7 @@ class Link:
         except OSError:
             return len(chunk)  # the connection has ended, which its reader is about to notice
 
-    async def write_for_ever(self) -> None:
+    async def write_forever(self) -> None:
         """Writes what waits, until the connection ends."""
         try:
             while not self._closed:
@@ -108,21 +108,23 @@ class Link:
             await self._stream.send_all(chunk[start : start + WRITE_BYTES])
         self._size -= len(chunk)
 
-    async def say(self, frame: bytes) -> None:
+    async def send_frame(self, frame: bytes) -> None:
         """Writes a frame and waits until it is sent; only before the first `offer`. Raises like `read`."""
         try:
             await self._stream.send_all(frame)
         except (OSError, trio.BrokenResourceError, trio.ClosedResourceError) as error:
-            raise loss_of(error) from error
+            raise classify_error(error) from error
 
     async def read(self) -> None:
-        """Waits for bytes and adds them to `frames`. Raises `Lost` at the end, or `Unreadable` for a TLS error."""
+        """Waits for bytes and adds them to `frames`. Raises `LinkClosed` at the end, or `ProtocolError` for a TLS
+        error.
+        """
         try:
             chunk = await self._receive()
         except (OSError, trio.BrokenResourceError, trio.ClosedResourceError) as error:
-            raise loss_of(error) from error
+            raise classify_error(error) from error
         if not chunk:
-            raise Lost("closed by the other side")
+            raise LinkClosed("closed by the other side")
         self.frames.feed(chunk)
 
     async def _receive(self) -> bytes:
@@ -142,13 +144,13 @@ class Link:
         self._wake.set()
 
 
-def loss_of(error: BaseException) -> Lost | Unreadable:
+def classify_error(error: BaseException) -> LinkClosed | ProtocolError:
     """Tells a TLS error of the other side from a plain end of the connection."""
     cause = error.__cause__ or error
     if isinstance(cause, ssl.SSLCertVerificationError):
-        return Unreadable(f"TLS: {cause.verify_message}")
+        return ProtocolError(f"TLS: {cause.verify_message}")
     if isinstance(cause, ssl.SSLError) and not isinstance(cause, ssl.SSLEOFError | ssl.SSLZeroReturnError):
-        return Unreadable(f"TLS: {cause.reason or cause}")
+        return ProtocolError(f"TLS: {cause.reason or cause}")
     if isinstance(error, trio.ClosedResourceError):
-        return Lost("closed by this side")
-    return Lost(cause.strerror or str(cause) if isinstance(cause, OSError) else str(cause))
+        return LinkClosed("closed by this side")
+    return LinkClosed(cause.strerror or str(cause) if isinstance(cause, OSError) else str(cause))

@@ -10,8 +10,8 @@ from typing import Final, Generic, Protocol, TypeVar
 import msgspec
 
 from slimjobs.eventlog.raft.types import NodeId
-from slimjobs.eventlog.transport.frames import Unreadable, frame
-from slimjobs.eventlog.transport.greeting import Greeting, PeerConnected, PeerDisconnected
+from slimjobs.eventlog.transport.frames import ProtocolError, frame
+from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
 from slimjobs.eventlog.transport.link import Link
 
 logger: Final = logging.getLogger(__name__)
@@ -24,33 +24,33 @@ class Addressed(Protocol):
     def to(self) -> NodeId: ...
 
 
-L = TypeVar("L", bound=Addressed)
+M = TypeVar("M", bound=Addressed)
 
 
-class Codec(Protocol[L]):
+class Codec(Protocol[M]):
     """Converts messages to bytes and back."""
 
-    def encode(self, message: L) -> bytes:
+    def encode(self, message: M) -> bytes:
         """Encodes a message as one MessagePack value."""
 
-    def decode(self, body: bytes, sender: Greeting) -> L:
+    def decode(self, body: bytes, sender: Hello) -> M:
         """Decodes a message. Raises `MsgspecError` or `ValueError` if it is invalid or not from its sender."""
 
 
-Deliver = Callable[[Sequence[L | PeerConnected | PeerDisconnected]], None]
+Deliver = Callable[[Sequence[M | PeerConnected | PeerDisconnected]], None]
 
 
-class MessageRouter(Generic[L]):
+class MessageRouter(Generic[M]):
     """Knows all open links. There is at most one to each node: the newest."""
 
-    def __init__(self, codec: Codec[L], deliver: Deliver[L], frame_bytes: int) -> None:
+    def __init__(self, codec: Codec[M], deliver: Deliver[M], frame_bytes: int) -> None:
         self._codec, self.deliver = codec, deliver
         self._frame_bytes = frame_bytes
         self._peers: dict[NodeId, Link] = {}
         self.dropped = 0
         """The number of messages since the start that had no link or no space, or were too long."""
 
-    def send(self, messages: Sequence[L]) -> None:
+    def send(self, messages: Sequence[M]) -> None:
         """Sends messages, in order for each addressee. Never blocks; what cannot be sent is dropped and counted."""
         frames: defaultdict[NodeId, list[bytes]] = defaultdict(list)
         for message in messages:
@@ -61,7 +61,7 @@ class MessageRouter(Generic[L]):
         for to, addressed in frames.items():
             self.dropped += self._peers[to].offer(addressed)
 
-    def _add(self, frames: list[bytes], message: L) -> None:
+    def _add(self, frames: list[bytes], message: M) -> None:
         body = self._codec.encode(message)
         if len(body) <= self._frame_bytes:
             frames.append(frame(body))
@@ -69,7 +69,7 @@ class MessageRouter(Generic[L]):
         self.dropped += 1
         logger.error("a message of %s bytes is too long to be sent: %s", f"{len(body):,}", type(message).__name__)
 
-    def leads_to(self, node: NodeId) -> bool:
+    def is_connected(self, node: NodeId) -> bool:
         """Whether there is an open link to a peer with this id."""
         return node in self._peers
 
@@ -82,15 +82,15 @@ class MessageRouter(Generic[L]):
         if self._peers.get(node) is link:
             del self._peers[node]
 
-    async def receive(self, link: Link, sender: Greeting) -> None:
-        """Delivers received messages, all of one read together. Raises `Lost` or `Unreadable`."""
+    async def receive(self, link: Link, sender: Hello) -> None:
+        """Delivers received messages, all of one read together. Raises `Lost` or `ProtocolError`."""
         while True:
             if messages := [self._decoded(body, sender) for body in link.frames.take_all()]:
                 self.deliver(messages)
             await link.read()
 
-    def _decoded(self, body: bytes, sender: Greeting) -> L:
+    def _decoded(self, body: bytes, sender: Hello) -> M:
         try:
             return self._codec.decode(body, sender)
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:
-            raise Unreadable(f"no message: {error}") from error
+            raise ProtocolError(f"no message: {error}") from error

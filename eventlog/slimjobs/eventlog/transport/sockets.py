@@ -9,8 +9,8 @@ from typing import Final
 import msgspec
 import trio
 
-from slimjobs.eventlog.transport.limits import Limits
-from slimjobs.eventlog.transport.link import Lost
+from slimjobs.eventlog.transport.limits import TransportLimits
+from slimjobs.eventlog.transport.link import LinkClosed
 
 BACKLOG: Final = 128
 KEEPALIVE_SECONDS: Final = 1
@@ -27,7 +27,7 @@ class PeerAddress(msgspec.Struct, frozen=True):
         return f"{self.name} at {self.host}:{self.port}"
 
 
-class Unreachable(Lost):
+class Unreachable(LinkClosed):
     """A dial failed. `refused`: every address refused the connection."""
 
     def __init__(self, reason: str, refused: bool = False) -> None:
@@ -48,7 +48,7 @@ async def listen(host: str | None, port: int, backlog: int = BACKLOG) -> list[tr
     return listeners[:1]
 
 
-async def dial(peer: PeerAddress, limits: Limits) -> trio.SocketStream:
+async def dial(peer: PeerAddress, limits: TransportLimits) -> trio.SocketStream:
     """Connects to the peer, and resolves its host first. Raises `Unreachable`."""
     try:
         with trio.fail_after(limits.connect_seconds):
@@ -59,7 +59,7 @@ async def dial(peer: PeerAddress, limits: Limits) -> trio.SocketStream:
         raise _unreachable(error) from error
     except UnicodeError as error:  # the resolver's error for a label that is empty or too long
         raise Unreachable(f"no host name: {error}") from error
-    watch(stream, limits)
+    enable_keepalive(stream, limits)
     return stream
 
 
@@ -71,7 +71,7 @@ def _unreachable(error: OSError) -> Unreachable:
     return Unreachable(", ".join(sorted(reasons)), all(isinstance(cause, ConnectionRefusedError) for cause in causes))
 
 
-def watch(stream: trio.SocketStream, limits: Limits) -> None:
+def enable_keepalive(stream: trio.SocketStream, limits: TransportLimits) -> None:
     """Makes the kernel end the connection when the other side is silent, even if nothing is being sent (tcp(7)).
 
     Does nothing if the connection has already ended, which its reader is about to notice.

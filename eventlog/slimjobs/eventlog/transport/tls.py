@@ -19,8 +19,8 @@ import msgspec
 import trio
 
 from slimjobs.eventlog.transport.connection_warnings import ConnectionWarnings
-from slimjobs.eventlog.transport.frames import Unreadable
-from slimjobs.eventlog.transport.link import loss_of
+from slimjobs.eventlog.transport.frames import ProtocolError
+from slimjobs.eventlog.transport.link import classify_error
 
 HANDSHAKE_RECORD: Final = b"\x16"
 """The first byte of a TLS connection (RFC 8446, 5.1). That of a greeting's frame is 0."""
@@ -41,7 +41,7 @@ class TlsUnusable(Exception):
     """The files are not usable; the message says which and why."""
 
 
-class Contexts:
+class TlsContexts:
     """The TLS contexts made of these files, read again when they change. Raises `TlsUnusable` only at the start."""
 
     def __init__(self, files: TlsFiles, warnings: ConnectionWarnings) -> None:
@@ -67,7 +67,7 @@ class Contexts:
             self._seen = seen
             self._warnings.forget(ROTATION)
         except TlsUnusable as error:
-            self._warnings.about_peer(ROTATION, f"{error}; the files as they were before are used")
+            self._warnings.warn_peer(ROTATION, f"{error}; the files as they were before are used")
 
 
 ROTATION: Final = "with the changed certificate files"
@@ -91,7 +91,7 @@ def _read(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext]:
 def _context(files: TlsFiles, protocol: int) -> ssl.SSLContext:
     context = ssl.SSLContext(protocol)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.check_hostname = False  # pods have no lasting addresses; `speaks_for` checks the name in the greeting
+    context.check_hostname = False  # pods have no lasting addresses; `certifies` checks the name in the greeting
     context.verify_mode = ssl.CERT_REQUIRED
     try:
         context.load_verify_locations(cafile=files.authority)
@@ -116,18 +116,18 @@ async def starts_with_tls(stream: trio.SocketStream) -> bool:
     try:
         return await stream.socket.recv(1, socket.MSG_PEEK) == HANDSHAKE_RECORD
     except OSError as error:
-        raise loss_of(error) from error
+        raise classify_error(error) from error
 
 
 async def secure(
     stream: trio.SocketStream, context: ssl.SSLContext, server_side: bool
 ) -> trio.SSLStream[trio.SocketStream]:
-    """Starts TLS. Raises `Unreadable` if the other side has no valid certificate or no TLS, or `Lost`."""
+    """Starts TLS. Raises `ProtocolError` if the other side has no valid certificate or no TLS, or `Lost`."""
     secured = trio.SSLStream(stream, context, server_side=server_side, https_compatible=True)
     try:
         await secured.do_handshake()
     except (OSError, trio.BrokenResourceError, trio.ClosedResourceError) as error:
-        raise loss_of(error) from error
+        raise classify_error(error) from error
     return secured
 
 
@@ -135,11 +135,11 @@ def certificate_of(stream: trio.SSLStream[trio.SocketStream]) -> Certificate:
     """The certificate of the other side, signed by the authority."""
     certificate: Certificate | None = stream.getpeercert()
     if certificate is None:
-        raise Unreadable("TLS: no certificate")
+        raise ProtocolError("TLS: no certificate")
     return certificate
 
 
-def speaks_for(certificate: Certificate, name: str, host: str) -> bool:
+def certifies(certificate: Certificate, name: str, host: str) -> bool:
     """Whether the owner of this certificate may greet as `name`, whose address has this host."""
     wanted = {name.lower(), host.lower().rstrip(".")}
     return any(_covers(has.lower(), each) for has in _names(certificate) for each in wanted)

@@ -12,17 +12,17 @@ from typing import Generic
 import trio
 
 from slimjobs.eventlog.transport.connection_warnings import ConnectionWarnings
-from slimjobs.eventlog.transport.greeting import Greeting
-from slimjobs.eventlog.transport.handshake import AddressCheck, Handshake, Judge
+from slimjobs.eventlog.transport.handshake import AddressCheck, Handshake, PeerCheck
+from slimjobs.eventlog.transport.hello import Hello
 from slimjobs.eventlog.transport.incoming import Incoming
-from slimjobs.eventlog.transport.limits import DEFAULT_LIMITS, Limits
+from slimjobs.eventlog.transport.limits import DEFAULT_LIMITS, TransportLimits
 from slimjobs.eventlog.transport.outgoing import Outgoing
-from slimjobs.eventlog.transport.router import Codec, Deliver, L, MessageRouter
+from slimjobs.eventlog.transport.router import Codec, Deliver, M, MessageRouter
 from slimjobs.eventlog.transport.sockets import PeerAddress
-from slimjobs.eventlog.transport.tls import Contexts, TlsFiles
+from slimjobs.eventlog.transport.tls import TlsContexts, TlsFiles
 
 
-class Transport(Generic[L]):
+class Transport(Generic[M]):
     """All connections of a node.
 
     `peers` are the initial peers; the one called `own_name` is skipped. `greeting` is called for every connection.
@@ -35,12 +35,12 @@ class Transport(Generic[L]):
         self,
         own_name: str,
         peers: Sequence[PeerAddress],
-        greeting: Callable[[], Greeting],
-        judge: Judge,
-        codec: Codec[L],
-        deliver: Deliver[L],
+        greeting: Callable[[], Hello],
+        judge: PeerCheck,
+        codec: Codec[M],
+        deliver: Deliver[M],
         tls: TlsFiles | None = None,
-        limits: Limits = DEFAULT_LIMITS,
+        limits: TransportLimits = DEFAULT_LIMITS,
         *,
         allow_plaintext: bool = False,
         check_address: AddressCheck | None = None,
@@ -50,7 +50,7 @@ class Transport(Generic[L]):
         self._dialed: set[str] = set()
         self._others_changed = trio.lowlevel.ParkingLot()
         self._warnings = ConnectionWarnings()
-        contexts = None if tls is None else Contexts(tls, self._warnings)
+        contexts = None if tls is None else TlsContexts(tls, self._warnings)
         self._handshake = Handshake(greeting, judge, self._others, contexts, limits, allow_plaintext, check_address)
         self._router = MessageRouter(codec, deliver, limits.frame_bytes)
         self._incoming = Incoming(self._others.keys(), self._handshake, self._router, self._warnings, limits)
@@ -62,7 +62,7 @@ class Transport(Generic[L]):
         self._others.update((peer.name, peer) for peer in peers if peer.name != self._own_name)
         self._others_changed.unpark_all()
 
-    def send(self, messages: Sequence[L]) -> None:
+    def send(self, messages: Sequence[M]) -> None:
         """Sends messages, in order for each addressee, in this pass of the loop if the socket accepts them.
 
         Never blocks. A message to a node without a link, or for which there is no space, is dropped and counted.

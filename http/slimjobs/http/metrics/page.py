@@ -10,14 +10,14 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
-from slimjobs.core.machine.queries import ShowMeasures
+from slimjobs.core.machine.requests.queries import ShowGauges
 from slimjobs.eventlog.storage.usage import Usage, usage_of
-from slimjobs.http.answers import Answer
-from slimjobs.http.meters import Meters
-from slimjobs.http.metrics.samples import Durations, Sample, of_limits, of_log, of_node
-from slimjobs.http.metrics.table import METRICS, PREFIX, Kind, Metric
-from slimjobs.http.surface import Asked, Surface
-from slimjobs.projections.measures import Measures
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.metrics.process import ProcessMetrics
+from slimjobs.http.metrics.samples import Durations, Sample, limit_samples, log_samples, node_samples
+from slimjobs.http.metrics.table import METRICS, PREFIX, Metric, MetricType
+from slimjobs.http.responses import HttpResponse
+from slimjobs.projections.metrics.gauges import Gauges
 
 if TYPE_CHECKING:
     from prometheus_client.metrics_core import Metric as Family
@@ -26,43 +26,43 @@ TEXT: Final = b"text/plain; version=0.0.4; charset=utf-8"
 
 
 # A page takes 10 ms, and 100 KiB while it is written. So requests that wait for it together get the same page.
-async def show_metrics(surface: Surface, asked: Asked) -> Answer:
+async def show_metrics(surface: ApiContext, asked: RequestContext) -> HttpResponse:
     """`GET /metrics`: works on every node, leader or not. Query parameters are ignored: a scraper may add its own."""
     asked_at, internal = trio.current_time(), asked.caller.internal
-    async with surface.metrics_turn:
+    async with surface.metrics_lock:
         begun, page = surface.metrics_pages.get(internal, (-math.inf, b""))
         if begun <= asked_at:
             begun = trio.current_time()
             page = await _page(surface, asked)
             surface.metrics_pages[internal] = begun, page
-    return Answer(200, page, TEXT)
+    return HttpResponse(200, page, TEXT)
 
 
-async def _page(surface: Surface, asked: Asked) -> bytes:
+async def _page(surface: ApiContext, asked: RequestContext) -> bytes:
     ready = not surface.service.not_ready
     measures = await _counted_in_log(surface, asked, ready)
-    usage = await trio.to_thread.run_sync(_usage, surface.meters)
+    usage = await trio.to_thread.run_sync(_usage, surface.metrics)
     samples = [
-        *(of_log(measures, int(time.time() * 1000)) if measures is not None else ()),
-        *of_node(surface.service.standing, ready, usage, surface.meters),
-        *of_limits(measures, usage, surface.meters, surface.settings),
+        *(log_samples(measures, int(time.time() * 1000)) if measures is not None else ()),
+        *node_samples(surface.service.raft_status, ready, usage, surface.metrics),
+        *limit_samples(measures, usage, surface.metrics, surface.settings),
     ]
-    return await trio.to_thread.run_sync(written, samples)
+    return await trio.to_thread.run_sync(format_samples, samples)
 
 
 # If a counter falls, Prometheus assumes that it restarted at 0, and counts all of it again. So a node whose state is
 # behind (after its start, or while the state is rebuilt) leaves out all counters of the log.
-async def _counted_in_log(surface: Surface, asked: Asked, ready: bool) -> Measures | None:
+async def _counted_in_log(surface: ApiContext, asked: RequestContext, ready: bool) -> Gauges | None:
     if not (ready or surface.counted_until):
         return None
-    reply = surface.seen(await surface.service.query(ShowMeasures(asked.caller.internal), stale=True))
-    if not isinstance(reply.value, Measures) or reply.index < surface.counted_until:
+    reply = surface.observe(await surface.service.query(ShowGauges(asked.caller.internal), stale=True))
+    if not isinstance(reply.value, Gauges) or reply.index < surface.counted_until:
         return None
     surface.counted_until = reply.index
     return reply.value
 
 
-def _usage(meters: Meters) -> Usage | None:
+def _usage(meters: ProcessMetrics) -> Usage | None:
     """The usage of the directory. None if the disk reports an error, so that the other metrics are still shown."""
     try:
         return None if meters.directory is None else usage_of(meters.directory, meters.volume)
@@ -70,7 +70,7 @@ def _usage(meters: Meters) -> Usage | None:
         return None
 
 
-def written(samples: Sequence[Sample]) -> bytes:
+def format_samples(samples: Sequence[Sample]) -> bytes:
     """The samples as text. Run it in a thread: a hundred definitions take some 100 ms."""
     # A node has imported it already, without its own server. The library's own registry is unused.
     from prometheus_client.exposition import generate_latest
@@ -99,14 +99,14 @@ def _family(metric: Metric, samples: Sequence[Sample]) -> Family:
     from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 
     name = PREFIX + metric.name
-    if metric.kind is Kind.HISTOGRAM:
-        histogram = HistogramMetricFamily(name, metric.about, labels=metric.labels)
+    if metric.kind is MetricType.HISTOGRAM:
+        histogram = HistogramMetricFamily(name, metric.help, labels=metric.labels)
         for _, labels, value in samples:
             if isinstance(value, Durations):
-                histogram.add_metric(_as_text(labels), _buckets(value), value.counted.total / value.per_second)
+                histogram.add_metric(_as_text(labels), _buckets(value), value.histogram.total / value.per_second)
         return histogram
-    plain = (CounterMetricFamily if metric.kind is Kind.COUNTER else GaugeMetricFamily)(
-        name, metric.about, labels=metric.labels
+    plain = (CounterMetricFamily if metric.kind is MetricType.COUNTER else GaugeMetricFamily)(
+        name, metric.help, labels=metric.labels
     )
     for _, labels, value in samples:
         if not isinstance(value, Durations):
@@ -121,5 +121,5 @@ def _as_text(labels: Sequence[object]) -> list[str]:
 
 def _buckets(durations: Durations) -> Sequence[tuple[str, float]]:
     """Cumulative counts by upper bound in seconds."""
-    bounds = [str(bound / durations.per_second) for bound in durations.counted.bounds]
-    return list(zip([*bounds, "+Inf"], accumulate(durations.counted.counts), strict=True))
+    bounds = [str(bound / durations.per_second) for bound in durations.histogram.bounds]
+    return list(zip([*bounds, "+Inf"], accumulate(durations.histogram.counts), strict=True))

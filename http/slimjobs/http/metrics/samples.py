@@ -6,18 +6,18 @@ from collections.abc import Iterator, Sequence
 from importlib.metadata import version
 from typing import Final, NamedTuple
 
-from slimjobs.core.decide.refusals import QueueLimit
-from slimjobs.core.machine.standing import Standing
+from slimjobs.core.decide.errors import QueueLimit
+from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.schedules import SkipReason
 from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.storage.usage import Usage
-from slimjobs.http import meters as limits
-from slimjobs.http.meters import Meters
+from slimjobs.http.context import ApiSettings
+from slimjobs.http.metrics import process as limits
+from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.metrics.table import LIMITS
-from slimjobs.http.surface import SurfaceSettings
-from slimjobs.projections.measures import HOLDERS, DefinitionMeasures, Measures
-from slimjobs.projections.tallies import OUTCOMES
+from slimjobs.projections.metrics.counters import OUTCOMES
+from slimjobs.projections.metrics.gauges import HOLDERS, DefinitionGauges, Gauges
 from slimjobs.projections.views import FireOutcome
 
 INSTANTS: Final = (FireOutcome.FIRED, FireOutcome.LATE, *SkipReason)
@@ -27,7 +27,7 @@ MS, US = 1_000, 1_000_000
 class Durations(NamedTuple):
     """A copy of a histogram of whole numbers, with how many of their unit make a second."""
 
-    counted: Histogram
+    histogram: Histogram
     per_second: int
 
 
@@ -44,7 +44,7 @@ def _durations(metric: str, labels: Sequence[object], counted: Histogram, per_se
     return Sample(metric, labels, Durations(frozen, per_second))
 
 
-def of_log(measures: Measures, now_ms: int) -> Iterator[Sample]:
+def log_samples(measures: Gauges, now_ms: int) -> Iterator[Sample]:
     """The metrics counted in the log."""
     for each in measures.definitions:
         yield from _of_definition(each, now_ms)
@@ -53,7 +53,7 @@ def of_log(measures: Measures, now_ms: int) -> Iterator[Sample]:
 
 # Prometheus counts from the first value that it sees. If a series began with its first event, that event would not
 # count. So every outcome is present from the start, with 0.
-def _of_definition(row: DefinitionMeasures, now_ms: int) -> Iterator[Sample]:
+def _of_definition(row: DefinitionGauges, now_ms: int) -> Iterator[Sample]:
     own, tally = (row.definition,), row.tally
     yield Sample("accepted_total", own, tally.accepted)
     for outcome in OUTCOMES:
@@ -73,10 +73,10 @@ def _of_definition(row: DefinitionMeasures, now_ms: int) -> Iterator[Sample]:
         yield Sample("instants_total", (row.definition, instant), tally.instants.get(instant, 0))
 
 
-def of_node(standing: Standing, ready: bool, usage: Usage | None, meters: Meters) -> Iterator[Sample]:
+def node_samples(standing: RaftStatus, ready: bool, usage: Usage | None, meters: ProcessMetrics) -> Iterator[Sample]:
     """The metrics that the node measures itself."""
     yield Sample("ready", (), ready)
-    yield Sample("leads", (), standing.leads)
+    yield Sample("leads", (), standing.is_leader)
     yield Sample("knows_leader", (), standing.knows_leader)
     yield Sample("voters", (), standing.voters)
     yield Sample("raft_term", (), standing.term)
@@ -97,8 +97,8 @@ def of_node(standing: Standing, ready: bool, usage: Usage | None, meters: Meters
     yield Sample("build_info", (version("slimjobs"),), 1)
 
 
-def of_limits(
-    measures: Measures | None, usage: Usage | None, meters: Meters, settings: SurfaceSettings
+def limit_samples(
+    measures: Gauges | None, usage: Usage | None, meters: ProcessMetrics, settings: ApiSettings
 ) -> Iterator[Sample]:
     """Every limit: its value, how much of it is used (where that applies), and how often it caused a refusal."""
     for name, (limit, used) in _limits(measures, usage, meters, settings).items():
@@ -111,7 +111,7 @@ def of_limits(
 
 
 def _limits(
-    measures: Measures | None, usage: Usage | None, meters: Meters, settings: SurfaceSettings
+    measures: Gauges | None, usage: Usage | None, meters: ProcessMetrics, settings: ApiSettings
 ) -> dict[str, tuple[float, float | None]]:
     log = meters.limits
     found: dict[str, tuple[float, float | None]] = {
@@ -145,7 +145,7 @@ def _limits(
         fullest = max(meters.bodies, key=lambda room: room.taken)
         found[limits.LONG_BODIES] = (fullest.size, fullest.taken)
     if meters.unsent is not None:
-        found[limits.LONG_ANSWERS] = (meters.unsent.size, meters.unsent.taken)
+        found[limits.LONG_RESPONSES] = (meters.unsent.size, meters.unsent.taken)
     if meters.memory.limit is not None:
         found[limits.MEMORY] = (meters.memory.capacity, meters.memory.used())
     if usage is not None:
@@ -153,7 +153,7 @@ def _limits(
     return found
 
 
-def _used(measures: Measures) -> dict[str, int]:
+def _used(measures: Gauges) -> dict[str, int]:
     """How much is used of the limits of the log."""
     return {
         QueueLimit.RUNS: measures.queued_jobs,

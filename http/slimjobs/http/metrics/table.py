@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 PREFIX: Final = "slimfaas_jobs_"
 
 
-class Kind(enum.Enum):
+class MetricType(enum.Enum):
     """The type of a metric, as Prometheus names it."""
 
     COUNTER = "counter"
@@ -30,13 +30,13 @@ class Metric(NamedTuple):
     """A metric; its name lacks the prefix."""
 
     name: str
-    kind: Kind
+    kind: MetricType
     origin: Origin
     labels: tuple[str, ...]
-    about: str
+    help: str
 
 
-C, G, H = Kind.COUNTER, Kind.GAUGE, Kind.HISTOGRAM
+C, G, H = MetricType.COUNTER, MetricType.GAUGE, MetricType.HISTOGRAM
 LOG, NODE = Origin.LOG, Origin.NODE
 OF_DEFINITION: Final = ("definition",)
 

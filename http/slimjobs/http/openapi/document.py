@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from slimjobs.core.decide.refusals import OutcomeUnknown
+from slimjobs.core.decide.errors import OutcomeUnknown
 from slimjobs.core.history.rendering import (
     HISTORY_FROM,
     HISTORY_PARTIAL,
@@ -21,7 +21,7 @@ from slimjobs.core.history.rendering import (
 )
 from slimjobs.http.openapi.refusals import SCHEMAS, name_of, response_of, status_of
 from slimjobs.http.openapi.schemas import schemas_of
-from slimjobs.http.routes.declaration import Media, RefusalKind, Route, Shown
+from slimjobs.http.routes.declaration import Media, RefusalKind, ResponseSpec, Route
 from slimjobs.http.routes.parameters import Parameter, Schema
 from slimjobs.http.routes.table import ROUTES, SUBJECTS
 
@@ -137,7 +137,7 @@ def _types(route: Route) -> Iterator[Any]:
     """The types of a route's bodies, in the order in which `_operation` uses them."""
     if route.body is not None:
         yield from (shown for shown, _ in route.body.media.values())
-    for answer in route.answers:
+    for answer in route.responses:
         yield from (shown for shown, _ in answer.media.values())
 
 
@@ -152,7 +152,7 @@ def _operation(route: Route, schemas: Iterator[Schema], responses: dict[str, Sch
             "required": route.body.required,
             "content": _content(route.body.media, schemas),
         }
-    operation["responses"] = {str(shown.status): _answer(shown, schemas) for shown in route.answers}
+    operation["responses"] = {str(shown.status): _answer(shown, schemas) for shown in route.responses}
     for status, kinds in _by_status(route):
         name = name_of(kinds)
         responses.setdefault(name, _refusal(status, kinds))
@@ -163,8 +163,8 @@ def _operation(route: Route, schemas: Iterator[Schema], responses: dict[str, Sch
 def _parameter(parameter: Parameter[object]) -> Schema:
     return {
         "name": parameter.name,
-        "in": parameter.place,
-        "required": parameter.place == "path",
+        "in": parameter.location,
+        "required": parameter.location == "path",
         "description": parameter.description,
         "schema": parameter.schema,
         "example": parameter.example,
@@ -177,12 +177,12 @@ def _content(media: Media, schemas: Iterator[Schema]) -> Schema:
     }
 
 
-def _answer(shown: Shown, schemas: Iterator[Schema]) -> Schema:
+def _answer(shown: ResponseSpec, schemas: Iterator[Schema]) -> Schema:
     answer: Schema = {"description": shown.description, "headers": _headers(shown.headers)}
     if shown.media:
         answer["content"] = _content(shown.media, schemas)
-    if shown.leads_to:
-        answer["links"] = {name: {"operationId": name, "parameters": MADE} for name in shown.leads_to}
+    if shown.links:
+        answer["links"] = {name: {"operationId": name, "parameters": MADE} for name in shown.links}
     return answer
 
 

@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.backups.document import Head, checksum
+from slimjobs.core.backups.document import BackupHead, checksum
 from slimjobs.core.history.rendering import (
     AttemptJson,
     CallerJson,
@@ -18,7 +18,7 @@ from slimjobs.core.history.rendering import (
     PercentilesJson,
     StatsJson,
 )
-from slimjobs.core.machine.queries import MemberRole, MemberRow
+from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import (
     Definition,
@@ -38,7 +38,7 @@ from slimjobs.http.schemas.responses import (
     StatusJson,
     definition_json,
 )
-from slimjobs.projections.history.views import ChangeKind, HistoryStatus, HistoryWait
+from slimjobs.projections.history.views import ChangeSubject, HistoryStatus, HistoryWait
 from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 ID: Final = "aaaaaaaaaaaaaaaa"
@@ -153,6 +153,6 @@ STATS: Final = StatsJson(
     PercentilesJson(2500, 3100, 4000, 4000),
 )
 CHANGE: Final = ChangeJson(
-    7, AT, ChangeKind.SCHEDULE, ID, "fibonacci", "Paused", CALLER, [FieldChangeJson("Paused", False, True)], False
+    7, AT, ChangeSubject.SCHEDULE, ID, "fibonacci", "Paused", CALLER, [FieldChangeJson("Paused", False, True)], False
 )
-BACKUP: Final = Head(1, "c1", 7, AT, checksum([]), [])
+BACKUP: Final = BackupHead(1, "c1", 7, AT, checksum([]), [])

@@ -7,17 +7,17 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.decide.refusals import (
+from slimjobs.core.decide.errors import (
     DeclaredElsewhere,
+    DiskFull,
     EventsGone,
+    FieldError,
     Forbidden,
     Invalid,
     KeyReused,
     NoLeader,
-    NoRoom,
     NotPossible,
     OutcomeUnknown,
-    Problem,
     QueueFull,
     Refusal,
     TooManyKeys,
@@ -27,14 +27,21 @@ from slimjobs.core.decide.refusals import (
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.http.problems import KINDS, PROBLEM_JSON, plain_problem, refused, unknown_outcome, unknown_outcomes
+from slimjobs.http.problems import (
+    PROBLEM_JSON,
+    PROBLEM_TYPES,
+    plain_problem,
+    refusal_response,
+    unknown_outcome,
+    unknown_outcomes,
+)
 from slimjobs.http.routes.declaration import RefusalKind
 from slimjobs.http.routes.parameters import Schema
 
 RUN: Final = RunId(bytes(10))
 
 EXAMPLES: Final[Mapping[type[Refusal], Refusal]] = {
-    Invalid: Invalid((Problem("/Argz", "unknown key 'Argz'; did you mean 'Args'?"),)),
+    Invalid: Invalid((FieldError("/Argz", "unknown key 'Argz'; did you mean 'Args'?"),)),
     Forbidden: Forbidden("Job 'secret' is private."),
     UnknownRun: UnknownRun("fibonacci", RUN),
     UnknownSchedule: UnknownSchedule("fibonacci", ScheduleId(RUN)),
@@ -45,7 +52,7 @@ EXAMPLES: Final[Mapping[type[Refusal], Refusal]] = {
     QueueFull: QueueFull("1000 runs are queued for 'fibonacci'; the limit is 1000 (MaxQueuedJobs of its definition)."),
     TooManyKeys: TooManyKeys(100_000),
     NoLeader: NoLeader(),
-    NoRoom: NoRoom(),
+    DiskFull: DiskFull(),
 }
 
 DETAILS: Final[Mapping[int, str]] = {
@@ -94,12 +101,12 @@ SCHEMAS: Final[Mapping[str, Schema]] = {
 
 def status_of(kind: RefusalKind) -> int:
     """The HTTP status of a refusal."""
-    return kind if isinstance(kind, int) else KINDS[kind].status
+    return kind if isinstance(kind, int) else PROBLEM_TYPES[kind].status
 
 
 def name_of(kinds: Sequence[RefusalKind]) -> str:
     """The name of the component for these refusals, which share a status."""
-    return ".".join(f"http-{kind}" if isinstance(kind, int) else KINDS[kind].slug for kind in kinds)
+    return ".".join(f"http-{kind}" if isinstance(kind, int) else PROBLEM_TYPES[kind].slug for kind in kinds)
 
 
 def response_of(kinds: Sequence[RefusalKind]) -> Schema:
@@ -126,7 +133,7 @@ def _example(kind: RefusalKind) -> Schema:
     elif kind is OutcomeUnknown:
         answer = unknown_outcome(OutcomeUnknown().detail, "fibonacci", RUN, "/job/fibonacci")
     else:
-        answer = refused(EXAMPLES[kind], "/job/fibonacci")
+        answer = refusal_response(EXAMPLES[kind], "/job/fibonacci")
     document: Schema = msgspec.json.decode(answer.body)
     return document
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.core.backups.document import Head
+from slimjobs.core.backups.document import BackupHead
 from slimjobs.core.configuration.rendering import ResourcesJson, VariableJson
 from slimjobs.core.history.rendering import (
     AttemptJson,
@@ -21,24 +21,24 @@ from slimjobs.core.history.rendering import (
     PercentilesJson,
     StatsJson,
 )
-from slimjobs.core.machine.queries import MemberRole, MemberRow
+from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.eventlog.events.actors import ActorKind
 from slimjobs.eventlog.events.definitions import RestartPolicy, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.http.openapi.wire import (
-    Alive,
+    BatchItemJson,
     BatchItemRequest,
     ClockResetJson,
-    Fires,
-    Made,
-    MadeOfBatch,
-    MemberRemoved,
-    Paused,
+    CreatedJson,
+    FiresJson,
+    HealthJson,
+    MemberRemovedJson,
+    PausedJson,
     ResourcesRequest,
+    RestoredJson,
     ScheduleRequest,
-    SchedulesRestored,
+    TransferJson,
     TransferRequest,
-    TransferTold,
     TriggerRequest,
     VariableRequest,
 )
@@ -50,16 +50,16 @@ from slimjobs.http.schemas.responses import (
     ScheduleJson,
     StatusJson,
 )
-from slimjobs.projections.history.views import ChangeKind, HistoryStatus, HistoryWait
+from slimjobs.projections.history.views import ChangeSubject, HistoryStatus, HistoryWait
 from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 SCHEMA_NAMES: Final[Mapping[type, str]] = {
-    Alive: "Alive",
+    HealthJson: "Alive",
     AttemptJson: "Attempt",
     CallerJson: "Caller",
     ActorKind: "CallerKind",
     ChangeJson: "Change",
-    ChangeKind: "ChangeKind",
+    ChangeSubject: "ChangeKind",
     ClockResetJson: "ClockResetResult",
     ClusterJson: "Cluster",
     ConcurrencyPolicy: "ConcurrencyPolicy",
@@ -68,19 +68,19 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     FieldChangeJson: "FieldChange",
     Fire: "Fire",
     FireOutcome: "FireOutcome",
-    Fires: "Fires",
-    Head: "Head",
+    FiresJson: "Fires",
+    BackupHead: "Head",
     HistoryEventJson: "HistoryEvent",
     HistoryRunJson: "HistoryRun",
     HistoryRunDetailJson: "HistoryRunDetail",
     HistoryStatus: "HistoryStatus",
     BatchItemRequest: "LineAsked",
-    Made: "Made",
-    MadeOfBatch: "MadeOfBatch",
-    MemberRemoved: "MemberRemoved",
+    CreatedJson: "Made",
+    BatchItemJson: "MadeOfBatch",
+    MemberRemovedJson: "MemberRemoved",
     MemberRole: "MemberRole",
     MemberRow: "MemberRow",
-    Paused: "Paused",
+    PausedJson: "Paused",
     PercentilesJson: "Percentiles",
     ResourcesJson: "Resources",
     ResourcesRequest: "ResourcesAsked",
@@ -91,12 +91,12 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     RunStatus: "RunStatus",
     ScheduleJson: "Schedule",
     ScheduleRequest: "ScheduleAsked",
-    SchedulesRestored: "SchedulesRestored",
+    RestoredJson: "SchedulesRestored",
     Source: "Source",
     StatsJson: "Stats",
     StatusJson: "Status",
     TransferRequest: "TransferAsked",
-    TransferTold: "TransferTold",
+    TransferJson: "TransferTold",
     TriggerRequest: "TriggerAsked",
     VariableJson: "Variable",
     VariableRequest: "VariableAsked",

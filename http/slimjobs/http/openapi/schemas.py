@@ -10,7 +10,7 @@ import msgspec
 from slimjobs.http.openapi.schema_names import SCHEMA_NAMES
 from slimjobs.http.routes.parameters import Schema
 
-PLACE: Final = "#/components/schemas/"
+REF_TEMPLATE: Final = "#/components/schemas/"
 
 
 def schemas_of(types: Iterable[Any]) -> tuple[list[Schema], dict[str, Schema]]:
@@ -35,7 +35,9 @@ def schemas_of(types: Iterable[Any]) -> tuple[list[Schema], dict[str, Schema]]:
 def _renamed(node: Any, names: Mapping[str, str]) -> Any:
     """The same schema, with every reference to a component by its public name."""
     if isinstance(node, Mapping):
-        return {key: PLACE + names[value] if key == "$ref" else _renamed(value, names) for key, value in node.items()}
+        return {
+            key: REF_TEMPLATE + names[value] if key == "$ref" else _renamed(value, names) for key, value in node.items()
+        }
     return [_renamed(each, names) for each in node] if isinstance(node, list) else node
 
 

@@ -31,21 +31,21 @@ from slimjobs.core.configuration.readers import (
 )
 from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
-from slimjobs.core.configuration.setting_kinds import NODE_NAME
+from slimjobs.core.configuration.setting_types import NODE_NAME
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.http.schemas.responses import with_fields
 from slimjobs.projections.views import Fire
 
 JOB_NAME: Final = "^[A-Za-z0-9][A-Za-z0-9-]{1,28}[A-Za-z0-9]$"
 ID: Final = "^[a-z2-7]{16}$"
-PLACE: Final = "^[0-9]{1,15}(\\.[0-9]{1,9})?$"
+CURSOR: Final = "^[0-9]{1,15}(\\.[0-9]{1,9})?$"
 WITHOUT_NUL: Final = "^[^\\u0000]*$"
 
 Id = Annotated[str, Meta(pattern=ID)]
 JobName = Annotated[str, Meta(pattern=JOB_NAME)]
 NodeName = Annotated[str, Meta(pattern=f"^{NODE_NAME}$")]
 Text = Annotated[str, Meta(pattern=WITHOUT_NUL, max_length=MAX_TEXT_BYTES)]
-Whole = Annotated[int, Meta(ge=0, le=MAX_INTEGER)]
+Count = Annotated[int, Meta(ge=0, le=MAX_INTEGER)]
 Image = Annotated[str, Meta(pattern="^[^\\s\\u0000-\\u001f\\u007f]*$", max_length=MAX_IMAGE_CHARACTERS)]
 Dependency = Annotated[str, Meta(pattern=f"^{DEPENDENCY_NAME}$")]
 VariableName = Annotated[str, Meta(pattern="^[^=\\u0000]+$", max_length=MAX_TEXT_BYTES)]
@@ -165,7 +165,7 @@ class ScheduleRequest(TriggerRequest, frozen=True, kw_only=True):
     schedule: Cron
     time_zone: TimeZone | None = None
     concurrency_policy: ConcurrencyPolicy | None = ConcurrencyPolicy.ALLOW
-    starting_deadline_seconds: Whole | None = STARTING_DEADLINE_SECONDS
+    starting_deadline_seconds: Count | None = STARTING_DEADLINE_SECONDS
     paused: bool | None = False
 
 
@@ -175,46 +175,46 @@ class TransferRequest(RequestBody, frozen=True):
     to: NodeName | None = None
 
 
-class Made(msgspec.Struct, frozen=True, rename="pascal"):
+class CreatedJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The id of the created or affected resource."""
 
     id: Id
 
 
-class MadeOfBatch(msgspec.Struct, frozen=True, rename="pascal"):
+class BatchItemJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The run created by one trigger of a batch."""
 
     id: Id
     name: str
 
 
-class Paused(msgspec.Struct, frozen=True, rename="pascal"):
+class PausedJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A schedule, and whether it is now paused."""
 
     id: Id
     paused: bool
 
 
-class Fires(msgspec.Struct, frozen=True, rename="pascal"):
+class FiresJson(msgspec.Struct, frozen=True, rename="pascal"):
     """Outcomes, latest first. Those before `KeptFrom` are only in the log; -1 if none are missing."""
 
     fires: Sequence[Fire]
     kept_from: int
 
 
-class Alive(msgspec.Struct, frozen=True, rename="pascal"):
+class HealthJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The status of the node."""
 
     status: str
 
 
-class TransferTold(msgspec.Struct, frozen=True, rename="pascal"):
+class TransferJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The node that was asked to take over as leader."""
 
     to: str
 
 
-class MemberRemoved(msgspec.Struct, frozen=True, rename="pascal"):
+class MemberRemovedJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The node that was removed from the cluster."""
 
     name: str
@@ -228,7 +228,7 @@ class ClockResetJson(msgspec.Struct, frozen=True, rename={"reset": "Reset", "fro
     to_ms: int
 
 
-class SchedulesRestored(msgspec.Struct, frozen=True, rename="pascal"):
+class RestoredJson(msgspec.Struct, frozen=True, rename="pascal"):
     """How many schedules were restored, and how many already existed."""
 
     restored: int

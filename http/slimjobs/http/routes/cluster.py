@@ -10,8 +10,8 @@ from typing import Final
 import msgspec
 import trio
 
-from slimjobs.core.backups.document import Head, UnusableBackup, read, read_head
-from slimjobs.core.configuration.setting_kinds import NODE_NAME
+from slimjobs.core.backups.document import BackupHead, UnusableBackup, read, read_head
+from slimjobs.core.configuration.setting_types import NODE_NAME
 from slimjobs.core.decide.commands import (
     ClockResetResult,
     Removed,
@@ -22,21 +22,15 @@ from slimjobs.core.decide.commands import (
     TransferLeadership,
     Transferred,
 )
-from slimjobs.core.decide.refusals import Invalid, NotPossible, OutcomeUnknown, QueueFull
-from slimjobs.core.machine.queries import ClusterView, ShowCluster
+from slimjobs.core.decide.errors import Invalid, NotPossible, OutcomeUnknown, QueueFull
+from slimjobs.core.machine.requests.queries import ClusterView, ShowCluster
 from slimjobs.core.node.service import Reply
-from slimjobs.http.answers import Answer, json_answer
+from slimjobs.http.context import ApiContext, BadRequest, RequestContext
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import ClockResetJson, MemberRemoved, SchedulesRestored, TransferRequest, TransferTold
-from slimjobs.http.problems import KINDS, problem
-from slimjobs.http.routes.declaration import (
-    JSON_TYPE,
-    READ,
-    WRITE,
-    Body,
-    RouteGroup,
-    json_response,
-)
+from slimjobs.http.openapi.wire import ClockResetJson, MemberRemovedJson, RestoredJson, TransferJson, TransferRequest
+from slimjobs.http.problems import PROBLEM_TYPES, problem
+from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, BodySpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import (
     STALE,
     RouteArguments,
@@ -45,8 +39,7 @@ from slimjobs.http.routes.parameters import (
 )
 from slimjobs.http.schemas.requests import BadBody, node_name_error, read_transfer
 from slimjobs.http.schemas.responses import cluster_json
-from slimjobs.http.surface import Asked, BadRequest, Surface
-from slimjobs.projections.backups import Backup
+from slimjobs.projections.schedules.backups import Backup
 
 NODE: Final = in_path("name", f"^{NODE_NAME}$", "c", "The name of a node.")
 
@@ -57,33 +50,33 @@ group: Final = RouteGroup("cluster", external_error="Only internal callers may s
     "GET /cluster",
     "showCluster",
     "Show the members of the cluster and its leader",
-    json_response(200, "The cluster, as the leader sees it.", examples.CLUSTER),
+    json_spec(200, "The cluster, as the leader sees it.", examples.CLUSTER),
     refusals=READ,
     parameters=(STALE,),
 )
-async def show_cluster(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
-    reply = surface.seen(await surface.service.query(ShowCluster(), arguments[STALE]))
+async def show_cluster(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    reply = surface.observe(await surface.service.query(ShowCluster(), arguments[STALE]))
     if not isinstance(reply.value, ClusterView):
         return surface.refusal(reply, asked)
-    return json_answer(200, cluster_json(reply.value), reply.index)
+    return json_response(200, cluster_json(reply.value), reply.index)
 
 
 @group.add(
     "POST /cluster/transfer",
     "transferLeadership",
     "Transfer leadership to another node",
-    json_response(202, "The node was asked to take over.", TransferTold("b")),
+    json_spec(202, "The node was asked to take over.", TransferJson("b")),
     refusals=(*WRITE, NotPossible),
-    body=Body({JSON_TYPE: (TransferRequest, {"To": "b"})}),
+    body=BodySpec({JSON_TYPE: (TransferRequest, {"To": "b"})}),
 )
-async def transfer(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def transfer(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     try:
         to = read_transfer(arguments.request.body)
     except BadBody as error:
         raise BadRequest(Invalid(error.problems)) from None
     reply = await surface.command(TransferLeadership(to), asked)
     if isinstance(reply.value, Transferred):
-        return json_answer(202, TransferTold(reply.value.to), reply.index)
+        return json_response(202, TransferJson(reply.value.to), reply.index)
     return _not_done(surface, reply, asked)
 
 
@@ -91,17 +84,17 @@ async def transfer(surface: Surface, asked: Asked, arguments: RouteArguments) ->
     "DELETE /cluster/members/{name}",
     "removeMember",
     "Remove a node from the cluster",
-    json_response(200, "The node was removed.", MemberRemoved("c")),
+    json_spec(200, "The node was removed.", MemberRemovedJson("c")),
     refusals=(*WRITE, NotPossible),
     parameters=(NODE,),
 )
-async def remove(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def remove(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     name = arguments[NODE]
     if (error := node_name_error(name)) is not None:
         raise bad_request(error)
     reply = await surface.command(RemoveMember(name), asked)
     if isinstance(reply.value, Removed):
-        return json_answer(200, MemberRemoved(reply.value.name), reply.index)
+        return json_response(200, MemberRemovedJson(reply.value.name), reply.index)
     return _not_done(surface, reply, asked)
 
 
@@ -109,12 +102,12 @@ async def remove(surface: Surface, asked: Asked, arguments: RouteArguments) -> A
     "POST /cluster/restore",
     "restoreSchedules",
     "Restore missing schedules from a backup",
-    json_response(200, "The schedules are restored.", SchedulesRestored(3, 1)),
+    json_spec(200, "The schedules are restored.", RestoredJson(3, 1)),
     refusals=(*WRITE, QueueFull),
-    body=Body({JSON_TYPE: (Head, examples.BACKUP)}, required=True, is_batch=True),
+    body=BodySpec({JSON_TYPE: (BackupHead, examples.BACKUP)}, required=True, is_batch=True),
     description="The body is a backup as written by `slimjobs backup`.",
 )
-async def restore(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def restore(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     """Adds the missing schedules in one record. Repeating the request adds nothing more."""
     try:
         backup = await trio.to_thread.run_sync(_read_backup, arguments.request.body)
@@ -122,7 +115,7 @@ async def restore(surface: Surface, asked: Asked, arguments: RouteArguments) -> 
         raise bad_request(f"the body is not a valid backup: {error}") from None
     reply = await surface.command(RestoreBackup(backup), asked)
     if isinstance(reply.value, Restored):
-        return json_answer(200, SchedulesRestored(reply.value.schedules, reply.value.known), reply.index)
+        return json_response(200, RestoredJson(reply.value.schedules, reply.value.known), reply.index)
     return _not_done(surface, reply, asked)
 
 
@@ -130,16 +123,16 @@ async def restore(surface: Surface, asked: Asked, arguments: RouteArguments) -> 
     "POST /cluster/reset-clock",
     "resetClock",
     "Set the log's time back to the leader's clock",
-    json_response(200, "The log is not ahead now.", ClockResetJson(True, examples.AT + 86_400_000, examples.AT)),
+    json_spec(200, "The log is not ahead now.", ClockResetJson(True, examples.AT + 86_400_000, examples.AT)),
     refusals=(*WRITE, NotPossible),
     description="For a log that a wrong clock has put more than a minute ahead. Otherwise nothing changes.",
 )
-async def reset_clock(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def reset_clock(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if b"".join(arguments.request.body.split()) not in (b"", b"{}"):
         raise bad_request("the body must be empty or {}: the log's time is always set to the leader's clock")
     reply = await surface.command(ResetClock(), asked)
     if isinstance(result := reply.value, ClockResetResult):
-        return json_answer(200, ClockResetJson(result.changed, result.from_ms, result.to_ms), reply.index)
+        return json_response(200, ClockResetJson(result.changed, result.from_ms, result.to_ms), reply.index)
     return _not_done(surface, reply, asked, "It is safe to repeat it.")
 
 
@@ -148,13 +141,13 @@ def _read_backup(body: bytes) -> Backup:
 
 
 def _not_done(
-    surface: Surface,
+    surface: ApiContext,
     reply: Reply,
-    asked: Asked,
+    asked: RequestContext,
     advice: str = "GET /cluster shows the result once there is a leader again.",
-) -> Answer:
+) -> HttpResponse:
     """The answer to a command that was refused, or whose outcome is unknown."""
     if not isinstance(reply.value, OutcomeUnknown):
         return surface.refusal(reply, asked)
     detail = f"The request may or may not have been carried out. {advice}"
-    return msgspec.structs.replace(problem(KINDS[OutcomeUnknown], detail, asked.path, {}), index=reply.index)
+    return msgspec.structs.replace(problem(PROBLEM_TYPES[OutcomeUnknown], detail, asked.path, {}), index=reply.index)

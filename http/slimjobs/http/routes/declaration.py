@@ -7,12 +7,12 @@ from typing import Any, Final
 
 import msgspec
 
-from slimjobs.core.decide.refusals import (
+from slimjobs.core.decide.errors import (
+    DiskFull,
     Forbidden,
     Invalid,
     KeyReused,
     NoLeader,
-    NoRoom,
     OutcomeUnknown,
     QueueFull,
     Refusal,
@@ -20,11 +20,11 @@ from slimjobs.core.decide.refusals import (
 )
 from slimjobs.core.history.api import HistoryError
 from slimjobs.eventlog.events.names import job_name
-from slimjobs.http.accepting import not_acceptable
-from slimjobs.http.answers import JSON, NDJSON, Answer, StreamedAnswer
-from slimjobs.http.problems import history_problem, refused
+from slimjobs.http.context import ApiContext, ApiSettings, BadRequest, RequestContext
+from slimjobs.http.middleware.negotiation import not_acceptable
+from slimjobs.http.problems import history_problem, refusal_response
+from slimjobs.http.responses import JSON, NDJSON, HttpResponse, StreamingResponse
 from slimjobs.http.routes.parameters import JOB, Parameter, RawRequest, RouteArguments
-from slimjobs.http.surface import Asked, BadRequest, Surface, SurfaceSettings
 
 JSON_TYPE: Final = JSON.decode()
 NDJSON_TYPE: Final = NDJSON.decode()
@@ -37,14 +37,14 @@ RefusalKind = type[Refusal] | int
 """A refusal by the service as its type, or one of plain HTTP as its status."""
 
 READ: Final[tuple[RefusalKind, ...]] = (Invalid, Forbidden, 429, NoLeader)
-WRITE: Final[tuple[RefusalKind, ...]] = (*READ, OutcomeUnknown, NoRoom)
+WRITE: Final[tuple[RefusalKind, ...]] = (*READ, OutcomeUnknown, DiskFull)
 ENQUEUE: Final[tuple[RefusalKind, ...]] = (*WRITE, KeyReused, QueueFull, TooManyKeys)
 
-Handler = Callable[[Surface, Asked, RouteArguments], Awaitable[Answer | StreamedAnswer]]
+Handler = Callable[[ApiContext, RequestContext, RouteArguments], Awaitable[HttpResponse | StreamingResponse]]
 """May raise BadRequest and HistoryError."""
 
 
-class Body(msgspec.Struct, frozen=True):
+class BodySpec(msgspec.Struct, frozen=True):
     """A request body. If it is not `required`, an absent one counts as an empty object."""
 
     media: Media
@@ -52,17 +52,17 @@ class Body(msgspec.Struct, frozen=True):
     is_batch: bool = False
 
 
-class Shown(msgspec.Struct, frozen=True):
+class ResponseSpec(msgspec.Struct, frozen=True):
     """A successful answer: its status, content, and headers besides those that all answers have.
 
-    `leads_to` names the routes that take the id in this answer.
+    `links` names the routes that take the id in this answer.
     """
 
     status: int
     description: str
     media: Media = {}
     headers: tuple[str, ...] = ()
-    leads_to: tuple[str, ...] = ()
+    links: tuple[str, ...] = ()
 
 
 class Route(msgspec.Struct, frozen=True):
@@ -78,32 +78,34 @@ class Route(msgspec.Struct, frozen=True):
     name: str
     summary: str
     subject: str
-    answers: tuple[Shown, ...]
+    responses: tuple[ResponseSpec, ...]
     media: tuple[str, ...]
     refusals: tuple[RefusalKind, ...]
     parameters: tuple[Parameter[object], ...]
-    body: Body | None
+    body: BodySpec | None
     description: str
     ignores_query: bool
     external_error: str
 
-    def body_limit(self, settings: SurfaceSettings) -> int:
+    def body_limit(self, settings: ApiSettings) -> int:
         """The largest request body that the route takes, in bytes."""
         return settings.max_batch_bytes if self.body is not None and self.body.is_batch else settings.max_body_bytes
 
-    async def respond(self, surface: Surface, asked: Asked, request: RawRequest) -> Answer | StreamedAnswer:
+    async def respond(
+        self, surface: ApiContext, asked: RequestContext, request: RawRequest
+    ) -> HttpResponse | StreamingResponse:
         """Check a request against this declaration, and call the handler."""
         if (unwanted := not_acceptable(request.headers.get(b"accept"), self.media, asked.path)) is not None:
             return unwanted
         if self.external_error and not asked.caller.internal:
-            return refused(Forbidden(self.external_error), asked.path)
+            return refusal_response(Forbidden(self.external_error), asked.path)
         try:
             return await self.handler(surface, asked, RouteArguments(self.parameters, request, self.ignores_query))
         except BadRequest as error:
             # An external caller gets the same 403 for every request about a private job, valid or not.
             job = job_name(request.path_values["name"]) if JOB in self.parameters else None
             hidden = await surface.forbidden(job, asked) if job and isinstance(error.refusal, Invalid) else None
-            return hidden or refused(error.refusal, asked.path)
+            return hidden or refusal_response(error.refusal, asked.path)
         except HistoryError as error:
             return history_problem(error, asked.path)
 
@@ -120,10 +122,10 @@ class RouteGroup:
         operation: str,
         name: str,
         summary: str,
-        *answers: Shown,
+        *answers: ResponseSpec,
         refusals: tuple[RefusalKind, ...] = (),
         parameters: tuple[Parameter[object], ...] = (),
-        body: Body | None = None,
+        body: BodySpec | None = None,
         description: str = "",
         ignores_query: bool = False,
     ) -> Callable[[Handler], Handler]:
@@ -142,6 +144,6 @@ class RouteGroup:
         return declare
 
 
-def json_response(status: int, description: str, example: msgspec.Struct) -> Shown:
+def json_spec(status: int, description: str, example: msgspec.Struct) -> ResponseSpec:
     """Declare a response whose body is a struct of the example's type."""
-    return Shown(status, description, {JSON_TYPE: (type(example), example)})
+    return ResponseSpec(status, description, {JSON_TYPE: (type(example), example)})

@@ -14,48 +14,35 @@ import msgspec
 import trio
 
 from slimjobs.core.configuration.json_tree import printable
-from slimjobs.core.decide.refusals import EventsGone
-from slimjobs.core.event_feed.places import (
+from slimjobs.core.decide.errors import EventsGone
+from slimjobs.core.event_feed.cursor import (
     COMPLETE_FROM,
     OLDEST,
+    Cursor,
     EventPage,
-    Place,
-    ShownEvent,
-    Wanted,
+    EventQuery,
+    RenderedEvent,
+    cursor_after,
     id_before,
-    parse_place,
-    place_after,
+    parse_cursor,
 )
-from slimjobs.core.machine.queries import ListRuns
+from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import RunId, parse_run_id
 from slimjobs.eventlog.events.type_names import TYPE_NAMES
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.http.accepting import asks_for
-from slimjobs.http.answers import EVENT_STREAM, NDJSON, Answer, Header, StreamedAnswer
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.middleware.negotiation import accepts_explicitly
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import ID, PLACE
-from slimjobs.http.problems import plain_problem, refused
-from slimjobs.http.routes.declaration import (
-    NDJSON_TYPE,
-    READ,
-    RouteGroup,
-    Shown,
-)
-from slimjobs.http.routes.parameters import (
-    STALE,
-    Parameter,
-    RouteArguments,
-    bad_request,
-    instant,
-    job_filter,
-    whole,
-)
-from slimjobs.http.surface import Asked, Surface
+from slimjobs.http.openapi.wire import CURSOR, ID
+from slimjobs.http.problems import plain_problem, refusal_response
+from slimjobs.http.responses import EVENT_STREAM, NDJSON, Header, HttpResponse, StreamingResponse
+from slimjobs.http.routes.declaration import NDJSON_TYPE, READ, ResponseSpec, RouteGroup
+from slimjobs.http.routes.parameters import STALE, Parameter, RouteArguments, bad_request, instant, integer, job_filter
 from slimjobs.projections.state import DEFAULT_DEFINITION
 from slimjobs.projections.views import RunPage
 
-STREAMS_AT_ONCE: Final = 64
+MAX_STREAMS: Final = 64
 """How many internal callers may read events at once, and as many external ones, so neither can keep out the other."""
 
 HEARTBEAT_SECONDS: Final = 15.0
@@ -73,14 +60,14 @@ def _parse_types(text: str) -> frozenset[str] | None:
     return frozenset(_TYPES[name] for name in names) if names <= _TYPES.keys() else None
 
 
-FROM: Final[Parameter[Place | None]] = Parameter(
+FROM: Final[Parameter[Cursor | None]] = Parameter(
     "from",
     "query",
-    {"type": "string", "pattern": PLACE},
+    {"type": "string", "pattern": CURSOR},
     "7",
     "`Index` of the first event, or only its part before the dot. By default the oldest event; for a live stream the "
     "next new one.",
-    parse_place,
+    parse_cursor,
     None,
     "an index such as 7, or that of an event such as 7.0",
 )
@@ -107,11 +94,11 @@ RUN_FILTER: Final[Parameter[RunId | None]] = Parameter(
 )
 SINCE: Final = instant("since", "Only events from this time on. A live stream begins there.")
 UNTIL: Final = instant("until", "Only events before this time. Not for a live stream.")
-LIMIT: Final = whole("limit", 1, MAX_EVENTS, None, 100, "Maximum number of events.")
+LIMIT: Final = integer("limit", 1, MAX_EVENTS, None, 100, "Maximum number of events.")
 LAST_EVENT: Final[Parameter[str | None]] = Parameter(
     "Last-Event-ID",
     "header",
-    {"type": "string", "pattern": PLACE},
+    {"type": "string", "pattern": CURSOR},
     "7.0",
     "Continue after the event with this `Index`, on any node. Overrides `from`.",
     str,
@@ -129,10 +116,10 @@ class EventStream:
 
     def __init__(
         self,
-        surface: Surface,
-        asked: Asked,
-        wanted: Wanted,
-        place: Place,
+        surface: ApiContext,
+        asked: RequestContext,
+        wanted: EventQuery,
+        place: Cursor,
         index: Index,
         limit: int,
         first: EventPage | None,
@@ -144,10 +131,10 @@ class EventStream:
         self._place, self._left, self._live = place, limit, live
         self.index = index
 
-    async def pieces(self) -> AsyncGenerator[bytes, None]:
+    async def chunks(self) -> AsyncGenerator[bytes, None]:
         """All events, in pieces. If too many streams began at the same moment, only a refusal."""
         streams, internal = self._surface.streams, self._wanted.internal
-        if streams[internal] >= STREAMS_AT_ONCE:
+        if streams[internal] >= MAX_STREAMS:
             told = _too_many(self._asked).body
             yield b"event: refused\ndata: %b\n\n" % told if self._live else told + b"\n"
             return
@@ -166,7 +153,7 @@ class EventStream:
             page = await self._next_page()
             if isinstance(page, EventsGone):
                 return self._end(page) + b"\n"
-            events = [event for event in self._taken(page) if event.place.index <= self.index]
+            events = [event for event in self._taken(page) if event.cursor.index <= self.index]
             if events:
                 return b"".join([event.json + b"\n" for event in events])
         return b""
@@ -183,7 +170,7 @@ class EventStream:
             if isinstance(page, EventsGone):
                 return b"event: gone\ndata: %b\n\n" % self._end(page)
             if page is not None and (events := self._taken(page)):
-                return b"".join([b"id: %b\ndata: %b\n\n" % (str(each.place).encode(), each.json) for each in events])
+                return b"".join([b"id: %b\ndata: %b\n\n" % (str(each.cursor).encode(), each.json) for each in events])
             if trio.current_time() >= heartbeat_at:
                 # An id without data is no event, but the client resumes from it (HTML, "server-sent events").
                 return b"id: %b\n\n" % id_before(self._place).encode()
@@ -193,7 +180,7 @@ class EventStream:
         first, self._first = self._first, None
         return first or await self._surface.service.events(self._place, self._wanted)
 
-    def _taken(self, page: EventPage) -> tuple[ShownEvent, ...]:
+    def _taken(self, page: EventPage) -> tuple[RenderedEvent, ...]:
         """Advance behind this page, and return its events up to the limit."""
         self._place = page.next
         events = page.events[: self._left]
@@ -203,14 +190,14 @@ class EventStream:
     def _end(self, gone: EventsGone) -> bytes:
         """End the stream with the problem document that a new request would get now: the log is gone from here on."""
         self._left = 0
-        return refused(gone, self._asked.path).body
+        return refusal_response(gone, self._asked.path).body
 
 
 @group.add(
     "GET /events",
     "readEvents",
     "Read or follow the events",
-    Shown(
+    ResponseSpec(
         200,
         "Each event once, in log order: the events so far as NDJSON, or with `Accept: text/event-stream` a live "
         "stream of server-sent events.",
@@ -224,10 +211,12 @@ class EventStream:
     parameters=(FROM, JOB_FILTER, TYPE_FILTER, RUN_FILTER, SINCE, UNTIL, LIMIT, LAST_EVENT, STALE),
     description="External callers see only events of public jobs, without values of variables and without actors.",
 )
-async def read_events(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+async def read_events(
+    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+) -> HttpResponse | StreamingResponse:
     begin, job, stale = arguments[FROM], arguments[JOB_FILTER], arguments[STALE]
     limit = 0 if arguments.request.method == "HEAD" else arguments[LIMIT] or MAX_EVENTS
-    live = asks_for(arguments.request.headers.get(b"accept"), EVENT_STREAM)
+    live = accepts_explicitly(arguments.request.headers.get(b"accept"), EVENT_STREAM)
     if (last_id := arguments[LAST_EVENT]) is not None:
         begin = _after(last_id)
     since, until = arguments[SINCE], arguments[UNTIL]
@@ -235,22 +224,22 @@ async def read_events(surface: Surface, asked: Asked, arguments: RouteArguments)
         raise bad_request("the parameter 'since' must not be after 'until'")
     if live and until is not None:
         raise bad_request("the parameter 'until' cannot be used with a live stream, which has no end")
-    wanted = Wanted(job, asked.caller.internal, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until)
+    wanted = EventQuery(job, asked.caller.internal, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until)
     reply = await _look(surface, wanted, stale or live)
     if not isinstance(reply.value, RunPage):
         return surface.refusal(reply, asked)
     # Committed entries may not be on this node's disk yet, and a stale read must not wait for them.
     end = min(reply.index, surface.service.settled) if stale or live else reply.index
-    if surface.streams[wanted.internal] >= STREAMS_AT_ONCE:
+    if surface.streams[wanted.internal] >= MAX_STREAMS:
         return _too_many(asked)
     if begin is None:
-        begin = Place(Index(reply.index + 1)) if live and since is None else OLDEST
+        begin = Cursor(Index(reply.index + 1)) if live and since is None else OLDEST
     first = None
     if max(begin.index, 1) <= end:
         # Only a read shows whether these events still exist, and the status and the headers depend on it.
         page = await surface.service.events(begin, wanted)
         if isinstance(page, EventsGone):
-            return msgspec.structs.replace(refused(page, asked.path), index=reply.index)
+            return msgspec.structs.replace(refusal_response(page, asked.path), index=reply.index)
         first = page
     elif live and begin.index > reply.index + 1:
         await _refuse_if_never(surface, begin, wanted)
@@ -259,22 +248,22 @@ async def read_events(surface: Surface, asked: Asked, arguments: RouteArguments)
     if first is not None and first.complete_from is not None:
         headers += ((COMPLETE_FROM.encode(), b"%d" % first.complete_from),)
     stream = EventStream(surface, asked, wanted, begin, end, limit, first, live=live)
-    return StreamedAnswer(stream.pieces(), EVENT_STREAM if live else NDJSON, headers, end)
+    return StreamingResponse(stream.chunks(), EVENT_STREAM if live else NDJSON, headers, end)
 
 
-def _too_many(asked: Asked) -> Answer:
-    detail = f"{STREAMS_AT_ONCE} callers are already reading events, which is the limit. Try again."
+def _too_many(asked: RequestContext) -> HttpResponse:
+    detail = f"{MAX_STREAMS} callers are already reading events, which is the limit. Try again."
     return plain_problem(503, detail, asked.path, ((b"retry-after", b"5"),))
 
 
 # A live stream needs no leader and may begin on a node that is behind: it starts with what this node has.
-async def _look(surface: Surface, wanted: Wanted, stale: bool) -> Reply:
+async def _look(surface: ApiContext, wanted: EventQuery, stale: bool) -> Reply:
     """The log's present index, or a refusal if the caller may not see the job. Uses the cheapest query there is."""
     query = ListRuns(wanted.job or DEFAULT_DEFINITION, wanted.internal or wanted.job is None, limit=1)
-    return surface.seen(await surface.service.query(query, stale))
+    return surface.observe(await surface.service.query(query, stale))
 
 
-async def _refuse_if_never(surface: Surface, begin: Place, wanted: Wanted) -> None:
+async def _refuse_if_never(surface: ApiContext, begin: Cursor, wanted: EventQuery) -> None:
     """Raises BadRequest if not even the leader's log is long enough for this place.
 
     If only this node is behind, the events will come. If not, the id is from another log, and they never would.
@@ -284,8 +273,8 @@ async def _refuse_if_never(surface: Surface, begin: Place, wanted: Wanted) -> No
         raise bad_request(f"The log ends at index {reply.index}, before {begin}.")
 
 
-def _after(last_id: str) -> Place:
+def _after(last_id: str) -> Cursor:
     """The place behind the event with this id. Raises BadRequest."""
-    if (place := place_after(last_id)) is None:
+    if (place := cursor_after(last_id)) is None:
         raise bad_request(f"'{printable(last_id)}' is not an event id: expected INDEX.POSITION.")
     return place

@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.json_tree import printable
-from slimjobs.core.decide.refusals import Forbidden, UnknownRun
+from slimjobs.core.decide.errors import Forbidden, UnknownRun
 from slimjobs.core.history.api import HistoryQueries
 from slimjobs.core.history.csv_export import change_csv, run_csv
 from slimjobs.core.history.filters import (
@@ -44,11 +44,12 @@ from slimjobs.core.history.rendering import (
 from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.runs import job_object_name, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.http.answers import JSON, Answer, StreamedAnswer, json_answer
+from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import ID
-from slimjobs.http.problems import KINDS, plain_problem, problem, refused
-from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE, READ, RouteGroup, Shown
+from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, refusal_response
+from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_response
+from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE, READ, ResponseSpec, RouteGroup
 from slimjobs.http.routes.history_lists import CSV_TYPE, LIST_PARAMETERS, HistoryList, start_headers
 from slimjobs.http.routes.parameters import (
     RUN,
@@ -70,10 +71,9 @@ from slimjobs.http.routes.runs import (
     live_output,
     output_problem,
 )
-from slimjobs.http.surface import Asked, Surface
 from slimjobs.projections.history.views import (
     ChangeFilter,
-    ChangeKind,
+    ChangeSubject,
     HistoryResult,
     HistoryRun,
     HistoryRunDetail,
@@ -109,7 +109,7 @@ CALLER: Final = _text(
     "alice",
     "Only if the kind, user, address, pod, service account or name of `Caller` equals this. For internal callers.",
 )
-KIND: Final = one_of("kind", list(ChangeKind), "Definition", "Only changes of this kind.")
+KIND: Final = one_of("kind", list(ChangeSubject), "Definition", "Only changes of this kind.")
 STATUSES: Final[Parameter[tuple[HistoryStatus, ...]]] = Parameter(
     "status",
     "query",
@@ -147,14 +147,14 @@ REFUSALS: Final = (*READ, 503)
 group: Final = RouteGroup("history")
 
 
-def _list_response(description: str, items: object, example: msgspec.Struct, csv: bytes) -> Shown:
+def _list_response(description: str, items: object, example: msgspec.Struct, csv: bytes) -> ResponseSpec:
     media = {
         JSON_TYPE: (items, [example]),
         CSV_TYPE: ({"type": "string"}, csv.decode()),
         NDJSON_TYPE: ({"type": "string"}, f"{msgspec.json.encode(example).decode()}\n"),
     }
     formats = "JSON is paged. CSV and NDJSON have all results, and break off without their last chunk if incomplete."
-    return Shown(200, f"{description} {formats}", media, (*START_HEADERS, "Link"))
+    return ResponseSpec(200, f"{description} {formats}", media, (*START_HEADERS, "Link"))
 
 
 @group.add(
@@ -172,7 +172,9 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
     description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
     "runs of public jobs, without `Caller`.",
 )
-async def search_runs(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+async def search_runs(
+    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+) -> HttpResponse | StreamingResponse:
     if (refusal := await _check_filters(surface, asked, arguments, arguments[CALLER])) is not None:
         return refusal
     where = RunFilter(
@@ -199,7 +201,7 @@ async def search_runs(surface: Surface, asked: Asked, arguments: RouteArguments)
     "GET /runs/{id}",
     "showRunHistory",
     "Show a live or expired run",
-    Shown(
+    ResponseSpec(
         200,
         "The run with its events and attempts, and what it waited for.",
         {JSON_TYPE: (HistoryRunDetailJson, examples.PAST_DETAIL)},
@@ -209,19 +211,19 @@ async def search_runs(surface: Surface, asked: Asked, arguments: RouteArguments)
     parameters=(RUN, STALE),
     description="For an external caller, a run of a private job does not exist.",
 )
-async def show_run(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def show_run(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     found = await _find_run(surface, asked, arguments)
-    if isinstance(found, Answer):
+    if isinstance(found, HttpResponse):
         return found
     detail = history_detail_json(found.value, asked.caller.internal, _position(surface, found.value.run))
-    return json_answer(200, detail, found.index, start_headers(found.start))
+    return json_response(200, detail, found.index, start_headers(found.start))
 
 
 @group.add(
     "GET /runs/{id}/logs",
     "showKeptOutput",
     "Show the output of a live or expired run",
-    Shown(
+    ResponseSpec(
         200,
         "The live output while it exists, otherwise the kept end of the output of a failed attempt.",
         OUTPUT,
@@ -230,16 +232,18 @@ async def show_run(surface: Surface, asked: Asked, arguments: RouteArguments) ->
     refusals=(*REFUSALS, UnknownRun),
     parameters=(RUN, FOLLOW, TAIL, ATTEMPT, STALE),
 )
-async def show_output(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+async def show_output(
+    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+) -> HttpResponse | StreamingResponse:
     found, internal = await _find_run(surface, asked, arguments), asked.caller.internal
-    if isinstance(found, Answer):
+    if isinstance(found, HttpResponse):
         return found
     run, uid, attempt, headers = found.value.run, found.value.uid, arguments[ATTEMPT], start_headers(found.start)
     missing = None
     if run.listed and uid:
         try:
             pieces = await live_output(surface, arguments, job_object_name(run.job, run.id), uid)
-            return StreamedAnswer(
+            return StreamingResponse(
                 pieces, PLAIN_TEXT, (*headers, NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"live")), found.index
             )
         except OutputMissing as error:
@@ -256,7 +260,7 @@ async def show_output(surface: Surface, asked: Asked, arguments: RouteArguments)
         headers += (NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"kept"), (OUTPUT_ATTEMPT.encode(), b"%d" % kept.attempt))
         if kept.truncated:
             headers += ((OUTPUT_TRUNCATED.encode(), b"true"),)
-        return Answer(200, last_lines(kept.output, arguments[TAIL]), PLAIN_TEXT, headers, result.index)
+        return HttpResponse(200, last_lines(kept.output, arguments[TAIL]), PLAIN_TEXT, headers, result.index)
     if missing is not None:
         answer = output_problem(missing, asked)
     else:
@@ -268,7 +272,7 @@ async def show_output(surface: Surface, asked: Asked, arguments: RouteArguments)
     "GET /stats",
     "showStats",
     "Show outcomes and durations per job and time step",
-    Shown(
+    ResponseSpec(
         200,
         "The steps in which runs ended, by time and job.",
         {JSON_TYPE: (Sequence[StatsJson], [examples.STATS])},
@@ -279,7 +283,7 @@ async def show_output(surface: Surface, asked: Asked, arguments: RouteArguments)
     description="By default, the period begins 24 hours before `to` or now. It is widened to whole steps, which are "
     "counted from 1970 in UTC.",
 )
-async def show_stats(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def show_stats(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if (refusal := await _check_filters(surface, asked, arguments, None)) is not None:
         return refusal
     first, last = arguments[FROM], arguments[TO]
@@ -287,10 +291,10 @@ async def show_stats(surface: Surface, asked: Asked, arguments: RouteArguments) 
         first = max(0, (int(time.time() * 1000) if last is None else last) - 24 * HOUR_MS)
     where = StatsFilter(first, MAX_TIME_MS if last is None else last, arguments[STEP], arguments[JOB_FILTER])
 
-    def encoded(history: HistoryQueries) -> Answer:  # in the query's thread: there may be 10,000 steps
+    def encoded(history: HistoryQueries) -> HttpResponse:  # in the query's thread: there may be 10,000 steps
         result = history.stats(where)
         steps = b",".join(msgspec.json.encode(stats_json(step)) for step in result.value)
-        return Answer(200, b"[%b]" % steps, JSON, start_headers(result.start), result.index)
+        return HttpResponse(200, b"[%b]" % steps, JSON, start_headers(result.start), result.index)
 
     return await surface.service.history.read(encoded, internal=asked.caller.internal, stale=arguments[STALE])
 
@@ -306,7 +310,9 @@ async def show_stats(surface: Surface, asked: Asked, arguments: RouteArguments) 
     parameters=(JOB_FILTER, KIND, FROM, TO, CALLER, *LIST_PARAMETERS),
     description="External callers see only changes of public jobs, without `Caller` and without values of variables.",
 )
-async def list_changes(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+async def list_changes(
+    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+) -> HttpResponse | StreamingResponse:
     if (refusal := await _check_filters(surface, asked, arguments, arguments[CALLER])) is not None:
         return refusal
     where = ChangeFilter(arguments[JOB_FILTER], arguments[KIND], arguments[FROM], arguments[TO], arguments[CALLER])
@@ -320,31 +326,33 @@ async def list_changes(surface: Surface, asked: Asked, arguments: RouteArguments
 
 
 async def _check_filters(
-    surface: Surface, asked: Asked, arguments: RouteArguments, caller: str | None
-) -> Answer | None:
+    surface: ApiContext, asked: RequestContext, arguments: RouteArguments, caller: str | None
+) -> HttpResponse | None:
     """The 403 for a filter that this caller may not use, else None. Raises BadRequest for a reversed period."""
     first, last, job = arguments[FROM], arguments[TO], arguments[JOB_FILTER]
     if first is not None and last is not None and first > last:
         raise bad_request(f"the parameter 'from' must not be after 'to'; each is {TIME_FORMS}")
     if caller is not None and not asked.caller.internal:
-        return refused(Forbidden("Only internal callers may filter by caller."), asked.path)
+        return refusal_response(Forbidden("Only internal callers may filter by caller."), asked.path)
     return None if job is None else await surface.forbidden(job, asked, arguments[STALE])
 
 
-def _position(surface: Surface, run: HistoryRun) -> int:
+def _position(surface: ApiContext, run: HistoryRun) -> int:
     return surface.service.queue_position(run.id) if run.status is HistoryStatus.QUEUED else -1
 
 
 async def _find_run(
-    surface: Surface, asked: Asked, arguments: RouteArguments
-) -> HistoryResult[HistoryRunDetail] | Answer:
+    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+) -> HistoryResult[HistoryRunDetail] | HttpResponse:
     """The run in the path, or the 404."""
     if (run := parse_run_id(arguments[RUN])) is None:
         detail = f"No run '{printable(arguments[RUN])}' exists: an id has 16 characters of a-z and 2-7."
-        return problem(KINDS[UnknownRun], detail, asked.path, {})
+        return problem(PROBLEM_TYPES[UnknownRun], detail, asked.path, {})
     internal, stale = asked.caller.internal, arguments[STALE]
     found = await surface.service.history.read(lambda history: history.run(run), internal=internal, stale=stale)
     if found.value is not None:
         return HistoryResult(found.value, found.start, found.index)
-    answer = problem(KINDS[UnknownRun], why_no_run(run, found.start), asked.path, {}, start_headers(found.start))
+    answer = problem(
+        PROBLEM_TYPES[UnknownRun], why_no_run(run, found.start), asked.path, {}, start_headers(found.start)
+    )
     return msgspec.structs.replace(answer, index=found.index)

@@ -16,13 +16,13 @@ from slimjobs.core.history.api import HistoryError, HistoryQueries, HistoryUnava
 from slimjobs.core.history.csv_export import csv_rows
 from slimjobs.core.history.rendering import HISTORY_FROM, HISTORY_PARTIAL
 from slimjobs.core.orchestrators.ports import OutputUnavailable
-from slimjobs.http.accepting import preferred
-from slimjobs.http.answers import NDJSON, Answer, Header, StreamedAnswer, json_answer
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.middleware.negotiation import preferred
 from slimjobs.http.problems import plain_problem
+from slimjobs.http.responses import NDJSON, Header, HttpResponse, StreamingResponse, json_response
 from slimjobs.http.routes.declaration import JSON_TYPE, NDJSON_TYPE
-from slimjobs.http.routes.parameters import CONTINUE, STALE, Parameter, RouteArguments, bad_request, one_of, whole
+from slimjobs.http.routes.parameters import CONTINUE, STALE, Parameter, RouteArguments, bad_request, integer, one_of
 from slimjobs.http.routes.runs import MAX_ROWS, NO_SNIFFING, next_link
-from slimjobs.http.surface import Asked, Surface
 from slimjobs.projections.history.views import HistoryResult, HistoryStart
 
 DEFAULT_ROWS: Final = 100
@@ -35,7 +35,7 @@ CSV_TYPE: Final = "text/csv"
 _FORMATS: Final = {JSON_TYPE: "json", CSV_TYPE: "csv", NDJSON_TYPE: "ndjson"}
 
 FORMAT: Final = one_of("format", list(_FORMATS.values()), "csv", "Overrides `Accept`, for links in a web page.")
-LIMIT: Final = whole(
+LIMIT: Final = integer(
     "limit",
     1,
     MAX_EXPORTED,
@@ -65,7 +65,9 @@ class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
     to_csv: Callable[[Sequence[_Item], bool], bytes]
     from_ms: int
 
-    async def respond(self, surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+    async def respond(
+        self, surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+    ) -> HttpResponse | StreamingResponse:
         """The list in the requested format. Raises BadRequest and HistoryError."""
         cursor, limit, stale = arguments[CONTINUE], arguments[LIMIT], arguments[STALE]
         if not re.fullmatch(r"[0-9]{0,18}", cursor):
@@ -81,7 +83,7 @@ class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
             page = await self._page(surface, asked, limit or DEFAULT_ROWS, before, stale)
             link = next_link(f"/{self.name}", arguments, None if page.next is None else str(page.next))
             items = [self.to_json(row) for row in page.value]
-            return json_answer(200, items, page.index, (*headers, *start_headers(page.start), *link))
+            return json_response(200, items, page.index, (*headers, *start_headers(page.start), *link))
         # The first page decides the status and the headers.
         limit = 1 if arguments.request.method == "HEAD" else limit or MAX_EXPORTED
         first = await self._page(surface, asked, min(limit, EXPORT_PAGE_ROWS), before, stale)
@@ -91,17 +93,17 @@ class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
         if form == "csv":
             headers += ((b"content-disposition", b'attachment; filename="%b.csv"' % self.name.encode()),)
         pieces = self._export(surface, asked, first, limit, as_csv=form == "csv")
-        return StreamedAnswer(pieces, b"text/csv; charset=utf-8" if form == "csv" else NDJSON, headers, first.index)
+        return StreamingResponse(pieces, b"text/csv; charset=utf-8" if form == "csv" else NDJSON, headers, first.index)
 
     async def _page(
-        self, surface: Surface, asked: Asked, limit: int, before: int | None, stale: bool
+        self, surface: ApiContext, asked: RequestContext, limit: int, before: int | None, stale: bool
     ) -> HistoryResult[list[_Row]]:
         return await surface.service.history.read(
             lambda history: self.query(history, limit, before), internal=asked.caller.internal, stale=stale
         )
 
     async def _export(
-        self, surface: Surface, asked: Asked, page: HistoryResult[list[_Row]], left: int, *, as_csv: bool
+        self, surface: ApiContext, asked: RequestContext, page: HistoryResult[list[_Row]], left: int, *, as_csv: bool
     ) -> AsyncGenerator[bytes, None]:
         """This page and all further ones, with at most `left` rows together."""
         encoder, is_first, complete_from = msgspec.json.Encoder(), True, max(page.start.at, self.from_ms)

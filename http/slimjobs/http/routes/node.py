@@ -4,47 +4,49 @@ from __future__ import annotations
 
 from typing import Final
 
-from slimjobs.http.answers import Answer, json_answer
-from slimjobs.http.dashboard import dashboard
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.dashboard.page import dashboard
 from slimjobs.http.metrics import page
-from slimjobs.http.openapi.wire import Alive
+from slimjobs.http.openapi.wire import HealthJson
 from slimjobs.http.problems import plain_problem
-from slimjobs.http.routes.declaration import JSON_TYPE, TEXT, RouteGroup, Shown, json_response
+from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes.declaration import JSON_TYPE, TEXT, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import RouteArguments
-from slimjobs.http.surface import Asked, Surface
 
 group: Final = RouteGroup("node", ignores_query=True)
 
 
 @group.add(
-    "GET /health", "isAlive", "Check that the process is alive", json_response(200, "It is alive.", Alive("alive"))
+    "GET /health", "isAlive", "Check that the process is alive", json_spec(200, "It is alive.", HealthJson("alive"))
 )
-async def health(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
-    return json_answer(200, Alive("alive"), surface.newest_index)
+async def health(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    return json_response(200, HealthJson("alive"), surface.newest_index)
 
 
 @group.add(
     "GET /ready",
     "isReady",
     "Check that the node can serve requests",
-    json_response(200, "It is ready.", Alive("ready")),
+    json_spec(200, "It is ready.", HealthJson("ready")),
     refusals=(503,),
 )
-async def ready(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def ready(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if why := surface.service.not_ready:
         return plain_problem(503, f"This node is not ready: {why}.", asked.path, ((b"retry-after", b"1"),))
-    return json_answer(200, Alive("ready"), surface.newest_index)
+    return json_response(200, HealthJson("ready"), surface.newest_index)
 
 
 @group.add(
     "GET /metrics",
     "showMetrics",
     "Show the metrics for Prometheus",
-    Shown(200, "The metrics in Prometheus' text format.", {TEXT: ({"type": "string"}, "slimfaas_jobs_ready 1.0\n")}),
+    ResponseSpec(
+        200, "The metrics in Prometheus' text format.", {TEXT: ({"type": "string"}, "slimfaas_jobs_ready 1.0\n")}
+    ),
     refusals=(429,),
     description="Each node reports only its own metrics. External callers see all private definitions as one.",
 )
-async def show_metrics(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def show_metrics(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await page.show_metrics(surface, asked)
 
 
@@ -52,10 +54,10 @@ async def show_metrics(surface: Surface, asked: Asked, arguments: RouteArguments
     "GET /",
     "showDashboard",
     "Show the dashboard",
-    Shown(200, "A web page that uses the other routes.", {"text/html": ({"type": "string"}, "<!doctype html>")}),
+    ResponseSpec(200, "A web page that uses the other routes.", {"text/html": ({"type": "string"}, "<!doctype html>")}),
     refusals=(429,),
 )
-async def show_dashboard(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def show_dashboard(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return dashboard()
 
 
@@ -63,10 +65,10 @@ async def show_dashboard(surface: Surface, asked: Asked, arguments: RouteArgumen
     "GET /openapi.json",
     "showOpenApi",
     "Show this document",
-    Shown(200, "OpenAPI 3.1.", {JSON_TYPE: ({"type": "object"}, {"openapi": "3.1.1"})}),
+    ResponseSpec(200, "OpenAPI 3.1.", {JSON_TYPE: ({"type": "object"}, {"openapi": "3.1.1"})}),
     refusals=(429,),
 )
-async def show_openapi(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def show_openapi(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     from slimjobs.http.openapi.document import document  # it imports all routes, and few nodes ever need it
 
-    return Answer(200, document())
+    return HttpResponse(200, document())

@@ -10,12 +10,12 @@ import msgspec
 
 from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.nearest import did_you_mean
-from slimjobs.core.decide.refusals import Invalid, Problem
+from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.history.filters import TIME_FORMS, parse_time
 from slimjobs.eventlog.events.names import job_name
+from slimjobs.http.context import BadRequest, checked_name
 from slimjobs.http.openapi.examples import ID as EXAMPLE_ID
 from slimjobs.http.openapi.wire import ID, JOB_NAME
-from slimjobs.http.surface import BadRequest, checked_name
 
 MAX_UNKNOWN: Final = 10  # each one reported is compared with every known one
 MAX_CURSOR_CHARACTERS: Final = 1000
@@ -37,7 +37,7 @@ class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
     """
 
     name: str
-    place: Literal["path", "query", "header"]
+    location: Literal["path", "query", "header"]
     schema: Schema
     example: object
     description: str
@@ -72,7 +72,7 @@ class RouteArguments:
                     f"the parameter '{parameter.name}' must be {parameter.expected}, not '{printable(text)}'"
                 )
         if request.query and not ignores_query:
-            known = [each.name for each in parameters if each.place == "query"]
+            known = [each.name for each in parameters if each.location == "query"]
             unknown = [name for name in request.query if name not in known][:MAX_UNKNOWN]
             problems += [f"unknown parameter '{printable(name)}'{did_you_mean(name, known)}" for name in unknown]
             problems += [f"the parameter '{name}' is given twice" for name in known if request.query.get(name, ())[1:]]
@@ -84,9 +84,9 @@ class RouteArguments:
 
 
 def _text_of(parameter: Parameter[object], request: RawRequest) -> str | None:
-    if parameter.place == "path":
+    if parameter.location == "path":
         return request.path_values.get(parameter.name)
-    if parameter.place == "query":
+    if parameter.location == "query":
         return next(iter(request.query.get(parameter.name, ())), None)
     value = request.headers.get(parameter.name.lower().encode())
     return None if value is None else value.decode("latin-1")
@@ -94,7 +94,7 @@ def _text_of(parameter: Parameter[object], request: RawRequest) -> str | None:
 
 def bad_request(*details: str) -> BadRequest:
     """The exception for a 400 with these errors."""
-    return BadRequest(Invalid(tuple(Problem("", detail) for detail in details)))
+    return BadRequest(Invalid(tuple(FieldError("", detail) for detail in details)))
 
 
 def in_path(name: str, pattern: str, example: str, description: str, **schema: object) -> Parameter[str]:
@@ -102,7 +102,7 @@ def in_path(name: str, pattern: str, example: str, description: str, **schema: o
     return Parameter(name, "path", {"type": "string", "pattern": pattern, **schema}, example, description, str, "")
 
 
-def whole(
+def integer(
     name: str, least: int, most: int, default: _Default, example: int, description: str
 ) -> Parameter[int | _Default]:
     """A whole number within bounds."""

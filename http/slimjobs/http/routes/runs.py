@@ -14,27 +14,19 @@ import trio
 
 from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.commands import Deleted, DeleteRun
-from slimjobs.core.decide.refusals import OutcomeUnknown, UnknownRun
+from slimjobs.core.decide.errors import OutcomeUnknown, UnknownRun
 from slimjobs.core.event_feed.redaction import redacted
 from slimjobs.core.history.api import HistoryError, HistoryQueries
-from slimjobs.core.machine.queries import ListRuns, ShowRun, ShowStatus
+from slimjobs.core.machine.requests.queries import ListRuns, ShowRun, ShowStatus
 from slimjobs.core.node.service import Reply
 from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
 from slimjobs.eventlog.events.runs import job_object_name, parse_run_id, run_id_text
-from slimjobs.http.answers import Answer, Header, StreamedAnswer, json_answer
+from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import Made
-from slimjobs.http.problems import KINDS, plain_problem, problem, unknown_outcome
-from slimjobs.http.routes.declaration import (
-    JSON_TYPE,
-    READ,
-    TEXT,
-    WRITE,
-    Media,
-    RouteGroup,
-    Shown,
-    json_response,
-)
+from slimjobs.http.openapi.wire import CreatedJson
+from slimjobs.http.problems import PROBLEM_TYPES, plain_problem, problem, unknown_outcome
+from slimjobs.http.responses import Header, HttpResponse, StreamingResponse, json_response
+from slimjobs.http.routes.declaration import JSON_TYPE, READ, TEXT, WRITE, Media, ResponseSpec, RouteGroup, json_spec
 from slimjobs.http.routes.parameters import (
     CONTINUE,
     JOB,
@@ -42,19 +34,18 @@ from slimjobs.http.routes.parameters import (
     STALE,
     Parameter,
     RouteArguments,
+    integer,
     one_of,
     switch,
-    whole,
 )
 from slimjobs.http.schemas.responses import run_json, status_json
-from slimjobs.http.surface import Asked, Surface
 from slimjobs.projections.history.views import HistoryRun
 from slimjobs.projections.views import DefinitionStatus, RunDetail, RunPage, RunRow, RunStatus, Status
 
 MAX_WAIT_SECONDS: Final = 60.0
 MAX_ROWS: Final = 1000
 
-SILENT_SECONDS: Final = 1.0
+IDLE_SECONDS: Final = 1.0
 """How long a followed job may write nothing before its answer begins anyway: proxies give up without a head."""
 
 HISTORY_SECONDS: Final = 1.0
@@ -64,7 +55,7 @@ _T = TypeVar("_T")
 _DECIMAL: Final = re.compile(r"[0-9]{1,20}(\.[0-9]{1,20})?([eE][+-]?[0-9]{1,3})?")  # as JSON writes numbers
 
 STATUS: Final = one_of("status", list(RunStatus), "Queued", "Only runs with this status.")
-LIMIT: Final = whole("limit", 1, MAX_ROWS, MAX_ROWS, 100, "Maximum number of runs; `Link` has the next page.")
+LIMIT: Final = integer("limit", 1, MAX_ROWS, MAX_ROWS, 100, "Maximum number of runs; `Link` has the next page.")
 WAIT: Final[Parameter[float]] = Parameter(
     "wait",
     "query",
@@ -76,8 +67,8 @@ WAIT: Final[Parameter[float]] = Parameter(
     f"a number of seconds from 0 to {MAX_WAIT_SECONDS:g}",
 )
 FOLLOW: Final = switch("follow", "Stream new output until the attempt ends.")
-TAIL: Final = whole("tail", 0, 1_000_000, None, 100, "Only this many of the last lines.")
-ATTEMPT: Final = whole("attempt", 1, 1_000_000, None, 1, "Number of the attempt; the latest by default.")
+TAIL: Final = integer("tail", 0, 1_000_000, None, 100, "Only this many of the last lines.")
+ATTEMPT: Final = integer("attempt", 1, 1_000_000, None, 1, "Number of the attempt; the latest by default.")
 
 OUTPUT: Final[Media] = {TEXT: ({"type": "string", "description": "The output of the run, byte for byte."}, "one\n")}
 PLAIN_TEXT: Final = b"text/plain; charset=utf-8"
@@ -91,7 +82,7 @@ group: Final = RouteGroup("runs")
     "GET /job/{name}",
     "listRuns",
     "List the runs of a job",
-    Shown(
+    ResponseSpec(
         200,
         "Queued runs in queue order, then all others, newest first.",
         {JSON_TYPE: (Sequence[RunRow], [examples.ROW])},
@@ -100,50 +91,54 @@ group: Final = RouteGroup("runs")
     refusals=READ,
     parameters=(JOB, STATUS, LIMIT, CONTINUE, STALE),
 )
-async def list_runs(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def list_runs(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job = arguments[JOB]
     query = ListRuns(job, asked.caller.internal, arguments[STATUS], arguments[LIMIT], arguments[CONTINUE] or None)
     reply = await surface.view(query, arguments[STALE])
     if not isinstance(reply.value, RunPage):
         return surface.refusal(reply, asked)
-    return json_answer(200, reply.value.rows, reply.index, next_link(f"/job/{job}", arguments, reply.value.next_cursor))
+    return json_response(
+        200, reply.value.rows, reply.index, next_link(f"/job/{job}", arguments, reply.value.next_cursor)
+    )
 
 
 @group.add(
     "GET /job/{name}/{id}",
     "showRun",
     "Show a run",
-    json_response(200, "The run, its events, and why it has not started yet.", examples.DETAIL),
+    json_spec(200, "The run, its events, and why it has not started yet.", examples.DETAIL),
     refusals=(*READ, UnknownRun),
     parameters=(JOB, RUN, WAIT, STALE),
     description="External callers see only the names of variables.",
 )
-async def show_run(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def show_run(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, run, stale = arguments[JOB], parse_run_id(arguments[RUN]), arguments[STALE]
     if run is None:
         return await _no_id(surface, asked, job, arguments[RUN], stale)
-    reply = surface.seen(await surface.waited(ShowRun(job, run, asked.caller.internal, arguments[WAIT]), stale))
+    reply = surface.observe(
+        await surface.wait_for_change(ShowRun(job, run, asked.caller.internal, arguments[WAIT]), stale)
+    )
     if not isinstance(reply.value, RunDetail):
         return await _refusal(surface, reply, asked)
-    return json_answer(200, run_json(reply.value, asked.caller.internal), reply.index)
+    return json_response(200, run_json(reply.value, asked.caller.internal), reply.index)
 
 
 @group.add(
     "DELETE /job/{name}/{id}",
     "deleteRun",
     "Delete a run in any state",
-    json_response(200, "The run is deleted and can never start.", Made(examples.ID)),
-    json_response(202, "The deletion is recorded, but not confirmed by the orchestrator yet.", Made(examples.ID)),
+    json_spec(200, "The run is deleted and can never start.", CreatedJson(examples.ID)),
+    json_spec(202, "The deletion is recorded, but not confirmed by the orchestrator yet.", CreatedJson(examples.ID)),
     refusals=(*WRITE, UnknownRun),
     parameters=(JOB, RUN),
 )
-async def delete_run(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def delete_run(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, run = arguments[JOB], parse_run_id(arguments[RUN])
     if run is None:
         return await _no_id(surface, asked, job, arguments[RUN])
     reply = await surface.command(DeleteRun(job, run, asked.caller.internal), asked)
     if isinstance(reply.value, Deleted):
-        return json_answer(200 if reply.value.promised else 202, {"Id": run_id_text(run)}, reply.index)
+        return json_response(200 if reply.value.promised else 202, {"Id": run_id_text(run)}, reply.index)
     if isinstance(reply.value, OutcomeUnknown):
         detail = "The run may or may not have been deleted. Delete it again: if it was, the answer is 404 and says so."
         return msgspec.structs.replace(unknown_outcome(detail, job, run, asked.path), index=reply.index)
@@ -154,13 +149,15 @@ async def delete_run(surface: Surface, asked: Asked, arguments: RouteArguments) 
     "GET /job/{name}/{id}/logs",
     "showOutput",
     "Show the output of a run",
-    Shown(200, "The raw output, with `follow` until the attempt ends.", OUTPUT),
+    ResponseSpec(200, "The raw output, with `follow` until the attempt ends.", OUTPUT),
     refusals=(*READ, UnknownRun, 503),
     parameters=(JOB, RUN, FOLLOW, TAIL, ATTEMPT, STALE),
     description="If a followed output breaks off without its last chunk, it is incomplete: the node stopped, or the "
     "source of the output is unavailable.",
 )
-async def run_output(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+async def run_output(
+    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+) -> HttpResponse | StreamingResponse:
     job, run, stale = arguments[JOB], parse_run_id(arguments[RUN]), arguments[STALE]
     if run is None:
         return await _no_id(surface, asked, job, arguments[RUN], stale)
@@ -180,19 +177,21 @@ async def run_output(surface: Surface, asked: Asked, arguments: RouteArguments) 
             else ""
         )
         return msgspec.structs.replace(output_problem(missing, asked, advice), index=reply.index)
-    return StreamedAnswer(pieces, PLAIN_TEXT, (NO_SNIFFING,), reply.index)
+    return StreamingResponse(pieces, PLAIN_TEXT, (NO_SNIFFING,), reply.index)
 
 
-async def live_output(surface: Surface, arguments: RouteArguments, name: str, uid: str) -> AsyncGenerator[bytes, None]:
+async def live_output(
+    surface: ApiContext, arguments: RouteArguments, name: str, uid: str
+) -> AsyncGenerator[bytes, None]:
     """The output of a run's object, as `FOLLOW`, `TAIL` and `ATTEMPT` select it. Raises OutputMissing."""
     first, follow = b"", arguments[FOLLOW] and arguments.request.method != "HEAD"
     pieces = surface.service.output(name, uid, arguments[ATTEMPT], arguments[TAIL], follow)
-    with trio.move_on_after(SILENT_SECONDS if follow else math.inf):
+    with trio.move_on_after(IDLE_SECONDS if follow else math.inf):
         first = await anext(pieces, b"")
     return _chain(first, pieces)
 
 
-def output_problem(missing: OutputMissing, asked: Asked, advice: str = "") -> Answer:
+def output_problem(missing: OutputMissing, asked: RequestContext, advice: str = "") -> HttpResponse:
     """The 404 for an output that does not exist, or the 503 for one that cannot be reached."""
     cause = redacted(str(missing), asked.caller.internal)
     if isinstance(missing, OutputUnavailable):
@@ -223,11 +222,11 @@ def _why_nothing_was_written(detail: RunDetail, internal: bool) -> str:
     "GET /jobs/status",
     "showStatus",
     "Show all definitions that the caller may see",
-    json_response(200, "Every definition with its queue, its runs and its schedules.", examples.STATUS_NOW),
+    json_spec(200, "Every definition with its queue, its runs and its schedules.", examples.STATUS_NOW),
     refusals=READ,
     parameters=(STALE,),
 )
-async def show_status(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def show_status(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     reply = await surface.view(ShowStatus(asked.caller.internal), arguments[STALE])
     if not isinstance(reply.value, Status):
         return surface.refusal(reply, asked)
@@ -235,7 +234,7 @@ async def show_status(surface: Surface, asked: Asked, arguments: RouteArguments)
     last_ended = await _from_history(surface, asked, lambda history: history.last_ended().value) or {}
     definitions = tuple(_with_last_ended(each, last_ended.get(each.name)) for each in reply.value.definitions)
     status = msgspec.structs.replace(reply.value, definitions=definitions)
-    return json_answer(200, status_json(status, asked.caller.internal), reply.index)
+    return json_response(200, status_json(status, asked.caller.internal), reply.index)
 
 
 def _with_last_ended(status: DefinitionStatus, run: HistoryRun | None) -> DefinitionStatus:
@@ -254,13 +253,13 @@ def next_link(path: str, arguments: RouteArguments, cursor: str | None) -> tuple
     return ((b"link", f'<{path}?{query}>; rel="next"'.encode()),)
 
 
-async def _no_id(surface: Surface, asked: Asked, job: str, text: str, stale: bool = False) -> Answer:
+async def _no_id(surface: ApiContext, asked: RequestContext, job: str, text: str, stale: bool = False) -> HttpResponse:
     """The 404 for an invalid id, as for an unknown one; a caller that may not see the job gets its 403."""
     detail = f"No run '{printable(text)}' of job '{job}' exists: an id has 16 characters of a-z and 2-7."
-    return await surface.forbidden(job, asked, stale) or problem(KINDS[UnknownRun], detail, asked.path, {})
+    return await surface.forbidden(job, asked, stale) or problem(PROBLEM_TYPES[UnknownRun], detail, asked.path, {})
 
 
-async def _refusal(surface: Surface, reply: Reply, asked: Asked) -> Answer:
+async def _refusal(surface: ApiContext, reply: Reply, asked: RequestContext) -> HttpResponse:
     """The answer to a refused request about a run. The 404 for a run that has left the lists points to its history."""
     if isinstance(unknown := reply.value, UnknownRun):
         past = (
@@ -271,13 +270,13 @@ async def _refusal(surface: Surface, reply: Reply, asked: Asked) -> Answer:
         if unknown.history or (past is not None and past.run.job == unknown.job):
             path = f"/runs/{run_id_text(unknown.run)}"
             answer = problem(
-                KINDS[UnknownRun], f"{unknown.detail} Its history is at {path}.", asked.path, {"History": path}
+                PROBLEM_TYPES[UnknownRun], f"{unknown.detail} Its history is at {path}.", asked.path, {"History": path}
             )
             return msgspec.structs.replace(answer, index=reply.index)
     return surface.refusal(reply, asked)
 
 
-async def _from_history(surface: Surface, asked: Asked, query: Callable[[HistoryQueries], _T]) -> _T | None:
+async def _from_history(surface: ApiContext, asked: RequestContext, query: Callable[[HistoryQueries], _T]) -> _T | None:
     """The result of a query on what this node has; None if that cannot be had at once."""
     with trio.move_on_after(HISTORY_SECONDS), suppress(HistoryError):
         return await surface.service.history.read(query, internal=asked.caller.internal, stale=True, wait=False)

@@ -9,15 +9,15 @@ import msgspec
 
 from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.commands import (
-    Accepted,
     AddSchedule,
     PauseSchedule,
     RemoveSchedule,
+    RunsAccepted,
     RunSchedule,
-    ScheduleMade,
-    ScheduleSet,
+    ScheduleCreated,
+    ScheduleUpdated,
 )
-from slimjobs.core.decide.refusals import (
+from slimjobs.core.decide.errors import (
     DeclaredElsewhere,
     Invalid,
     KeyReused,
@@ -26,46 +26,39 @@ from slimjobs.core.decide.refusals import (
     TooManyKeys,
     UnknownSchedule,
 )
-from slimjobs.core.machine.queries import ListFires, ListSchedules
+from slimjobs.core.machine.requests.queries import ListFires, ListSchedules
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
-from slimjobs.http.answers import JSON, Answer, StreamedAnswer, json_answer, json_array_answer
-from slimjobs.http.keys import idempotency_key, key_problems, replayed
+from slimjobs.http.context import ApiContext, RequestContext, new_run_ids
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import ID, Fires, Made, Paused, ScheduleRequest
-from slimjobs.http.problems import KINDS, Member, problem, refused, run_location
+from slimjobs.http.openapi.wire import ID, CreatedJson, FiresJson, PausedJson, ScheduleRequest
+from slimjobs.http.problems import PROBLEM_TYPES, Member, problem, refusal_response, run_location
+from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_array_answer, json_response
 from slimjobs.http.routes.declaration import (
     ENQUEUE,
     JSON_TYPE,
     READ,
     WRITE,
-    Body,
+    BodySpec,
+    ResponseSpec,
     RouteGroup,
-    Shown,
-    json_response,
+    json_spec,
 )
-from slimjobs.http.routes.parameters import (
-    JOB,
-    KEY,
-    STALE,
-    RouteArguments,
-    in_path,
-    whole,
-)
+from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
+from slimjobs.http.routes.parameters import JOB, KEY, STALE, RouteArguments, in_path, integer
 from slimjobs.http.routes.triggers import ENQUEUED, REPLAYABLE
 from slimjobs.http.schemas.requests import BadBody, ParsedSchedule, problems_of_unexpected_body, read_plan
 from slimjobs.http.schemas.responses import ScheduleJson, schedule_json
-from slimjobs.http.surface import Asked, Surface, mint
 from slimjobs.projections.views import FireList, ScheduleList
 
 MAX_FIRES: Final = 1000
 MAX_MS: Final = 999_999_999_999_999
 
 SCHEDULE: Final = in_path("id", ID, examples.ID, "The id of a schedule.")
-FROM: Final = whole("from", 0, MAX_MS, 0, 0, "Start of the period (Unix ms).")
-TO: Final = whole("to", 0, MAX_MS, MAX_MS, MAX_MS, "End of the period (Unix ms).")
-LIMIT: Final = whole("limit", 1, MAX_FIRES, MAX_FIRES, 10, "Maximum number, latest first.")
+FROM: Final = integer("from", 0, MAX_MS, 0, 0, "Start of the period (Unix ms).")
+TO: Final = integer("to", 0, MAX_MS, MAX_MS, MAX_MS, "End of the period (Unix ms).")
+LIMIT: Final = integer("limit", 1, MAX_FIRES, MAX_FIRES, 10, "Maximum number, latest first.")
 
 group: Final = RouteGroup("schedules")
 
@@ -74,19 +67,19 @@ group: Final = RouteGroup("schedules")
     "POST /job-schedules/{name}",
     "addSchedule",
     "Add a schedule to a job",
-    Shown(
+    ResponseSpec(
         201,
         "The schedule was added.",
-        {JSON_TYPE: (Made, Made(examples.ID))},
+        {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))},
         REPLAYABLE,
         ("showSchedule", "listFires", "pauseSchedule", "resumeSchedule", "runSchedule", "removeSchedule"),
     ),
     refusals=(*WRITE, KeyReused, QueueFull, TooManyKeys),
     parameters=(JOB, KEY),
-    body=Body({JSON_TYPE: (ScheduleRequest, {"Schedule": "0 0 * * *", "Args": ["42"]})}, required=True),
+    body=BodySpec({JSON_TYPE: (ScheduleRequest, {"Schedule": "0 0 * * *", "Args": ["42"]})}, required=True),
     ignores_query=True,
 )
-async def add(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def add(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, key, body = arguments[JOB], arguments[KEY], arguments.request.body
     problems = key_problems(key)
     planned: ParsedSchedule | None
@@ -96,30 +89,32 @@ async def add(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answ
         problems += error.problems
         planned = next((each for each in error.partial if isinstance(each, ParsedSchedule)), None)
     if planned is None:
-        return await surface.forbidden(job, asked) or refused(Invalid(tuple(problems)), asked.path)
-    [minted] = mint(1)
+        return await surface.forbidden(job, asked) or refusal_response(Invalid(tuple(problems)), asked.path)
+    [minted] = new_run_ids(1)
     digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", asked, planned)
     internal = asked.caller.internal
     command = AddSchedule(ScheduleId(minted), job, planned.plan, internal, digests, tuple(problems), planned.paused)
     reply = await surface.command(command, asked)
     if isinstance(reply.value, OutcomeUnknown):
         return _unknown(reply, f"/job-schedules/{job}", minted, asked)
-    if not isinstance(reply.value, ScheduleMade):
+    if not isinstance(reply.value, ScheduleCreated):
         return surface.refusal(reply, asked)
     made = schedule_id_text(reply.value.schedule)
     headers = ((b"location", f"/job-schedules/{job}/{made}".encode()), *replayed(reply.value.replayed))
-    return Answer(201, b'{"Id":"%s"}' % made.encode(), JSON, headers, reply.index)
+    return HttpResponse(201, b'{"Id":"%s"}' % made.encode(), JSON, headers, reply.index)
 
 
 @group.add(
     "GET /job-schedules/{name}",
     "listSchedules",
     "List the schedules of a job",
-    Shown(200, "The schedules, oldest first.", {JSON_TYPE: (Sequence[ScheduleJson], [examples.SCHEDULE])}),
+    ResponseSpec(200, "The schedules, oldest first.", {JSON_TYPE: (Sequence[ScheduleJson], [examples.SCHEDULE])}),
     refusals=READ,
     parameters=(JOB, STALE),
 )
-async def list_schedules(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer | StreamedAnswer:
+async def list_schedules(
+    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+) -> HttpResponse | StreamingResponse:
     reply = await surface.view(ListSchedules(arguments[JOB], asked.caller.internal), arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
         return surface.refusal(reply, asked)
@@ -130,11 +125,11 @@ async def list_schedules(surface: Surface, asked: Asked, arguments: RouteArgumen
     "GET /job-schedules/{name}/{id}",
     "showSchedule",
     "Show a schedule",
-    json_response(200, "The schedule, as in the list.", examples.SCHEDULE),
+    json_spec(200, "The schedule, as in the list.", examples.SCHEDULE),
     refusals=(*READ, UnknownSchedule),
     parameters=(JOB, SCHEDULE, STALE),
 )
-async def show(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def show(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
     schedule = _schedule_id(text)
     if schedule is None:
@@ -145,18 +140,18 @@ async def show(surface: Surface, asked: Asked, arguments: RouteArguments) -> Ans
     row = next((row for row in reply.value.rows if row.id == text), None)
     if row is None:
         return surface.refusal(Reply(reply.index, UnknownSchedule(job, schedule)), asked)
-    return json_answer(200, schedule_json(row, asked.caller.internal), reply.index)
+    return json_response(200, schedule_json(row, asked.caller.internal), reply.index)
 
 
 @group.add(
     "GET /job-schedules/{name}/{id}/fires",
     "listFires",
     "List the past scheduled times of a schedule and their outcomes",
-    json_response(200, "The outcomes, latest first.", Fires([examples.FIRE], -1)),
+    json_spec(200, "The outcomes, latest first.", FiresJson([examples.FIRE], -1)),
     refusals=(*READ, UnknownSchedule),
     parameters=(JOB, SCHEDULE, FROM, TO, LIMIT, STALE),
 )
-async def list_fires(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def list_fires(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
     schedule = _schedule_id(text)
     if schedule is None:
@@ -165,37 +160,37 @@ async def list_fires(surface: Surface, asked: Asked, arguments: RouteArguments) 
     reply = await surface.view(query, arguments[STALE])
     if not isinstance(reply.value, FireList):
         return surface.refusal(reply, asked)
-    return json_answer(200, Fires(reply.value.fires, reply.value.kept_from), reply.index)
+    return json_response(200, FiresJson(reply.value.fires, reply.value.kept_from), reply.index)
 
 
 @group.add(
     "DELETE /job-schedules/{name}/{id}",
     "removeSchedule",
     "Remove a schedule",
-    Shown(204, "The schedule was removed."),
+    ResponseSpec(204, "The schedule was removed."),
     refusals=(*WRITE, UnknownSchedule, DeclaredElsewhere),
     parameters=(JOB, SCHEDULE),
 )
-async def remove(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def remove(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
     schedule = _schedule_id(text)
     if schedule is None:
         return await _no_id(surface, asked, job, text)
     reply = await surface.command(RemoveSchedule(job, schedule, asked.caller.internal), asked)
-    if not isinstance(reply.value, ScheduleSet):
+    if not isinstance(reply.value, ScheduleUpdated):
         return surface.refusal(reply, asked)
-    return Answer(204, b"", index=reply.index)
+    return HttpResponse(204, b"", index=reply.index)
 
 
 @group.add(
     "POST /job-schedules/{name}/{id}/pause",
     "pauseSchedule",
     "Pause a schedule",
-    json_response(200, "The schedule is paused and skips its runs.", Paused(examples.ID, True)),
+    json_spec(200, "The schedule is paused and skips its runs.", PausedJson(examples.ID, True)),
     refusals=(*WRITE, UnknownSchedule),
     parameters=(JOB, SCHEDULE),
 )
-async def pause(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def pause(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await _set_paused(surface, asked, arguments, paused=True)
 
 
@@ -203,25 +198,27 @@ async def pause(surface: Surface, asked: Asked, arguments: RouteArguments) -> An
     "POST /job-schedules/{name}/{id}/resume",
     "resumeSchedule",
     "Resume a paused schedule",
-    json_response(200, "The schedule fires again.", Paused(examples.ID, False)),
+    json_spec(200, "The schedule fires again.", PausedJson(examples.ID, False)),
     refusals=(*WRITE, UnknownSchedule),
     parameters=(JOB, SCHEDULE),
 )
-async def resume(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def resume(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await _set_paused(surface, asked, arguments, paused=False)
 
 
-async def _set_paused(surface: Surface, asked: Asked, arguments: RouteArguments, *, paused: bool) -> Answer:
+async def _set_paused(
+    surface: ApiContext, asked: RequestContext, arguments: RouteArguments, *, paused: bool
+) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
     schedule, problems = _schedule_id(text), problems_of_unexpected_body(arguments.request.body)
     if schedule is None:
         return await _no_id(surface, asked, job, text)
     if problems:
-        return await surface.forbidden(job, asked) or refused(Invalid(problems), asked.path)
+        return await surface.forbidden(job, asked) or refusal_response(Invalid(problems), asked.path)
     reply = await surface.command(PauseSchedule(job, schedule, paused, asked.caller.internal), asked)
-    if not isinstance(reply.value, ScheduleSet):
+    if not isinstance(reply.value, ScheduleUpdated):
         return surface.refusal(reply, asked)
-    return json_answer(200, Paused(text, paused), reply.index)
+    return json_response(200, PausedJson(text, paused), reply.index)
 
 
 @group.add(
@@ -232,23 +229,23 @@ async def _set_paused(surface: Surface, asked: Asked, arguments: RouteArguments,
     refusals=(*ENQUEUE, UnknownSchedule),
     parameters=(JOB, SCHEDULE, KEY),
 )
-async def run_now(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def run_now(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text, key = arguments[JOB], arguments[SCHEDULE], arguments[KEY]
     schedule, problems = _schedule_id(text), (*key_problems(key), *problems_of_unexpected_body(arguments.request.body))
     if schedule is None:
         return await _no_id(surface, asked, job, text)
     if problems:
-        return await surface.forbidden(job, asked) or refused(Invalid(problems), asked.path)
-    [run] = mint(1)
+        return await surface.forbidden(job, asked) or refusal_response(Invalid(problems), asked.path)
+    [run] = new_run_ids(1)
     digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", asked, ())
     reply = await surface.command(RunSchedule(job, schedule, run, asked.caller.internal, digests), asked)
     if isinstance(reply.value, OutcomeUnknown):
         return _unknown(reply, f"/job/{job}", run, asked)
-    if not isinstance(reply.value, Accepted):
+    if not isinstance(reply.value, RunsAccepted):
         return surface.refusal(reply, asked)
     [accepted] = reply.value.runs
     headers = ((b"location", run_location(job, accepted).encode()), *replayed(reply.value.replayed))
-    return Answer(202, b'{"Id":"%s"}' % run_id_text(accepted).encode(), JSON, headers, reply.index)
+    return HttpResponse(202, b'{"Id":"%s"}' % run_id_text(accepted).encode(), JSON, headers, reply.index)
 
 
 def _schedule_id(text: str) -> ScheduleId | None:
@@ -256,16 +253,18 @@ def _schedule_id(text: str) -> ScheduleId | None:
     return None if run is None else ScheduleId(run)
 
 
-def _unknown(reply: Reply, under: str, minted: RunId, asked: Asked) -> Answer:
+def _unknown(reply: Reply, under: str, minted: RunId, asked: RequestContext) -> HttpResponse:
     """The answer to a request that may have been carried out: where to look it up."""
     assert isinstance(reply.value, OutcomeUnknown)
     [maybe] = reply.value.runs or (minted,)
     place = f"{under}/{run_id_text(maybe)}"
     members: dict[str, Member] = {"Id": run_id_text(maybe), "Location": place}
-    told = problem(KINDS[OutcomeUnknown], reply.value.detail, asked.path, members, [(b"location", place.encode())])
+    told = problem(
+        PROBLEM_TYPES[OutcomeUnknown], reply.value.detail, asked.path, members, [(b"location", place.encode())]
+    )
     return msgspec.structs.replace(told, index=reply.index)
 
 
-async def _no_id(surface: Surface, asked: Asked, job: str, text: str) -> Answer:
+async def _no_id(surface: ApiContext, asked: RequestContext, job: str, text: str) -> HttpResponse:
     detail = f"No schedule '{printable(text)}' of job '{job}' exists: an id has 16 characters of a-z and 2-7."
-    return await surface.forbidden(job, asked) or problem(KINDS[UnknownSchedule], detail, asked.path, {})
+    return await surface.forbidden(job, asked) or problem(PROBLEM_TYPES[UnknownSchedule], detail, asked.path, {})

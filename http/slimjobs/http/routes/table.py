@@ -22,7 +22,7 @@ SUBJECTS: Final[Mapping[str, str]] = {
     "methods": "The methods of each path.",
 }
 
-NOWHERE: Final = "(none)"
+UNMATCHED: Final = "(none)"
 """Stands for all paths that match no route."""
 
 _PATHS: Final = sorted({route.path for route in ROUTES}, key=lambda path: path.count("{"))
@@ -34,4 +34,4 @@ def route_of(method: str, path: str) -> str:
     if method == "POST" and path.startswith("/job/"):  # the path behind the name belongs to the caller
         return "/job/{name}/{id}" if 0 < path.find("/", len("/job/")) < len(path) - 1 else "/job/{name}"
     found = _PATH.fullmatch(path)
-    return NOWHERE if found is None or found.lastindex is None else _PATHS[found.lastindex - 1]
+    return UNMATCHED if found is None or found.lastindex is None else _PATHS[found.lastindex - 1]

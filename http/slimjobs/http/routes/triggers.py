@@ -12,26 +12,20 @@ from typing import Annotated, Final
 import msgspec
 import trio
 
-from slimjobs.core.decide.commands import MAX_PATH_CHARACTERS, Accepted, IdempotencyKey, Requested, Trigger
-from slimjobs.core.decide.refusals import Invalid, NoLeader, OutcomeUnknown, Problem
+from slimjobs.core.decide.commands import MAX_PATH_CHARACTERS, IdempotencyKey, RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUnknown
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.http.answers import JSON, NDJSON, Answer, json_answer
-from slimjobs.http.keys import idempotency_key, key_problems, replayed
+from slimjobs.http.context import ApiContext, RequestContext, acquire_slot, new_run_ids
+from slimjobs.http.middleware.tracing import affordable, traced
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import BatchItemRequest, Made, MadeOfBatch, TriggerRequest
-from slimjobs.http.problems import refused, run_location, unknown_outcome, unknown_outcomes
-from slimjobs.http.routes.declaration import (
-    ENQUEUE,
-    JSON_TYPE,
-    NDJSON_TYPE,
-    Body,
-    Route,
-    RouteGroup,
-    Shown,
-)
+from slimjobs.http.openapi.wire import BatchItemJson, BatchItemRequest, CreatedJson, TriggerRequest
+from slimjobs.http.problems import refusal_response, run_location, unknown_outcome, unknown_outcomes
+from slimjobs.http.responses import JSON, NDJSON, HttpResponse, json_response
+from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, NDJSON_TYPE, BodySpec, ResponseSpec, Route, RouteGroup
+from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import (
     JOB,
     KEY,
@@ -40,11 +34,9 @@ from slimjobs.http.routes.parameters import (
     in_path,
 )
 from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, Batch, NamedTrigger, ParsedBody, read_batch, read_trigger
-from slimjobs.http.server.budgets import READ_AT_ONCE
-from slimjobs.http.surface import Asked, Surface, in_turn, mint
-from slimjobs.http.tracing import affordable, traced
+from slimjobs.http.server.budgets import MAX_CONCURRENT_PARSES
 
-TURN_SECONDS: Final = 30.0
+QUEUE_TIMEOUT_SECONDS: Final = 30.0
 """How long a long batch waits for earlier ones."""
 
 _UNSAFE_IN_PATH: Final = re.compile("[\0\ufffd]")  # invalid UTF-8 was decoded as U+FFFD
@@ -57,14 +49,14 @@ URL_RULES: Final = ("/job/<name>", "/job/<name>/", "/job/<name>/<path:path>", "/
 group: Final = RouteGroup("runs", ignores_query=True)
 
 REPLAYABLE: Final = ("Location", "Idempotent-Replayed")
-ENQUEUED: Final = Shown(
+ENQUEUED: Final = ResponseSpec(
     202,
     "The run was enqueued.",
-    {JSON_TYPE: (Made, Made(examples.ID))},
+    {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))},
     REPLAYABLE,
     ("showRun", "showOutput", "deleteRun"),
 )
-OVERRIDES: Final = Body(
+OVERRIDES: Final = BodySpec(
     {JSON_TYPE: (TriggerRequest, {"Args": ["42"], "Environments": [{"name": "LEVEL", "value": "info"}]})}
 )
 
@@ -116,7 +108,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     description="Names without a definition use the definition `Default`. The answer is sent once a majority of the "
     "nodes has the run on disk.",
 )
-async def trigger(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def trigger(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, path, key, body = arguments[JOB], arguments[REST_OF_PATH], arguments[KEY], arguments.request.body
     problems = [*_path_problems(path), *key_problems(key)]
     overrides: ParsedBody | None
@@ -126,15 +118,15 @@ async def trigger(surface: Surface, asked: Asked, arguments: RouteArguments) -> 
         [overrides] = error.partial or [None]
         problems += error.problems
     if not isinstance(overrides, Overrides):
-        return await surface.forbidden(job, asked) or refused(Invalid(tuple(problems)), asked.path)
-    [run] = mint(1)
+        return await surface.forbidden(job, asked) or refusal_response(Invalid(tuple(problems)), asked.path)
+    [run] = new_run_ids(1)
     digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", asked, [NamedTrigger(job, overrides)])
-    requested = Requested(run, job, traced(overrides, asked.trace.variables), path)
+    requested = RunRequest(run, job, traced(overrides, asked.trace.variables), path)
     reply = await _ask(surface, (requested,), asked, digests, problems)
-    if isinstance(reply.value, Accepted):
+    if isinstance(reply.value, RunsAccepted):
         [accepted] = reply.value.runs
         headers = ((b"location", run_location(job, accepted).encode()), *replayed(reply.value.replayed))
-        return Answer(202, b'{"Id":"%s"}' % run_id_text(accepted).encode(), JSON, headers, reply.index)
+        return HttpResponse(202, b'{"Id":"%s"}' % run_id_text(accepted).encode(), JSON, headers, reply.index)
     if isinstance(reply.value, OutcomeUnknown):
         [maybe] = reply.value.runs or (run,)
         unknown = unknown_outcome(reply.value.detail, job, maybe, asked.path)
@@ -148,18 +140,18 @@ async def trigger(surface: Surface, asked: Asked, arguments: RouteArguments) -> 
     "POST /jobs",
     "triggerRuns",
     "Trigger many runs, all or none",
-    Shown(
+    ResponseSpec(
         202,
         "All runs were enqueued. One result per run, in order, in the format of the request.",
         {
-            JSON_TYPE: (list[MadeOfBatch], [MadeOfBatch(examples.ID, "fibonacci")]),
+            JSON_TYPE: (list[BatchItemJson], [BatchItemJson(examples.ID, "fibonacci")]),
             NDJSON_TYPE: ({"type": "string"}, f'{{"Id":"{examples.ID}","Name":"fibonacci"}}\n'),
         },
         ("Idempotent-Replayed",),
     ),
     refusals=ENQUEUE,
     parameters=(KEY,),
-    body=Body(
+    body=BodySpec(
         {
             JSON_TYPE: (
                 Annotated[Sequence[BatchItemRequest], msgspec.Meta(min_length=1, max_length=MAX_BATCH)],
@@ -171,12 +163,12 @@ async def trigger(surface: Surface, asked: Asked, arguments: RouteArguments) -> 
         is_batch=True,
     ),
 )
-async def trigger_batch(surface: Surface, asked: Asked, arguments: RouteArguments) -> Answer:
+async def trigger_batch(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
     """Long batches are accepted one after the other."""
     key, body = arguments[KEY], arguments.request.body
     # While nobody leads, each is refused after its own patience, so none may wait for the others.
-    if len(body) > READ_AT_ONCE and _is_served(surface):
-        async with in_turn(surface.long_batches[asked.caller.internal], TURN_SECONDS) as has_turn:
+    if len(body) > MAX_CONCURRENT_PARSES and _is_served(surface):
+        async with acquire_slot(surface.long_batches[asked.caller.internal], QUEUE_TIMEOUT_SECONDS) as has_turn:
             if not has_turn:
                 reply = Reply(Index(surface.newest_index), NoLeader("other long batches are before it"))
                 return surface.refusal(reply, asked)
@@ -188,17 +180,19 @@ async def trigger_batch(surface: Surface, asked: Asked, arguments: RouteArgument
 _ROUTE_OF: Final = {route.path: route for route in group.routes}
 
 
-def _is_served(surface: Surface) -> bool:
+def _is_served(surface: ApiContext) -> bool:
     """Whether a command can expect a decision. A follower forwards it even while it catches up."""
-    standing = surface.service.standing
-    return not surface.service.not_ready if standing.leads else standing.knows_leader
+    standing = surface.service.raft_status
+    return not surface.service.not_ready if standing.is_leader else standing.knows_leader
 
 
-async def _trigger_batch(surface: Surface, asked: Asked, key: bytes | None, body: bytes) -> Answer:
+async def _trigger_batch(surface: ApiContext, asked: RequestContext, key: bytes | None, body: bytes) -> HttpResponse:
     problems = key_problems(key)
     try:
         # In a thread, since a leader must send its heartbeats meanwhile.
-        batch = await trio.to_thread.run_sync(read_batch, body) if len(body) > READ_AT_ONCE else read_batch(body)
+        batch = (
+            await trio.to_thread.run_sync(read_batch, body) if len(body) > MAX_CONCURRENT_PARSES else read_batch(body)
+        )
     except BadBody as error:
         problems += error.problems
         readable = [(at, line) for at, line in enumerate(error.partial) if isinstance(line, NamedTrigger)]
@@ -207,7 +201,7 @@ async def _trigger_batch(surface: Surface, asked: Asked, key: bytes | None, body
     requested = _requested(enumerate(batch.triggers), asked)
     digests = None if problems else idempotency_key(key, "/jobs", asked, batch.triggers)
     reply = await _ask(surface, requested, asked, digests, problems)
-    if isinstance(reply.value, Accepted):
+    if isinstance(reply.value, RunsAccepted):
         return _accepted_batch(batch, reply.value, reply.index)
     if isinstance(reply.value, OutcomeUnknown):
         maybes = reply.value.runs or [each.run for each in requested]
@@ -217,12 +211,12 @@ async def _trigger_batch(surface: Surface, asked: Asked, key: bytes | None, body
     return surface.refusal(reply, asked, batch.lines)
 
 
-def _requested(lines: Iterable[tuple[int, NamedTrigger]], asked: Asked) -> tuple[Requested, ...]:
+def _requested(lines: Iterable[tuple[int, NamedTrigger]], asked: RequestContext) -> tuple[RunRequest, ...]:
     """The runs that the lines of a batch ask for, each with its position."""
     placed = list(lines)
-    runs, variables = mint(len(placed)), affordable(asked.trace.variables, len(placed))
+    runs, variables = new_run_ids(len(placed)), affordable(asked.trace.variables, len(placed))
     return tuple(
-        Requested(run, line.job, traced(line.overrides, variables), "", f"/{at}")
+        RunRequest(run, line.job, traced(line.overrides, variables), "", f"/{at}")
         for run, (at, line) in zip(runs, placed, strict=True)
     )
 
@@ -230,32 +224,32 @@ def _requested(lines: Iterable[tuple[int, NamedTrigger]], asked: Asked) -> tuple
 # The service reports all problems of a request together: only it knows whether the caller may see the job at all, and
 # what the job's definition rejects.
 async def _ask(
-    surface: Surface,
-    requested: tuple[Requested, ...],
-    asked: Asked,
+    surface: ApiContext,
+    requested: tuple[RunRequest, ...],
+    asked: RequestContext,
     key: IdempotencyKey | None,
-    problems: Sequence[Problem],
+    problems: Sequence[FieldError],
 ) -> Reply:
     command = Trigger(requested, asked.caller.internal, key, tuple(problems))
     return await surface.command(command, asked)
 
 
-def _accepted_batch(batch: Batch, accepted: Accepted, index: int) -> Answer:
+def _accepted_batch(batch: Batch, accepted: RunsAccepted, index: int) -> HttpResponse:
     """One result per trigger, in order, as a JSON array or NDJSON like the request."""
     results = [
         {"Id": run_id_text(run), "Name": line.job} for line, run in zip(batch.triggers, accepted.runs, strict=True)
     ]
     if batch.lines is None:
-        return json_answer(202, results, index, replayed(accepted.replayed))
-    return Answer(202, msgspec.json.Encoder().encode_lines(results), NDJSON, replayed(accepted.replayed), index)
+        return json_response(202, results, index, replayed(accepted.replayed))
+    return HttpResponse(202, msgspec.json.Encoder().encode_lines(results), NDJSON, replayed(accepted.replayed), index)
 
 
-def _path_problems(path: str) -> list[Problem]:
+def _path_problems(path: str) -> list[FieldError]:
     """Problems of the path behind the job's name, which becomes an environment variable of the container."""
     if not _UNSAFE_IN_PATH.search(path) and len(path) <= MAX_PATH_CHARACTERS:
         return []
     return [
-        Problem(
+        FieldError(
             "", f"the path after the job's name must be UTF-8 without NUL, at most {MAX_PATH_CHARACTERS} characters"
         )
     ]

@@ -19,9 +19,9 @@ from slimjobs.core.configuration import schedules
 from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS, read_overrides
 from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, JsonValue, printable
 from slimjobs.core.configuration.readers import JsonObject, checked_string, known_keys, read_boolean
-from slimjobs.core.configuration.setting_kinds import NAME, NODE_NAME
+from slimjobs.core.configuration.setting_types import NAME, NODE_NAME
 from slimjobs.core.configuration.strict_json import BodyDocument, JsonSyntaxError, parse_body, type_name
-from slimjobs.core.decide.refusals import Problem
+from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.schedules import Plan
@@ -64,7 +64,7 @@ class BadBody(Exception):
 
     def __init__(
         self,
-        problems: tuple[Problem, ...],
+        problems: tuple[FieldError, ...],
         lines: tuple[int, ...] | None = None,
         partial: Sequence[ParsedBody | None] = (),
     ) -> None:
@@ -104,7 +104,7 @@ def read_batch(body: bytes) -> Batch:
         by_number = dict(islice(numbered, MAX_BATCH + 1))
         items, lines = list(by_number.values()), tuple(by_number)
     if not 0 < len(items) <= MAX_BATCH:
-        raise BadBody((Problem("", f"a batch must have 1 to {MAX_BATCH} jobs"),))
+        raise BadBody((FieldError("", f"a batch must have 1 to {MAX_BATCH} jobs"),))
     document = BodyDocument(MAX_BATCH_PROBLEMS)
     root = JsonLocation(document, [])
     triggers = [_read_named_trigger(root, index, item) for index, item in enumerate(items)]
@@ -120,7 +120,7 @@ def read_transfer(body: bytes) -> str:
     return name
 
 
-def problems_of_unexpected_body(body: bytes) -> tuple[Problem, ...]:
+def problems_of_unexpected_body(body: bytes) -> tuple[FieldError, ...]:
     """The errors of a body on a route that takes none: only an empty one and an empty object are accepted."""
     document = BodyDocument()
     try:
@@ -128,12 +128,12 @@ def problems_of_unexpected_body(body: bytes) -> tuple[Problem, ...]:
             member.error(f"unknown key '{printable(key)}': no keys are allowed here")
     except BadBody as error:
         return error.problems
-    return tuple(Problem(*error) for error in document.errors)
+    return tuple(FieldError(*error) for error in document.errors)
 
 
 def node_name_error(name: str) -> str | None:
     """Why this text cannot name a node; None if it can."""
-    return None if re.fullmatch(NODE_NAME, name) else f"'{printable(name)}' is not {NAME.takes}"
+    return None if re.fullmatch(NODE_NAME, name) else f"'{printable(name)}' is not {NAME.description}"
 
 
 _read_job_name: Final = checked_string(
@@ -157,7 +157,7 @@ def _root_object(document: BodyDocument, body: bytes) -> JsonLocation:
     """Parse a JSON object; an empty body counts as an empty one. Raises BadBody."""
     value = _parse(body) if body.strip(_WHITESPACE) else JsonMembers()
     if not isinstance(value, JsonMembers):
-        raise BadBody((Problem("", f"the body must be an object, not {type_name(value)}"),))
+        raise BadBody((FieldError("", f"the body must be an object, not {type_name(value)}"),))
     return JsonLocation(document, value)
 
 
@@ -165,7 +165,7 @@ def _parse(body: bytes) -> JsonValue:
     try:
         return parse_body(body)
     except JsonSyntaxError as error:
-        raise BadBody((Problem("", str(error)),)) from None
+        raise BadBody((FieldError("", str(error)),)) from None
 
 
 def _raise_errors(
@@ -173,4 +173,4 @@ def _raise_errors(
 ) -> None:
     if document.errors:
         unlisted = [("", f"{document.unlisted} further problems are not listed")] if document.unlisted else []
-        raise BadBody(tuple(Problem(*error) for error in document.errors + unlisted), lines, partial)
+        raise BadBody(tuple(FieldError(*error) for error in document.errors + unlisted), lines, partial)

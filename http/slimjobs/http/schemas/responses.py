@@ -15,7 +15,7 @@ from slimjobs.core.configuration.rendering import (
     rendered_type,
 )
 from slimjobs.core.event_feed.redaction import redacted
-from slimjobs.core.machine.queries import ClusterView, MemberRow
+from slimjobs.core.machine.requests.queries import ClusterView, MemberRow
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.levels import addition_of
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy

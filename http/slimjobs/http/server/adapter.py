@@ -110,7 +110,7 @@ class AsgiRequest(TaskGroup, ABC):
         except* Exception:
             log.exception("a request failed", path=self._scope["path"])
         finally:
-            self._context.responses.let_go(self._cut_off)
+            self._context.responses.release(self._cut_off)
             del self._send  # breaks a reference cycle
 
     async def receive(self) -> ASGIReceiveEvent:
@@ -144,7 +144,7 @@ class AsgiRequest(TaskGroup, ABC):
                 if not self._is_last_part:
                     await trio.lowlevel.checkpoint()  # for HEAD nothing is written, so nothing else would yield
             await trio.lowlevel.checkpoint_if_cancelled()  # as it is after a failed write
-            responses.let_go(self._cut_off)
+            responses.release(self._cut_off)
             self.is_complete = self._is_last_part
 
     # Hypercorn also reports a disconnect after the last part. Quart would then cancel the task that writes it.

@@ -12,11 +12,11 @@ import trio
 from hypercorn.typing import ASGIReceiveCallable, ASGIReceiveEvent
 
 from slimjobs.core.node.memory_budget import MemoryBudget
-from slimjobs.http.meters import LONG_ANSWERS, LONG_BODIES, MEMORY
+from slimjobs.http.metrics.process import LONG_BODIES, LONG_RESPONSES, MEMORY
 
 SHORT_BYTES: Final = 4 * 1024  # bodies up to this size are never refused: all connections together hold little of them
-ROOM_BYTES: Final = 4 * 1024 * 1024  # for internal callers, and as much again for external ones
-READ_AT_ONCE: Final = 64 * 1024  # parsing this much in short values blocks the event loop for 40 ms
+BODY_BUDGET_BYTES: Final = 4 * 1024 * 1024  # for internal callers, and as much again for external ones
+MAX_CONCURRENT_PARSES: Final = 64 * 1024  # parsing this much in short values blocks the event loop for 40 ms
 UNSENT_BYTES: Final = 8 * 1024 * 1024
 STALLED_SECONDS: Final = 5.0  # a client that takes 64 KiB within this time is still reading
 
@@ -64,23 +64,23 @@ class BodyBudget:
         self._complete = total
         return ""
 
-    async def turn(self, size: int) -> None:
+    async def parse_slot(self, size: int) -> None:
         """Wait until a body of this size may be parsed.
 
         A leader that parses very many in one go, as external callers could arrange, sends no heartbeats.
         """
         self._read += size
-        if self._read > READ_AT_ONCE:
+        if self._read > MAX_CONCURRENT_PARSES:
             async with self._turn:  # a checkpoint: other tasks run, even if the lock is free
                 self._read = size
 
-    def give_back(self, size: int, complete: int = 0) -> None:
+    def release(self, size: int, complete: int = 0) -> None:
         """Give back room that `take` took, and what `complete` admitted."""
         self._complete -= complete
         self._room += size
 
 
-class Body:
+class BufferedBody:
     """The body of one request as it arrives.
 
     When there is no room for more of it, `receive` reports a disconnect and `exceeded` names the limit. If `room` is
@@ -111,13 +111,13 @@ class Body:
                 return {"type": "http.disconnect"}
             self._complete = 0 if event["more_body"] else self._size
         if not event["more_body"]:
-            await self._room.turn(self._size)
+            await self._room.parse_slot(self._size)
         return event
 
-    def let_go(self) -> None:
+    def release(self) -> None:
         """Give back all room that the body took."""
         if self._room is not None:
-            self._room.give_back(self._taken, self._complete)
+            self._room.release(self._taken, self._complete)
 
 
 class ResponseBudget:
@@ -135,7 +135,7 @@ class ResponseBudget:
 
     def hold(self, give_way: Callable[[], None], left: int, now: float) -> None:
         """Note that `left` bytes of an answer remain: at its start, and before each part. `give_way` cuts it off."""
-        self.let_go(give_way)
+        self.release(give_way)
         self._left[give_way] = left, now
         self.taken += left
         is_short = self.taken > MINIMUM_UNSENT_BYTES and not self._memory.allows(left)
@@ -144,10 +144,10 @@ class ResponseBudget:
             is_spared = not is_short and now - since < STALLED_SECONDS and self.taken <= 2 * self.size
             if slowest == give_way or is_spared:
                 return
-            self.let_go(slowest)
-            self._cut(MEMORY if is_short else LONG_ANSWERS)
+            self.release(slowest)
+            self._cut(MEMORY if is_short else LONG_RESPONSES)
             slowest()
 
-    def let_go(self, give_way: Callable[[], None]) -> None:
+    def release(self, give_way: Callable[[], None]) -> None:
         """Forget an answer that has ended."""
         self.taken -= self._left.pop(give_way, (0, 0.0))[0]

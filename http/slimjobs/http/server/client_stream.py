@@ -15,7 +15,7 @@ from typing import Final, Protocol
 
 import trio
 
-from slimjobs.core.orchestrators.addresses import host_of
+from slimjobs.core.addresses import host_of
 
 READ_BYTES: Final = 16 * 1024  # the most input of a connection that is buffered here; the rest waits in the kernel
 WRITE_BYTES: Final = 16 * 1024  # responses are sent in parts of this size, so a stalled one holds only one copied part

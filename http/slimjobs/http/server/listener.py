@@ -18,7 +18,7 @@ from hypercorn.typing import ASGIFramework
 
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.eventlog.transport import sockets
-from slimjobs.http.meters import CONNECTIONS, CONNECTIONS_PER_ADDRESS, MEMORY, Meters
+from slimjobs.http.metrics.process import CONNECTIONS, CONNECTIONS_PER_ADDRESS, MEMORY, ProcessMetrics
 from slimjobs.http.server.adapter import ServerContext, serve_http1
 from slimjobs.http.server.budgets import MINIMUM_CONNECTIONS, REQUEST_BYTES, UNSENT_BYTES, ResponseBudget
 from slimjobs.http.server.client_stream import ClientStream
@@ -27,7 +27,7 @@ from slimjobs.http.server.tls import ServerCertificate
 
 BACKLOG: Final = 1024
 GRACE_SECONDS: Final = 2.0  # the whole node has five, and its jobs need two of them
-REFUSALS_AT_ONCE: Final = 64  # connections above a limit that get a 503; others are closed without a response
+MAX_CONCURRENT_REFUSALS: Final = 64  # connections above a limit that get a 503; others are closed without a response
 SPARED_SECONDS: Final = 1.0  # a connection that was active this recently is not evicted for another of its host
 TLS_HANDSHAKE: Final = b"\x16"  # the first byte of every TLS connection
 OUT_OF_FILES_SECONDS: Final = 0.1
@@ -75,14 +75,14 @@ async def serve(
     listeners: Sequence[trio.SocketListener],
     limits: ConnectionLimits,
     stop: trio.Event,
-    meters: Meters | None = None,
+    meters: ProcessMetrics | None = None,
     certificate: ServerCertificate | None = None,
 ) -> None:
     """Serve until `stop` is set. Then accept nothing more, finish what is in flight, and end within GRACE_SECONDS.
 
     `meters` count the open connections and those refused. With a `certificate` it serves HTTPS only.
     """
-    server = Server(app, limits, meters or Meters(), certificate)
+    server = Server(app, limits, meters or ProcessMetrics(), certificate)
     async with trio.open_nursery() as connections:
         async with trio.open_nursery() as acceptors:
             for listener in listeners:
@@ -96,7 +96,11 @@ class Server:
     """The open connections of one node, and their limits."""
 
     def __init__(
-        self, app: ASGIFramework, limits: ConnectionLimits, meters: Meters, certificate: ServerCertificate | None
+        self,
+        app: ASGIFramework,
+        limits: ConnectionLimits,
+        meters: ProcessMetrics,
+        certificate: ServerCertificate | None,
     ) -> None:
         meters.unsent = ResponseBudget(UNSENT_BYTES, lambda limit: meters.refusals.update([limit]), meters.memory)
         self._context = ServerContext(app, meters.unsent, trio.Semaphore(limits.total), self._refuse_for_memory)
@@ -149,7 +153,7 @@ class Server:
             self._connections.add(client)
             self._by_host[client.host] += 1
             nursery.start_soon(self._serve, client, name="connection")
-        elif self._refusing < REFUSALS_AT_ONCE and self._certificate is None:  # a 503 is not worth a handshake
+        elif self._refusing < MAX_CONCURRENT_REFUSALS and self._certificate is None:  # a 503 is not worth a handshake
             self._refusing += 1
             nursery.start_soon(self._refuse, client, REQUEST_REFUSED if limit == MEMORY else TOO_MANY)
         else:

@@ -55,7 +55,7 @@ from slimjobs.projections.history.rows import (
     COMMON_CAUSES,
     NO_RUN,
     POSITION_BITS,
-    Progress,
+    HistoryProgress,
     QueueLoad,
     StoredChange,
     StoredDependency,
@@ -66,7 +66,7 @@ from slimjobs.projections.history.rows import (
     subject_key,
 )
 from slimjobs.projections.history.statistics import HOUR_MS, Sums
-from slimjobs.projections.history.views import ChangeKind, HistoryOutput, HistoryStatus
+from slimjobs.projections.history.views import ChangeSubject, HistoryOutput, HistoryStatus
 from slimjobs.projections.state import DEFAULT_DEFINITION
 
 SLICE_EVENTS: Final = 1000
@@ -159,7 +159,7 @@ def slices(located: Iterable[Located]) -> Iterator[list[Located]]:
 class RowMapper:
     """Maps slices of events in the log's order, and updates `progress`. `sums` are to be added to the stored ones."""
 
-    def __init__(self, stored: RowSource, progress: Progress) -> None:
+    def __init__(self, stored: RowSource, progress: HistoryProgress) -> None:
         self._stored, self._progress = stored, progress
         self._rows = NewRows()
         self._versions: dict[int, tuple[str, bool] | None] = {}
@@ -299,7 +299,7 @@ class RowMapper:
         before = None if known is None or is_unknown else known.event
         after: Event | None = event
         job = job or getattr(before, "job", "")
-        if kind is ChangeKind.CLUSTER:
+        if kind is ChangeSubject.CLUSTER:
             action, before, is_unknown = _CLUSTER_ACTIONS[type(event)], None, False
         elif isinstance(event, SchedulePaused | ScheduleResumed):
             action, is_unknown = "Paused" if isinstance(event, SchedulePaused) else "Resumed", False
@@ -318,7 +318,7 @@ class RowMapper:
             start, dropped = self._progress.start, self._progress.dropped
             self._progress.start = msgspec.structs.replace(start, at=min(start.at, event.to_ms))
             self._progress.dropped = msgspec.structs.replace(dropped, at=min(dropped.at, event.to_ms))
-        if kind is ChangeKind.DEFINITION:
+        if kind is ChangeSubject.DEFINITION:
             private = is_unknown or any(_is_private(each) for each in (before, after) if each is not None)
         else:
             private = not job or self._is_job_private(job, index)
@@ -335,9 +335,9 @@ class RowMapper:
         return self._rows.subjects[key] if key in self._rows.subjects else self._stored.subject(key)
 
     def _is_job_private(self, job: str, index: int) -> bool:
-        own = self._subject(subject_key(ChangeKind.DEFINITION, job))
+        own = self._subject(subject_key(ChangeSubject.DEFINITION, job))
         if own is None and index > self._progress.snapshot_index:
-            own = self._subject(subject_key(ChangeKind.DEFINITION, DEFAULT_DEFINITION))
+            own = self._subject(subject_key(ChangeSubject.DEFINITION, DEFAULT_DEFINITION))
         return own is None or own.index > index or _is_private(own.event)
 
 
@@ -360,19 +360,19 @@ def _remember(row: StoredRun, index: int, position: int, record: Record, event: 
         del events[EVENTS_HEAD]
 
 
-def _subject_of(event: Event) -> tuple[ChangeKind, str, str]:
+def _subject_of(event: Event) -> tuple[ChangeSubject, str, str]:
     """The kind, name and job of what an event changes."""
     match event:
         case DefinitionDeclared() | DefinitionRemoved():
-            return ChangeKind.DEFINITION, event.name, event.name
+            return ChangeSubject.DEFINITION, event.name, event.name
         case ScheduleAdded() | ScheduleRemoved() | SchedulePaused() | ScheduleResumed():
-            return ChangeKind.SCHEDULE, schedule_id_text(event.schedule), event.job
+            return ChangeSubject.SCHEDULE, schedule_id_text(event.schedule), event.job
         case MemberNamed() | MemberDropped():
-            return ChangeKind.MEMBER, event.name, ""
+            return ChangeSubject.MEMBER, event.name, ""
         case HistoryDropped():
-            return ChangeKind.CLUSTER, event.name, ""
+            return ChangeSubject.CLUSTER, event.name, ""
         case _:
-            return ChangeKind.CLUSTER, event.cluster if isinstance(event, ClusterFounded) else "", ""
+            return ChangeSubject.CLUSTER, event.cluster if isinstance(event, ClusterFounded) else "", ""
 
 
 def _is_private(event: Event) -> bool:

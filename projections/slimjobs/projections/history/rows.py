@@ -17,7 +17,7 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
-from slimjobs.projections.history.views import ChangeKind, HistoryRunEvent, HistoryStart, HistoryStatus
+from slimjobs.projections.history.views import ChangeSubject, HistoryRunEvent, HistoryStart, HistoryStatus
 
 POSITION_BITS: Final = 22
 """`seq` is `index << POSITION_BITS | position`."""
@@ -128,7 +128,7 @@ class StoredChange(msgspec.Struct, array_like=True, gc=False):
 
     seq: int
     at: int
-    kind: ChangeKind
+    kind: ChangeSubject
     name: str
     job: str
     action: str
@@ -147,7 +147,7 @@ class QueueLoad(msgspec.Struct, array_like=True, gc=False):
     taken: int = 0
 
 
-class Progress(msgspec.Struct):
+class HistoryProgress(msgspec.Struct):
     """The rows reflect the log up to `index`, at the time `at`, and `events_ahead` events of the next record.
 
     Up to `snapshot_index`, records precede the snapshot that the rows began with, so what they change may be unknown.
@@ -168,6 +168,6 @@ class Progress(msgspec.Struct):
     backfill: bytes = b""
 
 
-def subject_key(kind: ChangeKind, name: str) -> str:
+def subject_key(kind: ChangeSubject, name: str) -> str:
     """The key of a `Subject`."""
     return f"{kind}/{name}"

@@ -13,8 +13,8 @@ from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleAdded, schedule_id_text
 from slimjobs.projections.history.mapping import SLICE_EVENTS, Located, NewRows
 from slimjobs.projections.history.rows import POSITION_BITS, UNKNOWN_POSITIONS, StoredDependency, Subject, subject_key
-from slimjobs.projections.history.views import ChangeKind
-from slimjobs.projections.state import HistoryEvent, State, chosen_bytes
+from slimjobs.projections.history.views import ChangeSubject
+from slimjobs.projections.state import HistoryEvent, State, caller_bytes
 
 SLICE_BYTES = 256 * 1024
 
@@ -25,17 +25,17 @@ def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
         declared = DefinitionDeclared(version.number, version.name, version.source, version.definition)
         rows = NewRows(definitions={version.number: declared})
         if state.current.get(version.name) == version.number:
-            rows.subjects[subject_key(ChangeKind.DEFINITION, version.name)] = Subject(state.index, declared)
+            rows.subjects[subject_key(ChangeSubject.DEFINITION, version.name)] = Subject(state.index, declared)
         else:
             rows.replaced[version.number] = state.index << POSITION_BITS
         yield rows
     for each in state.schedules.by_id.values():
         added = ScheduleAdded(each.schedule, each.job, each.source, each.plan, each.next_due, author=each.author)
-        key = subject_key(ChangeKind.SCHEDULE, schedule_id_text(each.schedule))
+        key = subject_key(ChangeSubject.SCHEDULE, schedule_id_text(each.schedule))
         yield NewRows(subjects={key: Subject(state.index, added)})
     rows = NewRows()
     for name, node in state.members.items():
-        rows.subjects[subject_key(ChangeKind.MEMBER, name)] = Subject(state.index, MemberNamed(name, node))
+        rows.subjects[subject_key(ChangeSubject.MEMBER, name)] = Subject(state.index, MemberNamed(name, node))
     if first_index == state.index + 1:
         for position, (name, known) in enumerate(sorted(state.dependencies.items()), UNKNOWN_POSITIONS):
             event = DependencyChanged(name, known.ready, known.reason)
@@ -54,7 +54,7 @@ def slices_before(runs: Iterable[list[HistoryEvent]], first_index: int) -> Itera
                 events.append((each.index, position, Record(each.at, "", ()), each.event))
                 position = 0
         if (overrides := getattr(history[0].event, "overrides", None)) is not None:
-            size += chosen_bytes(overrides, "")
+            size += caller_bytes(overrides, "")
         if len(events) >= SLICE_EVENTS or size >= SLICE_BYTES:
             yield events
             events, size = [], 0

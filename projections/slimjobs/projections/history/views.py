@@ -191,7 +191,7 @@ class StepStats(msgspec.Struct, frozen=True, gc=False):
     ran: Percentiles | None
 
 
-class ChangeKind(enum.StrEnum):
+class ChangeSubject(enum.StrEnum):
     """What was changed. `Cluster` stands for operations on the service as a whole."""
 
     DEFINITION = "Definition"
@@ -204,7 +204,7 @@ class ChangeFilter(msgspec.Struct, frozen=True):
     """Selects changes. `from_ms` is inclusive, `to_ms` exclusive; `caller` is as in `RunFilter`."""
 
     job: str | None = None
-    kind: ChangeKind | None = None
+    kind: ChangeSubject | None = None
     from_ms: int | None = None
     to_ms: int | None = None
     caller: str | None = None
@@ -229,7 +229,7 @@ class HistoryChange(msgspec.Struct, frozen=True):
     index: int
     position: int
     at: int
-    kind: ChangeKind
+    kind: ChangeSubject
     name: str
     job: str
     action: str

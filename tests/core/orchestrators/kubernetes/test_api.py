@@ -14,10 +14,23 @@ from kubernetes.client.configuration import Configuration
 
 from slimjobs.core.orchestrators.kubernetes import api as module
 from slimjobs.core.orchestrators.kubernetes import client
-from slimjobs.core.orchestrators.kubernetes.api import CALLS_AT_ONCE, Answer, NoAnswer, Refused, TooLong, open_api
-from slimjobs.core.orchestrators.kubernetes.connection import Connection, Target, connect
-from tests.core.orchestrators.kubernetes.wire import CHUNKED, Exchange, access_to, client_of, wire
-from tests.eventlog.transport.certificates import Authority
+from slimjobs.core.orchestrators.kubernetes.api import (
+    MAX_CONCURRENT_CALLS,
+    ApiError,
+    ApiResponse,
+    NoResponse,
+    ResponseTooLarge,
+    open_api,
+)
+from slimjobs.core.orchestrators.kubernetes.connection import ApiConnection, Target, connect
+from tests.core.orchestrators.kubernetes.support.scripted_server import (
+    CHUNKED,
+    Exchange,
+    access_to,
+    client_of,
+    scripted_server,
+)
+from tests.eventlog.transport.support.certificates import Authority
 
 SECONDS = 10.0
 PODS = "/api/v1/namespaces/demo/pods"
@@ -25,7 +38,7 @@ PLUGINS = "client.authentication.k8s.io/v1"
 
 
 async def agree(exchange: Exchange) -> None:
-    await exchange.answer(200, {})
+    await exchange.respond(200, {})
 
 
 async def trickle(exchange: Exchange) -> None:
@@ -40,28 +53,28 @@ async def test_an_answer_that_trickles_is_none_and_keeps_no_thread(tmp_path: Pat
     async def script(exchange: Exchange) -> None:
         if exchange.path.endswith("/slow"):
             await trickle(exchange)
-        await exchange.answer(200, {"quick": True})
+        await exchange.respond(200, {"quick": True})
 
     async with client_of(script, tmp_path) as (_, api):
         async with trio.open_nursery() as nursery:
 
             async def slow() -> None:
-                with pytest.raises(NoAnswer, match=r"no complete answer within 0\.3 s"):
+                with pytest.raises(NoResponse, match=r"no complete answer within 0\.3 s"):
                     await api.call("GET", f"{PODS}/slow", timeout_seconds=0.3)
 
-            for _ in range(CALLS_AT_ONCE):
+            for _ in range(MAX_CONCURRENT_CALLS):
                 nursery.start_soon(slow)
         assert (await api.call("GET", PODS, timeout_seconds=5)).status == 200
 
 
 async def test_an_answer_that_is_too_long_is_none(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
-        await exchange.answer(200, b"x" * 2_000_000)
+        await exchange.respond(200, b"x" * 2_000_000)
 
     async with client_of(script, tmp_path) as (wire, api):
-        with pytest.raises(TooLong, match="more than 1000 bytes"):
+        with pytest.raises(ResponseTooLarge, match="more than 1000 bytes"):
             await api.get(PODS, max_bytes=1000)
-        assert len(wire.asked) == 1
+        assert len(wire.requests) == 1
         await wire.until(lambda: wire.open == 0)
 
 
@@ -80,7 +93,7 @@ async def test_what_is_no_answer_is_told_in_one_line(tmp_path: Path, garbage: by
         raise trio.BrokenResourceError
 
     async with client_of(script, tmp_path) as (_, api):
-        with pytest.raises(NoAnswer) as told:
+        with pytest.raises(NoResponse) as told:
             await api.call("GET", PODS)
         assert str(told.value)
         assert "\n" not in str(told.value)
@@ -90,11 +103,11 @@ async def test_credentials_that_are_refused_are_loaded_once_more(tmp_path: Path)
     async def script(exchange: Exchange) -> None:
         good = exchange.headers["authorization"] == "Bearer second"
         (tmp_path / "token").write_text("second")
-        await exchange.answer(200 if good else 401, {})
+        await exchange.respond(200 if good else 401, {})
 
     async with client_of(script, tmp_path) as (wire, api):
         assert (await api.call("GET", PODS)).status == 200
-        assert [asked.headers["authorization"] for asked in wire.asked] == ["Bearer first", "Bearer second"]
+        assert [asked.headers["authorization"] for asked in wire.requests] == ["Bearer first", "Bearer second"]
 
 
 def plugin_in(directory: Path) -> dict[str, object]:
@@ -114,14 +127,17 @@ async def test_a_plugin_that_fails_for_a_while_is_asked_again_and_nothing_is_sen
 
     async def script(exchange: Exchange) -> None:
         token = exchange.headers.get("authorization")
-        await exchange.answer(200 if token == valid else 401 if token else 403, {})
+        await exchange.respond(200 if token == valid else 401 if token else 403, {})
 
     issue(tmp_path, "first")
-    async with wire(script) as (_, address), open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api:
+    async with (
+        scripted_server(script) as (_, address),
+        open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api,
+    ):
         assert (await api.call("GET", PODS)).status == 200
         valid = "Bearer second"
         (tmp_path / "credential").unlink()
-        with pytest.raises(NoAnswer, match="its plugin cat gave no credentials"):
+        with pytest.raises(NoResponse, match="its plugin cat gave no credentials"):
             await api.call("GET", PODS)
         issue(tmp_path, "second")
         assert (await api.call("GET", PODS)).status == 200
@@ -132,11 +148,14 @@ async def test_a_token_that_is_due_is_replaced_before_it_is_refused(
 ) -> None:
     monkeypatch.setattr(client, "TOKEN_SECONDS", 0.0)
     issue(tmp_path, "first", expiry="2000-01-01T00:00:00Z")
-    async with wire(agree) as (server, address), open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api:
+    async with (
+        scripted_server(agree) as (server, address),
+        open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api,
+    ):
         await api.call("GET", PODS)
         issue(tmp_path, "second")
         await api.call("GET", PODS)
-    assert [each.headers["authorization"] for each in server.asked] == ["Bearer first", "Bearer second"]
+    assert [each.headers["authorization"] for each in server.requests] == ["Bearer first", "Bearer second"]
 
 
 async def test_a_user_with_a_certificate_shows_it(tmp_path: Path) -> None:
@@ -161,14 +180,14 @@ async def test_a_user_with_a_certificate_shows_it(tmp_path: Path) -> None:
 
 
 async def test_a_user_without_any_credentials_is_anonymous(tmp_path: Path) -> None:
-    async with wire(agree) as (server, address), open_api(access_to(address, tmp_path, {})) as api:
+    async with scripted_server(agree) as (server, address), open_api(access_to(address, tmp_path, {})) as api:
         assert (await api.call("GET", PODS)).status == 200
-    assert "authorization" not in server.asked[0].headers
+    assert "authorization" not in server.requests[0].headers
 
 
 async def test_calls_beyond_the_burst_wait_for_their_turn(tmp_path: Path) -> None:
     async with (
-        wire(agree) as (_, address),
+        scripted_server(agree) as (_, address),
         open_api(access_to(address, tmp_path), per_second=20, after_a_pause=2) as api,
     ):
         begun = trio.current_time()
@@ -179,16 +198,16 @@ async def test_calls_beyond_the_burst_wait_for_their_turn(tmp_path: Path) -> Non
 
 async def test_who_is_refused_with_both_is_told_so(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
-        await exchange.answer(401, {"message": "Unauthorized"})
+        await exchange.respond(401, {"message": "Unauthorized"})
 
     async with client_of(script, tmp_path) as (wire, api):
         assert (await api.call("GET", PODS)).status == 401
-        assert len(wire.asked) == 2
+        assert len(wire.requests) == 2
 
 
 async def test_connections_are_kept_and_one_that_was_closed_meanwhile_costs_nothing(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
-        await exchange.answer(200, {})
+        await exchange.respond(200, {})
         if exchange.path.endswith("/last"):
             raise trio.BrokenResourceError
 
@@ -204,22 +223,24 @@ async def test_connections_are_kept_and_one_that_was_closed_meanwhile_costs_noth
 async def test_a_server_that_falls_silent_costs_one_call_and_not_one_for_each_connection(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(client, "SILENT_SECONDS", 0.1)
+    monkeypatch.setattr(client, "IDLE_TIMEOUT_SECONDS", 0.1)
     silent = set[object]()
 
     async def script(exchange: Exchange) -> None:
         if exchange.connection in silent:
             await trio.sleep_forever()
-        await served.until(lambda: len(served.asked) >= CALLS_AT_ONCE)  # so each call has a connection of its own
-        await exchange.answer(200, {})
+        await served.until(
+            lambda: len(served.requests) >= MAX_CONCURRENT_CALLS
+        )  # so each call has a connection of its own
+        await exchange.respond(200, {})
 
     async with client_of(script, tmp_path) as (served, api):
         async with trio.open_nursery() as nursery:
-            for _ in range(CALLS_AT_ONCE):
+            for _ in range(MAX_CONCURRENT_CALLS):
                 nursery.start_soon(api.call, "GET", PODS)
-        silent.update(asked.connection for asked in served.asked)
-        assert len(silent) == CALLS_AT_ONCE
-        with pytest.raises(NoAnswer):
+        silent.update(asked.connection for asked in served.requests)
+        assert len(silent) == MAX_CONCURRENT_CALLS
+        with pytest.raises(NoResponse):
             await api.call("GET", PODS, timeout_seconds=0.2)
         assert (await api.call("GET", PODS)).status == 200
 
@@ -227,19 +248,19 @@ async def test_a_server_that_falls_silent_costs_one_call_and_not_one_for_each_co
 async def test_who_leaves_costs_nobody_else_a_connection_or_the_credentials(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         if exchange.path.endswith("/slow"):
-            await exchange.until_left()
+            await exchange.until_closed()
         (tmp_path / "token").write_text("second")
-        await exchange.answer(200, {})
+        await exchange.respond(200, {})
 
     async with client_of(script, tmp_path) as (wire, api):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(api.call, "GET", f"{PODS}/slow")
-            await wire.until(lambda: len(wire.asked) == 1)
+            await wire.until(lambda: len(wire.requests) == 1)
             await api.call("GET", PODS)
             nursery.cancel_scope.cancel()
         await api.call("GET", PODS)
-        assert wire.asked[2].connection is wire.asked[1].connection
-        assert wire.asked[2].headers["authorization"] == "Bearer first"
+        assert wire.requests[2].connection is wire.requests[1].connection
+        assert wire.requests[2].headers["authorization"] == "Bearer first"
 
 
 async def test_an_answer_to_nothing_is_not_taken_for_that_to_the_next_request(tmp_path: Path) -> None:
@@ -253,10 +274,10 @@ async def test_an_answer_to_nothing_is_not_taken_for_that_to_the_next_request(tm
 
 async def test_whoever_wakes_up_behind_the_end_of_its_patience_is_told_that_there_is_no_answer(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
-        await exchange.answer(200, {})
+        await exchange.respond(200, {})
 
     async with client_of(script, tmp_path) as (_, api):
-        with pytest.raises(NoAnswer):
+        with pytest.raises(NoResponse):
             await api.get(PODS, timeout_seconds=-0.001)
 
 
@@ -265,13 +286,13 @@ async def test_what_can_be_asked_again_is_asked_until_there_is_an_answer(tmp_pat
 
     async def script(exchange: Exchange) -> None:
         status, headers = next(told)
-        await exchange.answer(status, {}, *headers)
+        await exchange.respond(status, {}, *headers)
 
     async with client_of(script, tmp_path) as (wire, api):
         begun = trio.current_time()
-        assert await api.get(PODS) == Answer(404, b"{}")
+        assert await api.get(PODS) == ApiResponse(404, b"{}")
         assert trio.current_time() - begun > 1
-        assert len(wire.asked) == 4
+        assert len(wire.requests) == 4
 
 
 async def test_what_may_have_been_done_is_never_asked_again(tmp_path: Path) -> None:
@@ -279,9 +300,9 @@ async def test_what_may_have_been_done_is_never_asked_again(tmp_path: Path) -> N
         raise trio.BrokenResourceError
 
     async with client_of(script, tmp_path) as (wire, api):
-        with pytest.raises(NoAnswer):
+        with pytest.raises(NoResponse):
             await api.call("POST", PODS, {"kind": "Pod"})
-        assert len(wire.asked) == 1
+        assert len(wire.requests) == 1
 
 
 # Streams ------------------------------------------------------------------------------------------------------------
@@ -293,14 +314,14 @@ async def test_a_stream_that_nobody_waits_for_any_more_is_closed_when_it_begins(
     async def script(exchange: Exchange) -> None:
         await left.wait()
         await exchange.send(CHUNKED)
-        await exchange.until_left()
+        await exchange.until_closed()
 
     async with client_of(script, tmp_path) as (wire, api):
         with trio.move_on_after(0.1):
             async with api.stream(PODS, idle_seconds=5):
                 raise AssertionError("it has not begun")
         left.set()
-        await wire.until(lambda: bool(wire.asked) and wire.open == 0)
+        await wire.until(lambda: bool(wire.requests) and wire.open == 0)
 
 
 async def test_a_stream_that_may_be_silent_for_ever_must_begin_in_time(
@@ -313,12 +334,12 @@ async def test_a_stream_that_may_be_silent_for_ever_must_begin_in_time(
             await exchange.send(CHUNKED)
             await trio.sleep(0.6)
             await exchange.chunk(b"late")
-        await exchange.until_left()
+        await exchange.until_closed()
 
     async with client_of(script, tmp_path) as (_, api):
         async with api.stream(f"{PODS}/a/log", idle_seconds=None) as pieces:
             assert await anext(pieces) == b"late"
-        with pytest.raises(NoAnswer, match="no complete answer within"):
+        with pytest.raises(NoResponse, match="no complete answer within"):
             async with api.stream(PODS, idle_seconds=None):
                 raise AssertionError("it has not begun")
 
@@ -327,12 +348,12 @@ async def test_a_stream_that_is_silent_for_too_long_is_over(tmp_path: Path) -> N
     async def script(exchange: Exchange) -> None:
         await exchange.send(CHUNKED)
         await exchange.chunk(b"first")
-        await exchange.until_left()
+        await exchange.until_closed()
 
     async with client_of(script, tmp_path) as (wire, api):
         async with api.stream(PODS, idle_seconds=0.2) as pieces:
             assert await anext(pieces) == b"first"
-            with pytest.raises(NoAnswer, match="nothing came for"):
+            with pytest.raises(NoResponse, match="nothing came for"):
                 await anext(pieces)
         await wire.until(lambda: wire.open == 0)
 
@@ -341,7 +362,7 @@ async def test_whoever_leaves_in_the_middle_of_a_stream_leaves_nothing_open(tmp_
     async def script(exchange: Exchange) -> None:
         await exchange.send(CHUNKED)
         await exchange.chunk(b"first")
-        await exchange.until_left()
+        await exchange.until_closed()
 
     async with client_of(script, tmp_path) as (wire, api):
         with trio.move_on_after(0.2) as scope:
@@ -354,10 +375,10 @@ async def test_whoever_leaves_in_the_middle_of_a_stream_leaves_nothing_open(tmp_
 
 async def test_a_refused_stream_says_why_and_when_to_ask_again(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
-        await exchange.answer(429, {"reason": "TooManyRequests", "message": "later"}, "Retry-After: 7")
+        await exchange.respond(429, {"reason": "TooManyRequests", "message": "later"}, "Retry-After: 7")
 
     async with client_of(script, tmp_path) as (_, api):
-        with pytest.raises(Refused, match="later") as refused:
+        with pytest.raises(ApiError, match="later") as refused:
             async with api.stream(PODS, idle_seconds=1):
                 raise AssertionError("it was refused")
         assert (refused.value.status, refused.value.retry_after) == (429, 7)
@@ -382,11 +403,11 @@ async def test_of_a_plugin_that_hangs_there_is_one_and_nobody_waits_for_it_too_l
     access = HangingAccess()
     async with open_api(access) as api:
         for _ in range(3):
-            with pytest.raises(NoAnswer, match=r"no complete answer within 0\.1 s"):
+            with pytest.raises(NoResponse, match=r"no complete answer within 0\.1 s"):
                 await api.call("GET", PODS, timeout_seconds=0.1)
         assert access.asked == 1
         access.ends.set()
-        with pytest.raises(NoAnswer, match="refused"):
+        with pytest.raises(NoResponse, match="refused"):
             await api.call("GET", PODS)
 
 
@@ -401,18 +422,18 @@ class MovingAccess:
 
 
 async def test_a_server_that_moved_is_found_though_its_old_address_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
-    async def connect_unless_silent(target: Target) -> Connection:
+    async def connect_unless_silent(target: Target) -> ApiConnection:
         if target.host == "before.invalid":
             await trio.sleep_forever()
         return await connect(target)
 
     async def answer(exchange: Exchange) -> None:
-        await exchange.answer(200, {})
+        await exchange.respond(200, {})
 
     monkeypatch.setattr("slimjobs.core.orchestrators.kubernetes.client.CONNECT_SECONDS", 0.1)
     monkeypatch.setattr("slimjobs.core.orchestrators.kubernetes.client.connect", connect_unless_silent)
-    async with wire(answer) as (_, address), open_api(MovingAccess(address)) as api:
-        with pytest.raises(NoAnswer, match=r"no connection within 0\.1 s"):
+    async with scripted_server(answer) as (_, address), open_api(MovingAccess(address)) as api:
+        with pytest.raises(NoResponse, match=r"no connection within 0\.1 s"):
             await api.call("GET", PODS)
         assert (await api.call("GET", PODS)).status == 200
 
@@ -425,25 +446,25 @@ async def test_a_proxy_is_asked_for_the_connection_unless_the_address_is_excepte
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, no_proxy: str, is_direct: bool
 ) -> None:
     async def answer(exchange: Exchange) -> None:
-        await exchange.answer(200, {"method": exchange.method, "path": exchange.path})
+        await exchange.respond(200, {"method": exchange.method, "path": exchange.path})
 
-    async with wire(answer) as (proxy, address):
+    async with scripted_server(answer) as (proxy, address):
         monkeypatch.setenv("http_proxy", address)
         monkeypatch.setenv("no_proxy", no_proxy)
         async with client_of(answer, tmp_path) as (server, api):
             assert (await api.call("GET", PODS)).status == 200
             asked = server if is_direct else proxy
-            assert [each.method for each in proxy.asked] == ([] if is_direct else ["CONNECT", "GET"])
-            assert asked.asked[-1].path == PODS
+            assert [each.method for each in proxy.requests] == ([] if is_direct else ["CONNECT", "GET"])
+            assert asked.requests[-1].path == PODS
 
 
 async def test_the_password_of_a_proxy_goes_to_it_alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("no_proxy", "")
-    async with wire(agree) as (proxy, address):
+    async with scripted_server(agree) as (proxy, address):
         monkeypatch.setenv("http_proxy", address.replace("//", "//user:p%40ss@"))
         async with client_of(agree, tmp_path) as (_, api):
             await api.call("GET", PODS)
-    assert [each.headers.get("proxy-authorization") for each in proxy.asked] == ["Basic dXNlcjpwQHNz", None]
+    assert [each.headers.get("proxy-authorization") for each in proxy.requests] == ["Basic dXNlcjpwQHNz", None]
 
 
 @pytest.mark.parametrize("url", ["https://user:secret@127.0.0.1:1", "http://user:secret", "http://user:secret@[x"])
@@ -453,14 +474,14 @@ async def test_a_proxy_that_cannot_be_used_is_told_without_its_password(
     monkeypatch.setenv("no_proxy", "")
     monkeypatch.setenv("http_proxy", url)
     async with client_of(agree, tmp_path) as (_, api):
-        with pytest.raises(NoAnswer, match="the proxy is not supported") as told:
+        with pytest.raises(NoResponse, match="the proxy is not supported") as told:
             await api.call("GET", PODS)
     assert "secret" not in str(told.value)
 
 
 async def test_what_is_counted_is_what_rbac_calls_it(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
-        await exchange.answer(404, {})
+        await exchange.respond(404, {})
 
     async with client_of(script, tmp_path) as (_, api):
         for method, path in (
@@ -470,7 +491,7 @@ async def test_what_is_counted_is_what_rbac_calls_it(tmp_path: Path) -> None:
             ("PATCH", f"{PODS}/a/status"),
         ):
             await api.call(method, path)
-        with pytest.raises(Refused):
+        with pytest.raises(ApiError):
             async with api.stream(f"{PODS}?watch=1", idle_seconds=1):
                 pass
         assert api.counts == {
@@ -486,14 +507,14 @@ async def test_how_long_answers_took_is_counted_by_verb_and_by_what_they_were(tm
     async def script(exchange: Exchange) -> None:
         if exchange.path.endswith("/silent"):
             await trio.sleep_forever()
-        await exchange.answer(503 if "watch" in exchange.path else 200, {})
+        await exchange.respond(503 if "watch" in exchange.path else 200, {})
 
     async with client_of(script, tmp_path) as (_, api):
         await api.call("GET", PODS)
         await api.call("GET", PODS)
-        with pytest.raises(NoAnswer):
+        with pytest.raises(NoResponse):
             await api.call("DELETE", f"{PODS}/silent", timeout_seconds=0.3)
-        with pytest.raises(Refused):
+        with pytest.raises(ApiError):
             async with api.stream(f"{PODS}?watch=1", idle_seconds=1):
                 pass
         counted = {call: sum(durations.counts) for call, durations in api.durations.items()}

@@ -12,17 +12,17 @@ import trio
 from slimjobs.core.orchestrators.kubernetes import fencing
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
 from slimjobs.core.orchestrators.ports import Accepted, Delete, Unavailable
-from tests.core.orchestrators.kubernetes.objects import NAME, RUN, UID, condition, job_json
-from tests.core.orchestrators.kubernetes.small_api import (
+from tests.core.orchestrators.kubernetes.support.fake_api import (
     JOBS,
     SECONDS,
-    CannedAnswer,
-    SmallApi,
+    CannedResponse,
+    FakeApi,
     jobs_of,
     listing,
     refused,
 )
-from tests.deploy.nodes import until
+from tests.core.orchestrators.kubernetes.support.objects import NAME, RUN, UID, condition, job_json
+from tests.deploy.support.nodes import until
 
 DELETE, PATH = Delete(RUN, NAME, UID), f"{JOBS}/{NAME}"
 FAILING = job_json(condition("FailureTarget", "DeadlineExceeded"))
@@ -34,90 +34,92 @@ def fenced(**spec: object) -> Mapping[str, Any]:
 
 
 @pytest.fixture
-def api() -> SmallApi:
+def api() -> FakeApi:
     """A server with a released Job, whose controller says nothing."""
-    api = SmallApi()
+    api = FakeApi()
     job: Mapping[str, Any] = job_json()
-    api.answers["GET", PATH] = CannedAnswer(200, {**job, "metadata": {**job["metadata"], "resourceVersion": "7"}})
-    api.answers["PATCH", PATH] = api.answers["DELETE", PATH] = CannedAnswer(200, fenced())
-    api.answers["GET", JOBS] = listing(fenced())
+    api.responses["GET", PATH] = CannedResponse(200, {**job, "metadata": {**job["metadata"], "resourceVersion": "7"}})
+    api.responses["PATCH", PATH] = api.responses["DELETE", PATH] = CannedResponse(200, fenced())
+    api.responses["GET", JOBS] = listing(fenced())
     return api
 
 
 @pytest.fixture
-async def jobs(api: SmallApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[KubernetesJobs]:
+async def jobs(api: FakeApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[KubernetesJobs]:
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     async with jobs_of(api, tmp_path) as opened:
         with trio.fail_after(SECONDS):
             yield opened
 
 
-def writes(api: SmallApi) -> list[str]:
-    return [asked.method for asked in api.asked if asked.method != "GET"]
+def writes(api: FakeApi) -> list[str]:
+    return [asked.method for asked in api.requests if asked.method != "GET"]
 
 
 async def test_a_job_is_not_deleted_before_its_controller_has_confirmed(
-    api: SmallApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
+    api: FakeApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(fencing, "CONFIRMATION_SECONDS", 0.3)
     said = f"the Job controller has not yet confirmed that {NAME} creates no more pods"
     assert await jobs.carry_out(DELETE) == Unavailable(said)
     assert writes(api) == ["PATCH"]
     metadata = {"uid": UID, "annotations": {"SlimFaas/FencedAtVersion": "7"}}
-    assert api.asked[1].body == {"metadata": metadata, "spec": {"activeDeadlineSeconds": 0}}
+    assert api.requests[1].body == {"metadata": metadata, "spec": {"activeDeadlineSeconds": 0}}
 
 
 async def test_only_a_few_deletions_wait_for_the_controller(
-    api: SmallApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
+    api: FakeApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(fencing, "CONFIRMATION_SECONDS", 2 * SECONDS)
     async with trio.open_nursery() as nursery:
-        for _ in range(fencing.WAITS_AT_ONCE):
+        for _ in range(fencing.MAX_CONCURRENT_WAITS):
             nursery.start_soon(jobs.carry_out, DELETE)
-        await trio.to_thread.run_sync(until, lambda: api.lists(JOBS) >= fencing.WAITS_AT_ONCE, "all of them wait")
+        await trio.to_thread.run_sync(
+            until, lambda: api.lists(JOBS) >= fencing.MAX_CONCURRENT_WAITS, "all of them wait"
+        )
         assert isinstance(await jobs.carry_out(DELETE), Unavailable)
         nursery.cancel_scope.cancel()
-    assert writes(api) == ["PATCH"] * (fencing.WAITS_AT_ONCE + 1)
+    assert writes(api) == ["PATCH"] * (fencing.MAX_CONCURRENT_WAITS + 1)
 
 
 @pytest.mark.parametrize(("change", "job"), [("MODIFIED", FAILING), ("DELETED", fenced())])
 async def test_the_confirmation_is_watched_for(
-    api: SmallApi, jobs: KubernetesJobs, change: str, job: Mapping[str, object]
+    api: FakeApi, jobs: KubernetesJobs, change: str, job: Mapping[str, object]
 ) -> None:
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(api.tell, JOBS, change, job)
+        nursery.start_soon(api.send_events, JOBS, change, job)
         assert await jobs.carry_out(DELETE) == Accepted()
     assert writes(api) == ["PATCH", "DELETE"]
 
 
-async def test_the_confirmation_may_come_before_the_watch(api: SmallApi, jobs: KubernetesJobs) -> None:
-    api.answers["GET", JOBS] = listing(FAILING)
+async def test_the_confirmation_may_come_before_the_watch(api: FakeApi, jobs: KubernetesJobs) -> None:
+    api.responses["GET", JOBS] = listing(FAILING)
     assert await jobs.carry_out(DELETE) == Accepted()
 
 
-async def test_a_job_that_has_ended_takes_one_write(api: SmallApi, jobs: KubernetesJobs) -> None:
-    api.answers["GET", PATH] = CannedAnswer(200, job_json(condition("Complete")))
+async def test_a_job_that_has_ended_takes_one_write(api: FakeApi, jobs: KubernetesJobs) -> None:
+    api.responses["GET", PATH] = CannedResponse(200, job_json(condition("Complete")))
     assert await jobs.carry_out(DELETE) == Accepted()
     assert writes(api) == ["DELETE"]
     options = {"propagationPolicy": "Foreground", "preconditions": {"uid": UID}}
-    assert api.asked[-1].body == {"apiVersion": "v1", "kind": "DeleteOptions", **options}
+    assert api.requests[-1].body == {"apiVersion": "v1", "kind": "DeleteOptions", **options}
 
 
 @pytest.mark.parametrize(
     "answer",
     [
-        CannedAnswer(200, fenced(suspend=True)),
-        CannedAnswer(200, fenced(managedBy="example.com/another")),
-        CannedAnswer(200, fenced(activeDeadlineSeconds=3600)),
+        CannedResponse(200, fenced(suspend=True)),
+        CannedResponse(200, fenced(managedBy="example.com/another")),
+        CannedResponse(200, fenced(activeDeadlineSeconds=3600)),
         refused(403, "Forbidden", "a webhook denied the request"),
         refused(500, "InternalError", 'Internal error occurred: failed calling webhook "a.example.com"'),
         refused(422, "Invalid", "a policy denied the request"),
     ],
 )
 async def test_a_confirmation_that_cannot_come_is_not_waited_for(
-    api: SmallApi, jobs: KubernetesJobs, answer: CannedAnswer
+    api: FakeApi, jobs: KubernetesJobs, answer: CannedResponse
 ) -> None:
-    api.answers["PATCH", PATH] = answer
+    api.responses["PATCH", PATH] = answer
     assert await jobs.carry_out(DELETE) == Accepted()
     assert (writes(api), api.lists(JOBS)) == (["PATCH", "DELETE"], 0)
 
@@ -126,9 +128,9 @@ async def test_a_confirmation_that_cannot_come_is_not_waited_for(
     ("asked", "status"), [(("PATCH", PATH), 404), (("PATCH", PATH), 429), (("PATCH", PATH), 500), (("GET", JOBS), 403)]
 )
 async def test_a_failure_that_may_pass_deletes_nothing(
-    api: SmallApi, jobs: KubernetesJobs, asked: tuple[str, str], status: int
+    api: FakeApi, jobs: KubernetesJobs, asked: tuple[str, str], status: int
 ) -> None:
-    api.answers[asked] = refused(status, "", "not now")
+    api.responses[asked] = refused(status, "", "not now")
     outcome = await jobs.carry_out(DELETE)
     assert isinstance(outcome, Unavailable)
     assert "not now" in outcome.detail

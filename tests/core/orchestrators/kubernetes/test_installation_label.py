@@ -6,18 +6,19 @@ import tracemalloc
 import msgspec
 import pytest
 
-from slimjobs.core.orchestrators.kubernetes import watching
+from slimjobs.core.orchestrators.kubernetes import watch
 from slimjobs.core.orchestrators.kubernetes.manifest import manifest
+from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache
 from slimjobs.core.orchestrators.kubernetes.objects import INSTALLATION, OWNER_NAME, OWNER_UID, JobObject
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
-from slimjobs.core.orchestrators.kubernetes.phases import seen_job
-from slimjobs.core.orchestrators.kubernetes.view import View
+from slimjobs.core.orchestrators.kubernetes.phases import summarize_job
 from slimjobs.core.orchestrators.ports import Job, Listed, Phase, Vanished
 from slimjobs.core.supervisor.foreign_jobs import ForeignJobs
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
-from tests.core.orchestrators.kubernetes.objects import (
+from tests.core.orchestrators.kubernetes.support.fake_api import JOBS, PODS, CannedResponse, FakeApi, jobs_of, listing
+from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
     LABELS,
     NAME,
@@ -30,7 +31,6 @@ from tests.core.orchestrators.kubernetes.objects import (
     pod_json,
     running,
 )
-from tests.core.orchestrators.kubernetes.small_api import JOBS, PODS, CannedAnswer, SmallApi, jobs_of, listing
 
 
 def job_and_pod(number, installation="blue", runs=False):
@@ -47,9 +47,9 @@ def job_and_pod(number, installation="blue", runs=False):
 
 
 def api_with(objects):
-    api = SmallApi()
+    api = FakeApi()
     for path, items in zip((JOBS, PODS), zip(*objects, strict=True), strict=True):
-        api.answers["GET", path] = CannedAnswer(200, msgspec.json.encode(listing(*items).body))
+        api.responses["GET", path] = CannedResponse(200, msgspec.json.encode(listing(*items).body))
     return api
 
 
@@ -62,12 +62,12 @@ async def next_list(observations):
 def finished_job(**spec):
     written, _ = job_and_pod(0)
     written["spec"] |= spec
-    return seen_job(msgspec.json.decode(msgspec.json.encode(written), type=JobObject))
+    return summarize_job(msgspec.json.decode(msgspec.json.encode(written), type=JobObject))
 
 
 def listed(view, jobs):
-    view.jobs_are(jobs)
-    view.pods_are((), ms(100))
+    view.replace_jobs(jobs)
+    view.replace_pods((), ms(100))
     return view.listed()
 
 
@@ -80,11 +80,11 @@ def test_job_and_pods_have_the_installation_and_never_the_templates(installation
 
 
 def test_finished_job_shows_installation_end_and_later_ttl():
-    view = View()
+    view = ObjectCache()
     [job] = listed(view, [finished_job()]).jobs
     assert (job.installation, job.ended_at_ms, job.ttl_seconds) == ("blue", ms(50), None)
-    assert view.job_is(finished_job(ttlSecondsAfterFinished=600)).job.ttl_seconds == 600
-    assert view.job_is(finished_job(ttlSecondsAfterFinished=600)) is None
+    assert view.put_job(finished_job(ttlSecondsAfterFinished=600)).job.ttl_seconds == 600
+    assert view.put_job(finished_job(ttlSecondsAfterFinished=600)) is None
 
 
 async def test_own_jobs_are_observed_whatever_their_installation(tmp_path):
@@ -100,17 +100,17 @@ async def test_successor_follows_predecessor_jobs_and_drops_other_installations(
         observations = jobs.observe()
         phases = {int(job.uid): job.phase for job in (await next_list(observations)).jobs}
         assert phases == {0: Phase.SUCCEEDED, 1: Phase.RUNNING, 2: Phase.SUCCEEDED}
-        await api.tell(PODS, "MODIFIED", job_and_pod(3, "green")[1], job_and_pod(1)[1])
+        await api.send_events(PODS, "MODIFIED", job_and_pod(3, "green")[1], job_and_pod(1)[1])
         job = (await anext(observations)).job
         assert (int(job.uid), job.phase, job.attempts[-1].ended_at_ms) == (1, Phase.SUCCEEDED, ms(9))
-        await api.tell(JOBS, "DELETED", objects[0][0])
+        await api.send_events(JOBS, "DELETED", objects[0][0])
         gone = await anext(observations)
         assert (type(gone), int(gone.job.uid)) == (Vanished, 0)
 
 
 @pytest.mark.slow
 async def test_ten_thousand_predecessor_jobs_take_under_five_mib(tmp_path, monkeypatch):
-    monkeypatch.setattr(watching, "MAX_PAGE_BYTES", 32 << 20)  # this server has no pages
+    monkeypatch.setattr(watch, "MAX_PAGE_BYTES", 32 << 20)  # this server has no pages
     api, foreign = api_with(map(job_and_pod, range(10_000))), ForeignJobs("blue")
     async with jobs_of(api, tmp_path, lambda: Ownership("successor", "blue")) as jobs:
         observations = jobs.observe()

@@ -11,10 +11,10 @@ import pytest
 import trio
 from trio.testing import assert_no_checkpoints
 
-from slimjobs.core.orchestrators.kubernetes import observing
+from slimjobs.core.orchestrators.kubernetes import observer
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs
-from slimjobs.core.orchestrators.kubernetes.observing import GATHER_FROM_RUNS, gather_seconds
-from slimjobs.core.orchestrators.kubernetes.outputs import OUTPUTS_AT_ONCE
+from slimjobs.core.orchestrators.kubernetes.observer import GATHER_FROM_RUNS, gather_seconds
+from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     Changed,
@@ -39,7 +39,17 @@ from slimjobs.core.orchestrators.ports import (
     Vanished,
 )
 from slimjobs.eventlog.events.definitions import Definition
-from tests.core.orchestrators.kubernetes.objects import (
+from tests.core.orchestrators.kubernetes.support.fake_api import (
+    JOBS,
+    PODS,
+    SECONDS,
+    CannedResponse,
+    FakeApi,
+    jobs_of,
+    listing,
+    refused,
+)
+from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
     NAME,
     RUN,
@@ -51,16 +61,6 @@ from tests.core.orchestrators.kubernetes.objects import (
     pod_json,
     running,
 )
-from tests.core.orchestrators.kubernetes.small_api import (
-    JOBS,
-    PODS,
-    SECONDS,
-    CannedAnswer,
-    SmallApi,
-    jobs_of,
-    listing,
-    refused,
-)
 
 MERGE = "application/merge-patch+json"
 ASKED = Job(NAME, CLUSTER, RUN, "fibonacci", "", Definition(image="a"))
@@ -69,12 +69,12 @@ DELETE, GIVE_UP = Delete(RUN, NAME, UID), GiveUp(RUN, NAME, UID)
 
 
 @pytest.fixture
-def api() -> SmallApi:
-    return SmallApi()
+def api() -> FakeApi:
+    return FakeApi()
 
 
 @pytest.fixture
-async def jobs(api: SmallApi, tmp_path: Path, no_proxy: None) -> AsyncIterator[KubernetesJobs]:
+async def jobs(api: FakeApi, tmp_path: Path, no_proxy: None) -> AsyncIterator[KubernetesJobs]:
     async with jobs_of(api, tmp_path) as opened:
         with trio.fail_after(SECONDS):
             yield opened
@@ -85,9 +85,9 @@ def no_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("no_proxy", "127.0.0.1")
 
 
-def remove_job(api: SmallApi) -> None:
+def remove_job(api: FakeApi) -> None:
     for method in ("GET", "PATCH", "DELETE"):
-        api.answers[method, f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
+        api.responses[method, f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
 
 
 def patch(metadata: Mapping[str, object], **spec: object) -> tuple[str, str, Any]:
@@ -107,27 +107,27 @@ def patch(metadata: Mapping[str, object], **spec: object) -> tuple[str, str, Any
     ],
 )
 async def test_an_effect_is_one_request_for_the_object_of_its_uid(
-    api: SmallApi, jobs: KubernetesJobs, effect: Effect, request_: tuple[str, str, Any]
+    api: FakeApi, jobs: KubernetesJobs, effect: Effect, request_: tuple[str, str, Any]
 ) -> None:
     method, content_type, body = request_
-    api.answers[method, f"{JOBS}/{NAME}"] = CannedAnswer(200, job_json())
+    api.responses[method, f"{JOBS}/{NAME}"] = CannedResponse(200, job_json())
     assert await jobs.carry_out(effect) == Accepted()
-    (asked,) = api.asked
+    (asked,) = api.requests
     assert (asked.method, asked.path, asked.content_type, asked.body) == (method, f"{JOBS}/{NAME}", content_type, body)
 
 
-async def test_a_creation_is_one_request(api: SmallApi, jobs: KubernetesJobs) -> None:
-    api.answers["POST", JOBS] = CannedAnswer(201, job_json(suspend=True))
+async def test_a_creation_is_one_request(api: FakeApi, jobs: KubernetesJobs) -> None:
+    api.responses["POST", JOBS] = CannedResponse(201, job_json(suspend=True))
     created = await jobs.carry_out(Create(ASKED))
     assert created == Created(ObservedJob(NAME, UID, CLUSTER, RUN, Phase.SUSPENDED))
-    (asked,) = api.asked
+    (asked,) = api.requests
     assert (asked.method, asked.path, asked.body["metadata"]["name"]) == ("POST", JOBS, NAME)
 
 
-async def test_a_pod_template_that_is_none_is_not_even_sent(api: SmallApi, jobs: KubernetesJobs) -> None:
+async def test_a_pod_template_that_is_none_is_not_even_sent(api: FakeApi, jobs: KubernetesJobs) -> None:
     asked = msgspec.structs.replace(ASKED, definition=Definition(pod_template=b"[]"))
     assert isinstance(await jobs.carry_out(Create(asked)), Rejected)
-    assert api.asked == []
+    assert api.requests == []
 
 
 @pytest.mark.parametrize(
@@ -141,32 +141,32 @@ async def test_a_pod_template_that_is_none_is_not_even_sent(api: SmallApi, jobs:
     ],
 )
 async def test_an_object_is_missing_only_when_nothing_runs_of_it(
-    api: SmallApi, jobs: KubernetesJobs, effect: Effect, outcome: object
+    api: FakeApi, jobs: KubernetesJobs, effect: Effect, outcome: object
 ) -> None:
     remove_job(api)
-    api.answers["GET", PODS] = listing(pod_json("Running", container(running())))
+    api.responses["GET", PODS] = listing(pod_json("Running", container(running())))
     assert await jobs.carry_out(effect) == outcome
-    api.answers["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
+    api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
     assert await jobs.carry_out(effect) == Missing()
-    asked = [asked.query for asked in api.asked if asked.path == PODS]
+    asked = [asked.query for asked in api.requests if asked.path == PODS]
     assert all(query == {"labelSelector": f"batch.kubernetes.io/controller-uid={UID}"} for query in asked)
 
 
-async def test_pods_that_were_left_behind_do_not_count_as_deleted(api: SmallApi, jobs: KubernetesJobs) -> None:
+async def test_pods_that_were_left_behind_do_not_count_as_deleted(api: FakeApi, jobs: KubernetesJobs) -> None:
     remove_job(api)
     pod: dict[str, Any] = {**pod_json("Running", container(running()))}
     pod["metadata"] = {**pod["metadata"], "ownerReferences": []}
-    api.answers["GET", PODS] = listing(pod)
+    api.responses["GET", PODS] = listing(pod)
     said = f"{NAME} was deleted without its pods; delete them by hand: pod-1"
     assert await jobs.carry_out(DELETE) == Unavailable(said)
     pod["metadata"]["deletionTimestamp"] = at(60)
-    api.answers["GET", PODS] = listing(pod)
+    api.responses["GET", PODS] = listing(pod)
     assert await jobs.carry_out(DELETE) == Accepted()
 
 
-async def test_whether_an_object_is_missing_is_not_known_without_its_pods(api: SmallApi, jobs: KubernetesJobs) -> None:
-    api.answers["PATCH", f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
-    api.answers["GET", PODS] = refused(403, "Forbidden", "pods is forbidden")
+async def test_whether_an_object_is_missing_is_not_known_without_its_pods(api: FakeApi, jobs: KubernetesJobs) -> None:
+    api.responses["PATCH", f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
+    api.responses["GET", PODS] = refused(403, "Forbidden", "pods is forbidden")
     assert await jobs.carry_out(RELEASE) == Unavailable("pods is forbidden")
 
 
@@ -182,43 +182,43 @@ def phases(observation: Observation) -> list[tuple[str, Phase]]:
     raise AssertionError(observation)
 
 
-async def test_nothing_is_listed_before_it_was_taken_that_nothing_is_seen(api: SmallApi, jobs: KubernetesJobs) -> None:
+async def test_nothing_is_listed_before_it_was_taken_that_nothing_is_seen(api: FakeApi, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
-    assert api.asked == []
-    api.answers["GET", JOBS] = listing(job_json(active=1))
-    api.answers["GET", PODS] = listing(pod_json("Running", container(running())))
+    assert api.requests == []
+    api.responses["GET", JOBS] = listing(job_json(active=1))
+    api.responses["GET", PODS] = listing(pod_json("Running", container(running())))
     assert phases(await anext(seen)) == [(UID, Phase.RUNNING)]
-    first = [asked.query for asked in api.asked if "watch" not in asked.query]
+    first = [asked.query for asked in api.requests if "watch" not in asked.query]
     assert sorted(query.get("labelSelector", "") for query in first) == ["", "slimfaas-cluster"]
 
 
-async def test_changes_of_both_are_told_as_changes_of_the_object(api: SmallApi, jobs: KubernetesJobs) -> None:
+async def test_changes_of_both_are_told_as_changes_of_the_object(api: FakeApi, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
-    await api.tell(JOBS, "ADDED", job_json(suspend=True))
+    await api.send_events(JOBS, "ADDED", job_json(suspend=True))
     assert phases(await anext(seen)) == [(UID, Phase.SUSPENDED)]
-    await api.tell(JOBS, "MODIFIED", job_json())
+    await api.send_events(JOBS, "MODIFIED", job_json())
     assert phases(await anext(seen)) == [(UID, Phase.PENDING)]
-    await api.tell(PODS, "ADDED", pod_json("Succeeded", container(ended())))
+    await api.send_events(PODS, "ADDED", pod_json("Succeeded", container(ended())))
     assert phases(await anext(seen)) == [(UID, Phase.SUCCEEDED)]
-    await api.tell(JOBS, "DELETED", job_json())
+    await api.send_events(JOBS, "DELETED", job_json())
     assert isinstance(await anext(seen), Vanished)
 
 
-async def test_changes_that_arrive_together_are_told_together(api: SmallApi, jobs: KubernetesJobs) -> None:
+async def test_changes_that_arrive_together_are_told_together(api: FakeApi, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
-    await api.tell(JOBS, "ADDED", *(job_json(uid=uid) for uid in "abc"))
+    await api.send_events(JOBS, "ADDED", *(job_json(uid=uid) for uid in "abc"))
     assert phases(await anext(seen)) == [("a", Phase.PENDING)]
     with assert_no_checkpoints():
         assert [phases(await anext(seen)) for _ in "bc"] == [[("b", Phase.PENDING)], [("c", Phase.PENDING)]]
 
 
 async def test_how_long_changes_gather_depends_on_the_runs_under_way(
-    api: SmallApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
+    api: FakeApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     asked: list[int] = []
 
@@ -226,12 +226,12 @@ async def test_how_long_changes_gather_depends_on_the_runs_under_way(
         asked.append(live)
         return 0.0
 
-    monkeypatch.setattr(observing, "gather_seconds", never)
-    api.answers["GET", JOBS] = listing(*(job_json(uid=f"uid-{number}") for number in range(50)))
+    monkeypatch.setattr(observer, "gather_seconds", never)
+    api.responses["GET", JOBS] = listing(*(job_json(uid=f"uid-{number}") for number in range(50)))
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert len(phases(await anext(seen))) == 50
-    await api.tell(JOBS, "ADDED", job_json(uid="a"))
+    await api.send_events(JOBS, "ADDED", job_json(uid="a"))
     assert phases(await anext(seen)) == [("a", Phase.PENDING)]
     assert asked == [51]
 
@@ -244,11 +244,11 @@ def test_changes_of_few_runs_never_wait_and_those_of_many_briefly(live: int, sec
 
 
 @pytest.mark.parametrize("lost", [JOBS, PODS])
-async def test_when_one_watch_is_lost_both_are_begun_anew(api: SmallApi, jobs: KubernetesJobs, lost: str) -> None:
+async def test_when_one_watch_is_lost_both_are_begun_anew(api: FakeApi, jobs: KubernetesJobs, lost: str) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
-    api.answers["GET", JOBS] = listing(job_json())
+    api.responses["GET", JOBS] = listing(job_json())
     await api.forget(lost, "too old resource version")
     assert await anext(seen) == Unobserved("too old resource version")
     assert (api.lists(JOBS), api.lists(PODS)) == (1, 1)
@@ -256,25 +256,25 @@ async def test_when_one_watch_is_lost_both_are_begun_anew(api: SmallApi, jobs: K
     assert (api.lists(JOBS), api.lists(PODS)) == (2, 2)
 
 
-async def test_a_list_that_is_refused_is_asked_for_again_and_says_why(api: SmallApi, jobs: KubernetesJobs) -> None:
-    api.answers["GET", PODS] = refused(403, "Forbidden", "pods is forbidden: no access")
+async def test_a_list_that_is_refused_is_asked_for_again_and_says_why(api: FakeApi, jobs: KubernetesJobs) -> None:
+    api.responses["GET", PODS] = refused(403, "Forbidden", "pods is forbidden: no access")
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     for lists in (1, 1, 2, 2):  # reported at once, and again after the pause, right before the next list
         assert await anext(seen) == Unobserved("pods is forbidden: no access")
         assert api.lists(PODS) == lists
-    api.answers["GET", PODS] = listing()
+    api.responses["GET", PODS] = listing()
     assert await anext(seen) == Listed(())
 
 
-async def test_whoever_stops_looking_misses_nothing_when_they_look_again(api: SmallApi, jobs: KubernetesJobs) -> None:
+async def test_whoever_stops_looking_misses_nothing_when_they_look_again(api: FakeApi, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
     with trio.move_on_after(0.01) as scope:
         await anext(seen)
     assert scope.cancelled_caught
-    await api.tell(JOBS, "ADDED", job_json())
+    await api.send_events(JOBS, "ADDED", job_json())
     assert phases(await anext(seen)) == [(UID, Phase.PENDING)]
 
 
@@ -285,12 +285,12 @@ async def output(jobs: KubernetesJobs) -> bytes:
     return b"".join([piece async for piece in jobs.output(NAME, UID, None, None, follow=False)])
 
 
-async def test_an_output_is_its_pods_log(api: SmallApi, jobs: KubernetesJobs) -> None:
-    api.answers["GET", f"{JOBS}/{NAME}"] = CannedAnswer(200, job_json(failed=1))
-    api.answers["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
-    api.answers["GET", f"{PODS}/pod-1/log"] = CannedAnswer(200, b"as it is\xff\n")
+async def test_an_output_is_its_pods_log(api: FakeApi, jobs: KubernetesJobs) -> None:
+    api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(failed=1))
+    api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
+    api.responses["GET", f"{PODS}/pod-1/log"] = CannedResponse(200, b"as it is\xff\n")
     assert await output(jobs) == b"as it is\xff\n"
-    assert api.asked[-1].query == {"container": "main"}
+    assert api.requests[-1].query == {"container": "main"}
 
 
 @pytest.mark.parametrize(
@@ -299,24 +299,24 @@ async def test_an_output_is_its_pods_log(api: SmallApi, jobs: KubernetesJobs) ->
         (refused(404, "NotFound", 'pods "pod-1" not found'), OutputMissing, 'pods "pod-1" not found'),
         (refused(400, "BadRequest", "is waiting to start"), OutputMissing, "is waiting to start"),
         (refused(403, "Forbidden", "pods/log is forbidden"), OutputUnavailable, "pods/log is forbidden"),
-        (CannedAnswer(502, b"bad gateway"), OutputUnavailable, "the API server answered with status 502"),
+        (CannedResponse(502, b"bad gateway"), OutputUnavailable, "the API server answered with status 502"),
     ],
 )
 async def test_a_log_that_is_not_to_be_had_says_why(
-    api: SmallApi, jobs: KubernetesJobs, said: CannedAnswer, kind: type[OutputMissing], why: str
+    api: FakeApi, jobs: KubernetesJobs, said: CannedResponse, kind: type[OutputMissing], why: str
 ) -> None:
-    api.answers["GET", f"{JOBS}/{NAME}"] = CannedAnswer(200, job_json(failed=1))
-    api.answers["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
-    api.answers["GET", f"{PODS}/pod-1/log"] = said
+    api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(failed=1))
+    api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
+    api.responses["GET", f"{PODS}/pod-1/log"] = said
     with pytest.raises(OutputMissing, match=why) as raised:
         await output(jobs)
     assert type(raised.value) is kind
 
 
-async def test_however_many_read_outputs_the_rest_goes_on(api: SmallApi, jobs: KubernetesJobs) -> None:
+async def test_however_many_read_outputs_the_rest_goes_on(api: FakeApi, jobs: KubernetesJobs) -> None:
     api.free.clear()
     async with trio.open_nursery() as nursery:
-        for _ in range(OUTPUTS_AT_ONCE):
+        for _ in range(MAX_CONCURRENT_STREAMS):
             nursery.start_soon(output, jobs)
         await trio.testing.wait_all_tasks_blocked()
         with pytest.raises(OutputUnavailable, match="100 outputs are already being read"):
@@ -328,10 +328,10 @@ async def test_however_many_read_outputs_the_rest_goes_on(api: SmallApi, jobs: K
         await output(jobs)
 
 
-async def test_the_output_of_another_object_of_the_name_is_not_given(api: SmallApi, jobs: KubernetesJobs) -> None:
-    api.answers["GET", f"{JOBS}/{NAME}"] = CannedAnswer(200, job_json(uid="another"))
+async def test_the_output_of_another_object_of_the_name_is_not_given(api: FakeApi, jobs: KubernetesJobs) -> None:
+    api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(uid="another"))
     with pytest.raises(OutputMissing, match=f"{NAME} is gone, and so is its output"):
         await output(jobs)
-    del api.answers["GET", f"{JOBS}/{NAME}"]
+    del api.responses["GET", f"{JOBS}/{NAME}"]
     with pytest.raises(OutputMissing, match=f"{NAME} is gone, and so is its output"):
         await output(jobs)

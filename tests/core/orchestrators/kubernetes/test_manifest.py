@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.definitions import (
     Visibility,
 )
 from slimjobs.eventlog.events.runs import job_object_name, run_id_text
-from tests.core.orchestrators.kubernetes.objects import CLUSTER, NAME, RUN
+from tests.core.orchestrators.kubernetes.support.objects import CLUSTER, NAME, RUN
 
 WHO: Final = [
     {"name": "SLIMFAAS_JOB_ID", "value": run_id_text(RUN)},

@@ -13,7 +13,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from slimjobs.core.orchestrators.kubernetes.namespace_pods import (
-    SILENCE_SECONDS,
+    MAX_STALE_SECONDS,
     NamespacePod,
     NamespacePods,
     Pod,
@@ -47,8 +47,8 @@ def pod(
 
 def known(*pods: NamespacePod) -> NamespacePods:
     neighbours = NamespacePods()
-    neighbours.are(pods)
-    neighbours.heard(0)
+    neighbours.replace_all(pods)
+    neighbours.confirm(0)
     return neighbours
 
 
@@ -93,10 +93,10 @@ def test_all_addresses_of_a_pod_count_in_the_one_way_that_there_is_to_write_them
 
 def test_a_pod_that_never_was_heard_of_again_is_trusted_for_half_a_minute() -> None:
     neighbours = known(pod())
-    assert neighbours.trusts(ADDRESS, SILENCE_SECONDS - 0.1)
-    assert not neighbours.trusts(ADDRESS, SILENCE_SECONDS)
-    neighbours.heard(SILENCE_SECONDS)
-    assert neighbours.trusts(ADDRESS, SILENCE_SECONDS)
+    assert neighbours.trusts(ADDRESS, MAX_STALE_SECONDS - 0.1)
+    assert not neighbours.trusts(ADDRESS, MAX_STALE_SECONDS)
+    neighbours.confirm(MAX_STALE_SECONDS)
+    assert neighbours.trusts(ADDRESS, MAX_STALE_SECONDS)
 
 
 @pytest.mark.parametrize("other", [pod("b"), pod("b", annotations=UNTRUSTED), pod("b", is_ending=True)], ids=str)
@@ -171,7 +171,7 @@ class World:
 
     def hear(self) -> None:
         """Deliver all pending changes, one by one. A watch that was silent for too long is replaced by a new list."""
-        if self.now - self.heard_at >= SILENCE_SECONDS:
+        if self.now - self.heard_at >= MAX_STALE_SECONDS:
             self.list_anew()
             return
         for name, to in self.under_way:
@@ -179,15 +179,15 @@ class World:
                 self.neighbours.remove(name)
             else:
                 self.neighbours.put(as_told(name, to))
-            self.neighbours.heard(self.now)
+            self.neighbours.confirm(self.now)
             self.judge()
-        self.neighbours.heard(self.now)
+        self.neighbours.confirm(self.now)
         self._know_all()
 
     def list_anew(self) -> None:
         """The watch breaks. The pending changes are lost, and a new list replaces them."""
-        self.neighbours.are([as_told(name, each) for name, each in self.pods.items() if each.is_ours])
-        self.neighbours.heard(self.now)
+        self.neighbours.replace_all([as_told(name, each) for name, each in self.pods.items() if each.is_ours])
+        self.neighbours.confirm(self.now)
         self._know_all()
 
     def _know_all(self) -> None:
@@ -196,8 +196,8 @@ class World:
         assert {each for each in ADDRESSES if self.neighbours.trusts(each, self.now)} == self.insiders()
 
     def judge(self) -> None:
-        """A trusted address must have been an insider's less than `SILENCE_SECONDS` ago."""
-        lately = self.insiders().union(*(known for end, known in self.ends if end > self.now - SILENCE_SECONDS))
+        """A trusted address must have been an insider's less than `MAX_STALE_SECONDS` ago."""
+        lately = self.insiders().union(*(known for end, known in self.ends if end > self.now - MAX_STALE_SECONDS))
         assert {each for each in ADDRESSES if self.neighbours.trusts(each, self.now)} <= lately
 
 

@@ -5,7 +5,12 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from slimjobs.core.orchestrators.kubernetes.outcomes import of_change, of_creation, of_look_up, why_rejected
+from slimjobs.core.orchestrators.kubernetes.outcomes import (
+    create_outcome,
+    lookup_outcome,
+    rejection_message,
+    update_outcome,
+)
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     AlreadyExists,
@@ -17,7 +22,7 @@ from slimjobs.core.orchestrators.ports import (
     Rejected,
     Unavailable,
 )
-from tests.core.orchestrators.kubernetes.objects import CLUSTER, NAME, RUN, UID, condition, job_json
+from tests.core.orchestrators.kubernetes.support.objects import CLUSTER, NAME, RUN, UID, condition, job_json
 
 SUSPENDED = ObservedJob(NAME, UID, CLUSTER, RUN, Phase.SUSPENDED)
 QUOTA = f'jobs.batch "{NAME}" is forbidden: exceeded quota: few, requested: count/jobs.batch=1, used: 1, limited: 1'
@@ -64,7 +69,7 @@ def encoded(written: object) -> bytes:
     ],
 )
 def test_a_creation(code: int, body: bytes, outcome: Outcome | None) -> None:
-    assert of_creation(NAME, code, body) == outcome
+    assert create_outcome(NAME, code, body) == outcome
 
 
 @pytest.mark.parametrize(
@@ -91,7 +96,7 @@ def test_a_creation(code: int, body: bytes, outcome: Outcome | None) -> None:
     ],
 )
 def test_a_name_that_was_taken(code: int, body: bytes, outcome: Outcome) -> None:
-    assert of_look_up(NAME, code, body) == outcome
+    assert lookup_outcome(NAME, code, body) == outcome
 
 
 OWN_LABELS = 'Job.batch "a" is invalid: [spec.template.metadata.labels[controller-uid]: Invalid value: {...}]'
@@ -107,7 +112,7 @@ OWN_LABELS = 'Job.batch "a" is invalid: [spec.template.metadata.labels[controlle
     ],
 )
 def test_what_is_too_large_is_said_to_be(said: str, asked_bytes: int, words: str) -> None:
-    assert words in why_rejected(Rejected(said), asked_bytes).detail
+    assert words in rejection_message(Rejected(said), asked_bytes).detail
 
 
 MODIFIED = "the object has been modified; please apply your changes to the latest version and try again"
@@ -141,4 +146,4 @@ ANOTHER = (
     ],
 )
 def test_a_change_of_the_object_of_a_uid(code: int, body: bytes, outcome: Outcome) -> None:
-    assert of_change(NAME, code, body) == outcome
+    assert update_outcome(NAME, code, body) == outcome

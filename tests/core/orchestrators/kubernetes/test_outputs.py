@@ -8,9 +8,17 @@ import msgspec
 import pytest
 
 from slimjobs.core.orchestrators.kubernetes.objects import Annotations, PodObject
-from slimjobs.core.orchestrators.kubernetes.outputs import Place, Wanted, log_path, place_of
+from slimjobs.core.orchestrators.kubernetes.outputs import ContainerRef, OutputRequest, find_container, log_path
 from slimjobs.core.orchestrators.ports import OutputMissing
-from tests.core.orchestrators.kubernetes.objects import NAME, UID, container, ended, pod_object, running, waiting
+from tests.core.orchestrators.kubernetes.support.objects import (
+    NAME,
+    UID,
+    container,
+    ended,
+    pod_object,
+    running,
+    waiting,
+)
 
 CRASHED: Final = container(running(20), ended(1, 5, 9), restarts=3)
 FIRST: Final = pod_object("Failed", container(ended(1)))
@@ -27,39 +35,45 @@ def with_proxy_first() -> PodObject:
 @pytest.mark.parametrize(
     ("pods", "lost", "attempt", "place"),
     [
-        ((FIRST,), 0, None, Place("pod-1", "main", False)),
-        ((SECOND, FIRST), 0, None, Place("pod-2", "main", False)),
-        ((SECOND, FIRST), 0, 1, Place("pod-1", "main", False)),
-        ((SECOND,), 1, 2, Place("pod-2", "main", False)),
+        ((FIRST,), 0, None, ContainerRef("pod-1", "main", False)),
+        ((SECOND, FIRST), 0, None, ContainerRef("pod-2", "main", False)),
+        ((SECOND, FIRST), 0, 1, ContainerRef("pod-1", "main", False)),
+        ((SECOND,), 1, 2, ContainerRef("pod-2", "main", False)),
         # The latest pod has not started, so the output is that of the one before.
-        ((FIRST, pod_object(uid="pod-2", created=29)), 0, None, Place("pod-1", "main", False)),
-        ((pod_object("Running", CRASHED),), 0, 4, Place("pod-1", "main", False)),
-        ((pod_object("Running", CRASHED),), 0, 3, Place("pod-1", "main", True)),
+        ((FIRST, pod_object(uid="pod-2", created=29)), 0, None, ContainerRef("pod-1", "main", False)),
+        ((pod_object("Running", CRASHED),), 0, 4, ContainerRef("pod-1", "main", False)),
+        ((pod_object("Running", CRASHED),), 0, 3, ContainerRef("pod-1", "main", True)),
         # A container that waits for its restart still has the output of its last attempt.
         (
             (pod_object("Running", container(waiting("CrashLoopBackOff"), ended(1), restarts=3)),),
             0,
             None,
-            Place("pod-1", "main", False),
+            ContainerRef("pod-1", "main", False),
         ),
         # The job's own container is the first in the spec, in whatever order a node reports them.
         (
             (pod_object("Running", container(running()), container(running(), name="beside")),),
             0,
             None,
-            Place("pod-1", "main", False),
+            ContainerRef("pod-1", "main", False),
         ),
-        ((with_proxy_first(),), 0, None, Place("pod-1", "own", False)),
+        ((with_proxy_first(),), 0, None, ContainerRef("pod-1", "own", False)),
     ],
 )
-def test_an_attempt_has_a_place(pods: tuple[PodObject, ...], lost: int, attempt: int | None, place: Place) -> None:
-    assert place_of(NAME, pods, lost, attempt) == place
+def test_an_attempt_has_a_place(
+    pods: tuple[PodObject, ...], lost: int, attempt: int | None, place: ContainerRef
+) -> None:
+    assert find_container(NAME, pods, lost, attempt) == place
 
 
 def test_failed_init_container_has_the_output() -> None:
     inits = [container(ended(), name="first"), container(ended(3), name="dump")]
     pod = pod_object("Failed", container(waiting("PodInitializing")), initContainerStatuses=inits)
-    assert place_of(NAME, (pod,), 0, None) == place_of(NAME, (pod,), 0, 1) == Place("pod-1", "dump", False)
+    assert (
+        find_container(NAME, (pod,), 0, None)
+        == find_container(NAME, (pod,), 0, 1)
+        == ContainerRef("pod-1", "dump", False)
+    )
 
 
 @pytest.mark.parametrize(
@@ -77,7 +91,7 @@ def test_an_output_that_is_not_there_is_missing_with_a_reason(
     pods: tuple[PodObject, ...], lost: int, attempt: int | None, why: str
 ) -> None:
     with pytest.raises(OutputMissing, match=why):
-        place_of(NAME, pods, lost, attempt)
+        find_container(NAME, pods, lost, attempt)
 
 
 @pytest.mark.parametrize(
@@ -91,6 +105,6 @@ def test_an_output_that_is_not_there_is_missing_with_a_reason(
 def test_an_output_is_asked_for_as_it_is_wanted(
     previous: bool, tail_lines: int | None, follow: bool, query: str
 ) -> None:
-    wanted = Wanted(NAME, UID, None, tail_lines, follow)
-    path = log_path("demo", Place("pod-1", "main", previous), wanted)
+    wanted = OutputRequest(NAME, UID, None, tail_lines, follow)
+    path = log_path("demo", ContainerRef("pod-1", "main", previous), wanted)
     assert path == f"/api/v1/namespaces/demo/pods/pod-1/log?{query}"

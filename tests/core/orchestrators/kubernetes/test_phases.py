@@ -9,10 +9,17 @@ import msgspec
 import pytest
 
 from slimjobs.core.orchestrators.kubernetes.attempts import PodCounts
-from slimjobs.core.orchestrators.kubernetes.objects import LONGEST_TTL_SECONDS, JobObject, PodObject
-from slimjobs.core.orchestrators.kubernetes.phases import SeenJob, SeenPod, observed, removed, seen_job, seen_pod
+from slimjobs.core.orchestrators.kubernetes.objects import MAX_TTL_SECONDS, JobObject, PodObject
+from slimjobs.core.orchestrators.kubernetes.phases import (
+    JobSummary,
+    PodSummary,
+    observed,
+    removed,
+    summarize_job,
+    summarize_pod,
+)
 from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
-from tests.core.orchestrators.kubernetes.objects import (
+from tests.core.orchestrators.kubernetes.support.objects import (
     CLUSTER,
     NAME,
     RUN,
@@ -207,7 +214,7 @@ EVICTED = ObservedAttempt(1, ms(1), ms(1), None, "Evicted")
     ],
 )
 def test_a_phase_is_what_job_and_pods_say_together(
-    seen: SeenJob, pods: tuple[SeenPod, ...], phase: Phase, reason: str, detail: str
+    seen: JobSummary, pods: tuple[PodSummary, ...], phase: Phase, reason: str, detail: str
 ) -> None:
     found = observed(seen, pods, 0)
     assert (found.phase, found.reason, found.detail) == (phase, reason, detail)
@@ -217,7 +224,7 @@ def test_a_pod_that_is_being_initialized_names_the_container_that_it_waits_for_a
     written: dict[str, Any] = copy.deepcopy(dict(pod_json("Pending", container(waiting("PodInitializing")))))
     written["spec"]["initContainers"] = [{"name": "proxy", "restartPolicy": "Always"}, {"name": "wait-for-db"}]
     written["status"]["initContainerStatuses"] = [container(running(), name=each) for each in ("proxy", "wait-for-db")]
-    seen = seen_pod(msgspec.convert(written, PodObject))
+    seen = summarize_pod(msgspec.convert(written, PodObject))
     assert seen is not None
     assert observed(job(active=1), (seen,), 0).detail == "its init container 'wait-for-db' has not ended yet"
 
@@ -228,12 +235,12 @@ def test_an_object_says_whose_it_is_and_whether_it_is_about_to_go() -> None:
     )
 
 
-@pytest.mark.parametrize(("written", "shown"), [(None, None), (LONGEST_TTL_SECONDS, None), (60, 60), (0, 0)])
+@pytest.mark.parametrize(("written", "shown"), [(None, None), (MAX_TTL_SECONDS, None), (60, 60), (0, 0)])
 def test_an_object_has_a_time_to_live_once_it_was_given_one(written: int | None, shown: int | None) -> None:
     json: dict[str, Any] = copy.deepcopy(dict(job_json()))
     if written is not None:
         json["spec"]["ttlSecondsAfterFinished"] = written
-    seen = seen_job(msgspec.convert(json, JobObject))
+    seen = summarize_job(msgspec.convert(json, JobObject))
     assert observed(seen, (), 0).ttl_seconds == shown
 
 
@@ -248,13 +255,13 @@ def test_a_job_that_is_gone_is_known_by_its_pods() -> None:
 def test_what_says_of_no_run_that_it_is_its_own_is_nobodys(labels: dict[str, str]) -> None:
     written = dict(job_json())
     written["metadata"] = {"name": NAME, "uid": UID, "creationTimestamp": at(0), "labels": labels}
-    assert seen_job(msgspec.convert(written, JobObject)) is None
+    assert summarize_job(msgspec.convert(written, JobObject)) is None
 
 
 def test_a_job_that_lost_its_labels_is_known_by_those_that_it_gives_to_its_pods() -> None:
     written: dict[str, Any] = copy.deepcopy(dict(job_json()))
     written["spec"]["template"]["metadata"] = {"labels": written["metadata"].pop("labels")}
-    seen = seen_job(msgspec.convert(written, JobObject))
+    seen = summarize_job(msgspec.convert(written, JobObject))
     assert seen is not None
     assert (seen.owner.cluster, seen.owner.run) == (CLUSTER, RUN)
 
@@ -263,8 +270,8 @@ def test_a_copy_of_an_object_under_another_name_is_nobodys() -> None:
     job: dict[str, Any] = copy.deepcopy(dict(job_json()))
     pod: dict[str, Any] = copy.deepcopy(dict(pod_json()))
     job["metadata"]["name"] = pod["metadata"]["labels"]["batch.kubernetes.io/job-name"] = "once-more"
-    assert seen_job(msgspec.convert(job, JobObject)) is None
-    assert seen_pod(msgspec.convert(pod, PodObject)) is None
+    assert summarize_job(msgspec.convert(job, JobObject)) is None
+    assert summarize_pod(msgspec.convert(pod, PodObject)) is None
 
 
 # Attempts -----------------------------------------------------------------------------------------------
@@ -360,7 +367,7 @@ CRASHES = "OnFailure"
         ),
     ],
 )
-def test_attempts_are_what_the_pods_tell(pods: tuple[SeenPod, ...], attempts: tuple[ObservedAttempt, ...]) -> None:
+def test_attempts_are_what_the_pods_tell(pods: tuple[PodSummary, ...], attempts: tuple[ObservedAttempt, ...]) -> None:
     assert observed(job(), pods, 0).attempts == attempts
 
 
@@ -388,7 +395,7 @@ def test_only_the_latest_attempts_are_told() -> None:
         (job(RETRIES, failed=1, terminating=1), PodCounts(1, 1)),
     ],
 )
-def test_a_job_counts_its_pods(seen: SeenJob, counts: PodCounts) -> None:
+def test_a_job_counts_its_pods(seen: JobSummary, counts: PodCounts) -> None:
     assert seen.pods == counts
 
 
@@ -436,13 +443,13 @@ def test_only_pods_that_are_surely_gone_are_lost(counts: PodCounts, seen: int, o
     ],
 )
 def test_an_end_that_the_kubelet_makes_up_is_no_attempt_of_its_own(
-    seen: SeenPod, attempts: tuple[ObservedAttempt, ...]
+    seen: PodSummary, attempts: tuple[ObservedAttempt, ...]
 ) -> None:
     assert observed(job(), (seen,), 0).attempts == attempts
     assert seen.attempts.count == max(1, len(attempts))
 
 
-def not_started(why: str) -> SeenPod:
+def not_started(why: str) -> PodSummary:
     message = f"OCI runtime create failed: runc create failed: unable to start container process: {why}: unknown"
     return pod("Failed", container({"terminated": {"exitCode": 128, "reason": "StartError", "message": message}}))
 
@@ -473,7 +480,7 @@ def not_started(why: str) -> SeenPod:
         ),
     ],
 )
-def test_a_failure_that_leaves_no_output_is_told_with_its_cause(seen: SeenPod, said: str) -> None:
+def test_a_failure_that_leaves_no_output_is_told_with_its_cause(seen: PodSummary, said: str) -> None:
     assert observed(job(FAILED), (seen,), 0).detail == f"the only attempt failed: {said}"
 
 

@@ -13,18 +13,18 @@ from slimjobs.core.configuration.stateful_set import StatefulSet
 from slimjobs.core.orchestrators.kubernetes.access import PodAccess
 from slimjobs.core.orchestrators.kubernetes.api import open_api
 from slimjobs.core.orchestrators.kubernetes.stateful_sets import (
-    Patience,
-    Unanswered,
+    LookupTimeout,
+    Timeouts,
     find_stateful_set,
     follow_stateful_set,
 )
-from tests.core.orchestrators.kubernetes.api_server import (
+from tests.core.orchestrators.kubernetes.support.api_server import (
     FORBIDDEN,
     SILENCE,
     ApiServer,
-    Asked,
-    CannedAnswer,
+    CannedResponse,
     Certificate,
+    RecordedRequest,
     api,
     no_such,
     refused,
@@ -33,17 +33,17 @@ from tests.core.orchestrators.kubernetes.api_server import (
 
 __all__ = ["api"]
 
-LONG = Patience(total_seconds=20, attempt_seconds=20, pause_seconds=0.01)
-SHORT = Patience(total_seconds=0.5, attempt_seconds=20, pause_seconds=0.02)
+LONG = Timeouts(total_seconds=20, attempt_seconds=20, pause_seconds=0.01)
+SHORT = Timeouts(total_seconds=0.5, attempt_seconds=20, pause_seconds=0.02)
 
 
-async def found(server: ApiServer, patience: Patience = LONG, **environment: str) -> StatefulSet | None:
+async def found(server: ApiServer, patience: Timeouts = LONG, **environment: str) -> StatefulSet | None:
     async with open_api(PodAccess(server.service_account, server.environment | environment)) as api:
         return await find_stateful_set(api, "demo", "slimjobs", patience)
 
 
 async def why(server: ApiServer, **environment: str) -> str:
-    with pytest.raises(Unanswered) as unanswered:
+    with pytest.raises(LookupTimeout) as unanswered:
         await found(server, SHORT, **environment)
     assert "\n" not in str(unanswered.value)
     return str(unanswered.value)
@@ -51,18 +51,18 @@ async def why(server: ApiServer, **environment: str) -> str:
 
 async def test_it_is_asked_for_in_the_name_of_the_service_account(api: ApiServer) -> None:
     assert await found(api) == StatefulSet("slimjobs", "demo", "nodes", 3)
-    assert api.asked == [Asked("/apis/apps/v1/namespaces/demo/statefulsets/slimjobs", "bearer a-token")]
+    assert api.requests == [RecordedRequest("/apis/apps/v1/namespaces/demo/statefulsets/slimjobs", "bearer a-token")]
 
 
 async def test_its_ordinals_may_begin_elsewhere_and_its_service_may_be_missing(api: ApiServer) -> None:
-    api.says(stateful_set(2, ordinals={"start": 5}, serviceName=""))
+    api.respond_with(stateful_set(2, ordinals={"start": 5}, serviceName=""))
     assert await found(api) == StatefulSet("slimjobs", "demo", "", 2, first=5)
 
 
 async def test_that_there_is_none_is_an_answer(api: ApiServer) -> None:
-    api.says(no_such())
+    api.respond_with(no_such())
     assert await found(api) is None
-    assert len(api.asked) == 1
+    assert len(api.requests) == 1
 
 
 @pytest.mark.slow
@@ -74,31 +74,31 @@ async def test_that_there_is_none_is_an_answer(api: ApiServer) -> None:
         (refused(404, "NotFound", "the server could not find the requested resource"), "status 404: the server could"),
         (refused(503, "ServiceUnavailable", ""), "status 503: ServiceUnavailable"),
         (
-            CannedAnswer(404, b"404 page not found\n"),
+            CannedResponse(404, b"404 page not found\n"),
             "status 404 with '404 page not found\\n', which is no answer of the API",
         ),
-        (CannedAnswer(200, b"{"), "status 200 with '{', which is no answer of the API"),
-        (CannedAnswer(200, b"\xff\xfe"), "status 200 with "),
+        (CannedResponse(200, b"{"), "status 200 with '{', which is no answer of the API"),
+        (CannedResponse(200, b"\xff\xfe"), "status 200 with "),
         (
-            CannedAnswer(200, {"kind": "StatefulSet", "spec": {"serviceName": "nodes", "replicas": "3"}}),
+            CannedResponse(200, {"kind": "StatefulSet", "spec": {"serviceName": "nodes", "replicas": "3"}}),
             "status 200 with ",
         ),
-        (CannedAnswer(200, {"kind": "Pod", "spec": {}}), "status 200 with "),
-        (CannedAnswer(200, b" " * (1 << 20) + b"{}"), "status 200 with "),
-        (CannedAnswer(302, b"elsewhere"), "status 302 with 'elsewhere'"),
-        (CannedAnswer(500, {"kind": "StatefulSet", "spec": {}}), "status 500 with a StatefulSet"),
+        (CannedResponse(200, {"kind": "Pod", "spec": {}}), "status 200 with "),
+        (CannedResponse(200, b" " * (1 << 20) + b"{}"), "status 200 with "),
+        (CannedResponse(302, b"elsewhere"), "status 302 with 'elsewhere'"),
+        (CannedResponse(500, {"kind": "StatefulSet", "spec": {}}), "status 500 with a StatefulSet"),
     ],
-    ids=lambda value: f"{value.status}" if isinstance(value, CannedAnswer) else "",
+    ids=lambda value: f"{value.status}" if isinstance(value, CannedResponse) else "",
 )
-async def test_nothing_else_is_one(api: ApiServer, said: CannedAnswer, reason: str) -> None:
-    api.says(said)
+async def test_nothing_else_is_one(api: ApiServer, said: CannedResponse, reason: str) -> None:
+    api.respond_with(said)
     assert (await why(api)).startswith(reason)
-    assert len(api.asked) > 1
+    assert len(api.requests) > 1
 
 
 async def test_it_is_asked_for_again_and_each_new_reason_is_told_once(api: ApiServer) -> None:
     broken = refused(500, "InternalError", "etcdserver: leader changed")
-    api.says(broken, broken, FORBIDDEN, stateful_set())
+    api.respond_with(broken, broken, FORBIDDEN, stateful_set())
     with structlog.testing.capture_logs() as told:
         assert await found(api) == StatefulSet("slimjobs", "demo", "nodes", 3)
     assert [each["reason"] for each in told] == [
@@ -108,24 +108,24 @@ async def test_it_is_asked_for_again_and_each_new_reason_is_told_once(api: ApiSe
 
 
 async def test_whoever_may_not_follow_it_is_told_so_once(api: ApiServer) -> None:
-    api.says(FORBIDDEN)
+    api.respond_with(FORBIDDEN)
     with structlog.testing.capture_logs() as logs, trio.move_on_after(1):
         async with open_api(PodAccess(api.service_account, api.environment)) as asked:
             await follow_stateful_set(asked, "demo", "slimjobs", lambda _: None)
-    assert len(api.asked) > 1
+    assert len(api.requests) > 1
     assert [(each["event"], each["reason"]) for each in logs] == [
         ("cannot watch the StatefulSet; changes of its replicas are not noticed", "cannot get resource statefulsets")
     ]
 
 
 async def test_a_server_that_says_nothing_is_given_up_and_asked_again(api: ApiServer) -> None:
-    api.says(SILENCE, stateful_set())
-    assert await found(api, Patience(20, attempt_seconds=0.2, pause_seconds=0.01)) is not None
-    assert len(api.asked) == 2
+    api.respond_with(SILENCE, stateful_set())
+    assert await found(api, Timeouts(20, attempt_seconds=0.2, pause_seconds=0.01)) is not None
+    assert len(api.requests) == 2
 
 
 async def test_waiting_for_a_silent_server_ends_with_its_caller(api: ApiServer) -> None:
-    api.says(SILENCE)
+    api.respond_with(SILENCE)
     begun = time.monotonic()
     with trio.move_on_after(0.2) as scope:
         await found(api)
@@ -143,7 +143,7 @@ async def test_nobody_listens(api: ApiServer) -> None:
 async def test_a_server_of_another_authority_is_not_told_the_token(api: ApiServer, tmp_path: Path) -> None:
     (api.service_account / "ca.crt").write_bytes(Certificate.made(tmp_path).file.read_bytes())
     assert "CERTIFICATE_VERIFY_FAILED" in await why(api)
-    assert api.asked == []
+    assert api.requests == []
 
 
 @pytest.mark.parametrize(
@@ -172,7 +172,7 @@ async def test_a_token_that_comes_late_is_used(api: ApiServer) -> None:
         nursery.start_soon(found, api)
         await trio.sleep(0.1)
         (api.service_account / "token").write_text("a-late-token")
-    assert api.asked[-1].authorization == "bearer a-late-token"
+    assert api.requests[-1].authorization == "bearer a-late-token"
 
 
 @pytest.mark.parametrize("variable", ["KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"])

@@ -12,10 +12,10 @@ import pytest
 import trio
 from trio.testing import wait_all_tasks_blocked
 
-from slimjobs.core.orchestrators.kubernetes.connection import PIECE_BYTES
+from slimjobs.core.orchestrators.kubernetes.connection import CHUNK_BYTES
 from slimjobs.core.orchestrators.kubernetes.tls import TlsStream
 from slimjobs.eventlog.transport.tls import TlsFiles
-from tests.eventlog.transport.certificates import Authority
+from tests.eventlog.transport.support.certificates import Authority
 
 NAME: Final = "kubernetes.default.svc"
 
@@ -28,7 +28,7 @@ class Ends(NamedTuple):
     wire: trio.SocketStream
 
     async def receive(self) -> bytes:
-        return await self.client.receive_some(PIECE_BYTES)
+        return await self.client.receive_some(CHUNK_BYTES)
 
 
 @pytest.fixture(scope="module")
@@ -84,7 +84,7 @@ async def test_long_content_arrives_whole_in_both_directions_and_in_bounded_piec
         while sum(map(len, pieces)) < len(content):
             pieces.append(await ends.receive())
     assert b"".join(pieces) == content
-    assert max(map(len, pieces)) <= PIECE_BYTES + (16 << 10)  # and the record that the previous read began
+    assert max(map(len, pieces)) <= CHUNK_BYTES + (16 << 10)  # and the record that the previous read began
 
 
 @pytest.mark.parametrize("is_announced", [True, False])

@@ -14,18 +14,18 @@ import trio
 import trio.testing
 
 from slimjobs.core.orchestrators.kubernetes.tokens import (
-    KEPT_SECONDS,
-    REVIEWS_AFTER_A_PAUSE,
+    CACHE_SECONDS,
+    REVIEW_BURST,
     REVIEWS_PATH,
     Claims,
-    Reviews,
     ReviewStatus,
+    TokenReviewer,
     User,
     claims_of,
     is_accepted,
     may_be_for_us,
 )
-from tests.core.orchestrators.kubernetes.wire import Exchange, Wire, client_of
+from tests.core.orchestrators.kubernetes.support.scripted_server import Exchange, ScriptedServer, client_of
 
 CALLER: Final = "system:serviceaccount:demo:caller"
 CALLER_ADDRESS: Final = "198.51.100.5"
@@ -109,13 +109,13 @@ class Judge:
         assert (exchange.method, exchange.path) == ("POST", REVIEWS_PATH)
         await self.gate.wait()
         said: Any = {"status": self.verdict} if self.status == 201 else {"message": "may not create tokenreviews"}
-        await exchange.answer(self.status, said)
+        await exchange.respond(self.status, said)
 
 
 @asynccontextmanager
-async def reviews_of(judge: Judge, directory: Path) -> AsyncIterator[tuple[Wire, Reviews]]:
+async def reviews_of(judge: Judge, directory: Path) -> AsyncIterator[tuple[ScriptedServer, TokenReviewer]]:
     async with client_of(judge.answer, directory) as (wire, api), trio.open_nursery() as nursery:
-        yield wire, Reviews(api, "demo", nursery)
+        yield wire, TokenReviewer(api, "demo", nursery)
         nursery.cancel_scope.cancel()
 
 
@@ -125,13 +125,13 @@ async def test_an_answer_is_remembered_for_ten_seconds_and_no_longer(
     judge = Judge()
     async with reviews_of(judge, tmp_path) as (wire, reviews):
         assert [await reviews.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [True] * 3
-        assert len(wire.asked) == 1
+        assert len(wire.requests) == 1
         judge.verdict = {"authenticated": False, "error": "the token has expired"}
-        clock.jump(KEPT_SECONDS / 2)
+        clock.jump(CACHE_SECONDS / 2)
         assert await reviews.accept(token(), CALLER_ADDRESS)
-        clock.jump(KEPT_SECONDS / 2)
+        clock.jump(CACHE_SECONDS / 2)
         assert [await reviews.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [False] * 3
-        assert len(wire.asked) == 2
+        assert len(wire.requests) == 2
 
 
 async def test_many_who_ask_for_one_token_at_once_wait_for_one_review(tmp_path: Path) -> None:
@@ -144,13 +144,13 @@ async def test_many_who_ask_for_one_token_at_once_wait_for_one_review(tmp_path: 
 
         with trio.CancelScope() as impatient:
             nursery.start_soon(reviews.accept, token(), CALLER_ADDRESS)
-            await wire.until(lambda: len(wire.asked) == 1)
+            await wire.until(lambda: len(wire.requests) == 1)
             impatient.cancel()
         for _ in range(20):
             nursery.start_soon(ask)
         await trio.testing.wait_all_tasks_blocked()
         judge.gate.set()
-    assert len(wire.asked) == 1
+    assert len(wire.requests) == 1
 
 
 async def test_who_may_not_ask_lets_nobody_in_and_does_not_ask_again_at_once(tmp_path: Path) -> None:
@@ -158,7 +158,7 @@ async def test_who_may_not_ask_lets_nobody_in_and_does_not_ask_again_at_once(tmp
     judge.status = 403
     async with reviews_of(judge, tmp_path) as (wire, reviews):
         assert [await reviews.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [False] * 3
-        assert len(wire.asked) == 1
+        assert len(wire.requests) == 1
 
 
 async def test_without_an_answer_in_time_nobody_is_let_in_and_the_next_one_counts(
@@ -190,18 +190,18 @@ async def test_however_many_tokens_are_shown_only_so_many_are_reviewed_and_remem
                 accepted.append(number)
 
         async with trio.open_nursery() as nursery:
-            for number in range(10 * REVIEWS_AFTER_A_PAUSE):
+            for number in range(10 * REVIEW_BURST):
                 nursery.start_soon(ask, number)
-        assert len(accepted) == len(wire.asked)
-        assert REVIEWS_AFTER_A_PAUSE <= len(wire.asked) <= 2 * REVIEWS_AFTER_A_PAUSE
+        assert len(accepted) == len(wire.requests)
+        assert REVIEW_BURST <= len(wire.requests) <= 2 * REVIEW_BURST
 
 
 async def test_who_makes_tokens_up_takes_no_turns_from_others(tmp_path: Path) -> None:
     judge = Judge()
     async with reviews_of(judge, tmp_path) as (wire, reviews):
-        for number in range(2 * REVIEWS_AFTER_A_PAUSE):
+        for number in range(2 * REVIEW_BURST):
             await reviews.accept(token(number=number), "203.0.113.7")
-        assert len(wire.asked) < REVIEWS_AFTER_A_PAUSE
+        assert len(wire.requests) < REVIEW_BURST
         assert await reviews.accept(token(), CALLER_ADDRESS)
 
 

@@ -10,12 +10,12 @@ import pytest
 
 from slimjobs.core.orchestrators.kubernetes.workloads import (
     PodMeta,
-    PodTemplate,
     Workload,
     WorkloadCondition,
     WorkloadMeta,
     WorkloadSpec,
     WorkloadStatus,
+    WorkloadTemplate,
     observed_service,
 )
 from slimjobs.core.orchestrators.ports import ObservedService, Scaling
@@ -28,7 +28,7 @@ def workload(
     pod, own = (notes, {}) if template else ({}, notes)
     return Workload(
         WorkloadMeta("db", own, generation=1, resource_version="7"),
-        WorkloadSpec(replicas, PodTemplate(PodMeta(pod))),
+        WorkloadSpec(replicas, WorkloadTemplate(PodMeta(pod))),
         WorkloadStatus(seen, ready),
     )
 

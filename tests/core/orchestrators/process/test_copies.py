@@ -7,9 +7,9 @@ import sys
 
 import pytest
 
-from tests.core.orchestrators.process.serving import a_port, serving
-from tests.core.orchestrators.process.test_deaths import HOST, a_host, locked_within, the_job
-from tests.core.orchestrators.process.world import a_script, a_world, alive, parent, pid_in, until
+from tests.core.orchestrators.process.support.service_world import free_port, serving
+from tests.core.orchestrators.process.support.world import alive, open_world, parent, pid_in, script_job, until
+from tests.core.orchestrators.process.test_crashes import HOST, a_host, locked_within, the_job
 
 
 def first_attempt_stays(path):
@@ -38,7 +38,7 @@ async def test_copy_spares_live_job(tmp_path, guard_killed):
         if guard_killed:
             os.kill(parent(parent(pids[0])), signal.SIGKILL)
         shutil.copytree(tmp_path / "live", tmp_path / "copy")
-        async with a_world(tmp_path / "copy") as copy:
+        async with open_world(tmp_path / "copy") as copy:
             ended = await copy.ended(await the_job(copy))
         assert ended.attempts[0].reason == "NodeLost"
         assert all(map(alive, pids))
@@ -46,7 +46,7 @@ async def test_copy_spares_live_job(tmp_path, guard_killed):
 
 @pytest.mark.slow
 async def test_copy_served_by_a_job_spares_that_job(tmp_path):
-    serve_copy = f"PYTHONPATH={os.pathsep.join(sys.path)} {sys.executable} {HOST} {tmp_path}/copy {a_port()} true"
+    serve_copy = f"PYTHONPATH={os.pathsep.join(sys.path)} {sys.executable} {HOST} {tmp_path}/copy {free_port()} true"
     script = (
         f"if [ -e {tmp_path}/pid ]; then echo $$ > {tmp_path}/retried; exit 0; fi; echo $$ > {tmp_path}/pid; "
         f"cp -r {tmp_path}/live {tmp_path}/copy; {serve_copy}"
@@ -58,8 +58,8 @@ async def test_copy_served_by_a_job_spares_that_job(tmp_path):
 
 
 async def test_lost_keeper_spares_same_run_of_another_runner(tmp_path):
-    job = a_script(f"mkdir {tmp_path}/lock && name=one || name=other; echo $$ > {tmp_path}/$name; exec sleep 60")
-    async with a_world(tmp_path / "first") as first, a_world(tmp_path / "second") as second:
+    job = script_job(f"mkdir {tmp_path}/lock && name=one || name=other; echo $$ > {tmp_path}/$name; exec sleep 60")
+    async with open_world(tmp_path / "first") as first, open_world(tmp_path / "second") as second:
         await first.start(job)
         spared = await pid_in(tmp_path / "one")
         lost = await second.start(job)
@@ -73,7 +73,7 @@ async def test_lost_keeper_spares_same_run_of_another_runner(tmp_path):
 @pytest.mark.parametrize("same_path", [False, True])
 async def test_copy_spares_live_service(tmp_path, same_path):
     live, copy = tmp_path / "live", tmp_path / "copy"
-    with a_host(live, first_attempt_stays(tmp_path), a_port()):
+    with a_host(live, first_attempt_stays(tmp_path), free_port()):
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "stray")]
         shutil.copytree(live, copy)
         if same_path:
@@ -87,7 +87,7 @@ async def test_copy_spares_live_service(tmp_path, same_path):
 async def test_moved_directory_ends_orphan_of_job(tmp_path):
     with a_host(tmp_path / "before", first_attempt_stays(tmp_path)) as host:
         orphan = await leave_orphan(host, tmp_path / "before", tmp_path)
-    async with a_world((tmp_path / "before").rename(tmp_path / "after")) as world:
+    async with open_world((tmp_path / "before").rename(tmp_path / "after")) as world:
         job = await the_job(world)
         await until(lambda: world.jobs[job.name].attempts[0].reason == "NodeLost")
         assert not alive(orphan)
@@ -95,7 +95,7 @@ async def test_moved_directory_ends_orphan_of_job(tmp_path):
 
 @pytest.mark.slow
 async def test_moved_directory_ends_orphan_of_service(tmp_path):
-    with a_host(tmp_path / "before", first_attempt_stays(tmp_path), a_port()) as host:
+    with a_host(tmp_path / "before", first_attempt_stays(tmp_path), free_port()) as host:
         orphan = await leave_orphan(host, tmp_path / "before", tmp_path)
     async with serving((tmp_path / "before").rename(tmp_path / "after"), {}):
         assert not alive(orphan)

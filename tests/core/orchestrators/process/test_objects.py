@@ -23,15 +23,15 @@ from slimjobs.core.orchestrators.ports import (
     Unobserved,
     Vanished,
 )
-from slimjobs.core.orchestrators.process import DamagedObject, watching
+from slimjobs.core.orchestrators.process import DamagedObject, watch
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
-from tests.core.orchestrators.process.world import World, a_job, a_script, a_world, until
+from tests.core.orchestrators.process.support.world import World, make_job, open_world, script_job, until
 
 
 async def test_a_created_object_is_suspended_and_starts_nothing_until_its_uid_is_released(tmp_path: Path) -> None:
-    async with a_world(tmp_path / "runner") as world:
+    async with open_world(tmp_path / "runner") as world:
         mark = tmp_path / "mark"
-        created = await world.create(a_job("touch", str(mark)))
+        created = await world.create(make_job("touch", str(mark)))
         assert created.phase is Phase.SUSPENDED
         assert await world.release(created, uid="another") == Missing()
         await trio.testing.wait_all_tasks_blocked(0.05)
@@ -42,15 +42,15 @@ async def test_a_created_object_is_suspended_and_starts_nothing_until_its_uid_is
 
 
 async def test_a_name_is_taken_once(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        job = a_job("true")
+    async with open_world(tmp_path) as world:
+        job = make_job("true")
         created = await world.create(job)
         assert await world.runner.carry_out(Create(job)) == AlreadyExists(created)
 
 
 async def test_of_creates_that_race_one_wins_and_the_others_are_shown_it(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        job, outcomes = a_job("true"), []
+    async with open_world(tmp_path) as world:
+        job, outcomes = make_job("true"), []
 
         async def create() -> None:
             outcomes.append(await world.runner.carry_out(Create(job)))
@@ -63,8 +63,8 @@ async def test_of_creates_that_race_one_wins_and_the_others_are_shown_it(tmp_pat
 
 
 async def test_late_and_double_requests_change_nothing(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        job = await world.run(a_job("true"))
+    async with open_world(tmp_path) as world:
+        job = await world.run(make_job("true"))
         assert await world.release(job) == Accepted()
         assert await world.expire(job, 60) == Accepted()
         assert await world.expire(job, 60) == Accepted()
@@ -79,8 +79,8 @@ async def test_late_and_double_requests_change_nothing(tmp_path: Path) -> None:
 
 
 async def test_a_name_that_was_freed_gets_another_identity(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        job = a_job("true")
+    async with open_world(tmp_path) as world:
+        job = make_job("true")
         first = await world.create(job)
         await world.delete(first)
         await world.gone(first)
@@ -92,8 +92,8 @@ async def test_a_name_that_was_freed_gets_another_identity(tmp_path: Path) -> No
 async def test_an_object_is_collected_when_its_time_to_live_has_passed_and_not_before_it_was_told_one(
     tmp_path: Path,
 ) -> None:
-    async with a_world(tmp_path) as world:
-        job = await world.run(a_job("echo", "kept"))
+    async with open_world(tmp_path) as world:
+        job = await world.run(make_job("echo", "kept"))
         await trio.testing.wait_all_tasks_blocked(0.05)
         assert await world.output(job) == b"kept\n"
         await world.expire(job, 0)
@@ -113,24 +113,24 @@ async def test_an_object_is_collected_when_its_time_to_live_has_passed_and_not_b
 async def test_a_variable_that_no_process_can_have_is_rejected(
     tmp_path: Path, variable: EnvironmentVariable, said: str
 ) -> None:
-    job = a_job("true")
+    job = make_job("true")
     job = msgspec.structs.replace(job, definition=msgspec.structs.replace(job.definition, environments=(variable,)))
-    async with a_world(tmp_path) as world:
+    async with open_world(tmp_path) as world:
         outcome = await world.runner.carry_out(Create(job))
         assert isinstance(outcome, Rejected)
         assert said in outcome.detail
 
 
 async def test_a_job_without_a_command_is_rejected(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        outcome = await world.runner.carry_out(Create(a_job()))
+    async with open_world(tmp_path) as world:
+        outcome = await world.runner.carry_out(Create(make_job()))
         assert isinstance(outcome, Rejected)
         assert "no Command" in outcome.detail
 
 
 async def test_a_disk_that_refuses_is_unavailable_and_nothing_was_done(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        job = a_job("true")
+    async with open_world(tmp_path) as world:
+        job = make_job("true")
         # A directory at the place of the new file makes the write fail, even for root.
         (tmp_path / "objects" / f".{job.name}.json.new").mkdir()
         outcome = await world.runner.carry_out(Create(job))
@@ -141,16 +141,16 @@ async def test_a_disk_that_refuses_is_unavailable_and_nothing_was_done(tmp_path:
 
 
 async def test_what_does_not_run_is_deleted_even_if_nothing_can_be_written(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        job = await world.run(a_job("true"))
+    async with open_world(tmp_path) as world:
+        job = await world.run(make_job("true"))
         (tmp_path / "objects" / f".{job.name}.json.new").mkdir()
         assert await world.delete(job) == Accepted()
         await world.gone(job)
 
 
 async def test_an_end_that_the_disk_refused_is_written_when_it_takes_it_again(tmp_path: Path) -> None:
-    async with a_world(tmp_path / "runner") as world:
-        job = await world.start(a_script(f"while ! [ -e {tmp_path}/go ]; do sleep 0.01; done"))
+    async with open_world(tmp_path / "runner") as world:
+        job = await world.start(script_job(f"while ! [ -e {tmp_path}/go ]; do sleep 0.01; done"))
         await world.reached(job, Phase.RUNNING)
         blocked = tmp_path / "runner" / "objects" / f".{job.name}.json.new"
         blocked.mkdir()
@@ -165,14 +165,14 @@ async def test_an_end_that_the_disk_refused_is_written_when_it_takes_it_again(tm
 
 
 async def test_objects_survive_a_restart_as_they_were_acknowledged(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        waiting = await world.create(a_job("true"))
-        done = await world.run(a_job("echo", "kept"))
-        removed = await world.create(a_job("true"))
+    async with open_world(tmp_path) as world:
+        waiting = await world.create(make_job("true"))
+        done = await world.run(make_job("echo", "kept"))
+        removed = await world.create(make_job("true"))
         await world.delete(removed)
         await world.gone(removed)
     (tmp_path / "objects" / "half.new").write_bytes(b"{")
-    async with a_world(tmp_path) as world:
+    async with open_world(tmp_path) as world:
         await world.listed()
         assert world.jobs == {waiting.name: waiting, done.name: done}
         assert await world.output(done) == b"kept\n"
@@ -184,7 +184,7 @@ async def test_a_damaged_object_is_refused_by_its_name(tmp_path: Path) -> None:
     (tmp_path / "objects").mkdir()
     (tmp_path / "objects" / "torn.json").write_bytes(b"{")
     with pytest.raises(DamagedObject, match=r"torn\.json"):
-        async with a_world(tmp_path):
+        async with open_world(tmp_path):
             pass
 
 
@@ -192,14 +192,14 @@ async def test_object_of_a_newer_format_is_refused_as_newer(tmp_path: Path) -> N
     (tmp_path / "objects").mkdir()
     (tmp_path / "objects" / "later.json").write_bytes(b'{"format": 99, "another": "shape"}')
     with pytest.raises(DamagedObject, match=r"later\.json: format 99 is newer than"):
-        async with a_world(tmp_path):
+        async with open_world(tmp_path):
             pass
 
 
 async def test_a_watcher_hears_of_a_list_sees_it_and_then_every_change_in_order(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
+    async with open_world(tmp_path) as world:
         await until(lambda: len(world.seen) == 2)
-        job = await world.run(a_script("exit 0"))
+        job = await world.run(script_job("exit 0"))
         await world.delete(job)
         await world.gone(job)
         assert world.seen[:2] == [Unobserved(""), Listed(())]
@@ -209,21 +209,21 @@ async def test_a_watcher_hears_of_a_list_sees_it_and_then_every_change_in_order(
 
 
 async def test_a_watcher_that_is_too_slow_gets_a_new_list(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(watching, "BUFFERED", 3)
-    async with a_world(tmp_path) as world:
+    monkeypatch.setattr(watch, "BUFFER_SIZE", 3)
+    async with open_world(tmp_path) as world:
         slow = world.runner.observe()
         assert [await anext(slow), await anext(slow)] == [Unobserved(""), Listed(())]
-        names = {(await world.create(a_job("true"))).name for _ in range(5)}
+        names = {(await world.create(make_job("true"))).name for _ in range(5)}
         assert await anext(slow) == Unobserved("")
         listed = await anext(slow)
         assert isinstance(listed, Listed)
         assert {job.name for job in listed.jobs} == names
-        created = await world.create(a_job("true"))
+        created = await world.create(make_job("true"))
         assert await anext(slow) == Changed(created)
 
 
 async def test_a_closing_runner_takes_nothing_on(tmp_path: Path) -> None:
     world: World
-    async with a_world(tmp_path) as world:
+    async with open_world(tmp_path) as world:
         pass
-    assert isinstance(await world.runner.carry_out(Create(a_job("true"))), Unavailable)
+    assert isinstance(await world.runner.carry_out(Create(make_job("true"))), Unavailable)

@@ -11,22 +11,22 @@ from hypothesis import strategies as st
 
 from slimjobs.core.orchestrators.ports import OutputMissing, Phase
 from slimjobs.core.orchestrators.process import RunnerSettings
-from slimjobs.core.orchestrators.process.guard import KeptOutput
+from slimjobs.core.orchestrators.process.guard import OutputRing
 from slimjobs.core.orchestrators.process.outputs import OutputFile
-from tests.core.orchestrators.process.world import a_job, a_script, a_world, until
+from tests.core.orchestrators.process.support.world import make_job, open_world, script_job, until
 
 
 def read(file: OutputFile, position: int = 0) -> bytes:
     text = b""
     while True:
-        piece, position = file.piece(position)
+        piece, position = file.read_chunk(position)
         if not piece:
             return text
         text += piece
 
 
 def written(path: Path, limit: int, *chunks: bytes) -> OutputFile:
-    output = KeptOutput(bytes(path), limit)
+    output = OutputRing(bytes(path), limit)
     for chunk in chunks:
         output.write(chunk)
     return OutputFile(path)
@@ -67,26 +67,26 @@ def test_the_tail_begins_where_the_last_lines_do(
 
 
 def test_a_reader_that_is_overrun_goes_on_behind_what_was_left_out(tmp_path: Path) -> None:
-    output = KeptOutput(bytes(tmp_path / "output"), 10)
+    output = OutputRing(bytes(tmp_path / "output"), 10)
     output.write(b"01234567")
     file = OutputFile(tmp_path / "output")
-    assert file.piece(0) == (b"01234", 5)
+    assert file.read_chunk(0) == (b"01234", 5)
     output.write(b"89abcdef")
-    assert file.piece(5) == (b"\n[... 6 bytes left out ...]\n", 11)
+    assert file.read_chunk(5) == (b"\n[... 6 bytes left out ...]\n", 11)
     assert read(file, 11) == b"bcdef"
 
 
 async def test_output_and_errors_are_kept_together_as_they_were_written(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        ended = await world.run(a_script("echo one; echo two >&2; echo three; printf end"))
+    async with open_world(tmp_path) as world:
+        ended = await world.run(script_job("echo one; echo two >&2; echo three; printf end"))
         assert await world.output(ended) == b"one\ntwo\nthree\nend"
         assert await world.output(ended, tail=2) == b"three\nend"
 
 
 async def test_output_can_be_read_while_the_process_runs(tmp_path: Path) -> None:
-    async with a_world(tmp_path / "runner") as world:
+    async with open_world(tmp_path / "runner") as world:
         script = f"echo early; touch {tmp_path}/said; while ! [ -e {tmp_path}/go ]; do sleep 0.01; done; echo late"
-        job = await world.start(a_script(script))
+        job = await world.start(script_job(script))
         await until((tmp_path / "said").exists)
         await world.has_written(job, b"early\n")
         (tmp_path / "go").touch()
@@ -95,9 +95,9 @@ async def test_output_can_be_read_while_the_process_runs(tmp_path: Path) -> None
 
 
 async def test_who_follows_gets_every_line_as_it_is_written_until_the_end(tmp_path: Path) -> None:
-    async with a_world(tmp_path / "runner") as world:
+    async with open_world(tmp_path / "runner") as world:
         script = f"for n in 1 2 3; do echo line $n; while ! [ -e {tmp_path}/$n ]; do sleep 0.005; done; done"
-        job = await world.start(a_script(script))
+        job = await world.start(script_job(script))
         await world.reached(job, Phase.RUNNING)
         lines = []
         async for piece in world.runner.output(job.name, job.uid, None, None, True):
@@ -107,8 +107,8 @@ async def test_who_follows_gets_every_line_as_it_is_written_until_the_end(tmp_pa
 
 
 async def test_several_can_follow_at_once_each_at_their_own_pace(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        job = await world.start(a_script("for n in $(seq 200); do echo $n; sleep 0.001; done"))
+    async with open_world(tmp_path) as world:
+        job = await world.start(script_job("for n in $(seq 200); do echo $n; sleep 0.001; done"))
         await world.reached(job, Phase.RUNNING, Phase.SUCCEEDED)
         found: list[bytes] = []
 
@@ -126,8 +126,8 @@ async def test_several_can_follow_at_once_each_at_their_own_pace(tmp_path: Path)
 
 
 async def test_who_follows_is_let_go_when_the_object_is_deleted(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        job = await world.start(a_script("echo begun; exec sleep 60"))
+    async with open_world(tmp_path) as world:
+        job = await world.start(script_job("echo begun; exec sleep 60"))
         await world.reached(job, Phase.RUNNING)
         async with trio.open_nursery() as nursery:
             text = []
@@ -142,8 +142,8 @@ async def test_who_follows_is_let_go_when_the_object_is_deleted(tmp_path: Path) 
 
 
 async def test_a_flood_is_cut_to_its_limit(tmp_path: Path) -> None:
-    async with a_world(tmp_path, RunnerSettings(max_output_bytes=1000)) as world:
-        ended = await world.run(a_script("seq 1 100000"))
+    async with open_world(tmp_path, RunnerSettings(max_output_bytes=1000)) as world:
+        ended = await world.run(script_job("seq 1 100000"))
         text = await world.output(ended)
         assert text.startswith(b"1\n2\n3\n")
         assert text.endswith(b"\n99999\n100000\n")
@@ -152,8 +152,8 @@ async def test_a_flood_is_cut_to_its_limit(tmp_path: Path) -> None:
 
 
 async def test_output_that_is_not_there_is_missing_for_a_reason(tmp_path: Path) -> None:
-    async with a_world(tmp_path) as world:
-        job = await world.create(a_job("true"))
+    async with open_world(tmp_path) as world:
+        job = await world.create(make_job("true"))
         with pytest.raises(OutputMissing, match=r"no attempt .* has started yet"):
             await world.output(job)
         await world.release(job)

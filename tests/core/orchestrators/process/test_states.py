@@ -15,15 +15,15 @@ from slimjobs.core.orchestrators.process.states import (
     Program,
     RunObject,
     Stage,
-    attempt_begun,
     attempt_ended,
+    attempt_started,
     deadline_exceeded,
     deleted,
     expiring,
     observed,
     released,
 )
-from slimjobs.core.orchestrators.retries import backoff
+from slimjobs.core.retries import backoff
 from slimjobs.eventlog.events.runs import RunId
 
 FAILED = Exit(1, "Error")
@@ -36,7 +36,7 @@ def suspended(backoff_limit: int = 1, deadline_seconds: int | None = None) -> Ru
 
 
 def running(backoff_limit: int = 1, deadline_seconds: int | None = None) -> RunObject:
-    return attempt_begun(released(suspended(backoff_limit, deadline_seconds), 1000), 1000)
+    return attempt_started(released(suspended(backoff_limit, deadline_seconds), 1000), 1000)
 
 
 def test_every_stage_has_successors_and_a_phase() -> None:
@@ -56,7 +56,7 @@ def test_an_ending_object_is_not_released_and_begins_no_attempt() -> None:
     ending = deleted(suspended())
     assert released(ending, 1000) == ending
     pending = deleted(released(suspended(), 1000))
-    assert attempt_begun(pending, 1000) == pending
+    assert attempt_started(pending, 1000) == pending
 
 
 def test_success_ends_the_object() -> None:
@@ -72,7 +72,7 @@ def test_a_failure_is_retried_after_the_backoff_and_looks_pending_meanwhile() ->
 
 
 def test_the_failure_above_the_limit_ends_the_object() -> None:
-    again = attempt_begun(attempt_ended(running(backoff_limit=1), FAILED, 2000, 10), 12000)
+    again = attempt_started(attempt_ended(running(backoff_limit=1), FAILED, 2000, 10), 12000)
     ended = attempt_ended(again, NODE_LOST, 13000, 10)
     assert (ended.stage, ended.reason) == (Stage.FAILED, "BackoffLimitExceeded")
     assert ended.detail == "2 attempts failed, the last: NodeLost"
@@ -110,7 +110,7 @@ def test_the_time_to_live_is_inert_until_the_end() -> None:
 def test_only_the_latest_attempts_are_remembered_and_numbers_never_repeat() -> None:
     run = running(backoff_limit=100)
     for _ in range(20):
-        run = attempt_begun(attempt_ended(run, FAILED, 2000, 10), 3000)
+        run = attempt_started(attempt_ended(run, FAILED, 2000, 10), 3000)
     assert len(run.attempts) == KEPT_ATTEMPTS
     assert run.last_attempt == 21
 

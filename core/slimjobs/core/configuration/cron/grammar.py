@@ -2,7 +2,7 @@
 
 The grammar is that of Kubernetes' CronJobs (their documentation, and robfig/cron v3, which parses them): `*` and `?`,
 numbers, ranges, steps, lists, names of months and weekdays, and macros such as `@daily`. Differences: there is no
-`@every`, and 7 also means Sunday. Everything else is refused, with its column, rather than guessed at: `L`, `#`, `W`,
+`@every`, and 7 also means Sunday. Everything else is refused, with its column, rather than guessed at: `M`, `#`, `W`,
 reversed ranges, a sixth field, and an expression that is never due.
 """
 
@@ -29,7 +29,7 @@ class CronError(ValueError):
 
 
 @dataclass(frozen=True, slots=True)
-class Field:
+class CronField:
     """The numbers that a field allows, in order, and facts about how it was written."""
 
     values: tuple[int, ...]
@@ -51,11 +51,11 @@ class CronExpression:
     """
 
     text: str
-    minutes: Field
-    hours: Field
-    days: Field
-    months: Field
-    weekdays: Field
+    minutes: CronField
+    hours: CronField
+    days: CronField
+    months: CronField
+    weekdays: CronField
 
     @property
     def either_day(self) -> bool:
@@ -139,7 +139,7 @@ def _macro(text: str, words: list[tuple[str, int]]) -> CronExpression:
     return CronExpression(text.strip(), spelled.minutes, spelled.hours, spelled.days, spelled.months, spelled.weekdays)
 
 
-def _field(word: str, column: int, bounds: _Bounds) -> Field:
+def _field(word: str, column: int, bounds: _Bounds) -> CronField:
     values: set[int] = set()
     wildcard = stepped = False
     for item, at in _items(word, column):
@@ -148,7 +148,7 @@ def _field(word: str, column: int, bounds: _Bounds) -> Field:
         values.update(0 if bounds.highest > bounds.last and number == bounds.highest else number for number in numbers)
         wildcard = wildcard or (starred and step == 1)
         stepped = stepped or step > 1
-    return Field(tuple(sorted(values)), wildcard, stepped)
+    return CronField(tuple(sorted(values)), wildcard, stepped)
 
 
 def _items(word: str, column: int) -> Iterator[tuple[str, int]]:

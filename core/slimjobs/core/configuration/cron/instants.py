@@ -18,7 +18,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 from zoneinfo import ZoneInfo
 
-from slimjobs.core.configuration.cron.grammar import CronExpression, Field
+from slimjobs.core.configuration.cron.grammar import CronExpression, CronField
 
 if TYPE_CHECKING:
     from croniter import croniter
@@ -216,5 +216,5 @@ def _numbers(expression: CronExpression) -> str:
     return " ".join((_list(expression.minutes), _list(expression.hours), days, _list(expression.months), weekdays))
 
 
-def _list(field: Field) -> str:
+def _list(field: CronField) -> str:
     return "*" if field.wildcard else ",".join(map(str, field.values))

@@ -16,7 +16,7 @@ from urllib.parse import unquote_to_bytes, urlsplit
 import msgspec
 
 from slimjobs.core.orchestrators.kubernetes.connection import Target
-from slimjobs.core.orchestrators.kubernetes.lean import kubeconfig_loader, lean_client
+from slimjobs.core.orchestrators.kubernetes.lean_client import kubeconfig_loader, lean_client
 
 if TYPE_CHECKING:
     from kubernetes.client.configuration import Configuration
@@ -51,7 +51,7 @@ class PodAccess(msgspec.Struct, frozen=True):
             client.account(token, authority, environ=self.environment).load_and_set(configuration)
         except client.failures as error:
             raise AccessUnusable(
-                f"the service account in {self.directory} cannot be used: {in_words(error)}"
+                f"the service account in {self.directory} cannot be used: {describe_error(error)}"
             ) from error
         return configuration
 
@@ -72,7 +72,7 @@ class KubeconfigAccess(msgspec.Struct, frozen=True):
             if not (configuration.api_key or configuration.cert_file) and (plugin := _plugin_of(self.path)):
                 raise ValueError(f"its plugin {plugin} gave no credentials; the log has its error")
         except (*client.failures, *failures) as error:
-            raise AccessUnusable(f"the kubeconfig {self.path} cannot be used: {in_words(error)}") from error
+            raise AccessUnusable(f"the kubeconfig {self.path} cannot be used: {describe_error(error)}") from error
         return configuration
 
 
@@ -103,7 +103,7 @@ def bearer_of(configuration: Configuration) -> str:
     try:
         bearer = (configuration.get_api_key_with_prefix("BearerToken", alias="authorization") or "").strip()
     except client.failures as error:
-        raise AccessUnusable(f"the token cannot be read: {in_words(error)}") from error
+        raise AccessUnusable(f"the token cannot be read: {describe_error(error)}") from error
     if not (bearer.isascii() and (bearer.isprintable() or not bearer)):
         raise AccessUnusable("the file of the token does not hold one line of text")
     return bearer
@@ -116,7 +116,7 @@ def target_of(configuration: Configuration) -> Target:
         host, tls = address.hostname or "", _tls(configuration) if address.scheme == "https" else None
         port = address.port or (80 if tls is None else 443)
     except lean_client().failures as error:
-        raise AccessUnusable(f"the API server cannot be connected to: {in_words(error)}") from error
+        raise AccessUnusable(f"the API server cannot be connected to: {describe_error(error)}") from error
     target = Target(host, port, address.path.rstrip("/"), tls, configuration.tls_server_name or host)
     return _through_proxy(target, configuration)
 
@@ -153,6 +153,6 @@ def _through_proxy(target: Target, configuration: Configuration) -> Target:
     return target._replace(proxy=(proxy.hostname, port), proxy_headers=(("Proxy-Authorization", f"Basic {basic}"),))
 
 
-def in_words(error: BaseException) -> str:
+def describe_error(error: BaseException) -> str:
     """An error as one line."""
     return " ".join(str(error).split()) or type(error).__name__

@@ -8,7 +8,7 @@ from typing import Final
 _WHOLE_NUMBER: Final = re.compile(r"\s*([0-9]{1,18})\s*")
 
 
-def whole_number(text: str) -> int | None:
+def parse_integer(text: str) -> int | None:
     """The whole number in this text, if it has at most 18 digits. (Python refuses to read more than 4,300.)"""
     match = _WHOLE_NUMBER.fullmatch(text)
     return None if match is None else int(match[1])

@@ -1,6 +1,6 @@
 """Requests to the API server: calls, limited in number and rate, and streams, which their users must limit.
 
-Any status is an answer, which the caller interprets. `NoAnswer` is raised if there is none.
+Any status is an answer, which the caller interprets. `NoResponse` is raised if there is none.
 """
 
 from __future__ import annotations
@@ -16,19 +16,19 @@ import msgspec
 import trio
 
 from slimjobs.core.orchestrators.kubernetes.access import Access
-from slimjobs.core.orchestrators.kubernetes.client import ApiClient, NoAnswer, Request, Response
+from slimjobs.core.orchestrators.kubernetes.client import ApiClient, ApiRequest, NoResponse, StreamedResponse
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
-from slimjobs.core.orchestrators.rates import Rate
+from slimjobs.core.rate_limit import RateLimiter
 from slimjobs.eventlog.histogram import Histogram, histogram
 
-__all__ = ["MERGE_PATCH", "Answer", "Api", "NoAnswer", "Refused", "TooLong", "open_api", "refusal"]
+__all__ = ["MERGE_PATCH", "Api", "ApiError", "ApiResponse", "NoResponse", "ResponseTooLarge", "api_error", "open_api"]
 
 MERGE_PATCH: Final = "application/merge-patch+json"
-CALLS_AT_ONCE: Final = 8
+MAX_CONCURRENT_CALLS: Final = 8
 # A run takes three calls. With this limit, a control plane on two processors completes 45 runs a second; with 50 calls
 # a second it completed 19.
-CALLS_PER_SECOND, CALLS_AFTER_A_PAUSE = 200.0, 400
-FIRST_PAUSE_SECONDS, LONGEST_PAUSE_SECONDS = 0.1, 5.0
+CALLS_PER_SECOND, CALL_BURST = 200.0, 400
+INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 0.1, 5.0
 
 MAX_BYTES: Final = 32 << 20
 """The default limit of an answer. (etcd stores no object above 1.5 MiB.)"""
@@ -43,13 +43,13 @@ HEAD_SECONDS: Final = 10.0
 """How long a stream may take to begin, however long it may be silent later."""
 
 BOUNDS_US: Final = (5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 5_000_000, 10_000_000)
-NO_ANSWER: Final = "NoAnswer"
+NO_RESPONSE: Final = "NoAnswer"
 
 _OK, _TOO_MANY, _SERVER_ERROR = 200, 429, 500
 _SUBRESOURCES: Final = frozenset({"log", "scale", "status"})
 
 
-class Answer(NamedTuple):
+class ApiResponse(NamedTuple):
     """A status and a body. `retry_after` is the requested pause before a retry in seconds, if there was one."""
 
     status: int
@@ -57,11 +57,11 @@ class Answer(NamedTuple):
     retry_after: float | None = None
 
 
-class TooLong(NoAnswer):
+class ResponseTooLarge(NoResponse):
     """The answer is longer than the caller accepts. Repeating the same request cannot help."""
 
 
-class Refused(Exception):
+class ApiError(Exception):
     """The API server refused the request with this `Status`."""
 
     def __init__(self, status: int, reason: str, message: str, retry_after: float | None = None) -> None:
@@ -76,25 +76,25 @@ class _Status(WithMessage, frozen=True):
     reason: str = ""
 
 
-def refusal(answer: Answer) -> Refused:
+def api_error(answer: ApiResponse) -> ApiError:
     """The refusal in an answer, whatever its body is."""
     try:
         said = msgspec.json.decode(answer.body, type=_Status)
     except (msgspec.MsgspecError, UnicodeDecodeError):
         said = _Status()
-    return Refused(answer.status, said.reason, said.message, answer.retry_after)
+    return ApiError(answer.status, said.reason, said.message, answer.retry_after)
 
 
 class Api:
     """Calls and streams of the API server, with their counts and durations. Made by `open_api`."""
 
-    def __init__(self, client: ApiClient, rate: Rate) -> None:
+    def __init__(self, client: ApiClient, rate: RateLimiter) -> None:
         self._client = client
         self._rate = rate
-        self._calls = trio.Semaphore(CALLS_AT_ONCE)
+        self._calls = trio.Semaphore(MAX_CONCURRENT_CALLS)
         self._counts: Counter[tuple[str, str]] = Counter()
         self.durations: dict[tuple[str, str], Histogram] = {}
-        """The time until answers began (us), by verb and outcome: a class of status such as `2xx`, or `NoAnswer`."""
+        """The time until answers began (us), by verb and outcome: a class of status such as `2xx`, or `NoResponse`."""
 
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
@@ -110,39 +110,41 @@ class Api:
         content_type: str = "application/json",
         timeout_seconds: float = WRITE_SECONDS,
         max_bytes: int = MAX_BYTES,
-    ) -> Answer:
-        """Send a request once. Raises `NoAnswer`; the request may have been carried out even so."""
+    ) -> ApiResponse:
+        """Send a request once. Raises `NoResponse`; the request may have been carried out even so."""
         content = b"" if body is None else msgspec.json.encode(body)
         with _in_time(timeout_seconds):
-            await self._rate.turn()
+            await self._rate.acquire()
             async with self._calls:
-                response = await self._send(Request(method, path, content, content_type))
+                response = await self._send(ApiRequest(method, path, content, content_type))
                 try:
                     return await _whole(response, max_bytes)
                 finally:
                     response.end()
 
-    async def get(self, path: str, *, timeout_seconds: float = READ_SECONDS, max_bytes: int = MAX_BYTES) -> Answer:
-        """GET, retried after 429, 5xx or `NoAnswer` until the time is over. Then returns or raises what came last."""
-        deadline, pause = trio.current_time() + timeout_seconds, FIRST_PAUSE_SECONDS
+    async def get(self, path: str, *, timeout_seconds: float = READ_SECONDS, max_bytes: int = MAX_BYTES) -> ApiResponse:
+        """GET, retried after 429, 5xx or `NoResponse` until the time is over. Then returns or raises what came last."""
+        deadline, pause = trio.current_time() + timeout_seconds, INITIAL_BACKOFF_SECONDS
         while True:
             left = max(0.0, deadline - trio.current_time())
             try:
-                answer: Answer | NoAnswer = await self.call("GET", path, timeout_seconds=left, max_bytes=max_bytes)
-            except TooLong:
+                answer: ApiResponse | NoResponse = await self.call(
+                    "GET", path, timeout_seconds=left, max_bytes=max_bytes
+                )
+            except ResponseTooLarge:
                 raise
-            except NoAnswer as away:
+            except NoResponse as away:
                 answer = away
             wait = pause * random.uniform(0.5, 1)
-            if isinstance(answer, Answer):
+            if isinstance(answer, ApiResponse):
                 if answer.status != _TOO_MANY and answer.status < _SERVER_ERROR:
                     return answer
                 wait = max(wait, answer.retry_after or 0.0)
             if trio.current_time() + wait >= deadline:
                 break
             await trio.sleep(wait)
-            pause = min(2 * pause, LONGEST_PAUSE_SECONDS)
-        if isinstance(answer, NoAnswer):
+            pause = min(2 * pause, MAX_BACKOFF_SECONDS)
+        if isinstance(answer, NoResponse):
             raise answer
         return answer
 
@@ -150,21 +152,21 @@ class Api:
     async def stream(self, path: str, *, idle_seconds: float | None) -> AsyncIterator[AsyncIterator[bytes]]:
         """Stream an answer in pieces. `idle_seconds` is the longest silence between two; None: no limit.
 
-        Raises `Refused`, and `NoAnswer`, also during iteration.
+        Raises `ApiError`, and `NoResponse`, also during iteration.
         """
         with _in_time(min(idle_seconds or HEAD_SECONDS, HEAD_SECONDS)):
-            response = await self._send(Request("GET", path))
+            response = await self._send(ApiRequest("GET", path))
         try:
             if response.status != _OK:
                 with _in_time(HEAD_SECONDS):
-                    raise refusal(await _whole(response, MAX_BYTES))
-            yield _Pieces(response, math.inf if idle_seconds is None else idle_seconds)
+                    raise api_error(await _whole(response, MAX_BYTES))
+            yield _Chunks(response, math.inf if idle_seconds is None else idle_seconds)
         finally:
             response.end()
 
-    async def _send(self, request: Request) -> Response:
+    async def _send(self, request: ApiRequest) -> StreamedResponse:
         """Send a request and return the head of its answer. Counts it and measures the time, whatever the outcome."""
-        verb, began, outcome = _verb(request.method, request.path), trio.current_time(), NO_ANSWER
+        verb, began, outcome = _verb(request.method, request.path), trio.current_time(), NO_RESPONSE
         self._counts[verb, _kind(request.path)] += 1
         try:
             response = await self._client.send(request)
@@ -175,8 +177,8 @@ class Api:
             durations.add(round((trio.current_time() - began) * 1e6))
 
 
-class _Pieces(AsyncIterator[bytes]):
-    def __init__(self, response: Response, idle_seconds: float) -> None:
+class _Chunks(AsyncIterator[bytes]):
+    def __init__(self, response: StreamedResponse, idle_seconds: float) -> None:
         self._response = response
         self._idle_seconds = idle_seconds
 
@@ -184,7 +186,7 @@ class _Pieces(AsyncIterator[bytes]):
         with trio.move_on_after(self._idle_seconds) as scope:
             piece = await self._response.read()
         if scope.cancelled_caught:
-            raise NoAnswer(f"nothing came for {self._idle_seconds:g} s")
+            raise NoResponse(f"nothing came for {self._idle_seconds:g} s")
         if not piece:
             raise StopAsyncIteration
         return piece
@@ -192,22 +194,22 @@ class _Pieces(AsyncIterator[bytes]):
 
 @contextmanager
 def _in_time(seconds: float) -> Iterator[None]:
-    """Raises `NoAnswer` if the block takes longer."""
+    """Raises `NoResponse` if the block takes longer."""
     with trio.move_on_after(seconds) as scope:
         yield
     if scope.cancelled_caught:
-        raise NoAnswer(f"no complete answer within {seconds:g} s")
+        raise NoResponse(f"no complete answer within {seconds:g} s")
 
 
-async def _whole(response: Response, max_bytes: int) -> Answer:
-    """Read all of an answer. Raises `TooLong` as soon as it exceeds the limit."""
+async def _whole(response: StreamedResponse, max_bytes: int) -> ApiResponse:
+    """Read all of an answer. Raises `ResponseTooLarge` as soon as it exceeds the limit."""
     pieces, size = list[bytes](), 0
     while piece := await response.read():
         pieces.append(piece)
         size += len(piece)
         if size > max_bytes:
-            raise TooLong(f"the answer has more than {max_bytes} bytes")
-    return Answer(response.status, b"".join(pieces), response.retry_after)
+            raise ResponseTooLarge(f"the answer has more than {max_bytes} bytes")
+    return ApiResponse(response.status, b"".join(pieces), response.retry_after)
 
 
 def _verb(method: str, path: str) -> str:
@@ -237,11 +239,11 @@ def _is_collection(place: str) -> bool:
 
 @asynccontextmanager
 async def open_api(
-    access: Access, *, per_second: float = CALLS_PER_SECOND, after_a_pause: int = CALLS_AFTER_A_PAUSE
+    access: Access, *, per_second: float = CALLS_PER_SECOND, after_a_pause: int = CALL_BURST
 ) -> AsyncIterator[Api]:
     """Open the API server that this access leads to. It need not be reachable yet."""
     client = ApiClient(access)
     try:
-        yield Api(client, Rate(per_second, after_a_pause))
+        yield Api(client, RateLimiter(per_second, after_a_pause))
     finally:
         client.close()

@@ -14,20 +14,20 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.orchestrators.kubernetes.objects import (
-    Condition,
     ContainerState,
     ContainerStatus,
+    ContainerTerminated,
+    ContainerWaiting,
     JobObject,
     PodObject,
-    Terminated,
-    Waiting,
+    StatusCondition,
 )
 from slimjobs.core.orchestrators.ports import ObservedAttempt
 
 KEPT_ATTEMPTS: Final = 10
 """How many attempts of a run are reported: the latest ones."""
 
-OVER: Final = frozenset({"Succeeded", "Failed"})
+TERMINAL_PHASES: Final = frozenset({"Succeeded", "Failed"})
 """The phases of a pod of which nothing runs, or ever will."""
 
 _NOT_FOUND: Final = "ContainerStatusUnknown"
@@ -46,7 +46,7 @@ class PodAttempts(msgspec.Struct, frozen=True, gc=False):
 
     created_at_ms: int
     count: int
-    told: tuple[ObservedAttempt, ...]
+    attempts: tuple[ObservedAttempt, ...]
     cause: str = ""
 
 
@@ -55,12 +55,12 @@ def ms(instant: datetime | None) -> int | None:
     return None if instant is None else round(instant.timestamp() * 1000)
 
 
-def numbered(pods: Iterable[PodAttempts], lost: int) -> tuple[ObservedAttempt, ...]:
+def number_attempts(pods: Iterable[PodAttempts], lost: int) -> tuple[ObservedAttempt, ...]:
     """The latest attempts of a run, oldest first. Their numbers follow those of `lost` pods."""
     attempts: list[ObservedAttempt] = []
     before = lost + 1
     for pod in sorted(pods, key=lambda pod: pod.created_at_ms):
-        attempts += (msgspec.structs.replace(each, number=before + each.number) for each in pod.told)
+        attempts += (msgspec.structs.replace(each, number=before + each.number) for each in pod.attempts)
         before += pod.count
     return tuple(attempts[-KEPT_ATTEMPTS:])
 
@@ -96,11 +96,11 @@ def is_failing(job: JobObject) -> bool:
 def attempts_of(pod: PodObject) -> PodAttempts:
     """The attempts that a pod reports."""
     created = ms(pod.metadata.creation_timestamp) or 0
-    container = _as_it_ran(own_container(pod) or ContainerStatus(""))
+    container = _as_it_ran(main_container(pod) or ContainerStatus(""))
     told = (*_restarted(pod, container), *_latest(pod, container))
     if pod.status.phase != "Failed":
         return PodAttempts(created, container.restart_count + 1, told)
-    is_withdrawn = pod.metadata.deletion_timestamp is not None and not why_over(pod)
+    is_withdrawn = pod.metadata.deletion_timestamp is not None and not termination_reason(pod)
     if not told and not is_withdrawn:
         told = (_never_begun(pod, created),)
     return PodAttempts(created, container.restart_count + 1, told, _cause(pod, container))
@@ -113,7 +113,10 @@ def _as_it_ran(container: ContainerStatus) -> ContainerStatus:
     """The status without an end or a restart that did not happen. A container that is not found counts as waiting."""
     state, last, restarts = container.state, container.last_state, container.restart_count
     if _is_not_found(state):
-        state, last = ContainerState(waiting=Waiting()), state if restarts and last.terminated is None else last
+        state, last = (
+            ContainerState(waiting=ContainerWaiting()),
+            state if restarts and last.terminated is None else last,
+        )
     if state.waiting is not None and _is_not_found(last):
         restarts = max(0, restarts - 1)
     return ContainerStatus(container.name, restarts, state, last)
@@ -132,7 +135,7 @@ def _cause(pod: PodObject, own: ContainerStatus) -> str:
     return pod.status.message.strip() or (f"its init container '{name}' failed" if failure is not None else "")
 
 
-def failed_init_container(pod: PodObject) -> tuple[str, Terminated | None]:
+def failed_init_container(pod: PodObject) -> tuple[str, ContainerTerminated | None]:
     """The name and the end of the init container that has failed the pod, if one has. Sidecars never do."""
     sidecars = pod.spec.sidecars
     for status in pod.status.init_container_statuses:
@@ -142,28 +145,28 @@ def failed_init_container(pod: PodObject) -> tuple[str, Terminated | None]:
     return "", None
 
 
-def cut_short(attempts: PodAttempts, at_ms: int) -> PodAttempts:
+def interrupted_attempts(attempts: PodAttempts, at_ms: int) -> PodAttempts:
     """The attempts of a pod that was removed at this time, whether its container had ended or not."""
     told = tuple(
         each if each.ended_at_ms is not None else msgspec.structs.replace(each, ended_at_ms=at_ms, reason="PodDeleted")
-        for each in attempts.told
+        for each in attempts.attempts
     )
-    return msgspec.structs.replace(attempts, told=told)
+    return msgspec.structs.replace(attempts, attempts=told)
 
 
 # By default this is the first container of the template, but an admission webhook may have put a proxy before it.
-def own_name(pod: PodObject) -> str:
+def main_container_name(pod: PodObject) -> str:
     """The name of the container that is the job's own; empty for a pod without any."""
     return pod.metadata.annotations.own_container or next((each.name for each in pod.spec.containers), "")
 
 
-def own_container(pod: PodObject) -> ContainerStatus | None:
+def main_container(pod: PodObject) -> ContainerStatus | None:
     """The status of the job's own container. None before the kubelet has reported it."""
-    name = own_name(pod)
+    name = main_container_name(pod)
     return next((status for status in pod.status.container_statuses if status.name == name), None)
 
 
-def why_over(pod: PodObject) -> str:
+def termination_reason(pod: PodObject) -> str:
     """Why a pod as a whole was ended, in one word (Evicted, NodeLost, ...). Empty if there is no such reason."""
     disrupted = (condition for condition in pod.status.conditions if condition.type == "DisruptionTarget")
     return pod.status.reason or next((each.reason for each in disrupted if each.status == "True"), "")
@@ -173,33 +176,35 @@ def why_over(pod: PodObject) -> str:
 def _restarted(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
     ended = container.last_state.terminated
     number = container.restart_count - (container.state.waiting is None)
-    is_cut_short = container.state.waiting is not None and ended is not None and bool(why_over(pod))
+    is_cut_short = container.state.waiting is not None and ended is not None and bool(termination_reason(pod))
     if (is_cut_short or _is_not_found(container.last_state)) and number >= 0:
-        yield ObservedAttempt(number, _begun(pod), _over_at(pod, _begun(pod)), None, why_over(pod) or _NOT_FOUND)
+        yield ObservedAttempt(
+            number, _begun(pod), _over_at(pod, _begun(pod)), None, termination_reason(pod) or _NOT_FOUND
+        )
     elif ended is not None and number >= 0:
         yield _ended(number, ended, ended)
 
 
 def _latest(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
-    number, state, is_over = container.restart_count, container.state, pod.status.phase in OVER
+    number, state, is_over = container.restart_count, container.state, pod.status.phase in TERMINAL_PHASES
     if state.terminated is not None and (is_over or _has_ended(pod, state.terminated)):
         ended = _ended(number, state.terminated, _feed(pod, state.terminated))
-        yield msgspec.structs.replace(ended, reason=why_over(pod) or ended.reason)
+        yield msgspec.structs.replace(ended, reason=termination_reason(pod) or ended.reason)
     elif (begun := state.running or state.terminated) is not None:
         started = ms(begun.started_at) or _begun(pod)
         if is_over:  # nobody was left to report how the container ended
-            yield ObservedAttempt(number, started, _over_at(pod, started), None, why_over(pod) or "Error")
+            yield ObservedAttempt(number, started, _over_at(pod, started), None, termination_reason(pod) or "Error")
         else:
             yield ObservedAttempt(number, started)
 
 
 # A container may end before others of its pod. The attempt is the whole pod, unless the container is restarted.
-def _has_ended(pod: PodObject, terminated: Terminated) -> bool:
+def _has_ended(pod: PodObject, terminated: ContainerTerminated) -> bool:
     is_restarted = pod.spec.restart_policy == "OnFailure" and terminated.exit_code != 0
     return is_restarted or all(status.state.running is None for status in pod.status.container_statuses)
 
 
-def _feed(pod: PodObject, own: Terminated) -> Terminated:
+def _feed(pod: PodObject, own: ContainerTerminated) -> ContainerTerminated:
     """The container whose end counts for the pod: the job's own, or one beside it that failed."""
     if pod.status.phase != "Failed" or own.exit_code != 0:
         return own
@@ -207,7 +212,7 @@ def _feed(pod: PodObject, own: Terminated) -> Terminated:
     return next((end for end in ends if end is not None and end.exit_code != 0), own)
 
 
-def _ended(number: int, times: Terminated, teller: Terminated) -> ObservedAttempt:
+def _ended(number: int, times: ContainerTerminated, teller: ContainerTerminated) -> ObservedAttempt:
     ended = ms(teller.finished_at) or ms(times.finished_at) or 0
     started = ms(times.started_at) or ended
     reason = sys.intern(teller.reason or ("Error" if teller.exit_code else "Completed"))
@@ -218,10 +223,10 @@ def _ended(number: int, times: Terminated, teller: Terminated) -> ObservedAttemp
 # against `backoffLimit`.
 def _never_begun(pod: PodObject, created: int) -> ObservedAttempt:
     started, (_, failure) = ms(pod.status.start_time) or created, failed_init_container(pod)
-    if failure is not None and not why_over(pod):
+    if failure is not None and not termination_reason(pod):
         reason = sys.intern(f"Init:{failure.reason or 'Error'}")
         return ObservedAttempt(0, started, _over_at(pod, started), failure.exit_code, reason)
-    return ObservedAttempt(0, started, _over_at(pod, started), None, why_over(pod) or "Error")
+    return ObservedAttempt(0, started, _over_at(pod, started), None, termination_reason(pod) or "Error")
 
 
 def _begun(pod: PodObject) -> int:
@@ -233,5 +238,5 @@ def _over_at(pod: PodObject, started: int) -> int:
     return max([started, *(_changed_at(condition) for condition in pod.status.conditions)])
 
 
-def _changed_at(condition: Condition) -> int:
+def _changed_at(condition: StatusCondition) -> int:
     return ms(condition.last_transition_time) or 0

@@ -13,15 +13,15 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.access import Access, AccessUnusable, bearer_of, in_words, target_of
-from slimjobs.core.orchestrators.kubernetes.connection import FAILURES, Connection, connect
+from slimjobs.core.orchestrators.kubernetes.access import Access, AccessUnusable, bearer_of, describe_error, target_of
+from slimjobs.core.orchestrators.kubernetes.connection import FAILURES, ApiConnection, connect
 
 if TYPE_CHECKING:
     import h11
 
 CONNECT_SECONDS: Final = 5.0
-SILENT_SECONDS: Final = 1.0
-CONNECTIONS_KEPT: Final = 8
+IDLE_TIMEOUT_SECONDS: Final = 1.0
+MAX_IDLE_CONNECTIONS: Final = 8
 
 TOKEN_SECONDS: Final = 10.0
 """How long a token is used before it is read again. If it expires before that, the API server refuses it."""
@@ -31,11 +31,11 @@ _UNAUTHORIZED: Final = 401
 T = TypeVar("T")
 
 
-class NoAnswer(Exception):
+class NoResponse(Exception):
     """The API server was not reached, or gave no complete answer. The message says why. A retry may help."""
 
 
-class Request(NamedTuple):
+class ApiRequest(NamedTuple):
     """A request. `body` is JSON as it is sent."""
 
     method: str
@@ -44,21 +44,21 @@ class Request(NamedTuple):
     content_type: str = ""
 
 
-class Response:
+class StreamedResponse:
     """An answer: its status, and a body that is still to be read. Its owner must call `end`."""
 
-    def __init__(self, head: h11.Response, connection: Connection, let_go: Callable[[Connection], None]) -> None:
+    def __init__(self, head: h11.Response, connection: ApiConnection, let_go: Callable[[ApiConnection], None]) -> None:
         self.status = head.status_code
         self.retry_after = next((_seconds(value) for name, value in head.headers if name == b"retry-after"), None)
         self._connection = connection
         self._let_go = let_go
 
     async def read(self) -> bytes:
-        """The next piece of the body. Empty at the end. Raises `NoAnswer`."""
+        """The next piece of the body. Empty at the end. Raises `NoResponse`."""
         try:
             return await self._connection.read()
         except FAILURES as error:
-            raise NoAnswer(_reason(error)) from error
+            raise NoResponse(_reason(error)) from error
 
     def end(self) -> None:
         """Stop reading. The connection is kept if everything was read, and closed otherwise."""
@@ -86,10 +86,10 @@ class ApiClient:
         self._thread = trio.CapacityLimiter(1)
         self._loading = trio.Lock()
         self._credentials: _Credentials | None = None
-        self._kept: list[Connection] = []
+        self._kept: list[ApiConnection] = []
 
-    async def send(self, request: Request) -> Response:
-        """Send a request, and repeat it only if the credentials were refused. Raises `NoAnswer`."""
+    async def send(self, request: ApiRequest) -> StreamedResponse:
+        """Send a request, and repeat it only if the credentials were refused. Raises `NoResponse`."""
         credentials = await self._load()
         response = await self._send(credentials, request)
         if response.status == _UNAUTHORIZED:
@@ -103,7 +103,7 @@ class ApiClient:
         while self._kept:
             self._kept.pop().close()
 
-    async def _send(self, credentials: _Credentials, request: Request) -> Response:
+    async def _send(self, credentials: _Credentials, request: ApiRequest) -> StreamedResponse:
         connection = await self._connection(credentials)
         headers = [("Host", credentials.target.authority), ("User-Agent", "slimjobs"), ("Accept", "application/json")]
         if credentials.token:
@@ -112,26 +112,28 @@ class ApiClient:
             headers += [("Content-Type", request.content_type), ("Content-Length", str(len(request.body)))]
         asked_at = trio.current_time()
         try:
-            head = await connection.ask(request.method, credentials.target.prefix + request.path, headers, request.body)
+            head = await connection.request(
+                request.method, credentials.target.prefix + request.path, headers, request.body
+            )
         except BaseException as error:
             connection.close()
             # If this connection was silent, the kept ones lead to the same silent server. But a caller that gave up
             # early proves nothing.
-            if isinstance(error, FAILURES) or trio.current_time() - asked_at >= SILENT_SECONDS:
+            if isinstance(error, FAILURES) or trio.current_time() - asked_at >= IDLE_TIMEOUT_SECONDS:
                 self._forget(credentials)
             if not isinstance(error, FAILURES):
                 raise
-            raise NoAnswer(_reason(error)) from error
+            raise NoResponse(_reason(error)) from error
 
-        def let_go(connection: Connection) -> None:
-            if self._credentials is credentials and len(self._kept) < CONNECTIONS_KEPT and connection.is_free:
+        def let_go(connection: ApiConnection) -> None:
+            if self._credentials is credentials and len(self._kept) < MAX_IDLE_CONNECTIONS and connection.is_free:
                 self._kept.append(connection)
             else:
                 connection.close()
 
-        return Response(head, connection, let_go)
+        return StreamedResponse(head, connection, let_go)
 
-    async def _connection(self, credentials: _Credentials) -> Connection:
+    async def _connection(self, credentials: _Credentials) -> ApiConnection:
         while self._kept:
             connection = self._kept.pop()
             if connection.is_free:
@@ -142,9 +144,9 @@ class ApiClient:
                 return await connect(credentials.target)
             except FAILURES as error:
                 self._forget(credentials)
-                raise NoAnswer(_reason(error)) from error
+                raise NoResponse(_reason(error)) from error
         self._forget(credentials)
-        raise NoAnswer(f"no connection within {CONNECT_SECONDS:g} s")
+        raise NoResponse(f"no connection within {CONNECT_SECONDS:g} s")
 
     async def _load(self, instead_of: _Credentials | None = None) -> _Credentials:
         """The current credentials. Loads new ones if there are none, or still those that were refused."""
@@ -163,7 +165,7 @@ class ApiClient:
         try:
             return await trio.to_thread.run_sync(read, limiter=self._thread, abandon_on_cancel=True)
         except AccessUnusable as error:
-            raise NoAnswer(str(error)) from error
+            raise NoResponse(str(error)) from error
 
     def _forget(self, credentials: _Credentials) -> None:
         if self._credentials is credentials:
@@ -178,4 +180,4 @@ def _reason(error: BaseException) -> str:
     """The root cause as one line: trio only reports a broken connection, and has the reason as its cause."""
     while error.__cause__ is not None:
         error = error.__cause__
-    return in_words(error.exceptions[0] if isinstance(error, BaseExceptionGroup) else error)
+    return describe_error(error.exceptions[0] if isinstance(error, BaseExceptionGroup) else error)

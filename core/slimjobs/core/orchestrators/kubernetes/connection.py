@@ -15,7 +15,7 @@ from slimjobs.core.orchestrators.kubernetes.tls import TlsStream
 
 Headers = list[tuple[str, str]]
 
-PIECE_BYTES: Final = 96 << 10
+CHUNK_BYTES: Final = 96 << 10
 """The most that is read from the socket at once."""
 
 FAILURES: Final = (OSError, trio.BrokenResourceError, trio.ClosedResourceError, h11.ProtocolError)
@@ -42,7 +42,7 @@ class Target(NamedTuple):
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
-class Connection:
+class ApiConnection:
     """Takes one request after another. Every method may raise `FAILURES`. After that, or a cancellation, close it."""
 
     def __init__(self, stream: trio.SocketStream | TlsStream, socket: trio.SocketStream) -> None:
@@ -50,7 +50,7 @@ class Connection:
         self._socket = socket.socket
         self._http = h11.Connection(h11.CLIENT)
 
-    async def ask(self, method: str, target: str, headers: Headers, body: bytes = b"") -> h11.Response:
+    async def request(self, method: str, target: str, headers: Headers, body: bytes = b"") -> h11.Response:
         """Send a request, and return the head of its answer."""
         content = self._http.send(h11.Request(method=method, target=target, headers=headers)) or b""
         if body:
@@ -89,10 +89,10 @@ class Connection:
         self._socket.close()
 
     async def _receive(self) -> None:
-        self._http.receive_data(bytes(await self._stream.receive_some(PIECE_BYTES)))
+        self._http.receive_data(bytes(await self._stream.receive_some(CHUNK_BYTES)))
 
 
-async def connect(target: Target) -> Connection:
+async def connect(target: Target) -> ApiConnection:
     """Make a connection, including its handshakes. Raises `FAILURES`."""
     host, port = target.proxy or (target.host, target.port)
     socket = await trio.open_tcp_stream(host, port)
@@ -100,10 +100,10 @@ async def connect(target: Target) -> Connection:
         if target.proxy is not None:
             await _pass_through(socket, target)
         if target.tls is None:
-            return Connection(socket, socket)
+            return ApiConnection(socket, socket)
         stream = TlsStream(socket, target.tls, target.tls_name)
         await stream.do_handshake()
-        return Connection(stream, socket)
+        return ApiConnection(stream, socket)
     except BaseException:
         socket.socket.close()
         raise
@@ -112,6 +112,6 @@ async def connect(target: Target) -> Connection:
 async def _pass_through(socket: trio.SocketStream, target: Target) -> None:
     """Ask the proxy for a tunnel (RFC 9110 §9.3.6)."""
     headers = [("Host", target.authority), *target.proxy_headers]
-    answer = await Connection(socket, socket).ask("CONNECT", target.authority, headers)
+    answer = await ApiConnection(socket, socket).request("CONNECT", target.authority, headers)
     if not 200 <= answer.status_code < 300:
         raise ConnectionRefusedError(f"the proxy answers with status {answer.status_code}")

@@ -18,7 +18,7 @@ from slimjobs.core.configuration.job_fields import ANNOTATION_PREFIX, DEFINITION
 from slimjobs.core.configuration.names import job_name_error
 from slimjobs.core.configuration.relaxed_json import RelaxedDocument
 from slimjobs.core.configuration.schedules import DeclaredSchedule, read_schedules
-from slimjobs.core.orchestrators.kubernetes.annotations import whole_number
+from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
 from slimjobs.core.orchestrators.ports import FoundDefinition
 from slimjobs.eventlog.events.definitions import Definition
 
@@ -138,7 +138,7 @@ def _from_annotation(field: JobField, annotations: Mapping[str, str]) -> object:
     text = annotations.get(field.cron_job)
     if text is not None and get_origin(field.type) is tuple:
         return [word.strip() for word in text.split(",") if word.strip()]
-    if text is not None and field.type is int and (number := whole_number(text)) is not None:
+    if text is not None and field.type is int and (number := parse_integer(text)) is not None:
         return number
     return text
 

@@ -14,16 +14,16 @@ import msgspec
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Answer, Api, refusal
+from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Api, ApiResponse, api_error
 from slimjobs.core.orchestrators.kubernetes.objects import JOB_CONTROLLER, JobObject, jobs_path
-from slimjobs.core.orchestrators.kubernetes.outcomes import FOR_GOOD, of_change
-from slimjobs.core.orchestrators.kubernetes.watching import All, Beginning, Gone, Kind, Put, list_and_watch
+from slimjobs.core.orchestrators.kubernetes.outcomes import PERMANENT_STATUSES, update_outcome
+from slimjobs.core.orchestrators.kubernetes.watch import FullList, Put, Relisting, Removal, ResourceKind, list_and_watch
 from slimjobs.core.orchestrators.ports import Missing, Unavailable
 
 CONFIRMATION_SECONDS: Final = 5.0
 """How long one try waits for the controller."""
 
-WAITS_AT_ONCE: Final = 8
+MAX_CONCURRENT_WAITS: Final = 8
 """Further deletions find the confirmation at their next try. So a slow controller leaves room for other effects."""
 
 FENCED: Final = "SlimFaas/FencedAtVersion"
@@ -40,13 +40,13 @@ class Fences:
     def __init__(self, api: Api, namespace: str) -> None:
         self._api = api
         self._namespace = namespace
-        self._waits = trio.Semaphore(WAITS_AT_ONCE)
+        self._waits = trio.Semaphore(MAX_CONCURRENT_WAITS)
 
     async def fence(self, name: str, uid: str) -> Unavailable | None:
         """Make sure that this Job creates no more pods. Returns why it must not be deleted yet, or None if it may be.
 
         Also None if it does not exist, or if admission keeps the deadline from it: it must be possible to stop a run
-        even then. Raises `NoAnswer`.
+        even then. Raises `NoResponse`.
         """
         path = jobs_path(self._namespace, name)
         job = _job_in(await self._api.call("GET", path))
@@ -71,25 +71,25 @@ class Fences:
         return Unavailable(f"the Job controller has not yet confirmed that {name} creates no more pods")
 
     async def _watch(self, name: str, uid: str) -> Unavailable | None:
-        kind = Kind(jobs_path(self._namespace), JobObject, fields=f"metadata.name={name}")
+        kind = ResourceKind(jobs_path(self._namespace), JobObject, fields=f"metadata.name={name}")
         async with aclosing(list_and_watch(self._api, kind)) as events:
             while True:
                 match await anext(events):
-                    case Beginning(detail) if detail:
+                    case Relisting(detail) if detail:
                         return Unavailable(detail)
-                    case All(jobs) if not any(_is_awaited(job, uid) for job in jobs):
+                    case FullList(jobs) if not any(_is_awaited(job, uid) for job in jobs):
                         return None
                     case Put(job) if not _is_awaited(job, uid):
                         return None
-                    case Gone():
+                    case Removal():
                         return None
 
 
-def _after_refusal(name: str, answer: Answer) -> Unavailable | None:
-    if isinstance(of_change(name, answer.status, answer.body), Missing):
+def _after_refusal(name: str, answer: ApiResponse) -> Unavailable | None:
+    if isinstance(update_outcome(name, answer.status, answer.body), Missing):
         return None
-    reason = str(refusal(answer))
-    if answer.status in FOR_GOOD | {403} or "failed calling webhook" in reason:
+    reason = str(api_error(answer))
+    if answer.status in PERMANENT_STATUSES | {403} or "failed calling webhook" in reason:
         _warn(name, reason)
         return None
     return Unavailable(reason, answer.retry_after or 0.0)
@@ -109,7 +109,7 @@ def _has_ended(job: JobObject) -> bool:
     return any(each.status == "True" and each.type in _ENDS for each in job.status.conditions)
 
 
-def _job_in(answer: Answer) -> JobObject | None:
+def _job_in(answer: ApiResponse) -> JobObject | None:
     try:
         return msgspec.json.decode(answer.body, type=JobObject) if answer.status == 200 else None
     except (msgspec.DecodeError, UnicodeDecodeError):

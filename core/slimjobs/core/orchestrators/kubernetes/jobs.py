@@ -14,21 +14,26 @@ from urllib.parse import urlencode
 import msgspec
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Answer, Api, NoAnswer
-from slimjobs.core.orchestrators.kubernetes.attempts import OVER
+from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Api, ApiResponse, NoResponse
+from slimjobs.core.orchestrators.kubernetes.attempts import TERMINAL_PHASES
 from slimjobs.core.orchestrators.kubernetes.fencing import Fences
 from slimjobs.core.orchestrators.kubernetes.manifest import TemplateUnusable, manifest
 from slimjobs.core.orchestrators.kubernetes.objects import (
-    LONGEST_TTL_SECONDS,
+    MAX_TTL_SECONDS,
     OWNER_UID,
     RELEASED,
     PodList,
     jobs_path,
     pods_path,
 )
-from slimjobs.core.orchestrators.kubernetes.observing import Observations
-from slimjobs.core.orchestrators.kubernetes.outcomes import of_change, of_creation, of_look_up, why_rejected
-from slimjobs.core.orchestrators.kubernetes.outputs import OUTPUTS_AT_ONCE, PodOutput, Wanted
+from slimjobs.core.orchestrators.kubernetes.observer import Observations
+from slimjobs.core.orchestrators.kubernetes.outcomes import (
+    create_outcome,
+    lookup_outcome,
+    rejection_message,
+    update_outcome,
+)
+from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS, OutputRequest, PodOutput
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 from slimjobs.core.orchestrators.ports import (
     Accepted,
@@ -64,7 +69,7 @@ class KubernetesJobs:
         self._namespace = namespace
         self._nursery = nursery
         self._fences = Fences(api, namespace)
-        self._output_readers = trio.Semaphore(OUTPUTS_AT_ONCE)
+        self._output_readers = trio.Semaphore(MAX_CONCURRENT_STREAMS)
 
     async def carry_out(self, effect: Effect) -> Outcome:
         """See the port. The effect is requested only once: `Unavailable` if there is no answer."""
@@ -75,12 +80,12 @@ class KubernetesJobs:
                 case Release():
                     return await self._patch(effect, {"suspend": False}, annotations={RELEASED: "true"}, **_UNTRACKED)
                 case Expire(ttl_seconds=seconds):
-                    return await self._patch(effect, {"ttlSecondsAfterFinished": min(seconds, LONGEST_TTL_SECONDS)})
+                    return await self._patch(effect, {"ttlSecondsAfterFinished": min(seconds, MAX_TTL_SECONDS)})
                 case GiveUp():
                     return await self._patch(effect, GIVEN_UP)
                 case Delete():
                     return await self._delete(effect)
-        except NoAnswer as away:
+        except NoResponse as away:
             return Unavailable(str(away))
 
     def observe(self) -> AsyncIterator[Observation]:
@@ -91,7 +96,7 @@ class KubernetesJobs:
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
         """The output as the kubelet keeps it. Errors are raised while reading. See the port."""
-        wanted = Wanted(name, uid, attempt, tail_lines, follow)
+        wanted = OutputRequest(name, uid, attempt, tail_lines, follow)
         return PodOutput(self._api, self._namespace, self._nursery, self._output_readers, wanted)
 
     async def _create(self, job: Job) -> Outcome:
@@ -100,13 +105,13 @@ class KubernetesJobs:
         except TemplateUnusable as unusable:
             return Rejected(str(unusable))
         answer = await self._api.call("POST", jobs_path(self._namespace), body)
-        outcome = of_creation(job.name, answer.status, answer.body)
+        outcome = create_outcome(job.name, answer.status, answer.body)
         if isinstance(outcome, Rejected):
-            return why_rejected(outcome, len(msgspec.json.encode(body)))
+            return rejection_message(outcome, len(msgspec.json.encode(body)))
         if outcome is not None:
             return _with_pause(outcome, answer)
         there = await self._api.get(jobs_path(self._namespace, job.name))
-        return of_look_up(job.name, there.status, there.body)
+        return lookup_outcome(job.name, there.status, there.body)
 
     async def _patch(
         self, effect: Release | Expire | GiveUp, spec: Mapping[str, object], **metadata: object
@@ -127,8 +132,8 @@ class KubernetesJobs:
         answer = await self._api.call("DELETE", jobs_path(self._namespace, effect.name), options)
         return await self._changed(effect, answer)
 
-    async def _changed(self, effect: Release | Expire | GiveUp | Delete, answer: Answer) -> Outcome:
-        outcome = of_change(effect.name, answer.status, answer.body)
+    async def _changed(self, effect: Release | Expire | GiveUp | Delete, answer: ApiResponse) -> Outcome:
+        outcome = update_outcome(effect.name, answer.status, answer.body)
         if isinstance(outcome, Missing) and not isinstance(effect, Expire):
             return await self._what_is_left(effect)
         return _with_pause(outcome, answer)
@@ -139,12 +144,12 @@ class KubernetesJobs:
         query = urlencode({"labelSelector": f"{OWNER_UID}={effect.uid}"})
         answer = await self._api.get(f"{pods_path(self._namespace)}?{query}")
         if answer.status != 200:
-            return of_change(effect.name, answer.status, answer.body)
+            return update_outcome(effect.name, answer.status, answer.body)
         try:
             pods = msgspec.json.decode(answer.body, type=PodList).items
         except msgspec.DecodeError as error:
             return Unavailable(f"the API server's answer cannot be read: {error}")
-        living = [pod.metadata for pod in pods if pod.status.phase not in OVER]
+        living = [pod.metadata for pod in pods if pod.status.phase not in TERMINAL_PHASES]
         if not living:
             return Missing()
         if not isinstance(effect, Delete):
@@ -155,7 +160,7 @@ class KubernetesJobs:
         return Unavailable(said) if left else Accepted()
 
 
-def _with_pause(outcome: Outcome, answer: Answer) -> Outcome:
+def _with_pause(outcome: Outcome, answer: ApiResponse) -> Outcome:
     """The outcome, with the answer's `Retry-After` if it may pass."""
     return Unavailable(outcome.detail, answer.retry_after or 0.0) if isinstance(outcome, Unavailable) else outcome
 

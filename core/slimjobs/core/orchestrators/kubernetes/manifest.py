@@ -16,7 +16,7 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     CLUSTER,
     INSTALLATION,
     JOB_NAME,
-    LONGEST_TTL_SECONDS,
+    MAX_TTL_SECONDS,
     OWN_CONTAINER,
     RUN,
     TRUST,
@@ -45,7 +45,7 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
         "backoffLimit": definition.backoff_limit,
         # A terminating pod still runs: its replacement waits until it has ended.
         "podReplacementPolicy": "Failed",
-        "ttlSecondsAfterFinished": LONGEST_TTL_SECONDS,
+        "ttlSecondsAfterFinished": MAX_TTL_SECONDS,
         "template": template,
     }
     if definition.active_deadline_seconds is not None:

@@ -14,33 +14,33 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.addresses import parse_address
+from slimjobs.core.addresses import parse_address
 from slimjobs.core.orchestrators.kubernetes.objects import TRUST
 
-SELECTED: Final = "status.phase=Running,spec.hostNetwork=false"
+FIELD_SELECTOR: Final = "status.phase=Running,spec.hostNetwork=false"
 """Selects the pods that can be trusted at all. The API server need not send the others."""
 
-SILENCE_SECONDS: Final = 30.0
+MAX_STALE_SECONDS: Final = 30.0
 """After so long without a message from the API server, no pod is trusted."""
 
 _TRUSTED: Final = "Trusted"
 
 
-class Annotations(msgspec.Struct, frozen=True, rename={"default_trust": TRUST}):
+class TrustAnnotations(msgspec.Struct, frozen=True, rename={"default_trust": TRUST}):
     """`Untrusted` is for pods that run what external callers want. Any value but `Trusted` counts as that."""
 
     default_trust: str = _TRUSTED
 
 
-class Metadata(msgspec.Struct, frozen=True, rename="camel"):
+class PodIdentity(msgspec.Struct, frozen=True, rename="camel"):
     """The pod's name, and whether its deletion was accepted."""
 
     name: str
-    annotations: Annotations = Annotations()
+    annotations: TrustAnnotations = TrustAnnotations()
     deletion_timestamp: str | None = None
 
 
-class Spec(msgspec.Struct, frozen=True, rename="camel"):
+class PodNetworkSpec(msgspec.Struct, frozen=True, rename="camel"):
     """A pod on the host's network has an address that is not its own."""
 
     host_network: bool = False
@@ -53,7 +53,7 @@ class PodAddress(msgspec.Struct, frozen=True):
     ip: str = ""
 
 
-class Status(msgspec.Struct, frozen=True, rename={"pod_ips": "podIPs"}):
+class PodNetworkStatus(msgspec.Struct, frozen=True, rename={"pod_ips": "podIPs"}):
     """The state of a pod. One that has ended keeps its addresses here, but no longer has them."""
 
     phase: str = ""
@@ -63,9 +63,9 @@ class Status(msgspec.Struct, frozen=True, rename={"pod_ips": "podIPs"}):
 class Pod(msgspec.Struct, frozen=True):
     """The parts of a pod that matter for trusting callers."""
 
-    metadata: Metadata
-    spec: Spec = Spec()
-    status: Status = Status()
+    metadata: PodIdentity
+    spec: PodNetworkSpec = PodNetworkSpec()
+    status: PodNetworkStatus = PodNetworkStatus()
 
 
 class NamespacePod(msgspec.Struct, frozen=True, gc=False):
@@ -112,13 +112,13 @@ class NamespacePods:
 
     def holder(self, address: str, now: float) -> NamespacePod | None:
         """The pod that certainly has this address, trusted or not."""
-        return self._holders.get(address) if now - self._heard_at < SILENCE_SECONDS else None
+        return self._holders.get(address) if now - self._heard_at < MAX_STALE_SECONDS else None
 
-    def heard(self, now: float) -> None:
+    def confirm(self, now: float) -> None:
         """Everything known was true at this time."""
         self._heard_at = now
 
-    def are(self, pods: Iterable[NamespacePod]) -> None:
+    def replace_all(self, pods: Iterable[NamespacePod]) -> None:
         """Replace all pods by this complete list."""
         self._pods, self._holders = {}, {}
         for pod in pods:

@@ -84,13 +84,13 @@ class Annotations(msgspec.Struct, frozen=True, gc=False, rename={"own_container"
     released: str = ""
 
 
-class Reference(msgspec.Struct, frozen=True, gc=False):
+class OwnerReference(msgspec.Struct, frozen=True, gc=False):
     """A reference to an object's owner."""
 
     uid: str
 
 
-class Meta(msgspec.Struct, frozen=True, rename="camel"):
+class ObjectMeta(msgspec.Struct, frozen=True, rename="camel"):
     """An object's identity, and whether its deletion was accepted."""
 
     name: str
@@ -99,12 +99,12 @@ class Meta(msgspec.Struct, frozen=True, rename="camel"):
     resource_version: str = ""
     labels: Labels = Labels()
     annotations: Annotations = Annotations()
-    owner_references: tuple[Reference, ...] = ()
+    owner_references: tuple[OwnerReference, ...] = ()
     deletion_timestamp: datetime | None = None
     deletion_grace_period_seconds: int | None = None
 
 
-class Condition(WithMessage, frozen=True, rename="camel"):
+class StatusCondition(WithMessage, frozen=True, rename="camel"):
     """A condition of a Job or a pod."""
 
     type: str
@@ -129,7 +129,7 @@ class JobStatus(msgspec.Struct, frozen=True, rename="camel"):
     succeeded: int = 0
     failed: int = 0
     uncounted_terminated_pods: Uncounted = Uncounted()
-    conditions: tuple[Condition, ...] = ()
+    conditions: tuple[StatusCondition, ...] = ()
 
 
 class TemplateMeta(msgspec.Struct, frozen=True):
@@ -144,7 +144,7 @@ class PodTemplate(msgspec.Struct, frozen=True):
     metadata: TemplateMeta = TemplateMeta()
 
 
-LONGEST_TTL_SECONDS: Final = (1 << 31) - 1
+MAX_TTL_SECONDS: Final = (1 << 31) - 1
 """The largest value of Kubernetes' field. A Job has it until its outcome is in the log, because policies of many
 clusters give a shorter TTL to Jobs without one.
 """
@@ -160,31 +160,31 @@ class JobSpec(msgspec.Struct, frozen=True, rename="camel"):
     backoff_limit: int = 6
     active_deadline_seconds: int | None = None
     managed_by: str = JOB_CONTROLLER
-    ttl_seconds_after_finished: int = LONGEST_TTL_SECONDS
+    ttl_seconds_after_finished: int = MAX_TTL_SECONDS
     template: PodTemplate = PodTemplate()
 
 
 class JobObject(msgspec.Struct, frozen=True):
     """A Job."""
 
-    metadata: Meta
+    metadata: ObjectMeta
     spec: JobSpec = JobSpec()
     status: JobStatus = JobStatus()
 
 
-class Waiting(WithMessage, frozen=True):
+class ContainerWaiting(WithMessage, frozen=True):
     """Why a container does not run, either yet or again."""
 
     reason: str = ""
 
 
-class Running(msgspec.Struct, frozen=True, rename="camel"):
+class ContainerRunning(msgspec.Struct, frozen=True, rename="camel"):
     """Since when a container has been running."""
 
     started_at: datetime | None = None
 
 
-class Terminated(WithMessage, frozen=True, rename="camel"):
+class ContainerTerminated(WithMessage, frozen=True, rename="camel"):
     """How a container ended."""
 
     exit_code: int
@@ -196,9 +196,9 @@ class Terminated(WithMessage, frozen=True, rename="camel"):
 class ContainerState(msgspec.Struct, frozen=True):
     """One of the three, or none if nothing is known."""
 
-    waiting: Waiting | None = None
-    running: Running | None = None
-    terminated: Terminated | None = None
+    waiting: ContainerWaiting | None = None
+    running: ContainerRunning | None = None
+    terminated: ContainerTerminated | None = None
 
 
 class ContainerStatus(msgspec.Struct, frozen=True, rename="camel"):
@@ -216,7 +216,7 @@ class PodStatus(WithMessage, frozen=True, rename="camel"):
     phase: str = "Pending"
     reason: str = ""
     start_time: datetime | None = None
-    conditions: tuple[Condition, ...] = ()
+    conditions: tuple[StatusCondition, ...] = ()
     container_statuses: tuple[ContainerStatus, ...] = ()
     init_container_statuses: tuple[ContainerStatus, ...] = ()
 
@@ -244,7 +244,7 @@ class PodSpec(msgspec.Struct, frozen=True, rename="camel"):
 class PodObject(msgspec.Struct, frozen=True):
     """A pod."""
 
-    metadata: Meta
+    metadata: ObjectMeta
     spec: PodSpec = PodSpec()
     status: PodStatus = PodStatus()
 
@@ -255,16 +255,16 @@ class PodList(msgspec.Struct, frozen=True):
     items: tuple[PodObject, ...]
 
 
-class About(msgspec.Struct, frozen=True):
+class InvolvedObject(msgspec.Struct, frozen=True):
     """The object that an event is about."""
 
     uid: str = ""
 
 
-class HeldUp(WithMessage, frozen=True, rename="camel"):
+class WarningEvent(WithMessage, frozen=True, rename="camel"):
     """An event that says why a Job's pod was not created, or why a pod does not start. It may have been repeated."""
 
-    involved_object: About
+    involved_object: InvolvedObject
     last_timestamp: datetime | None = None
 
 

@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject
-from slimjobs.core.orchestrators.kubernetes.phases import observed, seen_job
+from slimjobs.core.orchestrators.kubernetes.phases import observed, summarize_job
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 from slimjobs.core.orchestrators.ports import (
     Accepted,
@@ -27,7 +27,7 @@ from slimjobs.core.orchestrators.ports import (
     Unavailable,
 )
 
-FOR_GOOD: Final = frozenset({400, 413, 422})
+PERMANENT_STATUSES: Final = frozenset({400, 413, 422})
 LARGE_BYTES: Final = 1 << 20
 """From this size on, a requested Job may have been too large. The stored one is at most some hundred KiB longer."""
 
@@ -56,7 +56,7 @@ _DECODE_STATUS: Final = msgspec.json.Decoder(_Status)
 _DECODE_JOB: Final = msgspec.json.Decoder(JobObject)
 
 
-def of_creation(name: str, status: int, body: bytes) -> Outcome | None:
+def create_outcome(name: str, status: int, body: bytes) -> Outcome | None:
     """The outcome of a creation. None if the name is taken: then ask for the object that has it."""
     if status in (200, 201, 202):
         job = _read(body)
@@ -69,7 +69,7 @@ def of_creation(name: str, status: int, body: bytes) -> Outcome | None:
 
 # etcd stores 1.5 MiB by default. The API server retries a larger write, and then objects to the labels that it has
 # added itself.
-def why_rejected(rejected: Rejected, asked_bytes: int) -> Rejected:
+def rejection_message(rejected: Rejected, asked_bytes: int) -> Rejected:
     """The refusal of a creation, with a clear message if the Job was too large."""
     if asked_bytes < LARGE_BYTES or not any(words in rejected.detail for words in _TOO_LARGE):
         return rejected
@@ -79,7 +79,7 @@ def why_rejected(rejected: Rejected, asked_bytes: int) -> Rejected:
     )
 
 
-def of_look_up(name: str, status: int, body: bytes) -> Outcome:
+def lookup_outcome(name: str, status: int, body: bytes) -> Outcome:
     """The outcome of a creation whose name was taken, from the answer to a GET of the object that has it."""
     if status != 200:
         return Unavailable(
@@ -89,7 +89,7 @@ def of_look_up(name: str, status: int, body: bytes) -> Outcome:
     return Unavailable(f"{name} already exists and belongs to somebody else") if job is None else AlreadyExists(job)
 
 
-def of_change(name: str, status: int, body: bytes) -> Outcome:
+def update_outcome(name: str, status: int, body: bytes) -> Outcome:
     """The outcome of a patch or a deletion that names the object's uid."""
     if status in (200, 201, 202):
         return Accepted()
@@ -111,7 +111,7 @@ def _is_missing(name: str, status: int, refused: _Status) -> bool:
 
 def _refusal(status: int, refused: _Status) -> Outcome:
     words = _in_words(status, refused)
-    return Rejected(words) if status in FOR_GOOD else Unavailable(words)
+    return Rejected(words) if status in PERMANENT_STATUSES else Unavailable(words)
 
 
 def _in_words(status: int, refused: _Status) -> str:
@@ -128,7 +128,7 @@ def _refused(body: bytes) -> _Status:
 def _read(body: bytes) -> ObservedJob | None:
     """The Job in an answer, without its pods. None if it is unreadable, or not a run's."""
     try:
-        job = seen_job(_DECODE_JOB.decode(body))
+        job = summarize_job(_DECODE_JOB.decode(body))
     except (msgspec.DecodeError, UnicodeDecodeError):
         return None
     return None if job is None else observed(job, (), 0)

@@ -12,12 +12,12 @@ from urllib.parse import urlencode
 import msgspec
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.api import Answer, Api, NoAnswer, Refused, refusal
+from slimjobs.core.orchestrators.kubernetes.api import Api, ApiError, ApiResponse, NoResponse, api_error
 from slimjobs.core.orchestrators.kubernetes.attempts import (
-    OVER,
+    TERMINAL_PHASES,
     attempts_of,
     failed_init_container,
-    own_name,
+    main_container_name,
     pod_counts,
 )
 from slimjobs.core.orchestrators.kubernetes.objects import (
@@ -28,16 +28,16 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     jobs_path,
     pods_path,
 )
-from slimjobs.core.orchestrators.kubernetes.pumping import Pump, Send
+from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
 from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
 
 IDLE_SECONDS: Final = 30.0
 """The longest silence while an output is read that is not followed."""
 
-OUTPUTS_AT_ONCE: Final = 100
+MAX_CONCURRENT_STREAMS: Final = 100
 """How many outputs are read at once, by all readers together: each needs a connection to the API server."""
 
-PATIENCE_SECONDS: Final = 5.0
+TIMEOUT_SECONDS: Final = 5.0
 """The limit for finding an output, since its reader waits."""
 
 _NEVER_THERE: Final = frozenset({400, 404})
@@ -46,7 +46,7 @@ _NEVER_THERE: Final = frozenset({400, 404})
 T = TypeVar("T")
 
 
-class Wanted(NamedTuple):
+class OutputRequest(NamedTuple):
     """The requested output. See the port."""
 
     name: str
@@ -56,7 +56,7 @@ class Wanted(NamedTuple):
     follow: bool
 
 
-class Place(NamedTuple):
+class ContainerRef(NamedTuple):
     """Where the output of an attempt is. `previous`: in the log of the container before its last restart."""
 
     pod: str
@@ -71,7 +71,7 @@ class PodOutput(AsyncIterator[bytes]):
     """
 
     def __init__(
-        self, api: Api, namespace: str, nursery: trio.Nursery, readers: trio.Semaphore, wanted: Wanted
+        self, api: Api, namespace: str, nursery: trio.Nursery, readers: trio.Semaphore, wanted: OutputRequest
     ) -> None:
         self._pieces: Pump[bytes | OutputMissing] = Pump(nursery, _Source(api, namespace, readers, wanted).give)
 
@@ -88,7 +88,7 @@ class PodOutput(AsyncIterator[bytes]):
 class _Source:
     """Finds the output and hands it over."""
 
-    def __init__(self, api: Api, namespace: str, readers: trio.Semaphore, wanted: Wanted) -> None:
+    def __init__(self, api: Api, namespace: str, readers: trio.Semaphore, wanted: OutputRequest) -> None:
         self._api = api
         self._namespace = namespace
         self._readers = readers
@@ -98,7 +98,9 @@ class _Source:
         try:
             self._readers.acquire_nowait()
         except trio.WouldBlock:
-            await send(OutputUnavailable(f"{OUTPUTS_AT_ONCE} outputs are already being read, which is the limit"))
+            await send(
+                OutputUnavailable(f"{MAX_CONCURRENT_STREAMS} outputs are already being read, which is the limit")
+            )
             return
         try:
             await self._give(send)
@@ -114,12 +116,12 @@ class _Source:
                     await send(piece)
         except OutputMissing as missing:
             await send(missing)
-        except Refused as refused:
+        except ApiError as refused:
             await send(_why_refused(refused))
-        except NoAnswer as away:
+        except NoResponse as away:
             await send(OutputUnavailable(str(away)))
 
-    async def _place(self) -> Place:
+    async def _place(self) -> ContainerRef:
         name, uid, attempt, _, _ = self._wanted
         answer = await self._ask(jobs_path(self._namespace, name))
         job = None if answer.status == 404 else _read(answer, JobObject)
@@ -127,13 +129,13 @@ class _Source:
             raise OutputMissing(f"{name} is gone, and so is its output")
         query = urlencode({"labelSelector": f"{OWNER_UID}={uid}"})
         pods = _read(await self._ask(f"{pods_path(self._namespace)}?{query}"), PodList).items
-        return place_of(name, pods, _lost(job, pods), attempt)
+        return find_container(name, pods, _lost(job, pods), attempt)
 
-    async def _ask(self, path: str) -> Answer:
-        return await self._api.get(path, timeout_seconds=PATIENCE_SECONDS)
+    async def _ask(self, path: str) -> ApiResponse:
+        return await self._api.get(path, timeout_seconds=TIMEOUT_SECONDS)
 
 
-def log_path(namespace: str, place: Place, wanted: Wanted) -> str:
+def log_path(namespace: str, place: ContainerRef, wanted: OutputRequest) -> str:
     """The path of an output. The log before a restart is complete, so it is never followed."""
     query: dict[str, str | int] = {"container": place.container}
     if place.previous:
@@ -145,18 +147,18 @@ def log_path(namespace: str, place: Place, wanted: Wanted) -> str:
     return f"{pods_path(namespace, place.pod)}/log?{urlencode(query)}"
 
 
-def place_of(name: str, pods: Sequence[PodObject], lost: int, attempt: int | None) -> Place:
+def find_container(name: str, pods: Sequence[PodObject], lost: int, attempt: int | None) -> ContainerRef:
     """Where the output of this attempt is (None: the latest), numbered as everywhere. Raises `OutputMissing`.
 
     If an init container failed the pod, the job's own container never ran, and the output is the init container's.
     """
-    places: dict[int, Place] = {}
+    places: dict[int, ContainerRef] = {}
     before = lost + 1
     for pod in sorted(pods, key=lambda pod: pod.metadata.creation_timestamp):
-        told, container = attempts_of(pod), failed_init_container(pod)[0] or own_name(pod)
+        told, container = attempts_of(pod), failed_init_container(pod)[0] or main_container_name(pod)
         restarts = told.count - 1
-        for each in told.told:
-            places[before + each.number] = Place(pod.metadata.name, container, each.number < restarts)
+        for each in told.attempts:
+            places[before + each.number] = ContainerRef(pod.metadata.name, container, each.number < restarts)
         before += told.count
     if not places and lost == 0:
         raise OutputMissing(f"no attempt of {name} has started yet")
@@ -170,18 +172,18 @@ def place_of(name: str, pods: Sequence[PodObject], lost: int, attempt: int | Non
 
 
 def _lost(job: JobObject, pods: Sequence[PodObject]) -> int:
-    return pod_counts(job).lost(len(pods), sum(pod.status.phase in OVER for pod in pods))
+    return pod_counts(job).lost(len(pods), sum(pod.status.phase in TERMINAL_PHASES for pod in pods))
 
 
-def _read(answer: Answer, kind: type[T]) -> T:
+def _read(answer: ApiResponse, kind: type[T]) -> T:
     if answer.status != 200:
-        raise refusal(answer)
+        raise api_error(answer)
     try:
         return msgspec.json.decode(answer.body, type=kind)
     except msgspec.DecodeError as error:
         raise OutputUnavailable(f"the API server's answer cannot be read: {error}") from None
 
 
-def _why_refused(refused: Refused) -> OutputMissing:
+def _why_refused(refused: ApiError) -> OutputMissing:
     words = refused.message or refused.reason or f"the API server answered with status {refused.status}"
     return OutputMissing(words) if refused.status in _NEVER_THERE else OutputUnavailable(words)

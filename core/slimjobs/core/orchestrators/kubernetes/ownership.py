@@ -11,7 +11,14 @@ from typing import NamedTuple
 import msgspec
 
 from slimjobs.core.orchestrators.kubernetes.objects import JobObject, PodObject
-from slimjobs.core.orchestrators.kubernetes.phases import Owner, SeenJob, SeenPod, observed, seen_job, seen_pod
+from slimjobs.core.orchestrators.kubernetes.phases import (
+    JobSummary,
+    Owner,
+    PodSummary,
+    observed,
+    summarize_job,
+    summarize_pod,
+)
 from slimjobs.core.orchestrators.ports import ObservedJob
 
 
@@ -21,17 +28,17 @@ class Ownership(NamedTuple):
     cluster: str = ""
     installation: str = ""
 
-    def job(self, job: JobObject) -> SeenJob | None:
+    def job(self, job: JobObject) -> JobSummary | None:
         """Reduce a Job that has changed."""
-        seen = seen_job(job)
+        seen = summarize_job(job)
         return None if seen is None or self._is_unrelated(seen.owner) else seen
 
-    def pod(self, pod: PodObject) -> SeenPod | None:
+    def pod(self, pod: PodObject) -> PodSummary | None:
         """Reduce a pod that has changed."""
-        seen = seen_pod(pod)
+        seen = summarize_pod(pod)
         return None if seen is None or self._is_unrelated(seen.owner) else seen
 
-    def listed_job(self, job: JobObject) -> SeenJob | ObservedJob | None:
+    def listed_job(self, job: JobObject) -> JobSummary | ObservedJob | None:
         """Reduce a Job in a list. Another cluster's finished one needs no pods, and gets its final form."""
         seen = self.job(job)
         if seen is None or not self._is_foreign(seen.owner):
@@ -40,10 +47,10 @@ class Ownership(NamedTuple):
             return seen
         return msgspec.structs.replace(observed(seen, (), 0), detail="")
 
-    def listed_pod(self, pod: PodObject) -> SeenPod | None:
+    def listed_pod(self, pod: PodObject) -> PodSummary | None:
         """Reduce a pod in a list."""
         seen = self.pod(pod)
-        return None if seen is None or (seen.over and self._is_foreign(seen.owner)) else seen
+        return None if seen is None or (seen.terminated and self._is_foreign(seen.owner)) else seen
 
     def _is_foreign(self, owner: Owner) -> bool:
         return self.cluster not in ("", owner.cluster)

@@ -1,4 +1,4 @@
-"""How a Job and its pods appear through the port: (Job, its pods) -> `ObservedJob`. Pure; `view.py` calls it.
+"""How a Job and its pods appear through the port: (Job, its pods) -> `ObservedJob`. Pure; `object_cache.py` calls it.
 
 Objects are reduced to the parts that matter as soon as they are read: ten thousand ended Jobs must take little memory.
 
@@ -17,27 +17,33 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.orchestrators.kubernetes.attempts import (
-    OVER,
+    TERMINAL_PHASES,
     PodAttempts,
     PodCounts,
     attempts_of,
-    cut_short,
+    interrupted_attempts,
     is_failing,
+    main_container,
+    main_container_name,
     ms,
-    numbered,
-    own_container,
-    own_name,
+    number_attempts,
     pod_counts,
 )
 from slimjobs.core.orchestrators.kubernetes.objects import (
-    LONGEST_TTL_SECONDS,
-    Condition,
+    MAX_TTL_SECONDS,
     ContainerStatus,
     JobObject,
     PodObject,
+    StatusCondition,
 )
 from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
-from slimjobs.core.orchestrators.retries import NO_MORE, backoff, story, why_no_more, why_none_runs
+from slimjobs.core.retries import (
+    BACKOFF_LIMIT_EXCEEDED,
+    backoff,
+    describe_attempt,
+    describe_backoff,
+    describe_exhausted,
+)
 from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id
 
 FINAL: Final = frozenset({Phase.SUCCEEDED, Phase.FAILED})
@@ -64,7 +70,7 @@ FIRST_BACKOFF_SECONDS: Final = 10
 _BEING_MADE: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 
 
-class Verdict(msgspec.Struct, frozen=True, gc=False):
+class PhaseStatus(msgspec.Struct, frozen=True, gc=False):
     """A phase, and the reason for it."""
 
     phase: Phase
@@ -82,37 +88,37 @@ class Owner(msgspec.Struct, frozen=True, gc=False):
     installation: str = ""
 
 
-class SeenJob(msgspec.Struct, frozen=True):
-    """The parts of a Job that matter. `end` is the verdict of its conditions, `held_up` why somebody keeps it from
-    creating a pod, `retries` how many failed pods are followed by another. `ttl_seconds` is None until it is set.
+class JobSummary(msgspec.Struct, frozen=True):
+    """The parts of a Job that matter. `end` is the verdict of its conditions, `blocked_reason` why somebody keeps it
+    from creating a pod, `retries` how many failed pods are followed by another. `ttl_seconds` is None until it is set.
     """
 
     owner: Owner
     ending: bool
     suspended: bool
-    end: Verdict | None
+    end: PhaseStatus | None
     pods: PodCounts
     retries: int
-    held_up: Verdict | None = None
+    blocked_reason: PhaseStatus | None = None
     ttl_seconds: int | None = None
     ended_at_ms: int | None = None
 
 
-class SeenPod(msgspec.Struct, frozen=True):
-    """The parts of a pod that matter. `over`: nothing of it runs, or ever will."""
+class PodSummary(msgspec.Struct, frozen=True):
+    """The parts of a pod that matter. `terminated`: nothing of it runs, or ever will."""
 
     owner: Owner
     uid: str
-    over: bool
-    verdict: Verdict
+    terminated: bool
+    status: PhaseStatus
     attempts: PodAttempts
 
 
-PENDING: Final = Verdict(Phase.PENDING)
+PENDING: Final = PhaseStatus(Phase.PENDING)
 
 
 # Anybody may remove a Job's labels. Those of its pod template stay, and the Job goes on creating pods.
-def seen_job(job: JobObject) -> SeenJob | None:
+def summarize_job(job: JobObject) -> JobSummary | None:
     """Reduce a Job to what matters. None if it is not a run's."""
     meta, lasting = job.metadata, job.spec.template.metadata.labels
     labels = lasting if lasting.cluster and lasting.run else meta.labels
@@ -125,43 +131,45 @@ def seen_job(job: JobObject) -> SeenJob | None:
     final = _final_condition(job.status.conditions)
     end, ending = _end(final), meta.deletion_timestamp is not None
     retries, ttl = 0 if is_failing(job) else job.spec.backoff_limit, job.spec.ttl_seconds_after_finished
-    ttl_if_set = ttl if ttl < LONGEST_TTL_SECONDS else None
+    ttl_if_set = ttl if ttl < MAX_TTL_SECONDS else None
     ended_at_ms = ms(final.last_transition_time) if final is not None and owner.installation else None
-    return SeenJob(owner, ending, suspended, end, pods, retries, held_up, ttl_if_set, ended_at_ms)
+    return JobSummary(owner, ending, suspended, end, pods, retries, held_up, ttl_if_set, ended_at_ms)
 
 
-def seen_pod(pod: PodObject) -> SeenPod | None:
+def summarize_pod(pod: PodObject) -> PodSummary | None:
     """Reduce a pod to what matters. None if it is not a run's."""
     labels = pod.metadata.labels
     owner = _owner(labels.owner_name, labels.owner_uid, labels.cluster, labels.run, labels.installation)
     if owner is None:
         return None
-    return SeenPod(owner, pod.metadata.uid, pod.status.phase in OVER, _verdict(pod), attempts_of(pod))
+    return PodSummary(owner, pod.metadata.uid, pod.status.phase in TERMINAL_PHASES, _verdict(pod), attempts_of(pod))
 
 
-def removed(pod: SeenPod, at_ms: int) -> SeenPod:
+def removed(pod: PodSummary, at_ms: int) -> PodSummary:
     """The last state of a pod that was removed at this time: nothing of it runs any more."""
-    verdict = pod.verdict if pod.verdict.phase is Phase.SUCCEEDED else PENDING
-    return msgspec.structs.replace(pod, over=True, verdict=verdict, attempts=cut_short(pod.attempts, at_ms))
+    verdict = pod.status if pod.status.phase is Phase.SUCCEEDED else PENDING
+    return msgspec.structs.replace(
+        pod, terminated=True, status=verdict, attempts=interrupted_attempts(pod.attempts, at_ms)
+    )
 
 
-def observed(job: SeenJob | None, pods: Sequence[SeenPod], lost: int, refusal: str = "") -> ObservedJob:
+def observed(job: JobSummary | None, pods: Sequence[PodSummary], lost: int, refusal: str = "") -> ObservedJob:
     """The object as the port shows it. Needs the Job or a pod: if the Job is gone, its pods are enough.
 
     `lost` is the number of its pods before the first of these, `refusal` the reason why the next one is not created.
     """
     owner = job.owner if job is not None else pods[0].owner
-    verdict, attempts = _of_all(job, pods), numbered((pod.attempts for pod in pods), lost)
-    if verdict is PENDING and job is not None and job.held_up is not None:
-        verdict = job.held_up
+    verdict, attempts = _of_all(job, pods), number_attempts((pod.attempts for pod in pods), lost)
+    if verdict is PENDING and job is not None and job.blocked_reason is not None:
+        verdict = job.blocked_reason
     elif verdict is PENDING and refusal:
-        verdict = Verdict(Phase.PENDING, "FailedCreate", refusal)
-    elif verdict is PENDING and job is not None and attempts and all(pod.over for pod in pods):
+        verdict = PhaseStatus(Phase.PENDING, "FailedCreate", refusal)
+    elif verdict is PENDING and job is not None and attempts and all(pod.terminated for pod in pods):
         verdict = _between_attempts(attempts[-1], lost + len(pods), job.retries)
-    elif verdict.reason == NO_MORE and attempts:
+    elif verdict.reason == BACKOFF_LIMIT_EXCEEDED and attempts:
         last, cause = attempts[-1], max(pods, key=lambda pod: pod.attempts.created_at_ms).attempts.cause
-        said = why_no_more(last.number, last.reason, last.exit_code)
-        verdict = Verdict(Phase.FAILED, NO_MORE, f"{said} ({cause})" if cause else said)
+        said = describe_exhausted(last.number, last.reason, last.exit_code)
+        verdict = PhaseStatus(Phase.FAILED, BACKOFF_LIMIT_EXCEEDED, f"{said} ({cause})" if cause else said)
     return ObservedJob(
         name=owner.name,
         uid=owner.uid,
@@ -190,79 +198,79 @@ def _owner(name: str, uid: str, cluster: str, run: str, installation: str) -> Ow
     return Owner(name, uid, sys.intern(cluster), run_id, sys.intern(installation))
 
 
-def _final_condition(conditions: Iterable[Condition]) -> Condition | None:
+def _final_condition(conditions: Iterable[StatusCondition]) -> StatusCondition | None:
     return next((each for each in conditions if each.status == "True" and each.type in ("Complete", "Failed")), None)
 
 
-def _end(final: Condition | None) -> Verdict | None:
+def _end(final: StatusCondition | None) -> PhaseStatus | None:
     if final is None:
         return None
     if final.type == "Complete":
-        return Verdict(Phase.SUCCEEDED)
-    return Verdict(Phase.FAILED, sys.intern(final.reason), final.message)
+        return PhaseStatus(Phase.SUCCEEDED)
+    return PhaseStatus(Phase.FAILED, sys.intern(final.reason), final.message)
 
 
-def _held_up(job: JobObject) -> Verdict | None:
+def _held_up(job: JobObject) -> PhaseStatus | None:
     if job.metadata.deletion_timestamp is not None:
-        return Verdict(Phase.PENDING, "Deleted", "its Job is being deleted")
+        return PhaseStatus(Phase.PENDING, "Deleted", "its Job is being deleted")
     if job.spec.suspend:
-        return Verdict(Phase.PENDING, "Suspended", "its Job was suspended from outside")
+        return PhaseStatus(Phase.PENDING, "Suspended", "its Job was suspended from outside")
     if job.spec.parallelism == 0:
-        return Verdict(Phase.PENDING, "Suspended", "the parallelism of its Job was set to 0 from outside")
+        return PhaseStatus(Phase.PENDING, "Suspended", "the parallelism of its Job was set to 0 from outside")
     return None
 
 
-def _between_attempts(last: ObservedAttempt, failures: int, retries: int) -> Verdict:
+def _between_attempts(last: ObservedAttempt, failures: int, retries: int) -> PhaseStatus:
     if failures > retries or last.exit_code == 0:
         return PENDING  # the Job is about to report its end
-    return Verdict(Phase.PENDING, "BackOff", why_none_runs(last, backoff(failures, FIRST_BACKOFF_SECONDS)))
+    return PhaseStatus(Phase.PENDING, "BackOff", describe_backoff(last, backoff(failures, FIRST_BACKOFF_SECONDS)))
 
 
 # Before Kubernetes 1.31, a Job says `Failed` while it still ends its pods. But nothing has ended while something runs.
-def _of_all(job: SeenJob | None, pods: Sequence[SeenPod]) -> Verdict:
+def _of_all(job: JobSummary | None, pods: Sequence[PodSummary]) -> PhaseStatus:
     """The verdict on the latest pod that is not over; else the Job's end; else a pod's success, which comes earlier."""
-    under_way = [pod for pod in pods if not pod.over]
+    under_way = [pod for pod in pods if not pod.terminated]
     if under_way:
-        return max(under_way, key=lambda pod: pod.attempts.created_at_ms).verdict
+        return max(under_way, key=lambda pod: pod.attempts.created_at_ms).status
     if job is not None and job.end is not None:
         return job.end
     for pod in pods:
-        if pod.verdict.phase is Phase.SUCCEEDED:
-            return pod.verdict
-    return Verdict(Phase.SUSPENDED) if job is not None and job.suspended and not pods else PENDING
+        if pod.status.phase is Phase.SUCCEEDED:
+            return pod.status
+    return PhaseStatus(Phase.SUSPENDED) if job is not None and job.suspended and not pods else PENDING
 
 
-def _verdict(pod: PodObject) -> Verdict:
-    if pod.status.phase in OVER:
-        return Verdict(Phase.SUCCEEDED) if pod.status.phase == "Succeeded" and _ended_by_itself(pod) else PENDING
-    container = own_container(pod)
+def _verdict(pod: PodObject) -> PhaseStatus:
+    if pod.status.phase in TERMINAL_PHASES:
+        return PhaseStatus(Phase.SUCCEEDED) if pod.status.phase == "Succeeded" and _ended_by_itself(pod) else PENDING
+    container = main_container(pod)
     waiting = list(_waiting(pod))
     # While the job's own container runs, others may start later. If it does not run, a missing image holds up the pod.
     if container is not None and container.state.running is not None:
-        return Verdict(Phase.RUNNING, *next(iter(waiting), ()))
+        return PhaseStatus(Phase.RUNNING, *next(iter(waiting), ()))
     for reason, message in waiting:
         if reason in NO_IMAGE:
-            return Verdict(Phase.WAITING_FOR_IMAGE, reason, message or reason)
+            return PhaseStatus(Phase.WAITING_FOR_IMAGE, reason, message or reason)
     if pod.status.phase == "Running" and not (container is not None and container.state.waiting is not None):
         return _beside_others(pod, container)
-    return next((Verdict(Phase.PENDING, reason, message) for reason, message in waiting), PENDING)
+    return next((PhaseStatus(Phase.PENDING, reason, message) for reason, message in waiting), PENDING)
 
 
 # A proxy that was injected at admission may never end, and then the run never does.
-def _beside_others(pod: PodObject, own: ContainerStatus | None) -> Verdict:
+def _beside_others(pod: PodObject, own: ContainerStatus | None) -> PhaseStatus:
     """The verdict on a running pod whose own container has ended, or is unknown yet."""
     others = [f"'{status.name}'" for status in pod.status.container_statuses if status.state.running is not None]
     if own is None or own.state.terminated is None or not others:
-        return Verdict(Phase.RUNNING)
-    ended = story(own.state.terminated.reason or "Completed", own.state.terminated.exit_code)
+        return PhaseStatus(Phase.RUNNING)
+    ended = describe_attempt(own.state.terminated.reason or "Completed", own.state.terminated.exit_code)
     said = f"its own container has ended: {ended}; its pod goes on until {' and '.join(others)} ends"
-    return Verdict(Phase.RUNNING, "ContainersBeside", said)
+    return PhaseStatus(Phase.RUNNING, "ContainersBeside", said)
 
 
 # A container that is told to end, by a deletion or a deadline, may exit with code 0, which is no success of the job.
 # The two times come from different clocks. If they are close, the Job decides.
 def _ended_by_itself(pod: PodObject) -> bool:
-    meta, container = pod.metadata, own_container(pod)
+    meta, container = pod.metadata, main_container(pod)
     if meta.deletion_timestamp is None:
         return True
     ended = container.state.terminated.finished_at if container is not None and container.state.terminated else None
@@ -272,13 +280,13 @@ def _ended_by_itself(pod: PodObject) -> bool:
 
 def _waiting(pod: PodObject) -> Iterator[tuple[str, str]]:
     """Why a pod does not proceed, each reason with a message: those of its containers, or why it is not scheduled."""
-    status, own = pod.status, own_name(pod)
+    status, own = pod.status, main_container_name(pod)
     for container in (*status.container_statuses, *status.init_container_statuses):
         waits = container.state.waiting
         if waits is not None and waits.reason not in _BEING_MADE:
             said, ended = waits.message, container.last_state.terminated
             if waits.reason == "CrashLoopBackOff" and ended is not None:
-                said = f"{story(ended.reason or 'Error', ended.exit_code)}; {said or waits.reason}"
+                said = f"{describe_attempt(ended.reason or 'Error', ended.exit_code)}; {said or waits.reason}"
             yield (
                 waits.reason,
                 said if container.name == own else f"container '{container.name}': {said or waits.reason}",

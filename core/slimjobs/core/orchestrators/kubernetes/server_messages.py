@@ -11,7 +11,7 @@ import msgspec
 
 from slimjobs.core.configuration.relaxed_json import shortened
 
-LONGEST: Final = 1000
+MAX_MESSAGE_LENGTH: Final = 1000
 """In characters. What the Pod Security Standards find wrong with a plain pod has 600."""
 
 
@@ -21,5 +21,5 @@ class WithMessage(msgspec.Struct, frozen=True, kw_only=True):
     message: str = ""
 
     def __post_init__(self) -> None:
-        if len(self.message) > LONGEST:
-            msgspec.structs.force_setattr(self, "message", shortened(self.message, LONGEST))
+        if len(self.message) > MAX_MESSAGE_LENGTH:
+            msgspec.structs.force_setattr(self, "message", shortened(self.message, MAX_MESSAGE_LENGTH))

@@ -15,19 +15,19 @@ import trio
 
 from slimjobs.core.configuration.relaxed_json import shortened
 from slimjobs.core.configuration.stateful_set import StatefulSet
-from slimjobs.core.orchestrators.kubernetes.api import Answer, Api, NoAnswer
+from slimjobs.core.orchestrators.kubernetes.api import Api, ApiResponse, NoResponse
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
-from slimjobs.core.orchestrators.kubernetes.watching import All, Beginning, Kind, Put, list_and_watch
+from slimjobs.core.orchestrators.kubernetes.watch import FullList, Put, Relisting, ResourceKind, list_and_watch
 from slimjobs.core.orchestrators.kubernetes.workloads import stateful_sets_path
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
 
 
-class Unanswered(Exception):
+class LookupTimeout(Exception):
     """There was no answer in the time that was worth waiting. The message has the last error."""
 
 
-class Patience(msgspec.Struct, frozen=True):
+class Timeouts(msgspec.Struct, frozen=True):
     """How long to wait in all, for each answer, and between two. A pod may start before its network reaches the API."""
 
     total_seconds: float = 30.0
@@ -66,19 +66,19 @@ _ANSWERS = msgspec.json.Decoder(_Found | _Refused)
 
 
 async def find_stateful_set(
-    api: Api, namespace: str, name: str, patience: Patience | None = None
+    api: Api, namespace: str, name: str, patience: Timeouts | None = None
 ) -> StatefulSet | None:
-    """The StatefulSet of this name, or None if there is none. Raises `Unanswered` when the time is over."""
-    patience = patience or Patience()
+    """The StatefulSet of this name, or None if there is none. Raises `LookupTimeout` when the time is over."""
+    patience = patience or Timeouts()
     deadline = trio.current_time() + patience.total_seconds
     told = ""
     while True:
         try:
             return await _ask(api, namespace, name, patience.attempt_seconds)
-        except NoAnswer as error:
+        except NoResponse as error:
             reason = str(error)
         if trio.current_time() + patience.pause_seconds >= deadline:
-            raise Unanswered(reason)
+            raise LookupTimeout(reason)
         if reason != told:
             _log.warning("cannot read the StatefulSet; retrying", name=name, namespace=namespace, reason=reason)
             told = reason
@@ -87,24 +87,24 @@ async def find_stateful_set(
 
 async def _ask(api: Api, namespace: str, name: str, seconds: float) -> StatefulSet | None:
     answer = await api.call("GET", stateful_sets_path(namespace, name), timeout_seconds=seconds)
-    return read_answer(answer, namespace, name)
+    return parse_response(answer, namespace, name)
 
 
-def read_answer(answer: Answer, namespace: str, name: str) -> StatefulSet | None:
-    """Interpret an answer. Raises `NoAnswer` unless it is this StatefulSet, or says that there is none."""
+def parse_response(answer: ApiResponse, namespace: str, name: str) -> StatefulSet | None:
+    """Interpret an answer. Raises `NoResponse` unless it is this StatefulSet, or says that there is none."""
     try:
         body = _ANSWERS.decode(answer.body)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         start = shortened(answer.body[:200].decode(errors="replace"))
-        raise NoAnswer(f"status {answer.status} with {start!r}, which is no answer of the API: {error}") from None
+        raise NoResponse(f"status {answer.status} with {start!r}, which is no answer of the API: {error}") from None
     if answer.status == 200 and isinstance(body, _Found):
         return body.named(namespace, name)
     if isinstance(body, _Found):
-        raise NoAnswer(f"status {answer.status} with a StatefulSet")
+        raise NoResponse(f"status {answer.status} with a StatefulSet")
     # A server that does not serve this kind yet also says "Not found", but without the object's name.
     if answer.status == 404 and body.reason == "NotFound" and body.details.name == name:
         return None
-    raise NoAnswer(f"status {answer.status}: {body.message or body.reason or 'for no reason'}")
+    raise NoResponse(f"status {answer.status}: {body.message or body.reason or 'for no reason'}")
 
 
 async def follow_stateful_set(api: Api, namespace: str, name: str, tell: Callable[[StatefulSet], None]) -> None:
@@ -112,17 +112,17 @@ async def follow_stateful_set(api: Api, namespace: str, name: str, tell: Callabl
 
     While there is none, or no answer, the last state stands.
     """
-    kind, complaint = Kind(stateful_sets_path(namespace), _Found, fields=f"metadata.name={name}"), ""
+    kind, complaint = ResourceKind(stateful_sets_path(namespace), _Found, fields=f"metadata.name={name}"), ""
     async with aclosing(list_and_watch(api, kind)) as news:
         async for each in news:
             match each:
-                case Beginning(detail):
+                case Relisting(detail):
                     if detail and detail != complaint:
                         _log.warning(
                             "cannot watch the StatefulSet; changes of its replicas are not noticed", reason=detail
                         )
                     complaint = detail
-                case All(items):
+                case FullList(items):
                     for found in items:
                         tell(found.named(namespace, name))
                 case Put(item):

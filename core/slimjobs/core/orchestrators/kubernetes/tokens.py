@@ -16,24 +16,24 @@ import msgspec
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.api import Api, NoAnswer, Refused, refusal
-from slimjobs.core.orchestrators.rates import Rate, RateOfEach
+from slimjobs.core.orchestrators.kubernetes.api import Api, ApiError, NoResponse, api_error
+from slimjobs.core.rate_limit import KeyedRateLimiter, RateLimiter
 
 AUDIENCE: Final = "slimfaas"
 REVIEWS_PATH: Final = "/apis/authentication.k8s.io/v1/tokenreviews"
 
-KEPT_SECONDS: Final = 10.0
-ANSWER_SECONDS: Final = 3.0
+CACHE_SECONDS: Final = 10.0
+TIMEOUT_SECONDS: Final = 3.0
 """A request has 5 s in all. A caller whose token is not reviewed by then is external."""
 
-REVIEWS_PER_SECOND, REVIEWS_AFTER_A_PAUSE = 20.0, 50
+REVIEWS_PER_SECOND, REVIEW_BURST = 20.0, 50
 """This also limits the remembered digests, to 250."""
 
-OF_EACH_PER_SECOND, OF_EACH_AFTER_A_PAUSE = 2.0, 5
+PER_CALLER_RATE, PER_CALLER_BURST = 2.0, 5
 """The limit for one address while reviews are busy, so that invented tokens leave turns to real ones."""
 
-REVIEWS_AT_ONCE: Final = 2
-"""A small part of `api.CALLS_AT_ONCE`, since runs need the others."""
+MAX_CONCURRENT_REVIEWS: Final = 2
+"""A small part of `api.MAX_CONCURRENT_CALLS`, since runs need the others."""
 
 _CREATED: Final = 201
 
@@ -112,24 +112,24 @@ def _is_account_of(namespace: str, username: str) -> bool:
 
 
 class _Review:
-    """One review. `said` is set when it is over, with or without an answer."""
+    """One review. `done` is set when it is over, with or without an answer."""
 
     def __init__(self, asked_at: float) -> None:
-        self.asked_at = asked_at
-        self.said = trio.Event()
+        self.requested_at = asked_at
+        self.done = trio.Event()
         self.accepted = False
 
 
-class Reviews:
+class TokenReviewer:
     """Recently presented tokens by their digests. The tokens themselves are not kept."""
 
     def __init__(self, api: Api, namespace: str, nursery: trio.Nursery) -> None:
         self._api = api
         self._namespace = namespace
         self._nursery = nursery
-        self._rate = Rate(REVIEWS_PER_SECOND, REVIEWS_AFTER_A_PAUSE)
-        self._of_each = RateOfEach(OF_EACH_PER_SECOND, OF_EACH_AFTER_A_PAUSE)
-        self._at_once = trio.CapacityLimiter(REVIEWS_AT_ONCE)
+        self._rate = RateLimiter(REVIEWS_PER_SECOND, REVIEW_BURST)
+        self._of_each = KeyedRateLimiter(PER_CALLER_RATE, PER_CALLER_BURST)
+        self._at_once = trio.CapacityLimiter(MAX_CONCURRENT_REVIEWS)
         self._known: dict[bytes, _Review] = {}  # the oldest first
         self._under_way = 0
         self._trouble = ""
@@ -137,61 +137,61 @@ class Reviews:
     async def accept(self, token: str, address: str) -> bool:
         """Whether the API server accepts this token, now or some seconds ago. Concurrent calls share one review."""
         now = trio.current_time()
-        self._forget(now - KEPT_SECONDS)
+        self._forget(now - CACHE_SECONDS)
         digest = blake2b(token.encode()).digest()
         review = self._known.get(digest)
         if review is None:
             if not may_be_for_us(claims_of(token), self._namespace):
                 return False
-            is_busy = self._rate.is_busy or self._under_way >= REVIEWS_AT_ONCE
-            if is_busy and not self._of_each.take(address):
+            is_busy = self._rate.is_busy or self._under_way >= MAX_CONCURRENT_REVIEWS
+            if is_busy and not self._of_each.try_acquire(address):
                 return False
-            if not self._rate.take():
+            if not self._rate.try_acquire():
                 return False
             review = self._known[digest] = _Review(now)
             self._under_way += 1
             self._nursery.start_soon(self._review, token, digest, review)
-        await review.said.wait()
+        await review.done.wait()
         return review.accepted
 
     def _forget(self, asked_before: float) -> None:
         while self._known:
             digest, oldest = next(iter(self._known.items()))
-            if oldest.asked_at > asked_before:
+            if oldest.requested_at > asked_before:
                 return
             del self._known[digest]
 
     # Any answer is remembered, even a refusal: a node without the right to review would get one for every request. Only
-    # `NoAnswer` is forgotten.
+    # `NoResponse` is forgotten.
     async def _review(self, token: str, digest: bytes, review: _Review) -> None:
         try:
             review.accepted = is_accepted(await self._ask(token), self._namespace)
             self._tell("")
-        except Refused as refused:
+        except ApiError as refused:
             self._tell(str(refused))
-        except NoAnswer as away:
+        except NoResponse as away:
             self._tell(str(away))
             self._known.pop(digest, None)
         finally:
             self._under_way -= 1
-        review.said.set()
+        review.done.set()
 
     async def _ask(self, token: str) -> ReviewStatus:
-        """The API server's verdict on a token. Raises `Refused` and `NoAnswer`."""
+        """The API server's verdict on a token. Raises `ApiError` and `NoResponse`."""
         spec = {"token": token, "audiences": [AUDIENCE]}
         body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": spec}
         try:
-            with trio.fail_after(ANSWER_SECONDS):
+            with trio.fail_after(TIMEOUT_SECONDS):
                 async with self._at_once:
-                    answer = await self._api.call("POST", REVIEWS_PATH, body, timeout_seconds=ANSWER_SECONDS)
+                    answer = await self._api.call("POST", REVIEWS_PATH, body, timeout_seconds=TIMEOUT_SECONDS)
         except trio.TooSlowError:
-            raise NoAnswer(f"others were asked about for {ANSWER_SECONDS:g} s") from None
+            raise NoResponse(f"others were asked about for {TIMEOUT_SECONDS:g} s") from None
         if answer.status != _CREATED:
-            raise refusal(answer)
+            raise api_error(answer)
         try:
             return _REVIEWS.decode(answer.body).status
         except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-            raise NoAnswer(f"the review cannot be read: {error}") from error
+            raise NoResponse(f"the review cannot be read: {error}") from error
 
     def _tell(self, trouble: str) -> None:
         """Log once that reviews fail, and once that they work again."""

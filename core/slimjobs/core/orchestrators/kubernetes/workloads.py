@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from slimjobs.core.orchestrators.kubernetes.annotations import whole_number
+from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 from slimjobs.core.orchestrators.ports import ObservedService, Scaling
 
@@ -17,7 +17,7 @@ REPLICAS_MIN: Final = "SlimFaas/ReplicasMin"
 REPLICAS_AT_START: Final = "SlimFaas/ReplicasAtStart"
 SLEEP_AFTER: Final = "SlimFaas/TimeoutSecondBeforeSetReplicasMin"
 
-MOST: Final = 2**31 - 1
+MAX_VALUE: Final = 2**31 - 1
 
 
 def deployments_path(namespace: str, name: str = "") -> str:
@@ -46,13 +46,13 @@ class PodMeta(msgspec.Struct, frozen=True):
     annotations: Mapping[str, str] = {}
 
 
-class PodTemplate(msgspec.Struct, frozen=True):
+class WorkloadTemplate(msgspec.Struct, frozen=True):
     metadata: PodMeta = PodMeta()
 
 
 class WorkloadSpec(msgspec.Struct, frozen=True):
     replicas: int = 1
-    template: PodTemplate = PodTemplate()
+    template: WorkloadTemplate = WorkloadTemplate()
 
 
 class WorkloadCondition(WithMessage, frozen=True):
@@ -114,7 +114,7 @@ def _whole(workload: Workload, name: str, default: int) -> tuple[int, str]:
     text = _annotation(workload, name)
     if text is None:
         return default, ""
-    if (number := whole_number(text)) is not None and number <= MOST:
+    if (number := parse_integer(text)) is not None and number <= MAX_VALUE:
         return number, ""
     return default, f"its annotation {name} must be a whole number, not '{text[:40]}', so it is not scaled"
 

@@ -4,13 +4,14 @@ It implements the port `Orchestrator`. Like a Kubernetes Job, an object has a un
 created suspended, then released, expired and deleted. The runner may not know the supervisor, the log or a client.
 
 In reading order: `states.py` (an object and what can happen to it: pure), `programs.py` (what is executed for a job),
-`files.py` (objects on the disk), `store.py` (all objects, changed durably, and watched through `watching.py`),
+`files.py` (objects on the disk), `store.py` (all objects, changed durably, and watched through `watch.py`),
 `guard.py` (the small process that starts attempts and lets none outlive the node), `attempts.py` (the node's side of
 it), `orphans.py` (kills what is left if even the guard fails), `outputs.py` (what attempts wrote), `run_drivers.py`
 (drives an object to its end), `collector.py` (removes it after its TTL), and `runner.py`, which puts them together.
 
 The runner also keeps services, for `declared.py`: `services.py` (a service and what can happen to it: pure),
-`answering.py` (whether its port answers), `replicas.py` (keeps a process running), `service_keeper.py` (all services).
+`port_probe.py` (whether its port answers), `replicas.py` (keeps a process running), `service_manager.py` (all
+services).
 """
 
 from slimjobs.core.orchestrators.process.files import DamagedObject

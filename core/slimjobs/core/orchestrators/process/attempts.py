@@ -136,14 +136,14 @@ class Attempt:
         """Send SIGKILL to the process and everything that it has started."""
         self._tell(guard.KILL)
 
-    async def grown(self) -> None:
+    async def wait_for_output(self) -> None:
         """Wait until there may be more output than at the call, or the attempt has ended."""
         if self.ended:
             return
         growth = self._growth
         if not self._asked:
             self._asked = True
-            self._tell(guard.TELL_OUTPUT)
+            self._tell(guard.NOTIFY_OUTPUT)
         await growth.wait()
 
     async def _hear(self, channel: socket.socket) -> Exit:

@@ -14,7 +14,13 @@ import msgspec
 
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.levels import canonical
-from slimjobs.eventlog.storage.files import OWNERS_ONLY, UNFINISHED, make_directory, sync_directory, write_whole
+from slimjobs.eventlog.storage.files import (
+    OWNERS_ONLY,
+    TEMPORARY_SUFFIX,
+    make_directory,
+    sync_directory,
+    write_atomically,
+)
 
 FORMAT: Final = 1
 _SUFFIX: Final = ".json"
@@ -45,14 +51,14 @@ class ObjectFiles:
     def load(self) -> Iterator[RunObject]:
         """Load every object. Deletes half-written files, which were never acknowledged. Raises `DamagedObject`."""
         for path in sorted(self._directory.iterdir()):
-            if path.suffix == UNFINISHED:
+            if path.suffix == TEMPORARY_SUFFIX:
                 path.unlink()
             elif path.suffix == _SUFFIX:
                 yield _read(path)
 
     def write(self, run: RunObject) -> None:
         """Write or replace the object of this name. Raises OSError if the disk refuses; the old one then stays."""
-        write_whole(self._path(run.name), msgspec.json.encode(canonical(_File(FORMAT, run))))
+        write_atomically(self._path(run.name), msgspec.json.encode(canonical(_File(FORMAT, run))))
 
     def remove(self, name: str) -> None:
         """Remove the object, if there is one."""

@@ -35,7 +35,7 @@ from collections.abc import Iterator
 
 TERMINATE = b"T"
 KILL = b"K"
-TELL_OUTPUT = b"?"
+NOTIFY_OUTPUT = b"?"
 """Commands to a keeper: SIGTERM to the process group; SIGKILL to everything; report once when there is new output."""
 
 NOT_FOUND = 127
@@ -146,7 +146,7 @@ def keep(channel: int) -> None:
     if request is None:
         return
     path, limit, argv, environment = request
-    output = KeptOutput(path, limit)
+    output = OutputRing(path, limit)
     try:
         pid, pipe = _start(argv, environment)
     except OSError as error:
@@ -154,7 +154,7 @@ def keep(channel: int) -> None:
         _tell(channel, _not_started(error))
         return
     _tell(channel, b"started %d" % pid)
-    status = Keeper(channel, pid, pipe, output).attend(deaths)
+    status = Keeper(channel, pid, pipe, output).supervise(deaths)
     if status is not None:
         code = os.waitstatus_to_exitcode(status)
         _tell(channel, b"ended %d" % (code if code >= 0 else 128 - code))
@@ -163,14 +163,14 @@ def keep(channel: int) -> None:
 class Keeper:
     """Supervises one process: obeys the node, keeps the output, and ends only when all descendants have."""
 
-    def __init__(self, channel: int, pid: int, pipe: int, output: KeptOutput) -> None:
+    def __init__(self, channel: int, pid: int, pipe: int, output: OutputRing) -> None:
         self._channel = channel
         self._pid = pid
         self._pipe = pipe
         self._output = output
         self._asked = False
 
-    def attend(self, deaths: int) -> int | None:
+    def supervise(self, deaths: int) -> int | None:
         """The process's wait status once nothing of it is left, or None if the node is gone (and nothing is left)."""
         poll = select.poll()
         for fd in (self._channel, self._pipe, deaths):
@@ -204,7 +204,7 @@ class Keeper:
             _kill(_descendants())
         elif TERMINATE in commands:
             _kill_group(self._pid, signal.SIGTERM)
-        self._asked = self._asked or TELL_OUTPUT in commands
+        self._asked = self._asked or NOTIFY_OUTPUT in commands
         return bool(commands)
 
     def _keep_some(self) -> bool:
@@ -302,7 +302,7 @@ def _not_started(error: OSError) -> bytes:
     return b"unstarted %d" % (NOT_FOUND if missing else NOT_STARTED)
 
 
-class KeptOutput:
+class OutputRing:
     """The file that keeps the first and the last half of at most `limit` bytes of output. `outputs.py` reads it."""
 
     def __init__(self, path: bytes, limit: int) -> None:

@@ -32,17 +32,17 @@ Mark = Callable[[bytes], bool]
 """Whether a variable, as NAME=value, marks a process."""
 
 
-def of_run(run: RunId) -> Mark:
+def run_mark(run: RunId) -> Mark:
     """The mark of all processes of this run."""
     return f"SLIMFAAS_JOB_ID={run_id_text(run)}".encode().__eq__
 
 
-def of_service(output: Path) -> Mark:
+def service_mark(output: Path) -> Mark:
     """The mark of all processes of the replica with this output file."""
     return os.fsencode(f"{SERVICE_OUTPUT}={output}").__eq__
 
 
-def of_services(outputs: Path, names: Collection[str]) -> Mark:
+def services_mark(outputs: Path, names: Collection[str]) -> Mark:
     """The mark of the services with outputs in this folder, also from before it was moved. `names` are its files."""
     prefix = f"{SERVICE_OUTPUT}=".encode()
 
@@ -55,7 +55,7 @@ def of_services(outputs: Path, names: Collection[str]) -> Mark:
     return marks
 
 
-def end_orphans(mark: Mark) -> None:
+def kill_orphans(mark: Mark) -> None:
     """Kill every process with this mark and no keeper, until none is left. Blocks; call it in a thread."""
     while pids := _orphans(mark):
         for pid in pids:

@@ -1,4 +1,4 @@
-"""Reads the outputs of attempts, live or later. Each is a file that the attempt's keeper writes (`guard.KeptOutput`).
+"""Reads the outputs of attempts, live or later. Each is a file that the attempt's keeper writes (`guard.OutputRing`).
 
 Stands behind the port's `output`. A position is a byte's number in all that the attempt ever wrote, kept or not.
 """
@@ -47,7 +47,7 @@ class OutputFile:
         header = os.pread(self._fd, OUTPUT_HEADER_BYTES, 0).ljust(OUTPUT_HEADER_BYTES, b"\0")
         return Extent(*(int.from_bytes(header[place : place + 8], "big") for place in range(0, OUTPUT_HEADER_BYTES, 8)))
 
-    def piece(self, position: int) -> tuple[bytes, int]:
+    def read_chunk(self, position: int) -> tuple[bytes, int]:
         """Some bytes from this position, and the position after them. No bytes at the end.
 
         Bytes that are no longer kept are replaced by a line that says how many they were.
@@ -87,7 +87,7 @@ class OutputFile:
     def _between(self, low: int, high: int) -> bytes:
         text = b""
         while low < high:
-            piece, low = self.piece(low)
+            piece, low = self.read_chunk(low)
             if not piece:
                 break
             text += piece
@@ -146,7 +146,7 @@ class OutputStream(AsyncIterator[bytes]):
                 return piece
             if ended or self._live is None or not self._follow:
                 raise StopAsyncIteration
-            await self._live.grown()
+            await self._live.wait_for_output()
 
     def _read(self) -> bytes:
         if self._file is None and not self._open():
@@ -154,7 +154,7 @@ class OutputStream(AsyncIterator[bytes]):
         assert self._file is not None
         if not self._follow and self._position >= self._end:
             return b""
-        piece, self._position = self._file.piece(self._position)
+        piece, self._position = self._file.read_chunk(self._position)
         return piece
 
     def _open(self) -> bool:

@@ -1,6 +1,6 @@
 """A replica of a service: runs one process after another for as long as it is wanted.
 
-Stands between `service_keeper.py`, which makes replicas and tells them when the service has changed, and an `Attempt`
+Stands between `service_manager.py`, which makes replicas and tells them when the service has changed, and an `Attempt`
 for each process. The first process that ends is replaced at once, later ones with the back-off of a run's attempts.
 After one that lasted as long as the longest back-off, this starts afresh, as when a kubelet restarts containers.
 """
@@ -16,28 +16,28 @@ import structlog
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.process.answering import Pauses, answers
 from slimjobs.core.orchestrators.process.attempts import Attempt
-from slimjobs.core.orchestrators.process.orphans import SERVICE_OUTPUT, end_orphans, of_service
+from slimjobs.core.orchestrators.process.orphans import SERVICE_OUTPUT, kill_orphans, service_mark
 from slimjobs.core.orchestrators.process.outputs import OutputFile
+from slimjobs.core.orchestrators.process.port_probe import ProbeBackoff, is_listening
 from slimjobs.core.orchestrators.process.programs import minimal
 from slimjobs.core.orchestrators.process.run_drivers import RunnerContext
 from slimjobs.core.orchestrators.process.services import (
-    KeptService,
-    begun,
+    ServiceState,
+    blocked,
     ended,
-    held_up,
+    exit_message,
     same_program,
-    trouble_of,
+    started,
 )
 from slimjobs.core.orchestrators.process.states import KEEPER_LOST, Exit
-from slimjobs.core.orchestrators.retries import LONGEST_BACKOFF, backoff
+from slimjobs.core.retries import MAX_BACKOFF_SECONDS, backoff
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.runner")
 
 _LAST_WORDS: Final = 200
 
-Step = Callable[[KeptService], KeptService]
+Step = Callable[[ServiceState], ServiceState]
 
 
 class Replica:
@@ -48,7 +48,7 @@ class Replica:
         at: RunnerContext,
         place: int,
         output: Path,
-        kept: Callable[[], KeptService | None],
+        kept: Callable[[], ServiceState | None],
         change: Callable[[Step], None],
     ) -> None:
         self._at = at
@@ -59,7 +59,7 @@ class Replica:
         self._serves: Service | None = None
         self._relieved = trio.Event()
 
-    def look_up(self) -> None:
+    def notify(self) -> None:
         """The service has changed: end the process that runs here, unless it is still wanted."""
         wanted = self._wanted()
         if self._serves is None or wanted is None or not same_program(wanted, self._serves):
@@ -89,23 +89,23 @@ class Replica:
             failures += 1
 
     def _lasted(self, seconds: float) -> bool:
-        return seconds >= LONGEST_BACKOFF * self._at.settings.backoff_seconds
+        return seconds >= MAX_BACKOFF_SECONDS * self._at.settings.backoff_seconds
 
     # Something that answers before any process of ours runs is a stranger, and would be mistaken for the service.
     async def _may_begin(self, port: int) -> bool:
         """Wait until the port is free, or used by another replica. False if this is no longer wanted."""
-        pauses = Pauses()
+        pauses = ProbeBackoff()
         while not self._relieved.is_set():
             kept = self._kept()
-            if (kept is not None and kept.running) or not await answers(port):
+            if (kept is not None and kept.running) or not await is_listening(port):
                 break
-            self._tell(lambda kept: held_up(kept, f"port {port} is taken by another process"))
+            self._tell(lambda kept: blocked(kept, f"port {port} is taken by another process"))
             await self._pause(pauses.next_seconds())
         return not self._relieved.is_set()
 
     async def _run_process(self, service: Service) -> None:
         """Run one process until nothing of it is left."""
-        self._tell(lambda kept: begun(kept, self._place))
+        self._tell(lambda kept: started(kept, self._place))
         variables = {**minimal(os.environ), SERVICE_OUTPUT: os.fspath(self._output)}
         attempt = Attempt(self._place, self._output, self._at.outputs.max_bytes, service.command, variables)
         async with trio.open_nursery() as nursery:
@@ -115,7 +115,7 @@ class Replica:
         if not self._relieved.is_set():
             await self._lose(exit)
         if exit is KEEPER_LOST:
-            await trio.to_thread.run_sync(end_orphans, of_service(self._output))
+            await trio.to_thread.run_sync(kill_orphans, service_mark(self._output))
 
     async def _end_when_relieved(self, attempt: Attempt) -> None:
         await self._relieved.wait()
@@ -124,7 +124,7 @@ class Replica:
     async def _lose(self, exit: Exit) -> None:
         """Report that a process has ended that was to stay."""
         last_words = await trio.to_thread.run_sync(_last_words, self._output)
-        trouble = trouble_of(exit, last_words)
+        trouble = exit_message(exit, last_words)
         self._tell(lambda kept: ended(kept, self._place, trouble))
         _log.warning("a service's process ended", output=str(self._output), reason=trouble, last_words=last_words)
 
@@ -144,5 +144,5 @@ def _last_words(output: Path) -> str:
         file = OutputFile(output)
     except OSError:
         return ""
-    line, _ = file.piece(file.tail(1))
+    line, _ = file.read_chunk(file.tail(1))
     return line.decode(errors="replace").strip()[-_LAST_WORDS:]

@@ -17,7 +17,7 @@ import structlog
 import trio
 
 from slimjobs.core.orchestrators.process.attempts import Attempt, Guard
-from slimjobs.core.orchestrators.process.orphans import end_orphans, of_run
+from slimjobs.core.orchestrators.process.orphans import kill_orphans, run_mark
 from slimjobs.core.orchestrators.process.output_budget import OutputBudget
 from slimjobs.core.orchestrators.process.outputs import Outputs
 from slimjobs.core.orchestrators.process.programs import environment
@@ -28,8 +28,8 @@ from slimjobs.core.orchestrators.process.states import (
     NODE_LOST,
     Exit,
     RunObject,
-    attempt_begun,
     attempt_ended,
+    attempt_started,
     deadline_exceeded,
 )
 from slimjobs.core.orchestrators.process.store import ObjectStore, Step
@@ -120,7 +120,7 @@ class RunDriver:
         outputs, number = self._at.outputs, run.last_attempt + 1
         path, variables = outputs.path(run.uid, number), environment(run, os.environ)
         self.attempt = attempt = Attempt(number, path, max_output_bytes, run.program.command, variables)
-        begun = await self._insist(lambda run: attempt_begun(run, self._at.now_ms()))
+        begun = await self._insist(lambda run: attempt_started(run, self._at.now_ms()))
         if begun is not None and begun.running:  # else it was deleted meanwhile
             await self._remove_output(run.uid, number - KEPT_ATTEMPTS)
             await self._attend(attempt, begun)
@@ -162,7 +162,7 @@ class RunDriver:
         """Kill whatever is left of a lost attempt, before another one may start."""
         while True:
             try:
-                return await trio.to_thread.run_sync(end_orphans, of_run(run.run))
+                return await trio.to_thread.run_sync(kill_orphans, run_mark(run.run))
             except OSError as error:
                 await self._disk_refused(error)
 

@@ -4,7 +4,7 @@ Stands behind the port `Orchestrator`. An effect is answered once its result is 
 happens in a task for each active object, its *driver*, which ends with the object's end or removal.
 
 Jobs and services run in the node's working directory, with an empty standard input. Their standard output and error are
-kept together, in the order in which they were written. `service_keeper.py` looks after the services.
+kept together, in the order in which they were written. `service_manager.py` looks after the services.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ from slimjobs.core.orchestrators.process.output_budget import OutputBudget
 from slimjobs.core.orchestrators.process.outputs import Outputs, OutputStream
 from slimjobs.core.orchestrators.process.programs import problems, program
 from slimjobs.core.orchestrators.process.run_drivers import RunDriver, RunnerContext, RunnerSettings
-from slimjobs.core.orchestrators.process.service_keeper import Lookout, ServiceKeeper, prepare
+from slimjobs.core.orchestrators.process.service_manager import LocalServiceWatch, ServiceManager, prepare
 from slimjobs.core.orchestrators.process.states import ACTIVE, RunObject, deleted, expiring, observed, released
 from slimjobs.core.orchestrators.process.store import Step, open_store
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
@@ -87,7 +87,7 @@ async def open_runner(
     try:
         async with trio.open_nursery() as nursery:
             context = RunnerContext(store, outputs, budget, guard, settings, now_ms, closing=trio.Event())
-            runner = ProcessRunner(context, ServiceKeeper(context, services, nursery), nursery)
+            runner = ProcessRunner(context, ServiceManager(context, services, nursery), nursery)
             runner.resume()
             try:
                 yield runner
@@ -103,7 +103,7 @@ async def open_runner(
 class ProcessRunner:
     """The port `Orchestrator` for processes, and a host of services (`declared.Runner`). Made by `open_runner`."""
 
-    def __init__(self, context: RunnerContext, services: ServiceKeeper, nursery: trio.Nursery) -> None:
+    def __init__(self, context: RunnerContext, services: ServiceManager, nursery: trio.Nursery) -> None:
         self._at = context
         self._services = services
         self._nursery = nursery
@@ -157,12 +157,14 @@ class ProcessRunner:
         return OutputStream(self._at.outputs.path(uid, number), tail_lines, live, follow)
 
     async def scale(self, effect: Scale) -> Outcome:
-        """See the port `Surroundings`."""
+        """See the port `Discovery`."""
         return await self._services.scale(effect)
 
-    def lookout(self) -> Lookout:
+    def watch_services(self) -> LocalServiceWatch:
         """See `declared.ServiceHost`."""
-        return self._services.lookout()
+        return self._services.watch_services()
+
+    lookout = watch_services  # the released name
 
     # Its life ----------------------------------------------------------------------------------------------------
 

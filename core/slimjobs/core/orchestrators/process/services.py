@@ -1,6 +1,6 @@
 """A service of the runner and what can happen to it: a few pure functions, without clock or processes.
 
-Stands under `service_keeper.py`, which applies them. Nothing of it is durable: after a restart of the runner, every
+Stands under `service_manager.py`, which applies them. Nothing of it is durable: after a restart of the runner, every
 service is declared again, asleep, and those that are needed are woken again.
 
 A service has a *place* for each wanted replica, numbered from 0. It is ready when at least one of its processes runs
@@ -17,7 +17,7 @@ from slimjobs.core.orchestrators.ports import ObservedService, Scaling
 from slimjobs.core.orchestrators.process.states import Exit
 
 
-class KeptService(msgspec.Struct, frozen=True):
+class ServiceState(msgspec.Struct, frozen=True):
     """A service: its declaration, the wanted replicas, and what was found.
 
     `running` are the places whose process runs and is to stay. `answers` is the last finding about the port, which is
@@ -29,19 +29,19 @@ class KeptService(msgspec.Struct, frozen=True):
     version: str
     replicas: int = 0
     running: frozenset[int] = frozenset()
-    answers: bool = False
+    listening: bool = False
     certain: bool = False
-    trouble: str = ""
+    error: str = ""
 
     @property
-    def doubtful(self) -> bool:
+    def needs_probe(self) -> bool:
         """Whether the port has to be checked."""
-        return bool(self.running) and not (self.answers and self.certain)
+        return bool(self.running) and not (self.listening and self.certain)
 
     @property
     def ready(self) -> bool:
         """Whether runs can use it."""
-        return bool(self.running) and self.answers
+        return bool(self.running) and self.listening
 
 
 def same_program(one: Service, other: Service) -> bool:
@@ -49,7 +49,7 @@ def same_program(one: Service, other: Service) -> bool:
     return (one.command, one.ready_port) == (other.command, other.ready_port)
 
 
-def declared_anew(kept: KeptService, declared: Service, version: str) -> KeptService:
+def redeclared(kept: ServiceState, declared: Service, version: str) -> ServiceState:
     """Replace the declaration. Processes of another program no longer count. The same declaration changes nothing."""
     if declared == kept.declared:
         return kept
@@ -57,7 +57,7 @@ def declared_anew(kept: KeptService, declared: Service, version: str) -> KeptSer
     return changed if same_program(declared, kept.declared) else _without_processes(changed)
 
 
-def scaled(kept: KeptService, replicas: int, version: str) -> KeptService:
+def scaled(kept: ServiceState, replicas: int, version: str) -> ServiceState:
     """Set the wanted replicas. Places beyond that no longer count. The same number changes nothing."""
     if replicas == kept.replicas:
         return kept
@@ -68,31 +68,31 @@ def scaled(kept: KeptService, replicas: int, version: str) -> KeptService:
     return msgspec.structs.replace(changed, running=staying, certain=kept.certain and staying == kept.running)
 
 
-def begun(kept: KeptService, place: int) -> KeptService:
+def started(kept: ServiceState, place: int) -> ServiceState:
     """A process was started at this place."""
     return msgspec.structs.replace(kept, running=kept.running | {place})
 
 
-def ended(kept: KeptService, place: int, trouble: str) -> KeptService:
+def ended(kept: ServiceState, place: int, trouble: str) -> ServiceState:
     """The process at this place has ended, though it was to stay. Whether the others answer has to be checked."""
     others = kept.running - {place}
     return msgspec.structs.replace(
-        kept, running=others, answers=kept.answers and bool(others), certain=False, trouble=trouble
+        kept, running=others, listening=kept.listening and bool(others), certain=False, error=trouble
     )
 
 
-def held_up(kept: KeptService, trouble: str) -> KeptService:
+def blocked(kept: ServiceState, trouble: str) -> ServiceState:
     """No process can be started, for this reason."""
-    return msgspec.structs.replace(kept, trouble=trouble)
+    return msgspec.structs.replace(kept, error=trouble)
 
 
-def found(kept: KeptService, answers: bool) -> KeptService:
+def probed(kept: ServiceState, answers: bool) -> ServiceState:
     """The port was checked, and accepts connections or not."""
-    trouble = "" if answers else kept.trouble
-    return msgspec.structs.replace(kept, answers=answers, certain=answers, trouble=trouble)
+    trouble = "" if answers else kept.error
+    return msgspec.structs.replace(kept, listening=answers, certain=answers, error=trouble)
 
 
-def observed(kept: KeptService) -> ObservedService:
+def observed(kept: ServiceState) -> ObservedService:
     """The service as the port shows it."""
     return ObservedService(
         name=kept.name,
@@ -104,7 +104,7 @@ def observed(kept: KeptService) -> ObservedService:
     )
 
 
-def trouble_of(exit: Exit, last_words: str) -> str:
+def exit_message(exit: Exit, last_words: str) -> str:
     """Why a process that was to stay has ended, for users. `last_words` is the last line of its output."""
     if exit.reason == "StartError":
         return f"its program cannot be started: {last_words.rpartition(': ')[2] or f'exit code {exit.code}'}"
@@ -114,11 +114,11 @@ def trouble_of(exit: Exit, last_words: str) -> str:
 
 
 # Without the number of attempts or the time until the next: every change of this text is a `ServiceChanged`.
-def _reason(kept: KeptService) -> str:
+def _reason(kept: ServiceState) -> str:
     if not kept.replicas:
         return "it is scaled to 0"
-    return kept.trouble or f"nothing answers on port {kept.declared.ready_port} yet"
+    return kept.error or f"nothing answers on port {kept.declared.ready_port} yet"
 
 
-def _without_processes(kept: KeptService) -> KeptService:
-    return msgspec.structs.replace(kept, running=frozenset(), answers=False, certain=False, trouble="")
+def _without_processes(kept: ServiceState) -> ServiceState:
+    return msgspec.structs.replace(kept, running=frozenset(), listening=False, certain=False, error="")

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
-from slimjobs.core.orchestrators.retries import NO_MORE, backoff, why_no_more, why_none_runs
+from slimjobs.core.retries import BACKOFF_LIMIT_EXCEEDED, backoff, describe_backoff, describe_exhausted
 from slimjobs.eventlog.events.runs import RunId
 
 KEPT_ATTEMPTS: Final = 10
@@ -139,7 +139,7 @@ def released(run: RunObject, now_ms: int) -> RunObject:
     return _to(run, Stage.PENDING, released_at_ms=now_ms)
 
 
-def attempt_begun(run: RunObject, now_ms: int) -> RunObject:
+def attempt_started(run: RunObject, now_ms: int) -> RunObject:
     """Start another attempt, unless the object is being deleted."""
     if run.ending:
         return run
@@ -162,14 +162,14 @@ def attempt_ended(run: RunObject, exit: Exit, now_ms: int, backoff_seconds: floa
     if run.ending:
         return run
     if run.failures > run.program.backoff_limit:
-        return _failed(run, NO_MORE, why_no_more(run.failures, exit.reason, exit.code), now_ms)
+        return _failed(run, BACKOFF_LIMIT_EXCEEDED, describe_exhausted(run.failures, exit.reason, exit.code), now_ms)
     wait_seconds = backoff(run.failures, backoff_seconds)
     return _to(
         run,
         Stage.BACKING_OFF,
         next_attempt_at_ms=now_ms + round(wait_seconds * 1000),
         reason="BackOff",
-        detail=why_none_runs(ended, wait_seconds),
+        detail=describe_backoff(ended, wait_seconds),
     )
 
 

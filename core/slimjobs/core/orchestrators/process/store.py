@@ -16,7 +16,7 @@ import trio
 from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, Unobserved, Vanished
 from slimjobs.core.orchestrators.process.files import ObjectFiles
 from slimjobs.core.orchestrators.process.states import RunObject, observed
-from slimjobs.core.orchestrators.process.watching import Watch, Watchers
+from slimjobs.core.orchestrators.process.watch import Watch, Watchers
 
 _DISK_THREADS: Final = 4
 # Objects share these locks by a hash of their names, so that no lock has to be made and forgotten with each object.

@@ -19,7 +19,7 @@ from typing import Final
 
 import trio
 
-from slimjobs.core.configuration.setting_kinds import LoopbackAddress, RunnerAddress, UnixAddress
+from slimjobs.core.configuration.setting_types import LoopbackAddress, RunnerAddress, UnixAddress
 
 BACKLOG: Final = 128
 _SOCKET_MODE: Final = 0o600

@@ -12,17 +12,17 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.configuration.setting_kinds import RunnerAddress
+from slimjobs.core.configuration.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.ports import Effect, Outcome, Rejected, Scale, Unavailable
 from slimjobs.core.orchestrators.shared.address import shown
-from slimjobs.core.orchestrators.shared.connection import Dialled, Lost, dial
-from slimjobs.core.orchestrators.shared.pauses import Pauses
-from slimjobs.core.orchestrators.shared.protocol import Answer, Ask, ForEffects, FrameTooLong, framed
+from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff
+from slimjobs.core.orchestrators.shared.connection import ClientConnection, ConnectionLost, dial
+from slimjobs.core.orchestrators.shared.protocol import EffectRequest, EffectResponse, ForEffects, FrameTooLong, framed
 
-REACH_SECONDS: Final = 2.0
+CONNECT_TIMEOUT_SECONDS: Final = 2.0
 """How long an effect waits for a connection. A restarted runner is back within that time."""
 
-ANSWER_SECONDS: Final = 10.0
+RESPONSE_TIMEOUT_SECONDS: Final = 10.0
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.runner")
 
@@ -39,10 +39,10 @@ class _Call:
         self.ended.set()
 
 
-class _Line:
+class _Channel:
     """One connection for effects, with the requests that wait for answers on it."""
 
-    def __init__(self, connection: Dialled) -> None:
+    def __init__(self, connection: ClientConnection) -> None:
         self._connection = connection
         self._speaking = trio.StrictFIFOLock()
         self._calls: dict[int, _Call] = {}
@@ -51,14 +51,15 @@ class _Line:
         call = self._calls[number] = _Call()
         try:
             await self._say(asked)
-            with trio.move_on_after(ANSWER_SECONDS):
+            with trio.move_on_after(RESPONSE_TIMEOUT_SECONDS):
                 await call.ended.wait()
-        except Lost as lost:
+        except ConnectionLost as lost:
             return Unavailable(str(lost))
         finally:
             del self._calls[number]
         return call.outcome or Unavailable(
-            f"{self._connection.lost(f'did not answer within {ANSWER_SECONDS:g} s')}; the request may have arrived"
+            f"{self._connection.lost(f'did not answer within {RESPONSE_TIMEOUT_SECONDS:g} s')}; "
+            "the request may have arrived"
         )
 
     async def _say(self, asked: bytes) -> None:
@@ -74,11 +75,11 @@ class _Line:
         try:
             while True:
                 reply = await self._connection.receive(math.inf)
-                if not isinstance(reply, Answer):
+                if not isinstance(reply, EffectResponse):
                     raise self._connection.lost("does not answer as a runner does")
                 if call := self._calls.get(reply.number):
                     call.end(reply.outcome)
-        except Lost as lost:
+        except ConnectionLost as lost:
             for call in self._calls.values():
                 call.end(Unavailable(f"{lost}; the request may have arrived"))
             return str(lost)
@@ -91,7 +92,7 @@ class Calls:
 
     def __init__(self, address: RunnerAddress) -> None:
         self._address = address
-        self._line: _Line | None = None
+        self._line: _Channel | None = None
         self._found = trio.Event()
         self._trouble = f"the runner at {shown(address)} has not been reached yet"
         self._last_number = 0
@@ -100,35 +101,35 @@ class Calls:
         """The outcome of an effect, within a bounded time. Never raises for a failure of the runner or connection."""
         self._last_number = number = self._last_number + 1
         try:
-            asked = framed(Ask(number, effect))
+            asked = framed(EffectRequest(number, effect))
         except FrameTooLong as error:
             return Rejected(f"it is too large for the runner: {error}")
         line = await self._reached()
         if line is None:
-            return Unavailable(f"{self._trouble} (tried for {REACH_SECONDS:g} s)")
+            return Unavailable(f"{self._trouble} (tried for {CONNECT_TIMEOUT_SECONDS:g} s)")
         return await line.carry_out(number, asked)
 
-    async def _reached(self) -> _Line | None:
-        with trio.move_on_after(REACH_SECONDS):
+    async def _reached(self) -> _Channel | None:
+        with trio.move_on_after(CONNECT_TIMEOUT_SECONDS):
             while self._line is None:
                 await self._found.wait()
         return self._line
 
     async def run(self) -> None:
         """Keep a connection up for ever."""
-        pauses = Pauses()
+        pauses = ReconnectBackoff()
         while True:
             await pauses.wait()
             try:
-                line = _Line(await dial(self._address, ForEffects()))
-            except Lost as lost:
+                line = _Channel(await dial(self._address, ForEffects()))
+            except ConnectionLost as lost:
                 self._troubled(str(lost))
                 continue
-            pauses.well()
+            pauses.reset()
             _log.info("connected to the runner", address=shown(self._address))
             await self._use(line)
 
-    async def _use(self, line: _Line) -> None:
+    async def _use(self, line: _Channel) -> None:
         """Use this connection for effects until it is lost."""
         self._line, self._trouble = line, ""
         self._found.set()

@@ -14,7 +14,7 @@ import socket
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from slimjobs.core.configuration.setting_kinds import RunnerAddress, UnixAddress
+from slimjobs.core.configuration.setting_types import RunnerAddress, UnixAddress
 from slimjobs.core.orchestrators.shared.address import AddressTaken, shown
 
 

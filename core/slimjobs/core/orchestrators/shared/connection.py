@@ -11,22 +11,22 @@ from typing import Final, Generic, TypeVar
 import msgspec
 import trio
 
-from slimjobs.core.configuration.setting_kinds import RunnerAddress
+from slimjobs.core.configuration.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.shared.address import connect, shown, unconnected
 from slimjobs.core.orchestrators.shared.protocol import (
+    IDLE_TIMEOUT_SECONDS,
     MAX_FRAME_BYTES,
     PROTOCOL,
-    SILENCE_SECONDS,
-    Hello,
+    HelloAccepted,
+    HelloRejected,
     Purpose,
-    Refused,
     Reply,
     Request,
-    Welcome,
+    RunnerHello,
     decode_reply,
     framed,
 )
-from slimjobs.eventlog.transport.frames import Frames, Unreadable
+from slimjobs.eventlog.transport.frames import FrameReader, ProtocolError
 
 READ_BYTES: Final = 64 * 1024
 CONNECT_SECONDS: Final = 5.0
@@ -35,39 +35,41 @@ CONNECT_SECONDS: Final = 5.0
 W = TypeVar("W")
 
 
-class Lost(Exception):
+class ConnectionLost(Exception):
     """The connection cannot be used any more. The message says why."""
 
 
-class Connection(Generic[W]):
+class RunnerConnection(Generic[W]):
     """Sends messages and receives those of the other side. One task may send while another receives."""
 
     def __init__(self, stream: trio.SocketStream, decode: Callable[[bytes], W], other: str, frame_bytes: int) -> None:
         self._stream = stream
         self._decode = decode
         self._other = other
-        self._frames = Frames(frame_bytes)
+        self._frames = FrameReader(frame_bytes)
 
-    def lost(self, how: str) -> Lost:
+    def lost(self, how: str) -> ConnectionLost:
         """The error for a connection that is useless because the other side did this."""
-        return Lost(f"{self._other} {how}")
+        return ConnectionLost(f"{self._other} {how}")
 
     async def send(self, word: Request | Reply) -> None:
-        """Send a message. Raises `Lost`, also if the other side does not read, or `FrameTooLong` with nothing sent."""
+        """Send a message. Raises `ConnectionLost`, also if the other side does not read, or `FrameTooLong` with nothing
+        sent.
+        """
         await self.send_frame(framed(word))
 
     async def send_frame(self, frame: bytes) -> None:
-        """Send a message that is framed already. Raises `Lost`."""
+        """Send a message that is framed already. Raises `ConnectionLost`."""
         try:
-            with trio.fail_after(SILENCE_SECONDS):
+            with trio.fail_after(IDLE_TIMEOUT_SECONDS):
                 await self._stream.send_all(frame)
         except trio.TooSlowError:
-            raise self.lost(f"did not read for {SILENCE_SECONDS:g} s") from None
+            raise self.lost(f"did not read for {IDLE_TIMEOUT_SECONDS:g} s") from None
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise self.lost("closed the connection") from error
 
     async def receive(self, within_seconds: float) -> W:
-        """The next message. Raises `Lost` at the end, for an invalid message, or if none comes in time."""
+        """The next message. Raises `ConnectionLost` at the end, for an invalid message, or if none comes in time."""
         try:
             with trio.fail_after(within_seconds):
                 return await self._receive()
@@ -84,7 +86,7 @@ class Connection(Generic[W]):
                     raise self.lost("closed the connection")
                 self._frames.feed(bytes(chunk))
             return self._decode(body)
-        except (Unreadable, msgspec.DecodeError) as error:
+        except (ProtocolError, msgspec.DecodeError) as error:
             raise self.lost(f"does not speak this protocol: {error}") from error
 
     def trust(self) -> None:
@@ -96,7 +98,7 @@ class Connection(Generic[W]):
         self._stream.socket.close()
 
 
-class Dialled(Connection[Reply]):
+class ClientConnection(RunnerConnection[Reply]):
     """A node's connection. It closes with its last reference, so that iterators over it need no closing."""
 
     def __init__(self, stream: trio.SocketStream, raw: socket.socket, runner: str) -> None:
@@ -104,8 +106,8 @@ class Dialled(Connection[Reply]):
         weakref.finalize(self, raw.close)
 
 
-async def dial(address: RunnerAddress, purpose: Purpose) -> Dialled:
-    """Connect and greet. Raises `Lost`, whose text names the address."""
+async def dial(address: RunnerAddress, purpose: Purpose) -> ClientConnection:
+    """Connect and greet. Raises `ConnectionLost`, whose text names the address."""
     runner = f"the runner at {shown(address)}"
     raw = unconnected(address)
     with ExitStack() as unless_welcome:
@@ -115,22 +117,22 @@ async def dial(address: RunnerAddress, purpose: Purpose) -> Dialled:
     return dialled
 
 
-async def _dialled(raw: socket.socket, address: RunnerAddress, runner: str, purpose: Purpose) -> Dialled:
+async def _dialled(raw: socket.socket, address: RunnerAddress, runner: str, purpose: Purpose) -> ClientConnection:
     try:
         with trio.fail_after(CONNECT_SECONDS):
-            return await _greeted(Dialled(await connect(raw, address), raw, runner), purpose)
+            return await _greeted(ClientConnection(await connect(raw, address), raw, runner), purpose)
     except trio.TooSlowError:
-        raise Lost(f"{runner} did not answer within {CONNECT_SECONDS:g} s") from None
+        raise ConnectionLost(f"{runner} did not answer within {CONNECT_SECONDS:g} s") from None
     except OSError as error:
-        raise Lost(f"{runner} cannot be reached: {error.strerror or error}") from error
+        raise ConnectionLost(f"{runner} cannot be reached: {error.strerror or error}") from error
 
 
-async def _greeted(dialled: Dialled, purpose: Purpose) -> Dialled:
-    await dialled.send(Hello(PROTOCOL, purpose))
+async def _greeted(dialled: ClientConnection, purpose: Purpose) -> ClientConnection:
+    await dialled.send(RunnerHello(PROTOCOL, purpose))
     match await dialled.receive(CONNECT_SECONDS):
-        case Welcome():
+        case HelloAccepted():
             return dialled
-        case Refused(reason):
+        case HelloRejected(reason):
             raise dialled.lost(f"refuses: {reason}")
         case _:
             raise dialled.lost("does not greet as a runner does")

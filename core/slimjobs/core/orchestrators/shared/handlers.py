@@ -13,50 +13,50 @@ from typing import Final, TypeVar
 
 import trio
 
-from slimjobs.core.orchestrators.declared import Runner
+from slimjobs.core.node.declared_services import Runner
 from slimjobs.core.orchestrators.ports import Listed, OutputMissing, OutputUnavailable, Scale
-from slimjobs.core.orchestrators.shared.connection import Connection
+from slimjobs.core.orchestrators.shared.connection import RunnerConnection
 from slimjobs.core.orchestrators.shared.protocol import (
-    BEAT_SECONDS,
-    Answer,
-    Ask,
-    End,
+    HEARTBEAT_SECONDS,
+    DeclareServices,
+    EffectRequest,
+    EffectResponse,
     ForOutput,
-    Look,
+    KeepAlive,
     Next,
     NoOutput,
-    Piece,
+    OutputChunk,
+    OutputEnd,
     Reply,
     Request,
-    Waiting,
     list_parts,
 )
 
-EFFECTS_AT_ONCE: Final = 64
+MAX_CONCURRENT_EFFECTS: Final = 64
 """The limit for each connection. Further requests wait unread. A node sends fewer."""
 
 T = TypeVar("T")
 
 
-async def carry_out_effects(connection: Connection[Request], runner: Runner) -> None:
+async def serve_effects(connection: RunnerConnection[Request], runner: Runner) -> None:
     """Carry out the requested effects, many at once, and answer each when it is done."""
-    room = trio.Semaphore(EFFECTS_AT_ONCE)
+    room = trio.Semaphore(MAX_CONCURRENT_EFFECTS)
     answering = trio.StrictFIFOLock()
 
-    async def carry_out(ask: Ask) -> None:
+    async def carry_out(ask: EffectRequest) -> None:
         effect = ask.effect
         outcome = await (runner.scale(effect) if isinstance(effect, Scale) else runner.carry_out(effect))
         async with answering:
-            await connection.send(Answer(ask.number, outcome))
+            await connection.send(EffectResponse(ask.number, outcome))
         room.release()
 
     async with trio.open_nursery() as nursery:
         while True:
             await room.acquire()
-            nursery.start_soon(carry_out, await _expected(connection, Ask))
+            nursery.start_soon(carry_out, await _expected(connection, EffectRequest))
 
 
-async def give_observations(connection: Connection[Request], runner: Runner) -> None:
+async def serve_observations(connection: RunnerConnection[Request], runner: Runner) -> None:
     """Send one observation per request. If a node requests them too slowly, its watch gives it a new list."""
     async with _closing(runner.observe()) as observations:
         while True:
@@ -69,35 +69,35 @@ async def give_observations(connection: Connection[Request], runner: Runner) -> 
                 await connection.send(observation)
 
 
-async def give_sights(connection: Connection[Request], runner: Runner) -> None:
+async def serve_services(connection: RunnerConnection[Request], runner: Runner) -> None:
     """Declare the services of each request, and answer with the next observation."""
-    lookout = runner.lookout()
+    lookout = runner.watch_services()
     while True:
-        look = await _expected(connection, Look)
+        look = await _expected(connection, DeclareServices)
         await connection.send(await _beating(connection, partial(lookout.next, look.declared)))
 
 
-async def give_output(connection: Connection[Request], runner: Runner, wanted: ForOutput) -> None:
+async def serve_output(connection: RunnerConnection[Request], runner: Runner, wanted: ForOutput) -> None:
     """Send one piece of the output per request, until its end."""
     async with _closing(_words(runner, wanted)) as words:
-        word: Reply = Waiting()
-        while not isinstance(word, End | NoOutput):
+        word: Reply = KeepAlive()
+        while not isinstance(word, OutputEnd | NoOutput):
             await _expected(connection, Next)
             word = await _beating(connection, lambda: anext(words))
             await connection.send(word)
 
 
-async def _words(runner: Runner, wanted: ForOutput) -> AsyncGenerator[Piece | End | NoOutput, None]:
+async def _words(runner: Runner, wanted: ForOutput) -> AsyncGenerator[OutputChunk | OutputEnd | NoOutput, None]:
     """An output as messages of the protocol."""
     try:
         output = runner.output(wanted.name, wanted.uid, wanted.attempt, wanted.tail_lines, wanted.follow)
         async with _closing(output) as pieces:
             async for piece in pieces:
-                yield Piece(piece)
+                yield OutputChunk(piece)
     except OutputMissing as missing:
         yield NoOutput(str(missing), unknown=isinstance(missing, OutputUnavailable))
     else:
-        yield End()
+        yield OutputEnd()
 
 
 @asynccontextmanager
@@ -110,7 +110,7 @@ async def _closing(source: AsyncIterator[T]) -> AsyncIterator[AsyncIterator[T]]:
             await source.aclose()
 
 
-async def _expected(connection: Connection[Request], kind: type[T]) -> T:
+async def _expected(connection: RunnerConnection[Request], kind: type[T]) -> T:
     """The next request, however long it takes. Raises `Lost` if it is of another kind."""
     request = await connection.receive(math.inf)
     if not isinstance(request, kind):
@@ -118,7 +118,7 @@ async def _expected(connection: Connection[Request], kind: type[T]) -> T:
     return request
 
 
-async def _beating(connection: Connection[Request], take: Callable[[], Awaitable[T]]) -> T:
+async def _beating(connection: RunnerConnection[Request], take: Callable[[], Awaitable[T]]) -> T:
     """The result of `take`. While it takes long, regular messages show the node that the runner is alive, and reveal a
     node that has left.
 
@@ -134,8 +134,8 @@ async def _beating(connection: Connection[Request], take: Callable[[], Awaitable
     async with trio.open_nursery() as nursery:
         nursery.start_soon(wait)
         while not done.is_set():
-            with trio.move_on_after(BEAT_SECONDS):
+            with trio.move_on_after(HEARTBEAT_SECONDS):
                 await done.wait()
             if not done.is_set():
-                await connection.send(Waiting())
+                await connection.send(KeepAlive())
     return taken[0]

@@ -7,9 +7,9 @@ The greeting says what a connection is for, which never changes:
     output         Next                      ->  Waiting ... then Piece, End or NoOutput
     services       Look(declared)            ->  Waiting ... then one sight
 
-All but the first are pulled, with one `Next` or `Look` for each message. So the runner never sends what the node has
-not requested, nothing is buffered between them, and a list begins only after the previous message was taken, as the
-port demands.
+All but the first are pulled, with one `Next` or `DeclareServices` for each message. So the runner never sends what the
+node has not requested, nothing is buffered between them, and a list begins only after the previous message was taken,
+as the port demands.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ import msgspec
 from slimjobs.core.configuration.services import Service
 from slimjobs.core.orchestrators.ports import (
     Changed,
+    DiscoveryEvent,
     Effect,
     ObservedJob,
     Outcome,
     Scale,
-    SurroundingsObservation,
     Unobserved,
     Vanished,
 )
@@ -43,10 +43,10 @@ MAX_FRAME_BYTES: Final = 4 * 1024 * 1024
 LIST_PART_BYTES: Final = 1024 * 1024
 """The approximate size of the parts into which a list is split."""
 
-BEAT_SECONDS: Final = 2.0
-"""How often the runner sends `Waiting` while it has nothing else to send."""
+HEARTBEAT_SECONDS: Final = 2.0
+"""How often the runner sends `KeepAlive` while it has nothing else to send."""
 
-SILENCE_SECONDS: Final = 10.0
+IDLE_TIMEOUT_SECONDS: Final = 10.0
 """A peer that sends nothing when it should, or does not read, for so long is given up."""
 
 
@@ -78,14 +78,14 @@ class ForServices(msgspec.Struct, frozen=True, tag="ForServices"):
 Purpose = ForEffects | ForObservations | ForOutput | ForServices
 
 
-class Hello(msgspec.Struct, frozen=True, tag="Hello"):
+class RunnerHello(msgspec.Struct, frozen=True, tag="Hello"):
     """The first message of every connection."""
 
     protocol: int
     purpose: Purpose
 
 
-class Ask(msgspec.Struct, frozen=True, tag="Ask"):
+class EffectRequest(msgspec.Struct, frozen=True, tag="Ask"):
     """Carry out this effect. The node chooses the numbers, which never repeat on a connection."""
 
     number: int
@@ -96,7 +96,7 @@ class Next(msgspec.Struct, frozen=True, tag="Next"):
     """The previous message was taken. Send the next one when there is one."""
 
 
-class Look(msgspec.Struct, frozen=True, tag="Look"):
+class DeclareServices(msgspec.Struct, frozen=True, tag="Look"):
     """Like `Next`, and declares exactly these services."""
 
     declared: Mapping[str, Service]
@@ -105,24 +105,24 @@ class Look(msgspec.Struct, frozen=True, tag="Look"):
 # From the runner ----------------------------------------------------------------------------------------------------
 
 
-class Welcome(msgspec.Struct, frozen=True, tag="Welcome"):
+class HelloAccepted(msgspec.Struct, frozen=True, tag="Welcome"):
     """The greeting was accepted."""
 
 
-class Refused(msgspec.Struct, frozen=True, tag="Refused"):
+class HelloRejected(msgspec.Struct, frozen=True, tag="Refused"):
     """The connection cannot be used, and is closed after this."""
 
     reason: str
 
 
-class Answer(msgspec.Struct, frozen=True, tag="Answer"):
+class EffectResponse(msgspec.Struct, frozen=True, tag="Answer"):
     """The outcome of an effect."""
 
     number: int
     outcome: Outcome
 
 
-class Waiting(msgspec.Struct, frozen=True, tag="Waiting"):
+class KeepAlive(msgspec.Struct, frozen=True, tag="Waiting"):
     """There is nothing to send yet, but the runner is alive."""
 
 
@@ -133,13 +133,13 @@ class ListPart(msgspec.Struct, frozen=True, tag="ListPart"):
     more: bool
 
 
-class Piece(msgspec.Struct, frozen=True, tag="Piece"):
+class OutputChunk(msgspec.Struct, frozen=True, tag="Piece"):
     """A piece of the output."""
 
     content: bytes
 
 
-class End(msgspec.Struct, frozen=True, tag="End"):
+class OutputEnd(msgspec.Struct, frozen=True, tag="End"):
     """The output has ended."""
 
 
@@ -150,10 +150,10 @@ class NoOutput(msgspec.Struct, frozen=True, tag="NoOutput"):
     unknown: bool
 
 
-Request = Hello | Ask | Next | Look
+Request = RunnerHello | EffectRequest | Next | DeclareServices
 Observed = ListPart | Changed | Vanished | Unobserved
-Output = Piece | End | NoOutput
-Reply = Welcome | Refused | Answer | Waiting | Observed | Output | SurroundingsObservation
+Output = OutputChunk | OutputEnd | NoOutput
+Reply = HelloAccepted | HelloRejected | EffectResponse | KeepAlive | Observed | Output | DiscoveryEvent
 
 T = TypeVar("T")
 

@@ -11,11 +11,11 @@ from contextlib import asynccontextmanager
 
 import trio
 
-from slimjobs.core.configuration.setting_kinds import RunnerAddress
+from slimjobs.core.configuration.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.ports import Effect, Observation, Outcome, Scale
 from slimjobs.core.orchestrators.shared.calls import Calls
 from slimjobs.core.orchestrators.shared.protocol import ForOutput
-from slimjobs.core.orchestrators.shared.streams import RemoteLookout, RemoteObservations, RemoteOutput
+from slimjobs.core.orchestrators.shared.streams import RemoteObservations, RemoteOutput, RemoteServiceWatch
 
 
 class RemoteRunner:
@@ -40,12 +40,14 @@ class RemoteRunner:
         return RemoteOutput(self._address, ForOutput(name, uid, attempt, tail_lines, follow))
 
     async def scale(self, effect: Scale) -> Outcome:
-        """See the port `Surroundings`. Takes as long as `carry_out`."""
+        """See the port `Discovery`. Takes as long as `carry_out`."""
         return await self._calls.carry_out(effect)
 
-    def lookout(self) -> RemoteLookout:
-        """See `declared.ServiceHost`. `SurroundingsUnobserved` with the reason while the runner is unreachable."""
-        return RemoteLookout(self._address)
+    def watch_services(self) -> RemoteServiceWatch:
+        """See `declared.ServiceHost`. `DiscoveryUnavailable` with the reason while the runner is unreachable."""
+        return RemoteServiceWatch(self._address)
+
+    lookout = watch_services  # the released name
 
 
 @asynccontextmanager

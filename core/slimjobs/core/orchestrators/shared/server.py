@@ -10,10 +10,10 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.orchestrators.declared import Runner
+from slimjobs.core.node.declared_services import Runner
 from slimjobs.core.orchestrators.shared.address import Listening
-from slimjobs.core.orchestrators.shared.connection import CONNECT_SECONDS, Connection, Lost
-from slimjobs.core.orchestrators.shared.handlers import carry_out_effects, give_observations, give_output, give_sights
+from slimjobs.core.orchestrators.shared.connection import CONNECT_SECONDS, ConnectionLost, RunnerConnection
+from slimjobs.core.orchestrators.shared.handlers import serve_effects, serve_observations, serve_output, serve_services
 from slimjobs.core.orchestrators.shared.protocol import (
     PROTOCOL,
     ForEffects,
@@ -21,11 +21,11 @@ from slimjobs.core.orchestrators.shared.protocol import (
     ForOutput,
     ForServices,
     FrameTooLong,
-    Hello,
+    HelloAccepted,
+    HelloRejected,
     Purpose,
-    Refused,
     Request,
-    Welcome,
+    RunnerHello,
     decode_request,
 )
 
@@ -56,9 +56,9 @@ class _Server:
         self._connections += 1
         try:
             if self._connections > CONNECTIONS:
-                raise Lost(f"{CONNECTIONS} connections are already open")
-            await self._greet(Connection(stream, decode_request, "a node", _GREETING_BYTES))
-        except* (Lost, FrameTooLong) as ended:
+                raise ConnectionLost(f"{CONNECTIONS} connections are already open")
+            await self._greet(RunnerConnection(stream, decode_request, "a node", _GREETING_BYTES))
+        except* (ConnectionLost, FrameTooLong) as ended:
             _logger.info("a connection ended", reason=str(_first(ended)))
         except* Exception:  # one faulty connection must not end everybody's jobs
             _logger.exception("serving a connection failed; the runner continues")
@@ -66,38 +66,40 @@ class _Server:
             self._connections -= 1
             stream.socket.close()
 
-    async def _greet(self, connection: Connection[Request]) -> None:
+    async def _greet(self, connection: RunnerConnection[Request]) -> None:
         hello = await connection.receive(CONNECT_SECONDS)
-        if not isinstance(hello, Hello):
+        if not isinstance(hello, RunnerHello):
             raise connection.lost("did not introduce itself")
         if hello.protocol != PROTOCOL:
-            await connection.send(Refused(f"it speaks protocol {PROTOCOL}, and was spoken to in {hello.protocol}"))
+            await connection.send(
+                HelloRejected(f"it speaks protocol {PROTOCOL}, and was spoken to in {hello.protocol}")
+            )
             raise connection.lost(f"speaks protocol {hello.protocol}")
         connection.trust()
         await self._serve_purpose(connection, hello.purpose)
 
-    async def _serve_purpose(self, connection: Connection[Request], purpose: Purpose) -> None:
+    async def _serve_purpose(self, connection: RunnerConnection[Request], purpose: Purpose) -> None:
         match purpose:
             case ForEffects():
-                await connection.send(Welcome())
-                await carry_out_effects(connection, self._runner)
+                await connection.send(HelloAccepted())
+                await serve_effects(connection, self._runner)
             case ForObservations():
-                await connection.send(Welcome())
-                await give_observations(connection, self._runner)
+                await connection.send(HelloAccepted())
+                await serve_observations(connection, self._runner)
             case ForServices():
-                await connection.send(Welcome())
-                await give_sights(connection, self._runner)
+                await connection.send(HelloAccepted())
+                await serve_services(connection, self._runner)
             case ForOutput():
                 await self._serve_output(connection, purpose)
 
-    async def _serve_output(self, connection: Connection[Request], wanted: ForOutput) -> None:
+    async def _serve_output(self, connection: RunnerConnection[Request], wanted: ForOutput) -> None:
         if self._outputs >= OUTPUTS:
-            await connection.send(Refused(f"{OUTPUTS} outputs are being read already"))
+            await connection.send(HelloRejected(f"{OUTPUTS} outputs are being read already"))
             return
         self._outputs += 1
         try:
-            await connection.send(Welcome())
-            await give_output(connection, self._runner, wanted)
+            await connection.send(HelloAccepted())
+            await serve_output(connection, self._runner, wanted)
         finally:
             self._outputs -= 1
 

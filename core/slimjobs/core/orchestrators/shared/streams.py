@@ -7,10 +7,12 @@ from contextlib import asynccontextmanager
 from typing import Final
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.configuration.setting_kinds import RunnerAddress
+from slimjobs.core.configuration.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.ports import (
     Changed,
     DefinitionsFound,
+    DiscoveryEvent,
+    DiscoveryUnavailable,
     Listed,
     Observation,
     ObservedJob,
@@ -19,51 +21,49 @@ from slimjobs.core.orchestrators.ports import (
     ServiceChanged,
     ServicesListed,
     ServiceVanished,
-    SurroundingsObservation,
-    SurroundingsUnobserved,
     Unobserved,
     Vanished,
 )
-from slimjobs.core.orchestrators.shared.connection import Dialled, Lost, dial
-from slimjobs.core.orchestrators.shared.pauses import Pauses
+from slimjobs.core.orchestrators.shared.backoff import ReconnectBackoff
+from slimjobs.core.orchestrators.shared.connection import ClientConnection, ConnectionLost, dial
 from slimjobs.core.orchestrators.shared.protocol import (
-    SILENCE_SECONDS,
-    End,
+    IDLE_TIMEOUT_SECONDS,
+    DeclareServices,
     ForObservations,
     ForOutput,
     ForServices,
     FrameTooLong,
+    KeepAlive,
     ListPart,
-    Look,
     Next,
     NoOutput,
     Output,
-    Piece,
+    OutputChunk,
+    OutputEnd,
     Purpose,
     Reply,
-    Waiting,
 )
 
 NEXT: Final = Next()
-SIGHTS: Final = (ServicesListed, ServiceChanged, ServiceVanished, DefinitionsFound, SurroundingsUnobserved)
+DISCOVERY_EVENTS: Final = (ServicesListed, ServiceChanged, ServiceVanished, DefinitionsFound, DiscoveryUnavailable)
 
 
-class _Pulled:
+class _PullStream:
     """A connection on which messages are requested one at a time. After a failure, the next request makes a new one."""
 
     def __init__(self, address: RunnerAddress, purpose: Purpose) -> None:
         self._address = address
         self._purpose = purpose
-        self._connection: Dialled | None = None
+        self._connection: ClientConnection | None = None
 
     @property
-    def stands(self) -> bool:
+    def is_connected(self) -> bool:
         """Whether there is a connection now."""
         return self._connection is not None
 
     @asynccontextmanager
-    async def asking(self, asked: Next | Look = NEXT) -> AsyncIterator[Dialled]:
-        """Request the next message. The block must receive all of it from the connection. Raises `Lost`."""
+    async def requesting(self, asked: Next | DeclareServices = NEXT) -> AsyncIterator[ClientConnection]:
+        """Request the next message. The block must receive all of it from the connection. Raises `ConnectionLost`."""
         # After an interruption, even by cancellation, nobody knows what comes next on the connection. So it is kept
         # only if all went well.
         connection, self._connection = self._connection, None
@@ -78,9 +78,9 @@ class _Pulled:
         self._connection = connection
 
 
-async def _said(connection: Dialled) -> Reply:
-    """The next message that is not `Waiting`."""
-    while isinstance(reply := await connection.receive(SILENCE_SECONDS), Waiting):
+async def _said(connection: ClientConnection) -> Reply:
+    """The next message that is not `KeepAlive`."""
+    while isinstance(reply := await connection.receive(IDLE_TIMEOUT_SECONDS), KeepAlive):
         pass
     return reply
 
@@ -92,31 +92,31 @@ class RemoteObservations(AsyncIterator[Observation]):
     """
 
     def __init__(self, address: RunnerAddress) -> None:
-        self._pulled = _Pulled(address, ForObservations())
-        self._pauses = Pauses()
+        self._pulled = _PullStream(address, ForObservations())
+        self._pauses = ReconnectBackoff()
         self._trouble = ""
 
     async def __anext__(self) -> Observation:
         while True:
             try:
                 return await self._next()
-            except Lost as lost:
+            except ConnectionLost as lost:
                 if str(lost) != self._trouble:
                     self._trouble = str(lost)
                     return Unobserved(self._trouble)
 
     async def _next(self) -> Observation:
-        if not self._pulled.stands:
+        if not self._pulled.is_connected:
             await self._pauses.wait()
-        async with self._pulled.asking() as connection:
+        async with self._pulled.requesting() as connection:
             observation = await _observation(connection)
         if isinstance(observation, Listed):
             self._trouble = ""
-            self._pauses.well()
+            self._pauses.reset()
         return observation
 
 
-async def _observation(connection: Dialled) -> Observation:
+async def _observation(connection: ClientConnection) -> Observation:
     jobs: list[ObservedJob] = []
     while True:
         match await _said(connection):
@@ -139,20 +139,20 @@ class RemoteOutput(AsyncIterator[bytes]):
     def __init__(self, address: RunnerAddress, wanted: ForOutput) -> None:
         self._address = address
         self._wanted = wanted
-        self._connection: Dialled | None = None
+        self._connection: ClientConnection | None = None
         self._is_asked = False
 
     async def __anext__(self) -> bytes:
         try:
             reply = await self._next()
-        except Lost as lost:
+        except ConnectionLost as lost:
             self._close()
             raise OutputUnavailable(str(lost)) from lost
-        if isinstance(reply, Piece):
+        if isinstance(reply, OutputChunk):
             return reply.content
         self._close()
         match reply:
-            case End():
+            case OutputEnd():
                 raise StopAsyncIteration
             case NoOutput(reason, unknown=False):
                 raise OutputMissing(reason)
@@ -178,36 +178,36 @@ class RemoteOutput(AsyncIterator[bytes]):
         self._connection, self._is_asked = None, False
 
 
-class RemoteLookout:
-    """A `declared.Lookout` at a runner's services. When the connection is lost, `SurroundingsUnobserved` with the
+class RemoteServiceWatch:
+    """A `declared.Lookout` at a runner's services. When the connection is lost, `DiscoveryUnavailable` with the
     reason.
 
     It needs no closing: the connection closes with the last reference.
     """
 
     def __init__(self, address: RunnerAddress) -> None:
-        self._pulled = _Pulled(address, ForServices())
-        self._pauses = Pauses()
+        self._pulled = _PullStream(address, ForServices())
+        self._pauses = ReconnectBackoff()
         self._trouble = ""
 
-    async def next(self, declared: Mapping[str, Service]) -> SurroundingsObservation:
+    async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
         """Declare these services, and return the next observation. After a cancellation it begins with a new list."""
         while True:
             try:
-                return await self._next(Look(declared))
-            except (Lost, FrameTooLong) as lost:
+                return await self._next(DeclareServices(declared))
+            except (ConnectionLost, FrameTooLong) as lost:
                 if str(lost) != self._trouble:
                     self._trouble = str(lost)
-                    return SurroundingsUnobserved("services", self._trouble)
+                    return DiscoveryUnavailable("services", self._trouble)
 
-    async def _next(self, look: Look) -> SurroundingsObservation:
-        if not self._pulled.stands:
+    async def _next(self, look: DeclareServices) -> DiscoveryEvent:
+        if not self._pulled.is_connected:
             await self._pauses.wait()
-        async with self._pulled.asking(look) as connection:
+        async with self._pulled.requesting(look) as connection:
             sight = await _said(connection)
-            if not isinstance(sight, SIGHTS):
+            if not isinstance(sight, DISCOVERY_EVENTS):
                 raise connection.lost("does not look around as a runner does")
         if isinstance(sight, ServicesListed):
             self._trouble = ""
-            self._pauses.well()
+            self._pauses.reset()
         return sight

@@ -1,0 +1,46 @@
+"""Decides what happens to the backup in the folder when the schedules are checked: write, leave, or set aside.
+
+    the folder has                               the log has schedules         the log has none
+    nothing                                      write                         leave
+    this cluster's backup, of a later index      leave: this node is behind    leave
+    this cluster's backup                        write if it differs           write if it differs: they were removed
+    the one that this cluster was restored from  write                         write
+    another cluster's, or an unreadable file     set aside, then write         leave, and report it
+
+While the log still waits for the backup with which it was founded, nothing is written.
+"""
+
+from __future__ import annotations
+
+import enum
+
+from slimjobs.core.backups.document import BackupHead
+from slimjobs.core.backups.summary import BackupSummary
+from slimjobs.eventlog.events.schedules import BackupRestored
+
+
+class BackupAction(enum.Enum):
+    """What to do about the backup in a folder."""
+
+    LEAVE = "leave it"
+    WRITE = "write"
+    SET_ASIDE = "keep it under another name, and write"
+    REFUSE = "leave what is not ours"
+
+
+def next_action(
+    own: BackupHead, restored: BackupRestored | None, found: BackupHead | BackupSummary | None, *, is_there: bool
+) -> BackupAction:
+    """The step for the log's `own` schedules. `found` is the backup in the folder; None if it cannot be read."""
+    if not is_there:
+        return BackupAction.WRITE if own.schedules else BackupAction.LEAVE
+    if found is None or not (found.cluster == own.cluster or _is_continued(found, restored)):
+        return BackupAction.SET_ASIDE if own.schedules else BackupAction.REFUSE
+    is_current = found.sha256 == own.sha256 and found.time <= own.time  # a later time is from before a clock reset
+    if found.cluster == own.cluster and (found.index > own.index or is_current):
+        return BackupAction.LEAVE
+    return BackupAction.WRITE
+
+
+def _is_continued(found: BackupHead | BackupSummary, restored: BackupRestored | None) -> bool:
+    return restored is not None and found.cluster == restored.cluster and found.index <= restored.index

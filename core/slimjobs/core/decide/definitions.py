@@ -1,0 +1,143 @@
+"""Definitions discovered in the cluster, as annotated CronJobs, in addition to those of the configuration.
+
+For the same name, the configuration wins over the CronJob, and the CronJob over the built-in definition. If a CronJob
+is broken, its last valid definition stays in force, and its problems are reported until it is corrected, deleted, or
+hidden by the configuration.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
+from slimjobs.core.decide.commands import Configure, Configured
+from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.runs.admission import admit_next
+from slimjobs.core.decide.schedules.management import Calendar, decide_declared
+from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused
+from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.levels import blocking, needs_level
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
+
+
+# The configuration does not remove definitions that were discovered in the cluster.
+def _is_found(state: State, name: str) -> bool:
+    return state.versions[state.current[name]].source is Source.ANNOTATION
+
+
+def decide_configuration(
+    state: State, command: Configure, observed: Collection[str], calendar: Calendar, wall_ms: int
+) -> Decision:
+    """Declare what is new or changed, remove what is gone, and admit runs where a cap rose. No events if unchanged."""
+    # A node that was started without a configuration must not remove the jobs of the whole cluster.
+    if command.only_first and state.configured:
+        return Decision(Configured(False))
+    events: list[Event] = []
+    number_of_next = state.next_version
+    for name in sorted(command.definitions):
+        proposed, number = command.definitions[name], state.current.get(name)
+        if number is not None:
+            version = state.versions[number]
+            if (version.source, version.definition) == (proposed.source, proposed.definition):
+                continue
+            if version.source is Source.ANNOTATION and proposed.source is Source.BUILT_IN:
+                continue
+        events.append(DefinitionDeclared(number_of_next, name, proposed.source, proposed.definition))
+        number_of_next += 1
+        queue = state.queues.get(name)
+        if queue is not None:
+            free = proposed.definition.number_parallel_job - queue.taken
+            events += admit_next(state, queue, observed, free)
+    removed = sorted(name for name in state.current.keys() - command.definitions.keys() if not _is_found(state, name))
+    events += (DefinitionRemoved(name) for name in removed)
+    events += decide_declared(state, Source.CONFIGURATION, command.schedules, calendar, wall_ms)
+    return Decision(Configured(bool(events)), tuple(events))
+
+
+MAX_PROBLEMS: Final = 20
+MAX_PROBLEM_LENGTH: Final = 500
+
+
+def decide_discovery(
+    state: State,
+    found: Sequence[FoundDefinition],
+    observed: Collection[str],
+    calendar: Calendar,
+    time_zone: str,
+    wall_ms: int,
+) -> tuple[Event, ...]:
+    """The events that follow from all that was found; none if nothing changed."""
+    counted = {
+        each.name: _within_level(each, state.level, time_zone)
+        for each in found
+        if _source(state, each.name) is not Source.CONFIGURATION
+    }
+    wanted = {name: each.definition for name, each in counted.items() if each.definition is not None}
+    events: list[Event] = [*_definitions(state, wanted, counted.keys(), observed)]
+    events += _refusals(state, counted)
+    events += decide_declared(state, Source.ANNOTATION, _plans(state, counted, time_zone), calendar, wall_ms)
+    return tuple(events)
+
+
+def _within_level(found: FoundDefinition, level: int, time_zone: str) -> FoundDefinition:
+    """Treat a CronJob that needs a higher event level as invalid, until the level has risen."""
+    missing = blocking((found.definition, [schedule.plan(time_zone) for schedule in found.schedules]), level)
+    if not missing:
+        return found
+    problem = f"{needs_level(missing, level)}; it takes effect once all nodes are upgraded and the level has risen"
+    return msgspec.structs.replace(found, definition=None, schedules=(), problems=(*found.problems, problem))
+
+
+def _source(state: State, name: str) -> Source | None:
+    number = state.current.get(name)
+    return None if number is None else state.versions[number].source
+
+
+def _definitions(
+    state: State, wanted: Mapping[str, Definition], found: Collection[str], observed: Collection[str]
+) -> Iterator[Event]:
+    number = state.next_version
+    for name in sorted({*wanted, *(each for each in state.current if _source(state, each) is Source.ANNOTATION)}):
+        if name not in found and name != DEFAULT_DEFINITION:
+            yield DefinitionRemoved(name)
+            continue
+        source = Source.ANNOTATION if name in found else Source.BUILT_IN
+        definition = wanted.get(name) if name in found else BUILT_IN_DEFAULT
+        if definition is None or _is_in_force(state, name, source, definition):
+            continue
+        yield DefinitionDeclared(number, name, source, definition)
+        number += 1
+        if (queue := state.queues.get(name)) is not None:
+            yield from admit_next(state, queue, observed, definition.number_parallel_job - queue.taken)
+
+
+def _is_in_force(state: State, name: str, source: Source, definition: Definition) -> bool:
+    current = state.current.get(name)
+    if current is None:
+        return False
+    version = state.versions[current]
+    return (version.source, version.definition) == (source, definition)
+
+
+def _refusals(state: State, counted: Mapping[str, FoundDefinition]) -> Iterator[DiscoveryRefused]:
+    for name in sorted({*counted, *state.refused}):
+        found = counted.get(name)
+        problems = () if found is None else tuple(each[:MAX_PROBLEM_LENGTH] for each in found.problems[:MAX_PROBLEMS])
+        if problems != state.refused.get(name, ()):
+            yield DiscoveryRefused(name, problems)
+
+
+def _plans(state: State, counted: Mapping[str, FoundDefinition], time_zone: str) -> dict[str, tuple[Plan, ...]]:
+    """The declared schedules. A broken CronJob keeps its last ones."""
+    return {
+        name: tuple(schedule.plan(time_zone) for schedule in each.schedules)
+        if each.definition is not None
+        else tuple(known.plan for known in state.schedules.of(name) if known.source is Source.ANNOTATION)
+        for name, each in counted.items()
+    }

@@ -1,0 +1,197 @@
+"""Why a command or a query is refused. Each refusal is a value with a reason that the caller can act on."""
+
+from __future__ import annotations
+
+import enum
+
+import msgspec
+
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
+
+
+class FieldError(msgspec.Struct, frozen=True):
+    """One thing that is wrong with a request body. `pointer` is a JSON pointer (RFC 6901) into it."""
+
+    pointer: str
+    detail: str
+
+
+class Invalid(msgspec.Struct, frozen=True, tag="Invalid"):
+    """The request is invalid, for all these reasons."""
+
+    problems: tuple[FieldError, ...]
+
+    @property
+    def detail(self) -> str:
+        first = self.problems[0].detail
+        more = len(self.problems) - 1
+        return first if not more else f"{first} (and {more} more)"
+
+
+class Forbidden(msgspec.Struct, frozen=True, tag="Forbidden"):
+    """The caller may not do this."""
+
+    detail: str
+    problems: tuple[FieldError, ...] = ()
+
+
+class UnknownRun(msgspec.Struct, frozen=True, tag="UnknownRun"):
+    """The job has no run with this id (any more). `history` says when and why it left, if that is known."""
+
+    job: str
+    run: RunId
+    history: str = ""
+
+    @property
+    def detail(self) -> str:
+        said = f"No run {run_id_text(self.run)} of job '{self.job}' exists."
+        return f"{said} {self.history}" if self.history else said
+
+
+class UnknownSchedule(msgspec.Struct, frozen=True, tag="UnknownSchedule"):
+    """The job has no schedule with this id (any more)."""
+
+    job: str
+    schedule: ScheduleId
+
+    @property
+    def detail(self) -> str:
+        return f"No schedule {schedule_id_text(self.schedule)} of job '{self.job}' exists."
+
+
+class DeclaredElsewhere(msgspec.Struct, frozen=True, tag="DeclaredElsewhere"):
+    """Callers may not remove this schedule: the configuration or a CronJob declares it."""
+
+    job: str
+    schedule: ScheduleId
+    source: Source
+
+    @property
+    def detail(self) -> str:
+        where = "the CronJob of that name" if self.source is Source.ANNOTATION else "the configuration"
+        said = f"The schedule {schedule_id_text(self.schedule)} of job '{self.job}' is declared by {where}"
+        return f"{said}; remove it there, or pause it."
+
+
+class QueueLimit(enum.StrEnum):
+    """Which limit on waiting runs or on schedules was reached."""
+
+    RUNS = "queued_jobs"
+    BYTES = "queued_bytes"
+    RUNS_OF_DEFINITION = "definition_queued_jobs"
+    SCHEDULES = "schedules"
+    SCHEDULES_OF_DEFINITION = "definition_schedules"
+    SCHEDULE_BYTES = "schedule_bytes"
+
+
+@added(2, "memory", optional=True)
+class QueueFull(msgspec.Struct, frozen=True, tag="QueueFull"):
+    """A limit on waiting runs or on schedules is reached, or else `memory` is short. The request may succeed later."""
+
+    detail: str
+    retry_after_seconds: int = 5
+    limit: QueueLimit = QueueLimit.RUNS
+    memory: bool = False
+
+
+@added(2, "definition", optional=True)
+class TooManyKeys(msgspec.Struct, frozen=True, tag="TooManyKeys"):
+    """A limit on idempotency keys is reached: that of this definition, or without one that of all keys."""
+
+    limit: int
+    retry_after_seconds: int = 60
+    definition: str = ""
+
+    @property
+    def detail(self) -> str:
+        scope, setting = (f" for '{self.definition}'", "PerJob") if self.definition else ("", "")
+        retry = f"Try again in {self.retry_after_seconds} s, or" if self.limit else "Try again"
+        return (
+            f"The limit of {self.limit} idempotency keys{scope} is reached (SlimFaas__MaxIdempotencyKeys{setting}); "
+            f"nothing was enqueued. {retry} without a key."
+        )
+
+
+class KeyReused(msgspec.Struct, frozen=True, tag="KeyReused"):
+    """The idempotency key was used with another body."""
+
+    @property
+    def detail(self) -> str:
+        return (
+            "This Idempotency-Key was already used with another body; nothing was enqueued. Use a new "
+            "key for a new request."
+        )
+
+
+class DiskFull(msgspec.Struct, frozen=True, tag="NoRoom"):
+    """The disk has no room for new work. Existing runs go on."""
+
+    retry_after_seconds: int = 5
+
+    @property
+    def detail(self) -> str:
+        return (
+            "The log's disk is full; nothing was enqueued or lost, and active runs continue. Free disk space and try "
+            "again."
+        )
+
+
+class NoLeader(msgspec.Struct, frozen=True, tag="NoLeader"):
+    """No leader could decide in time. Certainly nothing was done."""
+
+    why: str = "no leader is known"
+    retry_after_seconds: int = 1
+
+    @property
+    def detail(self) -> str:
+        return f"The service is unavailable ({self.why}); nothing was done. Try again."
+
+
+class OutcomeUnknown(msgspec.Struct, frozen=True, tag="OutcomeUnknown"):
+    """The command may or may not have been done: the node that decided it is gone. `runs` can be looked up later."""
+
+    runs: tuple[RunId, ...] = ()
+
+    @property
+    def detail(self) -> str:
+        return (
+            "The request may or may not have been carried out. Look up the id, or repeat the request with the same "
+            "Idempotency-Key."
+        )
+
+
+class EventsGone(msgspec.Struct, frozen=True, tag="EventsGone"):
+    """The requested node lacks some of the requested events. It has those from the index `oldest` on."""
+
+    oldest: int
+    why: str
+
+    @property
+    def detail(self) -> str:
+        return f"This node has events from index {self.oldest} on: {self.why}."
+
+
+class NotPossible(msgspec.Struct, frozen=True, tag="NotPossible"):
+    """The cluster's present state does not allow an operator's request. Nothing was changed."""
+
+    detail: str
+
+
+Refusal = (
+    Invalid
+    | Forbidden
+    | UnknownRun
+    | UnknownSchedule
+    | DeclaredElsewhere
+    | QueueFull
+    | TooManyKeys
+    | KeyReused
+    | DiskFull
+    | NoLeader
+    | OutcomeUnknown
+    | EventsGone
+    | NotPossible
+)

@@ -1,0 +1,1 @@
+"""Checks what a trigger or schedule may override of its definition."""

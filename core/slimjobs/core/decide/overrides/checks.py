@@ -1,0 +1,169 @@
+"""Checks a trigger's overrides against the job's definition. All violations are reported at once.
+
+Called for manual and scheduled runs, with overrides whose form is already checked: quantities are canonical,
+enumerations valid. `Command`, `PodTemplate`, `Visibility` and the caps cannot be overridden: `Overrides` has no fields
+for them. External callers are also subject to the rules in `external`.
+
+The ceiling of a limit is the definition's limit, and the ceiling of a request is its request. If the definition has
+only one of the two, it caps both: Kubernetes uses the limit for a missing request, and a missing limit is left to the
+namespace's LimitRange, not to a trigger. So no trigger gets more of a resource than the largest amount in the
+definition.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.core.configuration.job_fields import OVERRIDE_FIELDS
+from slimjobs.core.configuration.quantities import parse_quantity
+from slimjobs.core.configuration.readers import IntegerReader
+from slimjobs.core.configuration.strict_json import pointer_token
+from slimjobs.core.decide.overrides.external import external_violations
+from slimjobs.core.decide.overrides.images import allowed_images, image_allowed
+from slimjobs.core.decide.overrides.references import OPEN_REFERENCES
+from slimjobs.core.decide.overrides.violations import (
+    ImageNotAllowed,
+    NoImage,
+    NumberOutOfRange,
+    ReferenceNotAllowed,
+    RequestAboveLimit,
+    ResourceAboveCeiling,
+    UnboundedLimit,
+    UnknownResource,
+    Violation,
+)
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources
+from slimjobs.projections.runs.effective import merged_resources
+
+_INTEGER_FIELDS: Final = tuple(
+    (field, field.read) for field in OVERRIDE_FIELDS if isinstance(field.read, IntegerReader)
+)
+
+UNBOUNDED_AT_ZERO: Final = frozenset({"cpu", "memory", "ephemeral-storage"})
+
+
+class Violations(NamedTuple):
+    """The errors of overrides: invalid values (400), and values that the caller may not set (403)."""
+
+    invalid: tuple[Violation, ...] = ()
+    forbidden: tuple[Violation, ...] = ()
+
+
+NO_VIOLATIONS: Final = Violations()
+
+
+def check(
+    definition: Definition,
+    overrides: Overrides,
+    pointer: str = "",
+    *,
+    image_required: bool = False,
+    internal: bool = True,
+) -> Violations:
+    """Every rule that these overrides break, each with a JSON pointer (RFC 6901) that begins with `pointer`.
+
+    With `image_required` (Kubernetes), a run needs an image even if the definition has a command. `internal`: the
+    overrides were written by an internal caller or an operator.
+    """
+    invalid: list[Violation] = []
+    if overrides.image or not (definition.image or (definition.command and not image_required)):
+        invalid += _check_image(definition, overrides.image or "", pointer, image_required)
+    if overrides.resources is not None:
+        invalid += _check_resources(definition.resources, overrides.resources, f"{pointer}/Resources")
+    for field, bounds in _INTEGER_FIELDS:
+        number = getattr(overrides, field.name)
+        if number is not None and not bounds.minimum <= number <= bounds.maximum:
+            invalid.append(NumberOutOfRange(f"{pointer}/{field.key}", number, bounds.maximum, bounds.minimum))
+    forbidden: tuple[Violation, ...] = ()
+    if not internal and (overrides.environments or definition.allowed_overrides is not None):
+        forbidden = tuple(external_violations(definition, overrides, pointer))
+        # No value would make a forbidden key acceptable, so errors in its value are not reported.
+        keys = tuple(f"{each.pointer}/" for each in forbidden)
+        invalid = [each for each in invalid if not f"{each.pointer}/".startswith(keys)]
+    if overrides.environments and not forbidden and not definition.allow_reference_overrides:
+        forbidden = tuple(_check_references(definition, overrides.environments, f"{pointer}/Environments"))
+    return Violations(tuple(invalid), forbidden) if invalid or forbidden else NO_VIOLATIONS
+
+
+def _check_image(definition: Definition, requested: str, pointer: str, image_required: bool) -> Iterator[Violation]:
+    """The image must be the definition's or match its whitelist. It may be missing only if a command alone can run."""
+    if requested:
+        if not image_allowed(definition, requested):
+            yield ImageNotAllowed(f"{pointer}/Image", requested, allowed_images(definition))
+    elif image_required or not definition.command:
+        yield NoImage(f"{pointer}/Image", allowed_images(definition), command_suffices=not image_required)
+
+
+def _check_resources(defined: Resources, requested: Resources, pointer: str) -> Iterator[Violation]:
+    """Only resources of the definition, none above its ceiling, and once merged no request above its limit."""
+    ceilings = Resources({**defined.limits, **defined.requests}, {**defined.requests, **defined.limits})
+    yield from _above_ceilings(requested.requests, ceilings.requests, f"{pointer}/Requests")
+    yield from _above_ceilings(requested.limits, ceilings.limits, f"{pointer}/Limits")
+    for name, amount in requested.limits.items():
+        if name in ceilings.limits and _is_unbounded(name, amount, ceilings.limits[name]):
+            yield UnboundedLimit(f"{pointer}/Limits/{pointer_token(name)}", ceilings.limits[name])
+    yield from _above_limits(requested, merged_resources(defined, requested), ceilings, pointer)
+
+
+def _above_ceilings(requested: Mapping[str, str], ceilings: Mapping[str, str], pointer: str) -> Iterator[Violation]:
+    for name, amount in requested.items():
+        ceiling = ceilings.get(name)
+        if ceiling is None:
+            yield UnknownResource(f"{pointer}/{pointer_token(name)}", name, tuple(ceilings))
+        elif _nanos(amount) > _nanos(ceiling):
+            yield ResourceAboveCeiling(f"{pointer}/{pointer_token(name)}", amount, ceiling)
+
+
+# The kubelet leaves a quota or memory limit of 0 unset (pkg/kubelet/kuberuntime), so a limit of 0 would get around
+# every ceiling. For extended resources and huge pages 0 does mean none.
+def _is_unbounded(name: str, limit: str, ceiling: str) -> bool:
+    return name in UNBOUNDED_AT_ZERO and _nanos(limit) == 0 < _nanos(ceiling)
+
+
+def _above_limits(requested: Resources, merged: Resources, ceilings: Resources, pointer: str) -> Iterator[Violation]:
+    """Requests above their limits. An amount above its ceiling is already reported, so the ceiling replaces it here."""
+    for name in {**requested.requests, **requested.limits}:
+        if name not in ceilings.limits or name not in merged.requests or name not in merged.limits:
+            continue
+        request = min(merged.requests[name], ceilings.requests[name], key=_nanos)
+        limit = min(merged.limits[name], ceilings.limits[name], key=_nanos)
+        if _nanos(request) > _nanos(limit) and not _is_unbounded(name, limit, ceilings.limits[name]):
+            kind = "Requests" if name in requested.requests else "Limits"
+            yield RequestAboveLimit(f"{pointer}/{kind}/{pointer_token(name)}", request, limit)
+
+
+def _check_references(
+    definition: Definition, requested: tuple[EnvironmentVariable, ...], pointer: str
+) -> Iterator[Violation]:
+    """References to a Secret or ConfigMap must be in the definition too. The variable's name does not matter."""
+    if not any(variable.value_from for variable in requested):
+        return
+    known = {reference for variable in definition.environments for reference in _references(variable)}
+    for position, variable in enumerate(requested):
+        if _references(variable) - known:
+            yield ReferenceNotAllowed(f"{pointer}/{position}/valueFrom", variable.name)
+
+
+def _references(variable: EnvironmentVariable) -> set[tuple[str, str, str]]:
+    """The variable's references to objects outside its own pod, as (kind, name, key).
+
+    Unknown kinds count as outside. `optional` is ignored, as it only says what happens if the target is missing.
+    """
+    if variable.value_from is None:
+        return set()
+    sources = msgspec.json.decode(variable.value_from, type=dict[str, dict[str, object]])
+    return {
+        (kind, str(source.get("name", "")), str(source.get("key", "")))
+        for kind, source in sources.items()
+        if kind not in OPEN_REFERENCES
+    }
+
+
+@lru_cache(maxsize=1024)
+def _nanos(amount: str) -> int:
+    """The amount in billionths. Cached, as few different amounts occur."""
+    return parse_quantity(amount).nanos

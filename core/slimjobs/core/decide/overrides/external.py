@@ -1,0 +1,96 @@
+"""The additional rules for overrides that come from an external caller. `overrides` has those for everybody.
+
+If the definition has `AllowedOverrides`, every override must be listed there. With or without the list, a variable is
+refused if it
+
+- replaces one that the definition takes from a reference, or repeats such a reference under another name;
+- adds a confidential reference, unless `AllowReferenceOverrides` is set and the list selects the variable;
+- could hide one that `envFrom` imports, unless the list selects it;
+- is unsafe (see `unsafe_variables`), unless the list has its exact name.
+
+An entry selects a variable by its name or a pattern. The bare entry `Environments` allows variables but selects none.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from functools import lru_cache
+from typing import Final
+
+from slimjobs.core.configuration.job_fields import ALL_VARIABLES, OVERRIDE_FIELDS, VARIABLE_PREFIX
+from slimjobs.core.decide.overrides.images import pattern_pieces, pieces_match
+from slimjobs.core.decide.overrides.references import (
+    DefinedVariables,
+    defined_variables,
+    is_confidential,
+    reference_of,
+    target,
+)
+from slimjobs.core.decide.overrides.unsafe_variables import HARMLESS, is_unsafe, normalized
+from slimjobs.core.decide.overrides.violations import OverrideNotListed, VariableNotAllowed, VariableRule, Violation
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources
+
+# The HTTP layer turns a request's trace headers into these variables. Proxies add such headers without being asked, so
+# refusing them would refuse triggers that override nothing.
+_TRACE_CONTEXT: Final[Mapping[str, re.Pattern[str]]] = {
+    "TRACEPARENT": re.compile(r"00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}"),
+    "TRACESTATE": re.compile(r"[\x20-\x7e]{1,512}"),
+}
+
+_UNCHANGED: Final = (None, "", Resources())
+
+
+def external_violations(definition: Definition, overrides: Overrides, pointer: str = "") -> Iterator[Violation]:
+    """The overrides that an external caller has no right to, each with a JSON pointer that begins with `pointer`."""
+    allowed = definition.allowed_overrides
+    if allowed is not None:
+        for field in OVERRIDE_FIELDS:
+            is_set = getattr(overrides, field.name) not in _UNCHANGED
+            if is_set and field.key != ALL_VARIABLES and field.key not in allowed:
+                yield OverrideNotListed(f"{pointer}/{field.key}", field.key, allowed)
+    if not overrides.environments:
+        return
+    defined, selects = defined_variables(definition), _selector(allowed or ())
+    for position, variable in enumerate(overrides.environments):
+        variable_pointer, entry = f"{pointer}/Environments/{position}", VARIABLE_PREFIX + variable.name
+        selected = _is_trace_context(variable) or selects(variable.name)
+        if allowed is not None and not selected and ALL_VARIABLES not in allowed:
+            yield OverrideNotListed(variable_pointer, entry, allowed)
+        elif (rule := _broken_rule(definition, defined, variable, selected)) is not None:
+            yield VariableNotAllowed(variable_pointer, variable.name, rule)
+
+
+@lru_cache(maxsize=32)  # a batch may have fifty thousand variables
+def _selector(allowed: tuple[str, ...]) -> Callable[[str], bool]:
+    """A test of whether any entry selects the variable of a name."""
+    entries = [each.removeprefix(VARIABLE_PREFIX) for each in allowed if each.startswith(VARIABLE_PREFIX)]
+    names = {each for each in entries if "*" not in each}
+    prefixes = tuple(each[:-1] for each in entries if each.endswith("*") and "*" not in each[:-1])
+    others = [pattern_pieces(each) for each in entries if "*" in each[:-1]]
+    return lambda name: name in names or name.startswith(prefixes) or any(pieces_match(each, name) for each in others)
+
+
+def _is_trace_context(variable: EnvironmentVariable) -> bool:
+    form = _TRACE_CONTEXT.get(variable.name)
+    return form is not None and form.fullmatch(variable.value or "") is not None
+
+
+def _broken_rule(
+    definition: Definition, defined: DefinedVariables, variable: EnvironmentVariable, selected: bool
+) -> VariableRule | None:
+    name, reference = variable.name, reference_of(variable)
+    if reference is not None and name in defined.references and target(reference) == target(defined.references[name]):
+        return None
+    if normalized(name) in defined.protected_names:
+        return VariableRule.REPLACES_REFERENCE
+    if reference is not None and is_confidential(reference):
+        is_alias = any(target(reference) == target(each) for each in defined.references.values())
+        if is_alias or not (definition.allow_reference_overrides and selected):
+            return VariableRule.ADDS_REFERENCE
+    if is_unsafe(name) and not ("*" not in name and VARIABLE_PREFIX + name in (definition.allowed_overrides or ())):
+        return VariableRule.UNSAFE
+    # Kubernetes lets `env` win over `envFrom`, so a variable that the definition sets itself hides nothing more.
+    if not selected and name not in defined.literals and name not in HARMLESS:
+        return VariableRule.HIDES_IMPORT if normalized(name).startswith(defined.import_prefixes) else None
+    return None

@@ -1,0 +1,103 @@
+"""Finds the variables that a job's container takes from references: `valueFrom` and `envFrom`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Any, Final, NamedTuple
+
+import msgspec
+
+from slimjobs.core.decide.overrides.unsafe_variables import normalized
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
+
+OPEN_REFERENCES: Final = frozenset({"fieldRef", "resourceFieldRef"})
+"""The kinds of references that stay within the run's own pod."""
+
+Reference = dict[str, dict[str, Any] | None]
+"""Kubernetes' `EnvVarSource`: the fields of a reference, under its kind."""
+
+
+class _Variable(msgspec.Struct, frozen=True, rename="camel"):
+    name: str
+    value_from: Reference | None = None
+
+
+class _Import(msgspec.Struct, frozen=True):
+    prefix: str | None = None
+
+
+class TemplateContainer(msgspec.Struct, frozen=True, rename="camel"):
+    """The fields of the pod template's first container that overrides can affect."""
+
+    command: list[str] | None = None
+    env: list[_Variable] | None = None
+    env_from: list[_Import] | None = None
+
+
+class DefinedVariables(NamedTuple):
+    """The variables of a definition and its pod template, by where their values come from.
+
+    `protected_names` are the names of the references, and `import_prefixes` the prefixes of all `envFrom` entries,
+    both `normalized`. Only Kubernetes knows which variables these entries import.
+    """
+
+    literals: frozenset[str]
+    references: Mapping[str, Reference]
+    protected_names: frozenset[str]
+    import_prefixes: tuple[str, ...]
+
+
+def defined_variables(definition: Definition) -> DefinedVariables:
+    """The variables that a run without overrides gets."""
+    return _defined_variables(definition.environments, definition.pod_template)
+
+
+@lru_cache(maxsize=32)  # a batch asks ten thousand times about the same definition
+def _defined_variables(environments: tuple[EnvironmentVariable, ...], template: bytes | None) -> DefinedVariables:
+    container = first_container(template)
+    sources = {variable.name: variable.value_from for variable in container.env or ()}
+    sources.update((variable.name, reference_of(variable)) for variable in environments)
+    return DefinedVariables(
+        literals=frozenset(name for name, source in sources.items() if not source),
+        references={name: source for name, source in sources.items() if source},
+        protected_names=frozenset(normalized(name) for name, source in sources.items() if source),
+        import_prefixes=tuple(normalized(each.prefix or "") for each in container.env_from or ()),
+    )
+
+
+def first_container(template: bytes | None) -> TemplateContainer:
+    """The job's own container. One that cannot be read is assumed to import any variable."""
+    if template is None:
+        return TemplateContainer()
+    try:
+        return msgspec.convert(msgspec.json.decode(template)["spec"]["containers"][0], TemplateContainer)
+    except (LookupError, TypeError):
+        return TemplateContainer()
+    except msgspec.ValidationError:
+        return TemplateContainer(env_from=[_Import()])
+
+
+def reference_of(variable: EnvironmentVariable) -> Reference | None:
+    """The variable's `valueFrom`, if it has one."""
+    return None if variable.value_from is None else msgspec.json.decode(variable.value_from, type=Reference)
+
+
+def target(reference: Reference) -> set[tuple[str, str, str]]:
+    """What a reference points to, for comparisons. `optional` and `apiVersion` do not change that."""
+    return {
+        (kind, field, str(value))
+        for kind, fields in reference.items()
+        for field, value in (fields or {}).items()
+        if field not in ("optional", "apiVersion")
+    }
+
+
+# A pod's annotations come from its template, which external callers do not see.
+def is_confidential(reference: Reference) -> bool:
+    """Whether the reference points to anything but the name, labels, addresses or resources of the run's pod."""
+    return any(
+        kind not in OPEN_REFERENCES or "annotations" in str(fields.get("fieldPath", ""))
+        for kind, fields in reference.items()
+        if fields is not None
+    )

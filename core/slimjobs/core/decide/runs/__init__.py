@@ -1,0 +1,1 @@
+"""Decisions about a run, from its trigger to its expiry."""

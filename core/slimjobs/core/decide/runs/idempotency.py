@@ -1,0 +1,69 @@
+"""The limits and the lifetime of idempotency keys.
+
+A key counts towards the definition of its job, and that of a batch towards the definition of its first run. Event
+level 1 can record neither a definition nor a lifetime: there a key lives 24 hours and counts towards the total only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from slimjobs.core.decide.commands import IdempotencyKey
+from slimjobs.core.decide.decision import Limits
+from slimjobs.core.decide.errors import KeyReused, TooManyKeys
+from slimjobs.eventlog.events.levels import FIRST_LEVEL
+from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed
+from slimjobs.projections.state import State
+
+WARNING_PERCENT = 80
+
+
+def previous_result(state: State, key: IdempotencyKey | None, at: int) -> bytes | KeyReused | None:
+    """The ids (`packed_ids`) with which an earlier request with this key was answered; None if there was none."""
+    if key is None or (used := state.keys.get(key.key, at)) is None:
+        return None
+    return used.runs if used.body == key.body else KeyReused()
+
+
+def key_used(state: State, key: IdempotencyKey, runs: bytes, definition: str, limits: Limits) -> KeyUsed:
+    """The event that records a new key and its answer."""
+    if state.level == FIRST_LEVEL:
+        return KeyUsed(key.key, key.body, runs)
+    return KeyUsed(key.key, key.body, runs, definition, limits.key_lifetime_ms)
+
+
+def too_many_keys(state: State, definition: str, limits: Limits, wall_ms: int) -> TooManyKeys | None:
+    """Refuse a new key if a limit is reached, with the time until enough keys have expired."""
+    at = max(state.at, wall_ms)
+    checked: dict[str | None, int] = {None: limits.total_keys(state.level)}
+    if state.level > FIRST_LEVEL:
+        checked[definition] = limits.idempotency_keys_per_job
+    refusals = []
+    for owner, limit in checked.items():
+        if state.keys.count(at, owner) >= limit:
+            free_at = state.keys.below_limit_at(limit, at, owner) if limit else at + limits.key_lifetime_ms
+            refusals.append(TooManyKeys(limit, (free_at - wall_ms + 999) // 1000, owner or ""))
+    return max(refusals, key=lambda refusal: refusal.retry_after_seconds, default=None)
+
+
+# The texts have no counts, so that a problem stays the same while it lasts.
+def key_problems(state: State, limits: Limits, wall_ms: int) -> Iterator[str]:
+    """Describe the settings that the event level does not allow yet, and each limit that is nearly reached."""
+    at, total, per_job = max(state.at, wall_ms), limits.total_keys(state.level), limits.idempotency_keys_per_job
+    consequence = "at the limit, requests with a new key are refused"
+    if state.level == FIRST_LEVEL and (limits.key_lifetime_ms != DEFAULT_KEY_LIFETIME_MS or per_job < total):
+        yield (
+            "SlimFaas__IdempotencyKeySeconds and SlimFaas__MaxIdempotencyKeysPerJob need event level 2. Until all "
+            "nodes are upgraded and the level has risen, keys live 24 hours and only their total is limited"
+        )
+    if total and 100 * state.keys.count(at) >= WARNING_PERCENT * total:
+        yield (
+            f"At least {WARNING_PERCENT} % of the {total} idempotency keys are in use (SlimFaas__MaxIdempotencyKeys); "
+            f"{consequence}"
+        )
+    for definition, count in sorted(state.keys.counts(at).items()):
+        if per_job < total and 100 * count >= WARNING_PERCENT * per_job:
+            yield (
+                f"Job '{definition}' uses at least {WARNING_PERCENT} % of its {per_job} idempotency keys "
+                f"(SlimFaas__MaxIdempotencyKeysPerJob); {consequence}"
+            )

@@ -1,0 +1,119 @@
+"""Turns an observation of a run's object into the events that the log does not have yet.
+
+Level-based: it compares what is seen with the state. So it may be called any number of times, in any order and after
+any pause, and gives no events for what the log already has.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import (
+    AttemptEnded,
+    AttemptStarted,
+    ImageNotPulled,
+    ImageWaitEnded,
+    RunBound,
+    RunFailed,
+    RunGone,
+    RunId,
+    RunSucceeded,
+)
+from slimjobs.projections.state import Run, State
+from slimjobs.projections.views import RunStatus
+
+_STILL: Final = frozenset({Phase.SUSPENDED, Phase.SUCCEEDED, Phase.FAILED})
+"""Phases of an object that runs nothing, and will not start by itself."""
+
+
+class ObjectState(msgspec.Struct, frozen=True, gc=False):
+    """The latest observation of a run's object. `gone`: neither the object nor anything that it ran exists any more."""
+
+    job: ObservedJob | None
+    gone: bool
+
+
+def events_for_observation(state: State, run: RunId, seen: ObjectState) -> tuple[Event, ...]:
+    """The events that follow for the run."""
+    if (active := state.active.get(run)) is not None:
+        return _of_active(active, seen)
+    if (deleted := state.deleted.get(run)) is not None and _is_gone(seen, deleted.uid):
+        return (RunGone(run),)
+    return ()
+
+
+def _of_active(run: Run, seen: ObjectState) -> tuple[Event, ...]:
+    job = seen.job
+    if not run.uid:
+        return (RunBound(run.run, job.uid),) if job is not None and not seen.gone and not job.ending else ()
+    if job is not None and job.uid == run.uid:
+        return _progress(run, job) + _end(run, job, seen.gone)
+    if not _is_gone(seen, run.uid):
+        return ()
+    return (_vanished(run.run) if job is None else _replaced(run.run),)
+
+
+# Each name is used only once, so another object of the same name proves that the bound one is gone. If somebody else
+# let that one start (`kubectl replace --force`), it is deleted, and the slot stays taken until it is gone as well.
+def _is_gone(seen: ObjectState, uid: str) -> bool:
+    """Whether the object of this uid is gone, and nothing runs of an object that replaced it."""
+    return seen.gone or (seen.job is not None and seen.job.uid != uid and seen.job.phase in _STILL)
+
+
+def _progress(run: Run, job: ObservedJob) -> tuple[Event, ...]:
+    events: list[Event] = []
+    waits = job.phase is Phase.WAITING_FOR_IMAGE
+    if run.without_image_since >= 0 and not (waits or run.given_up):
+        events.append(ImageWaitEnded(run.run))
+    for attempt in job.attempts:
+        if attempt.number > run.attempt or (attempt is job.attempts[-1] and _goes_on_again(run, attempt)):
+            events.append(AttemptStarted(run.run, attempt.number, attempt.started_at_ms))
+        if attempt.ended_at_ms is not None and _end_is_news(run, attempt):
+            ended = AttemptEnded(run.run, attempt.number, attempt.ended_at_ms, attempt.exit_code, attempt.reason)
+            events.append(ended)
+    if _is_lost(run, job):
+        events.append(AttemptEnded(run.run, run.attempt, run.history[-1].at, None, "Lost"))
+    if waits and (events or run.status is not RunStatus.IMAGE_PULL_BACK_OFF):
+        events.append(ImageNotPulled(run.run, job.detail))
+    return tuple(events)
+
+
+# A Job does not count pods that end because it is suspended. A new leader, which has not seen them, gives their numbers
+# to the pods that are created when the Job is resumed.
+def _goes_on_again(run: Run, latest: ObservedAttempt) -> bool:
+    """Whether the latest attempt runs although the log says that it has ended."""
+    return run.attempt_ended and latest.ended_at_ms is None
+
+
+# It ended unobserved, and its object does not mention it any more.
+def _is_lost(run: Run, job: ObservedJob) -> bool:
+    """Whether nothing runs although the log says that the latest attempt is running."""
+    is_told = any(attempt.number >= run.attempt for attempt in job.attempts)
+    return job.phase is Phase.PENDING and not (run.attempt_ended or is_told)
+
+
+def _end_is_news(run: Run, attempt: ObservedAttempt) -> bool:
+    return attempt.number > run.attempt or (attempt.number == run.attempt and not run.attempt_ended)
+
+
+def _end(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
+    if job.phase is Phase.SUCCEEDED:
+        return (RunSucceeded(run.run),)
+    if job.phase is Phase.FAILED and run.given_up:
+        return (RunFailed(run.run, "ImagePullBackOff", run.detail),)
+    if job.phase is Phase.FAILED:
+        return (RunFailed(run.run, job.reason or "Failed", job.detail),)
+    return (_vanished(run.run),) if gone else ()
+
+
+def _replaced(run: RunId) -> RunFailed:
+    said = "Its Job was replaced from outside before it ended. The new one was deleted."
+    return RunFailed(run, "JobVanished", said)
+
+
+def _vanished(run: RunId) -> RunFailed:
+    return RunFailed(run, "JobVanished", "Its Job or process was removed from outside before it ended.")

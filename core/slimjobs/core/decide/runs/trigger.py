@@ -1,0 +1,247 @@
+"""Decides whether the runs that a caller asks for are accepted, all or none.
+
+The checks are made in this order: may the caller see the job, was this request answered before, is what it asks for
+allowed, is there room in the queues.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Sequence
+
+from slimjobs.core.configuration.nearest import nearest
+from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.errors import (
+    FieldError,
+    Forbidden,
+    Invalid,
+    KeyReused,
+    NoLeader,
+    OutcomeUnknown,
+    QueueFull,
+    QueueLimit,
+    Refusal,
+)
+from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
+from slimjobs.core.decide.overrides.violations import Violation
+from slimjobs.core.decide.runs.admission import startable
+from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
+from slimjobs.eventlog.events.definitions import Overrides, Visibility
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import RunAdmitted, RunEnqueued, packed_ids, unpacked_ids
+from slimjobs.eventlog.events.schedules import Author
+from slimjobs.projections.runs.listing import oldest_departure
+from slimjobs.projections.runs.why import not_ready
+from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, State, Version, caller_bytes
+
+ResolvedRequest = Sequence[tuple[RunRequest, Version]]
+"""The requested runs, each with the version of the definition that applies to it."""
+
+REPEATED_WITHIN_MS = 15_000
+"""The greatest age of a repeated request: its caller waits for 5 s, and the clocks of leaders may differ."""
+
+MAX_REPORTED_PROBLEMS = 10_000
+"""After so many problems, the remaining runs of a batch are not checked. This bounds the answer."""
+
+_LINE = re.compile(r"/([0-9]{1,9})(?:/|$)")
+
+MAX_LANES = 100
+LANE_NAMES = 1000
+"""Limits per queue: each different `DependsOn` is checked whenever a run may start, and each name in it is observed."""
+
+
+def decide_trigger(
+    state: State,
+    command: Trigger,
+    limits: Limits,
+    observed: Collection[str],
+    image_required: bool,
+    wall_ms: int,
+    *,
+    author: Author | None = None,
+) -> Decision | Refusal:
+    """Enqueue the requested runs, and admit those that find a free slot. `wall_ms`: the leader's clock, in Unix ms.
+
+    `author` is who wrote the overrides, if that was not the caller. They are checked with the author's rights.
+    """
+    asked = [(each, version) for each in command.runs if (version := state.definition_for(each.job)) is not None]
+    if len(asked) < len(command.runs):
+        return NoLeader("no configuration is active yet")
+    at = max(state.at, wall_ms)  # the time that the record would get
+    names = state.current if command.internal else ()
+    is_trusted = command.internal if author is None else author is Author.INTERNAL
+    refused = (
+        _hidden(state, command)
+        or previous_outcome(state, command, at)
+        or validate_runs(asked, command.problems, image_required, names, internal=is_trusted)
+        or _over_limits(state, command, asked, limits.of(command.internal), wall_ms)
+    )
+    if refused is not None:
+        return refused
+    events = _enqueue(state, asked, observed)
+    if command.key is not None:
+        packed = packed_ids([requested.run for requested in command.runs])
+        events.append(key_used(state, command.key, packed, _key_owner(asked), limits))
+    return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])), tuple(events))
+
+
+def forbid_if_private(state: State, job: str, internal: bool) -> Forbidden | None:
+    """Refuse an external caller everything about a job that is not public, whether or not the job exists."""
+    if internal or is_public(state, job):
+        return None
+    return Forbidden(f"Job '{job}' is private: only internal callers may use it.")
+
+
+# A name whose definition was removed falls back to Default. What was accepted while it was private stays private.
+def is_public(state: State, job: str) -> bool:
+    """Whether external callers may use this job, and learn that it exists."""
+    version = state.definition_for(job)
+    if version is None or version.definition.visibility is not Visibility.PUBLIC:
+        return False
+    return job in state.current or not (
+        any(each.definition.visibility is Visibility.PRIVATE for each in state.versions.values() if each.name == job)
+        or state.schedules.has_private(job)
+    )
+
+
+def _hidden(state: State, command: Trigger) -> Forbidden | None:
+    if command.internal:
+        return None
+    problems = [
+        FieldError(requested.pointer, f"Job '{requested.job}' is private: only internal callers may use it.")
+        for requested in command.runs
+        if not is_public(state, requested.job)
+    ]
+    return Forbidden(problems[0].detail, tuple(problems)) if problems else None
+
+
+# A request may come twice: forwarded again by its node (same ids), or sent again by its caller (same key). Refusals are
+# not remembered, since the same request may be accepted later.
+def previous_outcome(state: State, command: Trigger, at: int) -> Decision | Refusal | None:
+    """The answer if this trigger was decided before, or may have been; None if it certainly was not."""
+    before = previous_result(state, command.key, at)
+    if before is not None:
+        if isinstance(before, KeyReused):
+            return before
+        return Decision(RunsAccepted(tuple(unpacked_ids(before)), replayed=True))
+    for requested in command.runs:
+        if state.run_state(requested.run) is not None:
+            return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])))
+    # So many runs may leave the lists at once that even one enqueued a moment ago is forgotten.
+    oldest = oldest_departure(state) if command.repeated else None
+    if oldest is not None and oldest.at > at - REPEATED_WITHIN_MS:
+        return OutcomeUnknown(tuple([requested.run for requested in command.runs]))
+    return None
+
+
+def validate_runs(
+    asked: ResolvedRequest,
+    problems: Sequence[FieldError],
+    image_required: bool,
+    names: Collection[str],
+    *,
+    internal: bool,
+) -> Refusal | None:
+    """Why the runs are not allowed, including the `problems` already found; None if they are.
+
+    `names`: the jobs that a message to this caller may mention. `internal`: see `check`.
+    """
+    invalid: list[FieldError] = [*problems]
+    forbidden: list[FieldError] = []
+    for requested, version in asked:
+        found = check(
+            version.definition, requested.overrides, requested.pointer, image_required=image_required, internal=internal
+        )
+        if found is NO_VIOLATIONS:
+            continue
+        meant = nearest(requested.job, names) if requested.job != version.name and len(asked) == 1 else None
+        invalid += (_told(requested.job, version, each, meant) for each in found.invalid)
+        forbidden += (_told(requested.job, version, each, meant) for each in found.forbidden)
+        if len(invalid) + len(forbidden) > MAX_REPORTED_PROBLEMS:
+            break
+    if invalid:
+        return Invalid(tuple(sorted(invalid, key=_place)))
+    return Forbidden(forbidden[0].detail, tuple(forbidden)) if forbidden else None
+
+
+def _told(job: str, version: Version, violation: Violation, meant: str | None) -> FieldError:
+    """The problem to report. If the name was misspelled, it says that another definition is used."""
+    suggested = f" (did you mean '{meant}'?)" if meant else ""
+    instead = f"'{job}' is not defined{suggested}, so the definition '{version.name}' is used: "
+    return FieldError(violation.pointer, violation.detail if job == version.name else instead + violation.detail)
+
+
+def _place(problem: FieldError) -> int:
+    """The position in a batch, by which problems are sorted; -1 for a problem of the whole."""
+    line = _LINE.match(problem.pointer)
+    return int(line[1]) if line is not None else -1
+
+
+def _over_limits(
+    state: State, command: Trigger, asked: ResolvedRequest, limits: Limits, wall_ms: int
+) -> Refusal | None:
+    if command.key is not None and (too_many := too_many_keys(state, _key_owner(asked), limits, wall_ms)) is not None:
+        return too_many
+    if len(state.queued) + len(command.runs) > limits.queued_jobs:
+        said = f"{len(state.queued)} runs are queued{_joined_by(len(command.runs))}"
+        return QueueFull(_full(said, limits.queued_jobs, "SlimFaas__MaxQueuedJobs"))
+    size = 0
+    joining: dict[str, int] = {}
+    opened: dict[str, set[tuple[str, ...]]] = {}
+    for requested, version in asked:
+        joining[version.name] = joining.get(version.name, 0) + 1
+        size += caller_bytes(requested.overrides, requested.path)
+        waits_for = requested.overrides.depends_on
+        if waits_for is not None and waits_for not in state.queues[version.name].lanes:
+            opened.setdefault(version.name, set()).add(waits_for)
+    if state.queued_bytes + size > limits.queued_bytes:
+        said = f"The overrides and paths of the queued runs take {state.queued_bytes} bytes"
+        return QueueFull(_full(said, limits.queued_bytes, "SlimFaas__MaxQueuedBytes"), limit=QueueLimit.BYTES)
+    for name, count in joining.items():
+        queue = state.queues[name]
+        if queue.limit is not None and queue.order.length + count > queue.limit:
+            said = f"{queue.order.length} runs are queued for '{name}'{_joined_by(count)}"
+            full = _full(said, queue.limit, "MaxQueuedJobs of its definition")
+            return QueueFull(full, limit=QueueLimit.RUNS_OF_DEFINITION)
+    for name, lanes in opened.items():
+        lanes.update(state.queues[name].lanes)
+        if len(lanes) > MAX_LANES or sum(map(len, lanes)) > LANE_NAMES:
+            said = f"The runs queued for '{name}' and the new ones have more than {MAX_LANES} different DependsOn lists"
+            full = f"{said}, or {LANE_NAMES} names in these. Nothing was enqueued; try again once some have started."
+            return QueueFull(full, limit=QueueLimit.RUNS_OF_DEFINITION)
+    return None
+
+
+def _key_owner(asked: ResolvedRequest) -> str:
+    """The definition towards whose limit the key of a request counts."""
+    return asked[0][1].name if asked else DEFAULT_DEFINITION
+
+
+# A batch above the limit never fits, so the message gives its size.
+def _joined_by(count: int) -> str:
+    return f", and this request would add {count}" if count > 1 else ""
+
+
+def _full(said: str, limit: int, setting: str) -> str:
+    return f"{said}; the limit is {limit} ({setting}). Nothing was enqueued; try again once some have started."
+
+
+def _enqueue(state: State, asked: ResolvedRequest, observed: Collection[str]) -> list[Event]:
+    events: list[Event] = []
+    given: dict[str, int] = {}
+    for requested, version in asked:
+        events.append(RunEnqueued(requested.run, requested.job, version.number, requested.overrides, requested.path))
+        queue = state.queues[version.name]
+        taken = given.get(version.name, 0)
+        if queue.free > taken and _starts_now(state, queue, version, requested.overrides, observed):
+            events.append(RunAdmitted(requested.run))
+            given[version.name] = taken + 1
+    return events
+
+
+def _starts_now(state: State, queue: Queue, version: Version, overrides: Overrides, observed: Collection[str]) -> bool:
+    waits_for = state.depends_on(version.number, overrides)
+    if waits_for and not_ready(state, waits_for, observed):
+        return False
+    return not queue.order.length or next(startable(state, queue, observed), None) is None

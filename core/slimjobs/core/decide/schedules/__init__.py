@@ -1,0 +1,1 @@
+"""Decisions about schedules: adding, firing and restoring them."""

@@ -1,0 +1,101 @@
+"""Decides about a schedule that is due. Its latest instant fires, in one record with the run that it enqueues.
+
+    on time                                 fired; earlier instants, which were missed, are skipped
+    later than its starting deadline        all due instants are skipped
+    an earlier run has not finished         Forbid: skipped. Replace: that run is deleted first, in an earlier record
+    a trigger of this run would be refused  skipped, with the reason
+
+Every instant is recorded as fired or skipped. Deciding twice does no harm: the run's id is derived from the instant,
+and a decided instant is no longer due.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.cron import Timetable
+from slimjobs.core.decide.commands import RunRequest
+from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.schedules.management import next_instant, run_id_for_instant, skip
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleFired, ScheduleSkipped, SkipReason
+from slimjobs.projections.schedules.tables import Schedule
+
+MAX_DETAIL_LENGTH: Final = 500
+
+
+class FiringContext(msgspec.Struct, frozen=True):
+    """The cluster that decides, the time that the record will have, and since when its leader leads (Unix ms)."""
+
+    cluster: str
+    at: int
+    led_since: int
+    clock_resets: int = 0
+
+
+RunFactory = Callable[[RunRequest], Decision | Refusal]
+"""Decides a trigger of one run, by the same rules as for callers."""
+
+
+def runs_to_replace(schedule: Schedule, timetable: Timetable, now: FiringContext, ask: RunFactory) -> tuple[RunId, ...]:
+    """The runs that must be deleted before this schedule fires."""
+    if schedule.plan.concurrency is not ConcurrencyPolicy.REPLACE or not schedule.unfinished:
+        return ()
+    latest = timetable.latest(now.at, schedule.next_due)
+    if _is_too_late(schedule, latest, now) or not isinstance(ask(_requested(schedule, latest, now)), Decision):
+        return ()
+    return tuple(schedule.unfinished)
+
+
+def decide_due(
+    schedule: Schedule, timetable: Timetable, now: FiringContext, ask: RunFactory, replaced: tuple[RunId, ...]
+) -> tuple[Event, ...]:
+    """The events for all due instants of a schedule; always at least one."""
+    first, latest = schedule.next_due, timetable.latest(now.at, schedule.next_due)
+    if _is_too_late(schedule, latest, now):
+        return (skip(schedule, timetable, now.at, _why_late(latest, now), _how_late(latest, now)),)
+    missed: tuple[Event, ...] = ()
+    if first < latest:
+        last = timetable.latest(latest - 1, first)
+        why, said = _why_late(last, now), "a later scheduled time fires instead"
+        count = timetable.count(first, last)
+        missed = (ScheduleSkipped(schedule.schedule, first, last, count, why, latest, said, schedule.job),)
+    requested = _requested(schedule, latest, now)
+    return missed + _fire(schedule, latest, next_instant(timetable, now.at), requested, ask, replaced)
+
+
+def _fire(
+    schedule: Schedule, instant: int, next_due: int, requested: RunRequest, ask: RunFactory, replaced: tuple[RunId, ...]
+) -> tuple[Event, ...]:
+    def skipped(reason: SkipReason, detail: str) -> tuple[Event, ...]:
+        short = detail[:MAX_DETAIL_LENGTH]
+        return (ScheduleSkipped(schedule.schedule, instant, instant, 1, reason, next_due, short, schedule.job),)
+
+    if schedule.plan.concurrency is ConcurrencyPolicy.FORBID and schedule.unfinished:
+        return skipped(SkipReason.OVERLAP, f"the run {run_id_text(schedule.unfinished[0])} is still active")
+    decided = ask(requested)
+    if not isinstance(decided, Decision):
+        return skipped(SkipReason.REFUSED, decided.detail)
+    return (*decided.events, ScheduleFired(schedule.schedule, instant, requested.run, next_due, replaced))
+
+
+def _requested(schedule: Schedule, instant: int, now: FiringContext) -> RunRequest:
+    run = run_id_for_instant(now.cluster, schedule.schedule, instant, now.clock_resets)
+    return RunRequest(run, schedule.job, schedule.plan.overrides)
+
+
+def _is_too_late(schedule: Schedule, instant: int, now: FiringContext) -> bool:
+    return now.at - instant > 1000 * schedule.plan.starting_deadline_seconds
+
+
+def _why_late(instant: int, now: FiringContext) -> SkipReason:
+    return SkipReason.NO_LEADER if instant < now.led_since else SkipReason.DEADLINE
+
+
+def _how_late(instant: int, now: FiringContext) -> str:
+    return f"seen {(now.at - instant) / 1000:.0f} s after the last of them"

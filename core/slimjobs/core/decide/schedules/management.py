@@ -1,0 +1,299 @@
+"""Schedules that callers add, pause, run and remove, and those that the configuration or a CronJob declares."""
+
+from __future__ import annotations
+
+import hashlib
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.cron import Timetable
+from slimjobs.core.decide.commands import (
+    AddSchedule,
+    PauseSchedule,
+    RemoveSchedule,
+    RunRequest,
+    RunSchedule,
+    ScheduleCreated,
+    ScheduleUpdated,
+    Trigger,
+)
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.errors import (
+    DeclaredElsewhere,
+    KeyReused,
+    NoLeader,
+    OutcomeUnknown,
+    QueueFull,
+    QueueLimit,
+    Refusal,
+    UnknownSchedule,
+)
+from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
+from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS, forbid_if_private, previous_outcome, validate_runs
+from slimjobs.eventlog.events.definitions import Overrides, Source
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
+from slimjobs.eventlog.events.schedules import (
+    Author,
+    ConcurrencyPolicy,
+    Plan,
+    ScheduleAdded,
+    ScheduleId,
+    SchedulePaused,
+    ScheduleRemoved,
+    ScheduleResumed,
+    ScheduleRetimed,
+    ScheduleSkipped,
+    SkipReason,
+)
+from slimjobs.projections.schedules.tables import NEVER, Schedule, override_bytes
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
+
+Calendar = Callable[[Plan], Timetable]
+"""The timetable of a plan. Timetables are cached, since many schedules share one."""
+
+REMOVAL_DETAIL: Final = "removed or changed before the service saw that it was due"
+
+
+def decide_add_schedule(
+    state: State, command: AddSchedule, limits: Limits, calendar: Calendar, image_required: bool, wall_ms: int
+) -> Decision | Refusal:
+    """Add a schedule, if a trigger with its overrides would be allowed. A repeated request gets the first answer."""
+    if (hidden := forbid_if_private(state, command.job, command.internal)) is not None:
+        return hidden
+    at = max(state.at, wall_ms)
+    before = previous_result(state, command.key, at)
+    if isinstance(before, KeyReused):
+        return before
+    if before is not None or command.schedule in state.schedules.by_id:
+        schedule = ScheduleId(before) if before is not None else command.schedule
+        return Decision(ScheduleCreated(schedule, replayed=before is not None))
+    # The schedule may have been added, and since been removed by somebody. It must not come back.
+    if command.repeated and state.schedules.removed_at > at - REPEATED_WITHIN_MS:
+        return OutcomeUnknown()
+    version = state.definition_for(command.job)
+    if version is None:
+        return NoLeader("no configuration is active yet")
+    asked = RunRequest(RunId(command.schedule), command.job, command.plan.overrides)
+    names = state.current if command.internal else ()
+    refused = validate_runs([(asked, version)], command.problems, image_required, names, internal=command.internal)
+    if refused is not None:
+        return refused
+    limits = limits.of(command.internal)
+    no_key_left = None if command.key is None else too_many_keys(state, version.name, limits, wall_ms)
+    full = no_key_left or _over_limits(state, version.name, command.plan, limits)
+    if full is not None:
+        return full
+    added = _added(command.schedule, command.job, Source.API, command.plan, calendar, at)
+    author, paused_since = Author.INTERNAL if command.internal else Author.EXTERNAL, at if command.paused else NEVER
+    events: tuple[Event, ...] = (msgspec.structs.replace(added, paused_since=paused_since, author=author),)
+    if command.key is not None:
+        events += (key_used(state, command.key, command.schedule, version.name, limits),)
+    return Decision(ScheduleCreated(command.schedule), events)
+
+
+# Schedules that the configuration declares count towards the limits, but are never refused.
+def _over_limits(state: State, definition: str, plan: Plan, limits: Limits) -> QueueFull | None:
+    in_force, asked = len(state.schedules.by_id), override_bytes(plan)
+    if in_force >= limits.schedules:
+        said = f"{in_force} schedules exist"
+        return _full(QueueLimit.SCHEDULES, said, limits.schedules, "SlimFaas__MaxSchedules")
+    of_definition = _schedules_of(state, definition)
+    if of_definition >= limits.schedules_per_job:
+        said = f"{of_definition} schedules of '{definition}' exist"
+        return _full(QueueLimit.SCHEDULES_OF_DEFINITION, said, limits.schedules_per_job, "SlimFaas__MaxSchedulesPerJob")
+    if state.schedules.override_bytes + asked > limits.queued_bytes:
+        said = f"The overrides of all schedules take {state.schedules.override_bytes} bytes"
+        return _full(QueueLimit.SCHEDULE_BYTES, said, limits.queued_bytes, "SlimFaas__MaxQueuedBytes")
+    return None
+
+
+def _schedules_of(state: State, definition: str) -> int:
+    """The number of schedules of this definition, including those of all names that fall back to it."""
+    if definition != DEFAULT_DEFINITION:
+        return len(state.schedules.by_job.get(definition, ()))
+    return sum(
+        len(each) for job, each in state.schedules.by_job.items() if job not in state.current or job == definition
+    )
+
+
+def _full(kind: QueueLimit, said: str, limit: int, setting: str) -> QueueFull:
+    detail = f"{said}; the limit is {limit} ({setting}). Nothing was added; remove some first."
+    return QueueFull(detail, limit=kind)
+
+
+def decide_remove_schedule(
+    state: State, command: RemoveSchedule, calendar: Calendar, wall_ms: int
+) -> Decision | Refusal:
+    """Remove a schedule. A declared one can only be removed where it is declared."""
+    found = _known(state, command.job, command.schedule, command.internal)
+    if not isinstance(found, Schedule):
+        return Decision(ScheduleUpdated()) if command.repeated and isinstance(found, UnknownSchedule) else found
+    if found.source is not Source.API:
+        return DeclaredElsewhere(command.job, command.schedule, found.source)
+    return Decision(ScheduleUpdated(), tuple(_removal(found, calendar, max(state.at, wall_ms))))
+
+
+def decide_pause(state: State, command: PauseSchedule, calendar: Calendar, wall_ms: int) -> Decision | Refusal:
+    """Pause or resume a schedule. Instants that were due meanwhile are skipped, as one event."""
+    found = _known(state, command.job, command.schedule, command.internal)
+    if not isinstance(found, Schedule):
+        return found
+    if command.paused == found.is_paused:
+        return Decision(ScheduleUpdated())
+    at = max(state.at, wall_ms)
+    # It may have been done, and since been undone by somebody. That must stand.
+    switched_at = state.schedules.switched_at.get(command.schedule, state.schedules.snapshot_at)
+    if command.repeated and switched_at > at - REPEATED_WITHIN_MS:
+        return OutcomeUnknown()
+    skipped = _skip_due(found, calendar, at, SkipReason.PAUSED)
+    if command.paused:
+        return Decision(ScheduleUpdated(), (*skipped, SchedulePaused(command.schedule, command.job)))
+    next_due = next_instant(calendar(found.plan), at)
+    return Decision(ScheduleUpdated(), (*skipped, ScheduleResumed(command.schedule, next_due, command.job)))
+
+
+# A new leader may handle a command before it has looked at the schedules. What was due until then must be recorded.
+def _skip_due(schedule: Schedule, calendar: Calendar, at: int, reason: SkipReason, detail: str = "") -> Iterator[Event]:
+    """Skip the instants of a schedule that are due and undecided."""
+    schedule = _with_next_instant(schedule, calendar)
+    if schedule.next_due != NEVER and schedule.next_due <= at:
+        yield skip(schedule, calendar(schedule.plan), at, reason, detail)
+
+
+def _with_next_instant(schedule: Schedule, calendar: Calendar) -> Schedule:
+    """The schedule as it is once it has been retimed after a clock reset."""
+    if not schedule.needs_retiming:
+        return schedule
+    next_due = retiming(schedule, calendar(schedule.plan)).next_due
+    return msgspec.structs.replace(schedule, next_due=next_due, needs_retiming=False)
+
+
+def _removal(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]:
+    reason, detail = (SkipReason.PAUSED, "") if schedule.is_paused else (SkipReason.NO_LEADER, REMOVAL_DETAIL)
+    yield from _skip_due(schedule, calendar, at, reason, detail)
+    yield ScheduleRemoved(schedule.schedule, schedule.job)
+
+
+def trigger_of(state: State, command: RunSchedule, wall_ms: int) -> Trigger | Decision | Refusal:
+    """The trigger that runs a schedule now; or the answer, if it was triggered before and the schedule is gone."""
+    found = _known(state, command.job, command.schedule, command.internal)
+    if not isinstance(found, Schedule | UnknownSchedule):
+        return found
+    overrides = found.plan.overrides if isinstance(found, Schedule) else Overrides()
+    asked = RunRequest(command.run, command.job, overrides)
+    trigger = Trigger((asked,), command.internal, command.key, repeated=command.repeated)
+    if isinstance(found, Schedule):
+        return trigger
+    return previous_outcome(state, trigger, max(state.at, wall_ms)) or found
+
+
+def _known(state: State, job: str, schedule: ScheduleId, internal: bool) -> Schedule | Refusal:
+    if (hidden := forbid_if_private(state, job, internal)) is not None:
+        return hidden
+    found = state.schedules.by_id.get(schedule)
+    return found if found is not None and found.job == job else UnknownSchedule(job, schedule)
+
+
+# What the configuration declares --------------------------------------------------------------------------------------
+
+
+def decide_declared(
+    state: State, source: Source, declared: Mapping[str, Sequence[Plan]], calendar: Calendar, wall_ms: int
+) -> tuple[Event, ...]:
+    """Make these the schedules of this source: add new ones, remove those that are gone, and keep the rest.
+
+    A new one with the same job, expression and time zone as a removed one continues it.
+    """
+    wanted = dict(_identified(source, declared))
+    known = {each.schedule: each for each in state.schedules.by_id.values() if each.source is source}
+    at = max(state.at, wall_ms)
+    events: list[Event] = []
+    gone: dict[tuple[str, str, str], list[Schedule]] = {}
+    for each in sorted(known.keys() - wanted.keys()):
+        events += _removal(known[each], calendar, at)
+        gone.setdefault(_when(known[each].job, known[each].plan), []).append(_with_next_instant(known[each], calendar))
+    for schedule, (job, plan) in wanted.items():
+        if schedule not in known:
+            added, before = _added(schedule, job, source, plan, calendar, at), gone.get(_when(job, plan))
+            events.append(_in_place_of(before.pop(0), added) if before else added)
+    return tuple(events)
+
+
+def _when(job: str, plan: Plan) -> tuple[str, str, str]:
+    return job, plan.expression, plan.time_zone
+
+
+# A rollout of other arguments at noon must not lose the run that is due at noon, nor resume a paused schedule.
+def _in_place_of(before: Schedule, added: ScheduleAdded) -> ScheduleAdded:
+    minds_earlier_runs = added.plan.concurrency is not ConcurrencyPolicy.ALLOW
+    return msgspec.structs.replace(
+        added,
+        next_due=added.next_due if before.is_paused else before.next_due,
+        last_fired=before.last_fired,
+        paused_since=before.paused_since,
+        unfinished=tuple(before.unfinished) if minds_earlier_runs else (),
+    )
+
+
+# The same entry has the same id on every node and after every restart. Identical entries are numbered.
+def _identified(
+    source: Source, declared: Mapping[str, Sequence[Plan]]
+) -> Iterator[tuple[ScheduleId, tuple[str, Plan]]]:
+    for job in sorted(declared):
+        seen: Counter[bytes] = Counter()
+        for plan in declared[job]:
+            said = encode((source, job, plan))
+            yield ScheduleId(_digest(encode((said, seen[said])))), (job, plan)
+            seen[said] += 1
+
+
+def _added(schedule: ScheduleId, job: str, source: Source, plan: Plan, calendar: Calendar, at: int) -> ScheduleAdded:
+    return ScheduleAdded(schedule, job, source, plan, next_instant(calendar(plan), at))
+
+
+def next_instant(timetable: Timetable, at: int) -> int:
+    """The first instant after this time, as events contain it; NEVER if there is none."""
+    due = timetable.next_after(at)
+    return NEVER if due is None else due
+
+
+# Time zone rules change at short notice, so the node that wrote the next instant may have used older ones.
+def correct_next_due(schedule: Schedule, timetable: Timetable, at: int) -> tuple[Event, ...]:
+    """The event that corrects the next instant of a schedule that is not due yet; none if it is right."""
+    if schedule.is_paused or schedule.next_due <= at:
+        return ()
+    due = next_instant(timetable, max(at, schedule.last_fired))
+    return () if due == schedule.next_due else (ScheduleRetimed(schedule.schedule, due, schedule.job),)
+
+
+def retiming(schedule: Schedule, timetable: Timetable) -> ScheduleRetimed:
+    """The event that gives a schedule its first instant after a clock reset."""
+    return ScheduleRetimed(schedule.schedule, next_instant(timetable, schedule.next_due - 1), schedule.job)
+
+
+def skip(schedule: Schedule, timetable: Timetable, at: int, reason: SkipReason, detail: str = "") -> ScheduleSkipped:
+    """The event that skips every instant that is due up to this time."""
+    first = schedule.next_due
+    last = timetable.latest(at, first)
+    count = timetable.count(first, last)
+    then = next_instant(timetable, at)
+    return ScheduleSkipped(schedule.schedule, first, last, count, reason, then, detail, schedule.job)
+
+
+def run_id_for_instant(cluster: str, schedule: ScheduleId, instant: int, clock_resets: int = 0) -> RunId:
+    """The id of the run of an instant: the same one, whichever node of the cluster fires it.
+
+    It depends on the cluster because another one in the namespace may declare the same schedule, and objects are named
+    after runs. An instant that fired while the clock was ahead fires again after the reset, under another id.
+    """
+    resets = b"\0" + clock_resets.to_bytes(8, "big") if clock_resets else b""
+    return RunId(_digest(schedule + instant.to_bytes(8, "big") + cluster.encode() + resets))
+
+
+def _digest(content: bytes) -> bytes:
+    return hashlib.blake2b(content, digest_size=RUN_ID_BYTES).digest()

@@ -1,0 +1,64 @@
+"""Restores the schedules of a backup: by the first leader of a new cluster, or by hand in any cluster.
+
+What fired after the backup was written is in a log that is lost. So instants before the restore do not fire. They are
+skipped, as one event, and the first instant after the restore fires.
+
+The times in a backup may be in the future. Then some clock was wrong, and nobody can tell which. A restore by the
+cluster itself keeps these times, so that nothing fires twice. A restore by hand implies that the clock is right now,
+and the schedules follow it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.decide.commands import RestoreBackup, Restored
+from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.schedules.management import Calendar, next_instant
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleAdded, ScheduleSkipped, SkipReason
+from slimjobs.projections.schedules.backups import BackupSchedule
+from slimjobs.projections.schedules.tables import NEVER
+from slimjobs.projections.state import State
+
+LOG_AHEAD_MS: Final = 60_000
+"""A backup that is further ahead than this was written with a wrong clock. Correct ones differ by seconds."""
+
+SKIP_DETAIL: Final = "restored from a backup; it may have fired after the backup was written"
+
+
+def decide_restore(state: State, command: RestoreBackup, calendar: Calendar, wall_ms: int) -> Decision:
+    """Add the schedules of the backup that are not in force, and record the restore, all in one record."""
+    backup, at = command.backup, max(state.at, wall_ms)
+    new = [each for each in backup.schedules if each.schedule not in state.schedules.by_id]
+    known = len(backup.schedules) - len(new)
+    awaited = command.expected is not None and command.expected == state.schedules.expected
+    if not awaited and (command.expected is not None or not new):
+        return Decision(Restored(0, known))
+    is_ahead = command.expected is None and backup.at > at + LOG_AHEAD_MS
+    events: list[Event] = []
+    for each in new:
+        events += _restored(_as_of(each, at) if is_ahead else each, calendar, at)
+    if not command.has_more:
+        events.append(BackupRestored(backup.cluster, backup.index, command.restored_before + len(new)))
+    return Decision(Restored(len(new), known), tuple(events))
+
+
+def _as_of(backed: BackupSchedule, at: int) -> BackupSchedule:
+    paused_since = min(backed.paused_since, at)
+    return msgspec.structs.replace(backed, next_due=at + 1, last_fired=NEVER, paused_since=paused_since)
+
+
+def _restored(backed: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Event]:
+    timetable = calendar(backed.plan)
+    due = NEVER if backed.next_due == NEVER else next_instant(timetable, backed.next_due - 1)
+    marks = backed.last_fired, backed.paused_since
+    yield ScheduleAdded(backed.schedule, backed.job, Source.API, backed.plan, due, *marks, author=backed.author)
+    if due != NEVER and due <= at and backed.paused_since == NEVER:
+        last = timetable.latest(at, due)
+        count, then = timetable.count(due, last), next_instant(timetable, at)
+        yield ScheduleSkipped(backed.schedule, due, last, count, SkipReason.NO_LEADER, then, SKIP_DETAIL, backed.job)

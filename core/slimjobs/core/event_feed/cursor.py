@@ -1,0 +1,104 @@
+"""Where a client is in the events, which of them it wants, and the page that it gets."""
+
+from __future__ import annotations
+
+import re
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.eventlog.storage.pages import BatchPosition
+
+_PLACE: Final = re.compile(r"([0-9]{1,15})(?:\.([0-9]{1,9}))?")
+
+
+class Cursor(msgspec.Struct, frozen=True):
+    """The next event to deliver: the index of its entry, and its position in the record.
+
+    This is the same on every node. `near` is a shortcut to it that only this node can use.
+    """
+
+    index: Index
+    position: int = 0
+    near: BatchPosition | None = None
+
+    @property
+    def key(self) -> tuple[Index, int]:
+        """The place without the shortcut, for comparisons."""
+        return self.index, self.position
+
+    def __str__(self) -> str:
+        return f"{self.index}.{self.position}"
+
+
+COMPLETE_FROM: Final = "X-SlimFaas-Complete-From"
+"""The response header which says that events before this index are missing."""
+
+OLDEST: Final = Cursor(Index(0))
+"""As far back as there are events."""
+
+END: Final = Cursor(Index(2**62))
+"""Where a client continues once no later event can match its filters."""
+
+
+def parse_cursor(text: str) -> Cursor | None:
+    """Parse `INDEX` or `INDEX.POSITION`; None if the text is neither."""
+    found = _PLACE.fullmatch(text)
+    return None if found is None else Cursor(Index(int(found[1])), int(found[2] or 0))
+
+
+def cursor_after(last_id: str) -> Cursor | None:
+    """Where a client continues whose last event had this id; None if it is not an id.
+
+    An index alone is the id of no event. It means that everything before it was delivered.
+    """
+    place = parse_cursor(last_id)
+    return Cursor(place.index, place.position + 1) if place is not None and "." in last_id else place
+
+
+def id_before(place: Cursor) -> str:
+    """The id with which a client continues at this place (see `cursor_after`)."""
+    return f"{place.index}.{place.position - 1}" if place.position else str(place.index)
+
+
+class EventQuery(NamedTuple):
+    """What a client wants of the events that it may see. All filters apply together.
+
+    `types` are public type names. `since` (inclusive) and `until` (exclusive) are times of records, in Unix ms.
+    """
+
+    job: str | None
+    internal: bool
+    types: frozenset[str] | None = None
+    run: RunId | None = None
+    since: int | None = None
+    until: int | None = None
+
+    def covers(self, at: int) -> bool:
+        """Whether the events of a record with this time are wanted."""
+        return (self.since is None or self.since <= at) and (self.until is None or at < self.until)
+
+    @property
+    def all_jobs(self) -> bool:
+        """Whether no event is left out because of its job, which therefore need not be known."""
+        return self.internal and self.job is None
+
+
+class RenderedEvent(NamedTuple):
+    """An event as a line of JSON, and its place."""
+
+    cursor: Cursor
+    json: bytes
+
+
+class EventPage(msgspec.Struct, frozen=True):
+    """Some wanted events, perhaps none, and where to continue.
+
+    `complete_from`: for a page at `OLDEST`, the index at which it really begins, if older events are missing.
+    """
+
+    events: tuple[RenderedEvent, ...]
+    next: Cursor
+    complete_from: Index | None = None

@@ -1,0 +1,179 @@
+"""Which job an event is about, and whether a caller may see it.
+
+Most events name only a run, so its job has to be known. The state knows the jobs of the runs in the lists, and of the
+last ones that left them. A caller that does not see all events gets them from `known_from` on. From there the job of
+every run is known, so none is left out by mistake.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple, Protocol
+
+from slimjobs.core.decide.runs.trigger import forbid_if_private
+from slimjobs.core.event_feed.cursor import EventQuery
+from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
+from slimjobs.eventlog.events.definitions import Visibility
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import OutputKept, RunBound, RunDeleted, RunEnqueued, RunGone, RunId, RunsExpired
+from slimjobs.eventlog.events.type_names import type_name
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.projections.runs.listing import departure_of, oldest_departure
+from slimjobs.projections.runs.packed_table import PackedTable
+from slimjobs.projections.state import State
+
+
+class RunOwner(NamedTuple):
+    """The job of a run. `private`: the run has left the lists, and external callers could not see it before."""
+
+    job: str
+    private: bool = False
+
+
+class VisibleEvent(NamedTuple):
+    """An event as a caller gets it, and its job."""
+
+    event: Event
+    job: str | None
+
+
+class JobResolver(Protocol):
+    """What is needed to find the job of an event."""
+
+    def owner_of(self, run: RunId) -> RunOwner | None:
+        """The job of a run; None if the run is forgotten or never existed."""
+
+    def is_public(self, job: str) -> bool:
+        """Whether external callers may know about a job now."""
+
+    def is_visible(self, event: Event) -> bool:
+        """Whether they may see an event that is about such a job, but not about a run of it."""
+
+
+class EventFilter:
+    """Selects the events for one caller."""
+
+    def __init__(self, knowledge: JobResolver, wanted: EventQuery) -> None:
+        self._knowledge, self._wanted = knowledge, wanted
+
+    def select(self, event: Event) -> VisibleEvent | None:
+        """The event, if this caller may see it and wants it."""
+        wanted = self._wanted
+        if wanted.types is not None and type_name(event) not in wanted.types:
+            return None
+        if wanted.run is not None:
+            if isinstance(event, RunsExpired) and wanted.run in event.runs:
+                event = RunsExpired((wanted.run,))
+            elif getattr(event, "run", None) != wanted.run:
+                return None
+        if isinstance(event, RunsExpired) and not wanted.all_jobs:
+            # Runs of several jobs leave together. The caller sees only its own.
+            runs = tuple(run for run in event.runs if self._wants(self._knowledge.owner_of(run)))
+            return VisibleEvent(RunsExpired(runs), wanted.job) if runs else None
+        run = getattr(event, "run", None)
+        owner = _named(event) if run is None else self._knowledge.owner_of(run)
+        if owner is None and isinstance(event, OutputKept):  # it may come after its run has left
+            owner = RunOwner(event.job, private=True)
+        if not wanted.all_jobs and not self._wants(owner):
+            return None
+        if not wanted.internal and run is None and not self._knowledge.is_visible(event):
+            return None
+        return VisibleEvent(event, None if owner is None else owner.job)
+
+    def _wants(self, owner: RunOwner | None) -> bool:
+        if owner is None or self._wanted.job not in (None, owner.job):
+            return False
+        return self._wanted.internal or (self._knowledge.is_public(owner.job) and not owner.private)
+
+
+def _named(event: Event) -> RunOwner | None:
+    """The job of an event that is about a job but not about a run."""
+    job = event.name if isinstance(event, DefinitionDeclared | DefinitionRemoved) else getattr(event, "job", "")
+    return RunOwner(job) if job else None
+
+
+# From a node's state --------------------------------------------------------------------------------------------------
+
+
+def known_from(state: State) -> Index:
+    """The first index from which on the job of every run in an event is known."""
+    oldest = oldest_departure(state)
+    return Index(1) if oldest is None else Index(oldest.index + 1)
+
+
+class StateResolver:
+    """Asks the state. For the events of one page, in which the same runs occur again and again."""
+
+    def __init__(self, state: State) -> None:
+        self._state = state
+        self._owners: dict[RunId, RunOwner | None] = {}
+        self._public: dict[str, bool] = {}
+
+    def owner_of(self, run: RunId) -> RunOwner | None:
+        """See `JobResolver`."""
+        if run not in self._owners:
+            self._owners[run] = self._look_for(run)
+        return self._owners[run]
+
+    def _look_for(self, run: RunId) -> RunOwner | None:
+        state = self._state
+        if (job := state.job_of(run)) is not None:
+            return RunOwner(job)
+        if (departure := departure_of(state, run)) is not None:
+            return RunOwner(departure.job, departure.private)
+        deleted = state.deleted.get(run)
+        return None if deleted is None else RunOwner(deleted.job, private=True)
+
+    def is_public(self, job: str) -> bool:
+        """See `JobResolver`: the same rule as for lists."""
+        if job not in self._public:
+            self._public[job] = forbid_if_private(self._state, job, internal=False) is None
+        return self._public[job]
+
+    # A name whose definition was removed falls back to Default. That may be public although the removed definition was
+    # private. So external callers see such events only if what they are about is visible anyway.
+    def is_visible(self, event: Event) -> bool:
+        """See `JobResolver`."""
+        if isinstance(event, DefinitionDeclared) and event.definition.visibility is Visibility.PRIVATE:
+            return False
+        if getattr(event, "schedule", None) in self._state.schedules.by_id:
+            return True
+        named = _named(event)
+        return named is not None and named.job in self._state.current
+
+
+# From the log alone ---------------------------------------------------------------------------------------------------
+
+
+class LogResolver:
+    """Learns from the log while it is read from the start, without a state. For internal readers only."""
+
+    def __init__(self) -> None:
+        self._jobs = PackedTable()
+        self._bound: set[RunId] = set()
+        self._leaving: tuple[RunId, ...] = ()
+
+    def observe(self, event: Event) -> None:
+        """Learn from the next event, and forget runs for which the event before was the last."""
+        for run in self._leaving:
+            self._jobs.pop(run, None)
+            self._bound.discard(run)
+        self._leaving = event.runs if isinstance(event, RunsExpired) else ()
+        if isinstance(event, RunEnqueued):
+            self._jobs[event.run] = event.job.encode()
+        elif isinstance(event, RunBound):
+            self._bound.add(event.run)
+        elif isinstance(event, RunGone) or (isinstance(event, RunDeleted) and event.run not in self._bound):
+            self._leaving = (event.run,)
+
+    def owner_of(self, run: RunId) -> RunOwner | None:
+        """See `JobResolver`."""
+        job = self._jobs.get(run)
+        return None if job is None else RunOwner(job.decode())
+
+    def is_public(self, job: str) -> bool:
+        """See `JobResolver`."""
+        return False
+
+    def is_visible(self, event: Event) -> bool:
+        """See `JobResolver`."""
+        return False

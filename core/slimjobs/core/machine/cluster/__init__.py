@@ -1,0 +1,1 @@
+"""Members, elections, snapshots and the messages between nodes."""

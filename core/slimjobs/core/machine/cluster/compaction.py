@@ -1,0 +1,289 @@
+"""Keeps a small or nearly full disk usable: snapshots early, expires ended runs early, and reports a full disk.
+
+A snapshot is written before the previous one and the log are removed, so the state may take at most half of the space;
+`DiskGauge` refuses new work beyond that. This module gets space back:
+
+- When the log and its snapshot take half of the space, or new work is about to be refused, the node takes a snapshot.
+  A leader appends a checkpoint. Any other node saves its state by itself, since its disk may fill at another rate.
+- When a snapshot would not help, the leader expires the oldest ended runs. That shrinks the state, and the runner
+  removes their files.
+
+On a disk with ample space none of this does anything.
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import Final
+
+from slimjobs.core.decide.runs.deadlines import MAX_EXPIRIES_PER_RECORD
+from slimjobs.core.machine.cluster.checkpoints import Checkpoints
+from slimjobs.core.machine.cluster.members import Members
+from slimjobs.core.machine.cluster.reports import MemberReports
+from slimjobs.core.machine.disk_gauge import Demand
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.outbox import Outbox
+from slimjobs.eventlog.events.runs import RunsExpired
+from slimjobs.eventlog.raft import Index, Raft, Role
+from slimjobs.eventlog.storage.requests import Reserve, VolumeUsage
+from slimjobs.projections.runs.tables import SHOWN_SECONDS
+from slimjobs.projections.snapshot import snapshot_frames
+from slimjobs.projections.state import unpack_finished
+
+SECOND_NS: Final = 1_000_000_000
+
+STEP_NS: Final = SECOND_NS // 4
+"""The pause between two measurements or early expiries. The runner needs a moment to remove the files of a run."""
+
+MEASURE_NS_PER_BYTE: Final = 60
+"""A large state is measured less often, so that it takes at most about a tenth of the event loop."""
+
+MAX_SNAPSHOT_RETRY_NS: Final = 60 * SECOND_NS
+SNAPSHOT_OVERHEAD_BYTES: Final = 16 << 10
+
+FULL_MEMBER_CHECKPOINT_NS: Final = 5 * SECOND_NS
+FULL_MEMBER_NS_PER_BYTE: Final = 1000
+"""The least time between checkpoints for a member with a full disk: 5 s, or 1 s per megabyte of snapshot and log."""
+
+URGENT_SHOWN_MS: Final = 1000
+"""An ended run stays in the lists for this long even while new work waits for its space."""
+
+OTHERS_FULL_NS: Final = 5 * SECOND_NS
+SMALL_STATE_BYTES: Final = 1 << 20
+"""A state of this size fits every supported volume, so it is not what fills the disks of other nodes."""
+
+REFUSAL_REPORTED_NS: Final = 60 * SECOND_NS
+FETCH_FAILURE_REPORTED_NS: Final = 5 * SECOND_NS
+
+REMEDY: Final = "Let queued runs end or delete them, or enlarge the volume or SlimData__MaxBytes"
+
+
+class Compaction:
+    """`problems`: the full disks that this node knows of. `next_wake_ns`: when it has to be called without input.
+
+    `lacks_space_for_snapshot`: a snapshot would free space, but did not fit, and has not been taken since.
+    """
+
+    def __init__(
+        self,
+        raft: Raft,
+        journal: Journal,
+        checkpoints: Checkpoints,
+        members: Members,
+        reports: MemberReports,
+        outbox: Outbox,
+    ) -> None:
+        self._raft = raft
+        self._journal = journal
+        self._disk = journal.disk
+        self._checkpoints = checkpoints
+        self._members = members
+        self._reports = reports
+        self._outbox = outbox
+        self.problems: tuple[str, ...] = ()
+        self.next_wake_ns: int | None = None
+        self.lacks_space_for_snapshot = False
+        self._measured_index: Index | None = None
+        self._grown_at_measure = self._grown_at_snapshot = 0
+        self._measure_ns = self._snapshot_ns = self._expire_ns = self._poll_ns = self._member_checkpoint_ns = 0
+        self._snapshot_retry_ns = STEP_NS
+        self._member_checkpoints_left = 0
+        self._fetch_failed_until_ns = 0
+        self._full_since_ns: int | None = None
+        self._others_full_since_ns: int | None = None
+
+    def lead(self, now: Now) -> None:
+        """As a leader, after all other records of the call: expire runs and append a checkpoint, if space needs it."""
+        if (space := self._disk.space) is None:
+            return
+        self._measure_state(space, now)
+        if self._is_expiry_due(space, now) and now.monotonic_ns >= self._expire_ns:
+            self._expire_oldest(now)
+        if self._may_snapshot(space, now) or self._is_member_checkpoint_due(space, now):
+            self._checkpoints.write(now)
+            self._count_snapshot(now)
+
+    def watch(self, now: Now) -> None:
+        """On every node, after the state has changed for the last time in a call."""
+        disk = self._disk
+        if (space := disk.space) is None:
+            return
+        if self._raft.role is not Role.LEADER or not self._journal.others_are_full or disk.is_full:
+            self._others_full_since_ns = None
+        elif self._others_full_since_ns is None:
+            self._others_full_since_ns = now.monotonic_ns
+        self._measure_state(space, now)
+        if self._raft.role is not Role.LEADER and self._may_snapshot(space, now) and self._checkpoints.save_own():
+            self._count_snapshot(now)
+        if self._is_measured or not self._is_tight(space):
+            disk.is_out_of_space = disk.slack_after_snapshot < 0 or (disk.slack < 0 and not self._snapshot_fits(space))
+        disk.is_out_of_space |= now.monotonic_ns < self._fetch_failed_until_ns
+        if not self._is_snapshot_useful(space):
+            self.lacks_space_for_snapshot = False
+        elif self._is_measured and not self._checkpoints.is_busy and not self._snapshot_fits(space):
+            self.lacks_space_for_snapshot = True
+        settled = self._settle_demands(space, now)
+        self._list_problems(space, now)
+        is_waiting = disk.is_reclaiming or (self._is_tight(space) and bool(self._journal.state.finished))
+        if not (is_waiting or self._is_tight(space) or self._full_since_ns is not None):
+            self.next_wake_ns = now.monotonic_ns if settled else None
+            return
+        # Others write to the volume too, and nothing announces that they have freed space.
+        if disk.reserving is None and (disk.preallocation_demand.size or now.monotonic_ns >= self._poll_ns):
+            disk.reserving = disk.preallocation_demand.size
+            self._outbox.outputs.append(Reserve(disk.reserving))
+            self._poll_ns = now.monotonic_ns + STEP_NS
+        self.next_wake_ns = now.monotonic_ns + (0 if settled else STEP_NS if is_waiting else SECOND_NS)
+
+    def fetch_failed(self, now: Now) -> None:
+        """The disk refused the leader's snapshot. Reporting a full disk makes the leader write a newer one."""
+        self._fetch_failed_until_ns = now.monotonic_ns + FETCH_FAILURE_REPORTED_NS
+
+    # The size of the state ------------------------------------------------------------------------------------------
+
+    # A node that has been away must be able to receive any snapshot, and that takes up to half of the space.
+    def _is_tight(self, space: VolumeUsage) -> bool:
+        disk = self._disk
+        return disk.slack < space.margin + self._wanted_bytes(space) or disk.available < space.stored + space.margin
+
+    def _wanted_bytes(self, space: VolumeUsage) -> int:
+        """The space that new work waits for, unless it would not even fit into an empty directory."""
+        size = self._disk.space_demand.size
+        return size if _could_fit(size, space) else 0
+
+    @property
+    def _is_measured(self) -> bool:
+        return self._measured_index == self._journal.state.index and self._grown_at_measure == self._disk.grown_bytes
+
+    def _measure_state(self, space: VolumeUsage, now: Now) -> None:
+        """Replace the gauge's generous estimate with the exact size, if it matters."""
+        disk, state = self._disk, self._journal.state
+        if self._is_measured or self._journal.is_loading or not (self._is_tight(space) or self._are_others_stuck(now)):
+            return
+        # Large records pay for an early measurement, so that they do not wait for the next one.
+        has_grown = disk.grown_bytes - self._grown_at_measure >= space.margin // (8 if disk.space_demand.size else 2)
+        if now.monotonic_ns < self._measure_ns and not has_grown:
+            return
+        disk.state_bytes = sum(map(len, snapshot_frames(state))) + state.queued_bytes
+        self._measured_index, self._grown_at_measure = state.index, disk.grown_bytes
+        self._measure_ns = now.monotonic_ns + max(STEP_NS, disk.state_bytes * MEASURE_NS_PER_BYTE)
+
+    # Snapshots ------------------------------------------------------------------------------------------------------
+
+    @property
+    def _snapshot_bytes(self) -> int:
+        return self._disk.state_bytes - self._journal.state.queued_bytes + SNAPSHOT_OVERHEAD_BYTES
+
+    def _snapshot_fits(self, space: VolumeUsage) -> bool:
+        return self._snapshot_bytes <= space.free
+
+    def _is_snapshot_useful(self, space: VolumeUsage) -> bool:
+        return self._is_tight(space) and space.replaceable - self._snapshot_bytes >= space.margin // 4
+
+    # A snapshot may fail although it seemed to fit. Each try costs a record, so tries back off while the log is idle.
+    def _may_snapshot(self, space: VolumeUsage, now: Now) -> bool:
+        if self._checkpoints.is_busy:
+            return False
+        if not self._is_snapshot_useful(space):
+            self._snapshot_ns, self._snapshot_retry_ns = 0, STEP_NS
+            return False
+        has_grown = self._disk.grown_bytes - self._grown_at_snapshot >= space.margin // 2
+        return self._snapshot_fits(space) and (has_grown or now.monotonic_ns >= self._snapshot_ns)
+
+    def _count_snapshot(self, now: Now) -> None:
+        self._grown_at_snapshot = self._disk.grown_bytes
+        self._snapshot_ns = now.monotonic_ns + self._snapshot_retry_ns
+        self._snapshot_retry_ns = min(2 * self._snapshot_retry_ns, MAX_SNAPSHOT_RETRY_NS)
+
+    # A member that can write neither the log nor its own snapshot needs the leader's present state, which may be
+    # smaller. It is offered a snapshot once the leader has dropped the log, and that takes up to two checkpoints.
+    def _is_member_checkpoint_due(self, space: VolumeUsage, now: Now) -> bool:
+        if now.monotonic_ns < self._member_checkpoint_ns or self._checkpoints.is_busy or not self._full_members():
+            return False
+        if self._journal.entries_since_checkpoint > 1:  # one is the agreement on the last checkpoint
+            self._member_checkpoints_left = 2
+        if not self._member_checkpoints_left or not self._snapshot_fits(space):
+            return False
+        self._member_checkpoints_left -= 1
+        pause_ns = max(FULL_MEMBER_CHECKPOINT_NS, space.stored * FULL_MEMBER_NS_PER_BYTE)
+        self._member_checkpoint_ns = now.monotonic_ns + pause_ns
+        return True
+
+    def _full_members(self) -> list[str]:
+        if self._raft.role is not Role.LEADER:
+            return []
+        membership = self._raft.membership
+        full = filter(self._reports.is_full, (*membership.voters, *membership.learners))
+        return sorted(self._members.name_of(node) or f"{node:x}" for node in full)
+
+    # Early expiry ---------------------------------------------------------------------------------------------------
+
+    def _is_expiry_due(self, space: VolumeUsage, now: Now) -> bool:
+        if not self._journal.state.finished:
+            return False
+        is_short = self._disk.slack_after_snapshot < space.margin + self._wanted_bytes(space)
+        is_blocked = self._is_snapshot_useful(space) and not self._snapshot_fits(space)
+        is_exact = self._is_measured and not self._checkpoints.is_busy  # a snapshot in progress takes space for now
+        is_for_others = self._are_others_stuck(now) and self._disk.state_bytes > SMALL_STATE_BYTES
+        return is_exact and (is_short or is_blocked or is_for_others)
+
+    def _are_others_stuck(self, now: Now) -> bool:
+        """Whether only the disks of others have kept this leader from accepting work, despite their own compaction."""
+        since_ns = self._others_full_since_ns
+        return since_ns is not None and now.monotonic_ns - since_ns >= OTHERS_FULL_NS
+
+    # How much the runner frees is only known afterwards, so a step takes a quarter of the ended runs.
+    def _expire_oldest(self, now: Now) -> None:
+        state, disk = self._journal.state, self._disk
+        is_urgent = disk.space_demand.size > 0 or disk.slack < 0
+        latest_end = max(state.at, now.wall_ms) - (URGENT_SHOWN_MS if is_urgent else 1000 * SHOWN_SECONDS)
+        oldest = islice(state.finished.items(), min(len(state.finished) // 4 + 1, MAX_EXPIRIES_PER_RECORD))
+        runs = tuple(run for run, packed in oldest if unpack_finished(packed).ended_at <= latest_end)
+        self._expire_ns = now.monotonic_ns + STEP_NS
+        if runs and self._journal.record((RunsExpired(runs),), "disk", now.wall_ms):
+            self._measure_ns = 0
+
+    # Records that wait ----------------------------------------------------------------------------------------------
+
+    def _settle_demands(self, space: VolumeUsage, now: Now) -> bool:
+        """End each demand that is met or cannot be met. Returns whether one ended, so that its record is retried."""
+        disk = self._disk
+        for_space, for_room = disk.space_demand, disk.preallocation_demand
+        may_free = _could_fit(for_space.size, space) and (
+            not self._is_measured
+            or self._checkpoints.is_busy
+            or (self._is_snapshot_useful(space) and self._snapshot_fits(space))
+            or bool(self._journal.state.finished)
+            or now.monotonic_ns < self._expire_ns + STEP_NS
+        )
+        may_reserve = for_room.size > disk.take_refused_reservation()
+        settled = for_space.settle(disk.slack, may_free, now)
+        return for_room.settle(disk.writable_bytes, may_reserve, now) or settled
+
+    # Problems -------------------------------------------------------------------------------------------------------
+
+    def _list_problems(self, space: VolumeUsage, now: Now) -> None:
+        disk = self._disk
+        is_refusing = _is_refused(disk.preallocation_demand, disk.writable_bytes, space, now) or _is_refused(
+            disk.space_demand, disk.slack, space, now
+        )
+        if not (is_refusing or disk.is_full):
+            self._full_since_ns = None
+        elif self._full_since_ns is None:
+            self._full_since_ns = now.monotonic_ns
+        problems = [f"The disk of {name} is full, so it may fall behind. {REMEDY}" for name in self._full_members()]
+        # Room runs out for a moment whenever a burst of writes outruns preallocation.
+        if is_refusing or (self._full_since_ns is not None and now.monotonic_ns - self._full_since_ns >= SECOND_NS):
+            problems.insert(0, f"This node's disk is full: new work gets 507 while it leads. {REMEDY}")
+        self.problems = tuple(problems)
+
+
+def _could_fit(size: int, space: VolumeUsage) -> bool:
+    return size <= space.total - 2 * space.margin
+
+
+def _is_refused(demand: Demand, supply: float, space: VolumeUsage, now: Now) -> bool:
+    """Whether a record of a reasonable size was refused recently, and would be again."""
+    is_recent = now.monotonic_ns < demand.refused_ns + REFUSAL_REPORTED_NS
+    return demand.refused > max(supply, 0) and is_recent and _could_fit(demand.refused, space)

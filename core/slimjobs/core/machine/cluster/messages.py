@@ -1,0 +1,278 @@
+"""The messages between nodes besides those of consensus: forwarded requests, snapshots, reports and history.
+
+They have the same addressing and transport as those of consensus. They may be lost, but never forged.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.cron import CronError, is_time_zone, parse_cron
+from slimjobs.core.configuration.names import dependency_name_error
+from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
+from slimjobs.core.decide.commands import (
+    DIGEST_BYTES,
+    MAX_PATH_CHARACTERS,
+    AddSchedule,
+    Command,
+    DeleteRun,
+    IdempotencyKey,
+    RestoreBackup,
+    Result,
+    RunSchedule,
+    ScheduleCommand,
+    Trigger,
+)
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.machine.requests.queries import ListFires, Query, ShowRun, View
+from slimjobs.eventlog.events.actors import Actor, is_valid_actor
+from slimjobs.eventlog.events.definitions import Overrides, Resources
+from slimjobs.eventlog.events.levels import added, encode
+from slimjobs.eventlog.events.names import is_job_name
+from slimjobs.eventlog.events.retention import DropReason
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
+from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.eventlog.raft.messages import Append, Message
+from slimjobs.eventlog.raft.types import Index, Natural, NodeId, Term
+from slimjobs.projections.schedules.backups import BackupSchedule
+
+
+@added(2, "actor", optional=True)
+class ForwardedRequest(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=False):
+    """A request of a caller of the sender, for the leader of this term; 0: for whoever leads.
+
+    Its sender uses a `token` only once. `cause` and `actor` say who the caller is, for the log. `session` names the
+    sender's process, whose tokens only grow; 0: they are in no order.
+    """
+
+    sender: NodeId
+    to: NodeId
+    token: Natural
+    payload: Command | Query
+    cause: str
+    term: Term = Term(0)
+    session: Natural = 0
+    actor: Actor | None = None
+
+
+class ForwardedResponse(msgspec.Struct, frozen=True, array_like=True, tag=33, gc=False):
+    """The answer to `ForwardedRequest`, and the log index that it reflects."""
+
+    sender: NodeId
+    to: NodeId
+    token: Natural
+    index: Index
+    value: Result | View | Refusal
+
+
+class NotLeader(msgspec.Struct, frozen=True, array_like=True, tag=34, gc=False):
+    """The receiver of a `ForwardedRequest` does not lead, and has certainly done nothing."""
+
+    sender: NodeId
+    to: NodeId
+    token: Natural
+
+
+class RequestCancelled(msgspec.Struct, frozen=True, array_like=True, tag=35, gc=False):
+    """The caller of a `ForwardedRequest` has stopped waiting."""
+
+    sender: NodeId
+    to: NodeId
+    token: Natural
+
+
+class ChunkRequest(msgspec.Struct, frozen=True, array_like=True, tag=36, gc=False):
+    """A request for the file of the snapshot of this index, from this offset on."""
+
+    sender: NodeId
+    to: NodeId
+    index: Index
+    offset: Natural
+
+
+class SnapshotChunk(msgspec.Struct, frozen=True, array_like=True, tag=37, gc=False):
+    """A piece of that file. `size` is that of the whole file; 0: the snapshot does not exist any more."""
+
+    sender: NodeId
+    to: NodeId
+    index: Index
+    offset: Natural
+    size: Natural
+    content: bytes
+
+
+@added(2, "free_memory", "dropped", "drop_reason", optional=True)
+class MemberReport(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=False):
+    """A member's condition, for its leader (see `reports`). `digest` is the hash of its state at `checkpoint`.
+
+    `free_memory`: the bytes by which its state may grow; None if it has no budget.
+    `dropped` and `drop_reason`: the last index that it has dropped from its log, and why.
+    """
+
+    sender: NodeId
+    to: NodeId
+    wall_ms: Natural
+    last_index: Index
+    commit: Index
+    checkpoint: Index
+    digest: bytes
+    level: Natural
+    version: str
+    term: Term
+    is_full: bool = False
+    free_memory: int | None = None
+    dropped: Index = Index(0)
+    drop_reason: DropReason | None = None
+
+
+@added(2)
+class BackfillRequest(msgspec.Struct, frozen=True, array_like=True, tag=91, gc=False):
+    """A request for a chunk of the receiver's history store. Only the stores know what `content` means."""
+
+    sender: NodeId
+    to: NodeId
+    number: Natural
+    content: bytes
+
+
+@added(2)
+class BackfillResponse(msgspec.Struct, frozen=True, array_like=True, tag=92, gc=False):
+    """The chunk for the `BackfillRequest` of this number, or why there is none."""
+
+    sender: NodeId
+    to: NodeId
+    number: Natural
+    content: bytes
+    error: str = ""
+
+
+BackfillMessage = BackfillRequest | BackfillResponse
+
+PeerMessage = (
+    BackfillMessage
+    | Message
+    | ForwardedRequest
+    | ForwardedResponse
+    | NotLeader
+    | RequestCancelled
+    | ChunkRequest
+    | SnapshotChunk
+    | MemberReport
+)
+
+MAX_WAIT_SECONDS: Final = 60.0
+MAX_CAUSE_LENGTH: Final = 100
+
+_NO_OVERRIDES: Final = Overrides()
+
+
+def validate_message(message: PeerMessage) -> str:
+    """Why no correct node sends this; empty if it is well formed. (Types check the ranges of numbers.)"""
+    if type(message) is ForwardedRequest:
+        if message.actor is not None and not is_valid_actor(message.actor):
+            return "an actor with a field that is too long or not printable"
+        return validate_request(message.payload) or _too_long(message.cause, "cause", MAX_CAUSE_LENGTH)
+    if type(message) is Append and message.entries:
+        first, last = message.entries[0], message.entries[-1]
+        if first.index != message.prev_index + 1 or last.index != message.prev_index + len(message.entries):
+            return "entries that do not follow each other"
+        if not first.term <= last.term <= message.term:
+            return "entries of terms that cannot be"
+    return ""
+
+
+# REST checks what it reads. But without TLS, anybody can speak to the port for peers.
+def validate_request(said: Command | Query) -> str:
+    """Why no correct node forwards this; empty if it is well formed."""
+    if type(said) is Trigger:
+        return _malformed_trigger(said)
+    match said:
+        case DeleteRun(job=job, run=run) | ShowRun(job=job, run=run) if not _names_a_run(job, run):
+            return "a request about what can be no run"
+        case ShowRun(wait_seconds=seconds) if not 0 <= seconds <= MAX_WAIT_SECONDS:
+            return f"a question that waits for {seconds} s"
+        case RestoreBackup(backup=backup):
+            return next(filter(None, map(_malformed_backed, backup.schedules)), "")
+    return _malformed_about_schedule(said) if isinstance(said, ScheduleCommand | ListFires) else ""
+
+
+def _malformed_about_schedule(said: ScheduleCommand | ListFires) -> str:
+    if not _names_a_run(said.job, RunId(said.schedule)):
+        return "a request about what can be no schedule"
+    if isinstance(said, RunSchedule) and not _names_a_run(said.job, said.run):
+        return "a request for what can be no run"
+    wrong = _malformed_key(said.key) if isinstance(said, RunSchedule | AddSchedule) else ""
+    if isinstance(said, AddSchedule):
+        return wrong or _malformed_plan(said.plan) or _malformed_overrides(said.plan.overrides, bool(said.problems))
+    return wrong
+
+
+def _malformed_backed(backed: BackupSchedule) -> str:
+    if not _names_a_run(backed.job, RunId(backed.schedule)):
+        return "a backup of what can be no schedule"
+    return _malformed_plan(backed.plan) or _malformed_overrides(backed.plan.overrides, refused=False)
+
+
+def _malformed_plan(plan: Plan) -> str:
+    try:
+        parse_cron(plan.expression)
+    except CronError as error:
+        return f"a schedule that cannot be: {error}"
+    return "" if is_time_zone(plan.time_zone) else "a schedule in what is no time zone"
+
+
+def _malformed_trigger(said: Trigger) -> str:
+    runs = said.runs
+    if not runs and not said.problems:
+        return "a trigger of nothing"
+    for each in runs:
+        if not _names_a_run(each.job, each.run):
+            return "a trigger of what is no job, or with what is no id"
+        if each.overrides != _NO_OVERRIDES and (wrong := _malformed_overrides(each.overrides, bool(said.problems))):
+            return wrong
+        if each.path and not said.problems and (wrong := _too_long(each.path, "path", MAX_PATH_CHARACTERS)):
+            return wrong
+    if len(runs) > 1 and len({each.run for each in runs}) < len(runs):
+        return "a trigger with an id that it gives twice"
+    return _malformed_key(said.key)
+
+
+def _malformed_key(key: IdempotencyKey | None) -> str:
+    well_formed = key is None or len(key.key) == len(key.body) == DIGEST_BYTES
+    return "" if well_formed else "an idempotency key that is no digest"
+
+
+# A request in which its node has found problems will be refused, so its names and texts are forwarded as they came.
+def _malformed_overrides(overrides: Overrides, refused: bool) -> str:
+    resources = overrides.resources
+    if resources is not None and (wrong := _malformed_resources(resources)):
+        return wrong
+    if refused:
+        return ""
+    if overrides.depends_on and any(map(dependency_name_error, overrides.depends_on)):
+        return "a run that depends on what can be no service"
+    names = () if resources is None else (*resources.requests, *resources.limits)
+    texts = "".join((overrides.image or "", *(overrides.args or ()), *names))
+    return "a run with a NUL character" if "\0" in texts else ""
+
+
+def _malformed_resources(resources: Resources) -> str:
+    try:
+        amounts = [*map(parse_quantity, (*resources.requests.values(), *resources.limits.values()))]
+    except QuantityError as error:
+        return f"a run with resources that cannot be: {error}"
+    return "a run with less than nothing of a resource" if any(amount.nanos < 0 for amount in amounts) else ""
+
+
+def _too_long(text: str, what: str, most: int) -> str:
+    return f"a {what} of {len(text)} characters" if len(text) > most or "\0" in text else ""
+
+
+def _names_a_run(job: str, run: RunId) -> bool:
+    return len(run) == RUN_ID_BYTES and is_job_name(job)
+
+
+encode_message: Final = encode
+decode_message: Final = msgspec.msgpack.Decoder(PeerMessage).decode

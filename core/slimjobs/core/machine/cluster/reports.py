@@ -1,0 +1,175 @@
+"""What members report to their leader: their clocks, their logs, and the hash of their state at a checkpoint.
+
+A leader stamps records with its own clock, so before the first one it must know whether the clock can be trusted. A
+member reports as soon as it hears a new leader, and then at the rate of heartbeats.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+
+from slimjobs.core.machine.cluster.messages import MemberReport
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events.cluster import CheckpointAgreed
+from slimjobs.eventlog.raft import Index, NodeId, Raft, Role, Term
+from slimjobs.eventlog.storage.requests import LogStart
+
+MEMORY_REPORT_ELECTIONS: Final = 3
+"""A report of free memory counts for so many election timeouts. A member that has died must not stop new work."""
+
+
+class ReceivedReport(msgspec.Struct, frozen=True):
+    """A report, when it arrived (monotonic), and its sender's clock as of the start of our monotonic clock."""
+
+    report: MemberReport
+    at_ns: int
+    clock_ms: int
+
+
+class CheckpointHash(NamedTuple):
+    """The hash of the state at a checkpoint; empty if there was none."""
+
+    at: Index = Index(0)
+    digest: bytes = b""
+
+
+class MemberReports:
+    """The latest report of every member. `own`: this node's last checkpoint, as of `now_ns`.
+
+    `log_start`: how much of its log this node has dropped.
+    `free_memory`: what the members with a memory budget have lately reported to this leader.
+    """
+
+    def __init__(self, raft: Raft, outbox: Outbox, settings: MachineSettings) -> None:
+        self.received: dict[NodeId, ReceivedReport] = {}
+        self._raft = raft
+        self._outbox = outbox
+        self._settings = settings
+        self._told: tuple[NodeId, Term] = NodeId(0), Term(0)
+        self._tell_again_ns = 0
+        self._agreed = Index(0)
+        self._clock_ms = 0
+        self.own = CheckpointHash()
+        self.log_start = LogStart()
+        self.now_ns = 0
+        self.free_memory: dict[NodeId, int] = {}
+
+    # If clocks were compared only when others report, a change of this node's own clock would go unnoticed until then.
+    def read_clock(self, now: Now) -> bool:
+        """Read this node's clock. Returns whether it was set by more than clocks may differ."""
+        before, self._clock_ms = self._clock_ms, _beginning_ms(now.wall_ms, now)
+        return abs(self._clock_ms - before) > self._limit_ms
+
+    def on_report(self, report: MemberReport, now: Now) -> None:
+        """Take in a member's report. One from another term is ignored later (see `has_reported`)."""
+        self.received[report.sender] = ReceivedReport(report, now.monotonic_ns, _beginning_ms(report.wall_ms, now))
+
+    def send_report(
+        self, checkpoint: CheckpointHash, is_full: bool, free_memory: int | None, level: int, now: Now
+    ) -> None:
+        """Report to the leader: to a new one at once, then at the rate of heartbeats. `level`: the one it accepts."""
+        self.own, self.now_ns = checkpoint, now.monotonic_ns
+        since_ns = now.monotonic_ns - MEMORY_REPORT_ELECTIONS * self._settings.election_milliseconds * 1_000_000
+        self.free_memory = {
+            node: heard.report.free_memory
+            for node, heard in self.received.items()
+            if heard.report.free_memory is not None and heard.at_ns > since_ns and self.has_reported(node)
+        }
+        raft = self._raft
+        leader = raft.leader, raft.term
+        if raft.role is not Role.FOLLOWER or not raft.leader:
+            return
+        if leader == self._told and now.monotonic_ns < self._tell_again_ns:
+            return
+        self._told = leader
+        self._tell_again_ns = now.monotonic_ns + self._settings.election_milliseconds * 100_000
+        version = self._settings.version
+        me, to, last_index, commit = raft.id, raft.leader, raft.last_index, raft.commit
+        report = MemberReport(
+            me, to, now.wall_ms, last_index, commit, *checkpoint, level, version, raft.term, is_full, free_memory
+        )
+        dropped, reason = self.log_start.dropped, self.log_start.reason
+        self._outbox.messages.append(msgspec.structs.replace(report, dropped=dropped, drop_reason=reason))
+
+    @property
+    def _others(self) -> Sequence[ReceivedReport]:
+        """The reports of the other voters in this term."""
+        return [self.received[voter] for voter in self._raft.membership.voters if self.has_reported(voter)]
+
+    def has_reported(self, node: NodeId) -> bool:
+        """Whether that node has reported in this term."""
+        return node in self.received and self.received[node].report.term == self._raft.term
+
+    # If two clocks differ, nobody can say which is wrong. So the other voters are awaited, up to an election timeout.
+    def has_quorum(self, reigned_ns: int) -> bool:
+        """Whether enough voters have reported for a leader to judge its clock: a majority, including itself."""
+        voters, others = len(self._raft.membership.voters), self._others
+        if len(others) < voters // 2:
+            return False
+        offsets = [0, *map(self._offset_ms, others)]
+        agree = max(offsets) - min(offsets) <= self._limit_ms
+        return agree or len(others) == voters - 1 or reigned_ns >= self._settings.election_milliseconds * 1_000_000
+
+    # The median of all clocks, including this one: of three, a single wrong one never decides.
+    @property
+    def clock_skew_ms(self) -> int:
+        """How far the median of all voters' clocks is ahead of this node's."""
+        offsets = sorted([0, *map(self._offset_ms, self._others)])
+        low, high = offsets[(len(offsets) - 1) // 2], offsets[len(offsets) // 2]
+        return min(low, high, key=abs)
+
+    @property
+    def is_skewed(self) -> bool:
+        """Whether this node's clock is too far from the others' to stamp records."""
+        return abs(self.clock_skew_ms) > self._limit_ms
+
+    @property
+    def _limit_ms(self) -> float:
+        return self._settings.max_clock_skew_seconds * 1000
+
+    def distance_from_median_ms(self, node: NodeId) -> float:
+        """How far that node's clock is from the median; infinite if it has not reported."""
+        return abs(self._offset_ms(self.received[node]) - self.clock_skew_ms) if self.has_reported(node) else math.inf
+
+    def _offset_ms(self, heard: ReceivedReport) -> int:
+        """How far that clock is ahead of this node's."""
+        return heard.clock_ms - self._clock_ms
+
+    def is_full(self, node: NodeId) -> bool:
+        """Whether that node has reported a full disk."""
+        return self.has_reported(node) and self.received[node].report.is_full
+
+    def log_start_of(self, node: NodeId) -> LogStart:
+        """How much of its log that node has dropped, as far as this one knows."""
+        if node == self._raft.id:
+            return self.log_start
+        heard = self.received.get(node)
+        return LogStart() if heard is None else LogStart(heard.report.dropped, heard.report.drop_reason)
+
+    def agreement(self, own: CheckpointHash) -> CheckpointAgreed | None:
+        """A new checkpoint at which a majority of the voters had the same state; None if there is none."""
+        voters = self._raft.membership.voters
+        seen = [CheckpointHash(heard.report.checkpoint, heard.report.digest) for heard in self._others]
+        if self._raft.is_voter and len(voters) > 1:  # a lone voter would always agree with itself
+            seen.append(own)
+        news = [checkpoint for checkpoint in seen if checkpoint.digest and checkpoint.at > self._agreed]
+        for checkpoint, count in Counter(news).items() if news else ():
+            if count > len(voters) // 2:
+                return CheckpointAgreed(*checkpoint)
+        return None
+
+    def agreed(self, index: Index) -> None:
+        """The agreement on this checkpoint is in the log."""
+        self._agreed = max(self._agreed, index)
+
+
+def _beginning_ms(wall_ms: int, now: Now) -> int:
+    """What a clock that shows `wall_ms` now showed when the monotonic clock started."""
+    return wall_ms - now.monotonic_ns // 1_000_000

@@ -1,0 +1,86 @@
+"""The ticks of consensus, and elections that need none.
+
+A voter among others ticks, and stands for election when it has not heard a leader for long enough. A lone voter has
+nobody to hear: it stands at once, and does not tick while it leads.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.core.machine.cluster.members import Members
+from slimjobs.core.machine.inputs import Now
+from slimjobs.eventlog.raft import Membership, Options, Raft, Role
+
+ELECTION_TICKS: Final = Options(election_ticks=100, heartbeat_ticks=10, one_notice_a_tick=True)
+"""A tick is a hundredth of the election timeout, so that random timeouts differ enough."""
+
+MAX_TICKS_PER_CALL: Final = 2 * ELECTION_TICKS.heartbeat_ticks
+"""After a longer pause a node listens first: the messages that it missed are still in its sockets."""
+
+
+class Ticker:
+    """Passes ticks by the monotonic clock. `tick_ns` is the length of a tick, `next_ns` the time of the next."""
+
+    def __init__(self, raft: Raft, members: Members, election_milliseconds: int) -> None:
+        self._raft = raft
+        self._members = members
+        self.tick_ns = election_milliseconds * 1_000_000 // ELECTION_TICKS.election_ticks
+        self.next_ns = self.tick_ns
+
+    def tick(self, now: Now) -> bool:
+        """Pass the ticks that are due. Returns whether there were any."""
+        if now.monotonic_ns < self.next_ns:
+            return False
+        passed = 1 + (now.monotonic_ns - self.next_ns) // self.tick_ns
+        self.next_ns += passed * self.tick_ns
+        if self._counts:
+            tick = self._raft.tick_without_campaign if self._stands_back else self._raft.tick
+            for _ in range(min(passed, MAX_TICKS_PER_CALL)):
+                tick()
+        return True
+
+    def next_due_ns(self) -> int | None:
+        """The time of the tick at which consensus has something to do; None if it waits for none."""
+        if not self._counts:
+            return None
+        # No more ticks than can be made up for at once. A node that hears a leader wakes as often anyway.
+        ticks = min(self._raft.ticks_until_due, ELECTION_TICKS.heartbeat_ticks)
+        return self.next_ns + (ticks - 1) * self.tick_ns
+
+    # A lone voter that leads hears nobody, and need not wake. One that stands for election waits only until its own
+    # vote is durable. If it stood again before a slow disk has written that vote, it would have to vote again, and so
+    # on for ever.
+    @property
+    def _counts(self) -> bool:
+        """Whether consensus needs ticks on this node."""
+        membership = self._raft.membership
+        if membership.voters == (self._raft.id,) and self._raft.role is not Role.LEADER:
+            return self._votes_alone
+        return bool(membership.voters or self._raft.leader) and membership != Membership((self._raft.id,))
+
+    # With an old copy of its directory, a node only seems to be alone, and would undo in the world what it does not
+    # know about. If there should be others, it waits until it has met a majority, and then an election timeout for the
+    # rest.
+    def found_or_campaign(self) -> bool:
+        """Found a cluster, or stand for election as its only voter, if it is time. Returns whether one was founded."""
+        if self._members.may_found():
+            self._raft.found()
+            return True
+        if self._votes_alone and not self._stands_back and self._members.all_connected:
+            self._raft.campaign()
+        return False
+
+    # A founder stands only when its first entry is durable. If it crashes before that, it has voted for nothing.
+    @property
+    def _votes_alone(self) -> bool:
+        """Whether this node is the only voter by its log, all of which is durable, and has not stood yet."""
+        raft = self._raft
+        is_alone = raft.role is Role.FOLLOWER and raft.membership.voters == (raft.id,)
+        return is_alone and raft.log.persisted >= raft.last_index
+
+    @property
+    def _stands_back(self) -> bool:
+        """Whether this node is the only voter by its log, but must not stand for election yet."""
+        members = self._members
+        return self._votes_alone and (members.peer_has_newer_log or not members.enough_connected)

@@ -1,0 +1,1 @@
+"""The work that only the leader does."""

@@ -1,0 +1,72 @@
+"""Definitions that the leader has found in the cluster. They are applied when they or the configuration change."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from slimjobs.core.decide.definitions import decide_discovery
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.orchestrators.ports import DefinitionsFound, DiscoveryEvent, DiscoveryUnavailable, FoundDefinition
+from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, actor_text
+from slimjobs.eventlog.events.record import Event
+
+
+class DefinitionDiscovery:
+    """The definitions found since this node leads; None before the first list."""
+
+    def __init__(self, journal: Journal, timetables: TimetableCache, settings: MachineSettings) -> None:
+        self._trouble = ""
+        self._journal = journal
+        self._timetables = timetables
+        self._settings = settings
+        self._found: tuple[FoundDefinition, ...] | None = None
+        self._decided: tuple[object, int, int, int] | None = None
+
+    def on_elected(self) -> None:
+        """Start to lead. Nothing has been found yet, so what is in force stays."""
+        self._found, self._decided, self._trouble = None, None, ""
+
+    def observe(self, sight: DiscoveryEvent) -> None:
+        """Take in an observation."""
+        match sight:
+            case DefinitionsFound(found):
+                self._found, self._trouble = found, ""
+            case DiscoveryUnavailable("definitions", detail):
+                self._trouble = detail
+
+    @property
+    def watch_error(self) -> str | None:
+        """Why CronJobs cannot be seen; empty if they can, None if that is not known yet."""
+        return self._trouble or (None if self._found is None else "")
+
+    # A new or changed definition raises the number of the next version, and a removed one lowers the number of names.
+    @property
+    def _basis(self) -> tuple[object, int, int, int]:
+        state = self._journal.state
+        return self._found, state.next_version, len(state.current), state.level
+
+    @property
+    def has_changes(self) -> bool:
+        """Whether anything may follow from what was found."""
+        return self._found is not None and self._journal.state.configured and self._basis != self._decided
+
+    def decide(self, observed: Collection[str], now: Now) -> None:
+        """Record what follows from what was found. If there is no room, it is decided again."""
+        assert self._found is not None
+        state, zone = self._journal.state, self._settings.default_time_zone
+        events = decide_discovery(state, self._found, observed, self._timetables, zone, now.wall_ms)
+        if self._journal.record(events, "discovery", now.wall_ms, _cron_jobs_of(events)):
+            self._decided = self._basis
+
+
+def _cron_jobs_of(events: Sequence[Event]) -> RecordActors:
+    """The CronJob that caused each event. It has the name of the job; an admission follows from the event before it."""
+    actors: list[tuple[int, Actor]] = []
+    for position, event in enumerate(events):
+        name = actor_text(getattr(event, "name", "") or getattr(event, "job", ""))
+        if name and (not actors or actors[-1][1].name != name):
+            actors.append((position, Actor(ActorKind.CRON_JOB, name=name)))
+    return tuple(actors)

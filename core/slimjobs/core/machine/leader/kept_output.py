@@ -1,0 +1,97 @@
+"""Writes the end of a failed attempt's output to the log (`OutputKept`), on the leader.
+
+The end of a run and the release of its slot never wait for this. Only its object does: it gets no TTL, and is not
+removed as an orphan, until the output is committed or given up. So an object without a TTL tells a new leader that a
+read may be outstanding, and the state needs no field for it.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.outputs import LogMessage
+from slimjobs.core.orchestrators.ports import ObservedJob, Phase
+from slimjobs.core.supervisor.output_reads import ReadOutput
+from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events.levels import FIRST_LEVEL
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.runs.listing import departure_of
+from slimjobs.projections.state import State
+
+SPARE_FACTOR: Final = 16
+"""Output is kept only while the volume has this many times its size to spare, so that it never displaces triggers."""
+
+
+class OutputKeeper:
+    """Finds the attempts whose output is wanted, starts the reads, and records their results."""
+
+    def __init__(self, journal: Journal, supervisor: Supervisor, outbox: Outbox) -> None:
+        self._journal = journal
+        self._supervisor = supervisor
+        self._reads = supervisor.output_reads
+        self._outbox = outbox
+        self._is_skipping = False
+
+    def reconcile(self, run: RunId, now: Now) -> None:
+        """Queue a read for the run's next failed attempt, if it has one."""
+        seen = self._supervisor.cache.get(run)
+        if seen.job is None or seen.gone or seen.job.ttl_seconds is not None or self._reads.is_pending(run):
+            return
+        attempt = _next_failed_attempt(seen.job, self._reads.done.get(run, 0))
+        request = None if attempt is None else _read_for(self._journal.state, seen.job, attempt)
+        if request is None:
+            return
+        if request.max_bytes:
+            self._reads.add(request, now.monotonic_ns)
+        else:
+            self._reads.finish(run, seen.job.attempts[-1].number)  # whatever a later version of the definition says
+
+    def start_reads(self, now: Now) -> None:
+        """Start as many reads as may be under way."""
+        self._outbox.outputs.extend(self._reads.start(now.monotonic_ns))
+
+    def record_results(self, now: Now) -> None:
+        """Record the reads that have ended, or skip them if a disk is short of space."""
+        journal, disk = self._journal, self._journal.disk
+        if disk.is_full and disk.is_behind:
+            return  # room may come back with the outstanding writes
+        for event in self._reads.take_events(now.monotonic_ns):
+            is_short = disk.is_full or disk.is_reclaiming or disk.slack < SPARE_FACTOR * len(event.output)
+            if not is_short and journal.append((event,), "orchestrator", now.wall_ms, new_work=True) is not None:
+                self._is_skipping = False
+                continue
+            if not self._is_skipping:
+                self._is_skipping = True
+                text = "a disk is short of space; the output of failed attempts is not kept for now"
+                self._outbox.outputs.append(LogMessage(text, {}, warning=True))
+            self._reads.finish(event.run, event.attempt)
+            self._supervisor.requeue(event.run)
+
+
+# An attempt that is stopped at its deadline may exit with 0, and its run still fails.
+def _next_failed_attempt(job: ObservedJob, after: int) -> int | None:
+    for attempt in job.attempts:
+        has_failed = attempt.exit_code != 0 or (job.phase is Phase.FAILED and attempt is job.attempts[-1])
+        if attempt.number > after and attempt.ended_at_ms is not None and has_failed:
+            return attempt.number
+    return None
+
+
+def _read_for(state: State, job: ObservedJob, attempt: int) -> ReadOutput | None:
+    """None at event level 1, for a deleted run, and while the log does not have the attempt's end."""
+    if state.level == FIRST_LEVEL:
+        return None
+    if (run := state.left_queue(job.run)) is not None:
+        if run.uid != job.uid or (attempt, True) > (run.attempt, run.attempt_ended or run.ended_at >= 0):
+            return None
+        name, version = run.job, state.versions.get(run.definition)
+    elif (departure := departure_of(state, job.run)) is not None and not departure.deleted:
+        # The run expired before a leader looked at its output, and its version of the definition is forgotten.
+        name, version = departure.job, state.definition_for(departure.job)
+    else:
+        return None
+    max_bytes = 0 if version is None else version.definition.keep_failed_output_bytes
+    return ReadOutput(job.run, name, job.name, job.uid, attempt, max_bytes)

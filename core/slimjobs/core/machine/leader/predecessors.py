@@ -1,0 +1,107 @@
+"""The leader's work on Jobs of other clusters: it records them, and counts those of predecessors against the caps.
+
+The record lets every node list them as a problem, and makes admission leave their slots alone. But a run can be
+admitted before that: before the first list of Jobs arrives, or below event level 2, where nothing is recorded. Such a
+run stays pending, and its own Job is created only once the cap has room for it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from slimjobs.core.decide.runs.admission import admit_next, without_slot
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.outputs import StartEffect
+from slimjobs.core.machine.problems.known import KnownProblems
+from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged, HeldSlots
+from slimjobs.eventlog.events.levels import blocking
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.runs.why import why_held_back
+from slimjobs.projections.state import State
+from slimjobs.projections.views import Why
+
+RECORD_INTERVAL_NS: Final = 10_000_000_000
+"""Changes that affect no slot are recorded at most this often. A live neighbour would otherwise fill the log."""
+
+
+class Predecessors:
+    """Acts on `Supervisor.foreign`, and keeps `Supervisor.held_back` up to date."""
+
+    def __init__(self, journal: Journal, supervisor: Supervisor, problems: KnownProblems, outbox: Outbox) -> None:
+        self._journal = journal
+        self._supervisor = supervisor
+        self._problems = problems
+        self._outbox = outbox
+        self._next_record_ns = 0
+        self._is_record_due = False
+
+    def reconcile(self, dependencies_seen: Collection[str], now: Now) -> None:
+        """Record what has changed, admit runs to the slots that became free, and expire abandoned Jobs."""
+        supervisor, state = self._supervisor, self._journal.state
+        self._is_record_due = False
+        self._problems.of_foreign_jobs = ()
+        if (started := supervisor.start_foreign_expiry(now.monotonic_ns, now.wall_ms)) is not None:
+            self._outbox.outputs.append(StartEffect(*started))
+        if not supervisor.cache.listed or not (supervisor.foreign.clusters or state.foreign_clusters):
+            supervisor.hold_back({})
+            return
+        held = self._held_slots()
+        slots = tuple(HeldSlots(*each) for each in sorted(held.items()))
+        event = ForeignJobsChanged(supervisor.foreign.clusters, slots)
+        if blocking(event, state.level):
+            self._problems.of_foreign_jobs = event.clusters
+        elif held != state.held_slots() or (
+            event.clusters != state.foreign_clusters and now.monotonic_ns >= self._next_record_ns
+        ):
+            events = (event, *_admissions(state, held, dependencies_seen))
+            self._is_record_due = not self._journal.record(events, "orchestrator", now.wall_ms)
+            self._next_record_ns = now.monotonic_ns + RECORD_INTERVAL_NS
+        else:
+            self._is_record_due = event.clusters != state.foreign_clusters
+        self._hold_back(held)
+
+    def _hold_back(self, held: Mapping[str, int]) -> None:
+        """Find the admitted runs for which the cap has no room."""
+        state = self._journal.state
+        reasons: dict[RunId, Why] = {}
+        for name, count in held.items():
+            queue = state.queues[name]
+            reasons.update(dict.fromkeys(without_slot(state, queue, count), why_held_back(queue, count)))
+        self._supervisor.hold_back(reasons)
+
+    def _held_slots(self) -> dict[str, int]:
+        """The running Jobs of predecessors by definition. Names without a definition count for Default."""
+        state, held = self._journal.state, Counter[str]()
+        for job, count in self._supervisor.foreign.running.items():
+            if (version := state.definition_for(job)) is not None:
+                held[version.name] += count
+            if job in state.queues and job not in state.current:  # removed, but runs accepted under it go on
+                held[job] += count
+        return dict(held)
+
+    def on_step_down(self) -> None:
+        """Stop leading. What is not in the log is now reported by the next leader."""
+        self._is_record_due = False
+        self._problems.of_foreign_jobs = ()
+
+    @property
+    def next_due_ns(self) -> int | None:
+        """When a change that is not in the log yet is to be recorded, on the monotonic clock."""
+        return self._next_record_ns if self._is_record_due else None
+
+
+def _admissions(state: State, held: Mapping[str, int], dependencies_seen: Collection[str]) -> list[Event]:
+    """Admit the runs that find a slot once predecessors hold only these."""
+    return [
+        admitted
+        for queue in state.waiting_queues()
+        for admitted in admit_next(
+            state, queue, dependencies_seen, queue.free + queue.predecessors - held.get(queue.name, 0)
+        )
+    ]

@@ -1,0 +1,172 @@
+"""Looks at every run that needs it: what was seen becomes records, and what is wanted becomes effects."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from slimjobs.core.decide.runs.admission import with_consequences
+from slimjobs.core.decide.runs.observation import events_for_observation
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.kept_output import OutputKeeper
+from slimjobs.core.machine.leader.predecessors import Predecessors
+from slimjobs.core.machine.memory_gauge import MemoryGauge
+from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.outputs import StartEffect
+from slimjobs.core.machine.problems.known import KnownProblems
+from slimjobs.core.machine.requests.responses import PendingResponses
+from slimjobs.core.orchestrators.ports import Job
+from slimjobs.core.supervisor.plan import Step
+from slimjobs.core.supervisor.supervisor import RunLookup, Supervisor
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import RunFailed, RunId, job_object_name
+from slimjobs.projections.runs.effective import effective
+from slimjobs.projections.runs.tables import ttl_seconds
+from slimjobs.projections.state import State
+
+
+class RunReconciler:
+    """The leader's work on runs. What has no room in the log is looked at again."""
+
+    def __init__(
+        self,
+        journal: Journal,
+        supervisor: Supervisor,
+        answers: PendingResponses,
+        problems: KnownProblems,
+        memory: MemoryGauge,
+        outbox: Outbox,
+    ) -> None:
+        self._journal = journal
+        self._supervisor = supervisor
+        self._answers = answers
+        self._outbox = outbox
+        self._memory = memory
+        self._lookup = lookup_in(journal)
+        self._predecessors = Predecessors(journal, supervisor, problems, outbox)
+        self._outputs = OutputKeeper(journal, supervisor, outbox)
+        self._orphans: dict[RunId, int] = {}
+
+    def reconcile(self, dependencies_seen: Collection[str], now: Now) -> None:
+        """Look at every run that needs it."""
+        self._predecessors.reconcile(dependencies_seen, now)
+        self._outputs.record_results(now)
+        self._check_orphans(now)
+        for run in self._supervisor.due(now.monotonic_ns):
+            self._record(run, dependencies_seen, now)
+            self._outputs.reconcile(run, now)
+            step = self._supervisor.step(run, now.monotonic_ns)
+            if step is Step.CHECK_ORPHAN:
+                self._orphans.pop(run, None)  # so that it goes to the end, as barriers rise
+                if not self._supervisor.leave_to_expire(run, now.monotonic_ns):
+                    self._orphans[run] = self._answers.next_barrier()
+            elif step is Step.EXPIRE:
+                self._supervisor.expire_later(run, self._lookup, now.monotonic_ns)
+            elif step is not Step.NOTHING:
+                self._start(run, step, now)
+        self._outputs.start_reads(now)
+        self._expire(now)
+
+    @property
+    def is_synced(self) -> bool:
+        """Whether the orchestrator's objects can be seen now."""
+        mirror = self._supervisor.cache
+        return mirror.listed and not mirror.watch_error
+
+    @property
+    def watch_error(self) -> str | None:
+        """Why objects cannot be seen; empty if they can, None if that is not known yet."""
+        mirror = self._supervisor.cache
+        return mirror.watch_error or ("" if mirror.listed else None)
+
+    @property
+    def persistent_error(self) -> str | None:
+        """Why effects keep failing; empty if none does, None while objects cannot be seen, which is told instead."""
+        return self._supervisor.persistent_error if self.is_synced else None
+
+    def on_elected(self) -> None:
+        """Start to lead. Nothing has been seen yet."""
+        self._supervisor.on_elected()
+
+    def on_step_down(self) -> None:
+        """Stop leading. Another node observes the objects and requests effects now."""
+        self._orphans.clear()
+        self._supervisor.on_step_down()
+        self._predecessors.on_step_down()
+
+    def next_due_ns(self) -> int | None:
+        """When a failed effect is due again, an expiry, or a record of other clusters' Jobs, on the monotonic clock."""
+        due = (self._supervisor.next_due_ns(), self._predecessors.next_due_ns)
+        return min((each for each in due if each is not None), default=None)
+
+    def _expire(self, now: Now) -> None:
+        while (run := self._supervisor.next_to_expire(now.monotonic_ns)) is not None:
+            if self._supervisor.step(run, now.monotonic_ns) is Step.EXPIRE:
+                self._start(run, Step.EXPIRE, now)
+
+    @property
+    def has_work(self) -> bool:
+        """Whether something can be done that no input will announce: a read has confirmed an orphan."""
+        return self._supervisor.has_capacity and self._confirmed_orphan() is not None
+
+    def _confirmed_orphan(self) -> RunId | None:
+        for run, barrier in self._orphans.items():  # barriers rise, so the first is confirmed first
+            return run if self._answers.confirmed(barrier) else None
+        return None
+
+    def _record(self, run: RunId, dependencies_seen: Collection[str], now: Now) -> None:
+        state = self._journal.state
+        events = self._events(state, run)
+        if not events:
+            return
+        everything = with_consequences(state, events, dependencies_seen, self._memory.limits_for_ended_runs())
+        if not self._journal.record(everything, "orchestrator", now.wall_ms):
+            self._supervisor.requeue(run)
+
+    def _events(self, state: State, run: RunId) -> tuple[Event, ...]:
+        active = state.active.get(run)
+        if active is not None and not active.uid and (detail := self._supervisor.rejected(run)):
+            return (RunFailed(run, "CreateRejected", detail),)
+        if self._supervisor.cache.still_runs(run):
+            return ()
+        return events_for_observation(state, run, self._supervisor.cache.get(run))
+
+    def _start(self, run: RunId, step: Step, now: Now) -> None:
+        started = self._supervisor.start(run, step, self._lookup, now.monotonic_ns)
+        if started is not None:
+            self._outbox.outputs.append(StartEffect(*started))
+
+    # An unwanted object may belong to a run whose admission this node has not heard of yet. So it is deleted only when
+    # a read that began after it was seen confirms that nothing is wanted of its run.
+    def _check_orphans(self, now: Now) -> None:
+        while self._supervisor.has_capacity and (run := self._confirmed_orphan()) is not None:
+            del self._orphans[run]
+            if self._supervisor.step(run, now.monotonic_ns) is Step.CHECK_ORPHAN:
+                self._start(run, Step.DELETE, now)
+
+
+def lookup_in(journal: Journal) -> RunLookup:
+    """Looks up runs in the journal's state, which may be replaced meanwhile."""
+
+    def job(run: RunId) -> Job | None:
+        state = journal.state
+        active = state.active.get(run)
+        if active is None:
+            return None
+        definition = effective(state.versions[active.definition].definition, active.overrides)
+        name = job_object_name(active.job, run)
+        return Job(name, state.cluster, run, active.job, active.path, definition, active.overrides)
+
+    def ttl(run: RunId) -> int | None:
+        state = journal.state
+        left = state.left_queue(run)
+        return None if left is None else ttl_seconds(state, left)
+
+    def object_name(run: RunId) -> str | None:
+        state = journal.state
+        if (deleted := state.deleted.get(run)) is not None:
+            return job_object_name(deleted.job, run)
+        left = state.left_queue(run)
+        return None if left is None else job_object_name(left.job, run)
+
+    return RunLookup(job, ttl, object_name)

@@ -1,0 +1,117 @@
+"""Fires or skips the schedules that are due, on the leader.
+
+    not due --- its instant comes ---> due --- a record fires or skips it, and sets the next instant ---> not due
+
+A schedule for which the log has no room stays due, and is tried again. If this node does not know its time zone, it
+cannot compute the next instant, so the schedule stays due for the next leader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from slimjobs.core.configuration.cron import is_time_zone
+from slimjobs.core.decide.commands import DeleteRun, RunRequest, Trigger
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.runs.deletion import decide_deletion
+from slimjobs.core.decide.runs.trigger import decide_trigger
+from slimjobs.core.decide.schedules.firing import FiringContext, decide_due, runs_to_replace
+from slimjobs.core.decide.schedules.management import correct_next_due, retiming
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.machine.memory_gauge import MemoryGauge
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events.actors import Actor, ActorKind, RecordActors, sole_actor
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
+from slimjobs.projections.schedules.tables import Schedule
+
+MAX_FIRES_PER_BATCH: Final = 256
+"""At most this many per call; the rest wait for the next one. Ten thousand would delay heartbeats by a second."""
+
+
+class Scheduler:
+    """The schedules, by the leader's clock."""
+
+    def __init__(
+        self, journal: Journal, timetables: TimetableCache, memory: MemoryGauge, settings: MachineSettings
+    ) -> None:
+        self._journal = journal
+        self._timetables = timetables
+        self._memory = memory
+        self._settings = settings
+        self._led_since_ms = 0
+        self._by_old_rules: list[ScheduleId] = []
+        self.has_more = False
+
+    def on_elected(self, now: Now) -> None:
+        """Start to lead. Instants before now had no leader to fire them."""
+        self._led_since_ms = now.wall_ms
+        zones = ((each.schedule, each.plan.time_zone) for each in self._journal.state.schedules.by_id.values())
+        self._by_old_rules = [schedule for schedule, zone in zones if zone != "UTC" and is_time_zone(zone)]
+
+    @property
+    def next_due_ms(self) -> int | None:
+        """When the next schedule is due, or was (Unix ms)."""
+        due = self._journal.state.schedules.next_due()
+        return None if due is None else due[0]
+
+    def fire(self, dependencies_seen: Collection[str], now: Now) -> None:
+        """Fire or skip everything that is due, up to a limit. If that is reached, it `has_more`."""
+        state = self._journal.state
+        record_ms = max(state.at, now.wall_ms)
+        self._led_since_ms = min(self._led_since_ms, record_ms)  # the clock may have been reset
+        at = FiringContext(state.cluster, record_ms, self._led_since_ms, state.clock.resets)
+        self._heed_rules(at.at, now)
+        self.has_more = bool(self._by_old_rules)
+        for _ in range(MAX_FIRES_PER_BATCH):
+            due = state.schedules.next_due()
+            if due is None or due[0] > at.at:
+                return
+            schedule = state.schedules.by_id[due[1]]
+            if not is_time_zone(schedule.plan.time_zone):
+                state.schedules.ignore_next_due()
+            elif not self._fire(schedule, at, dependencies_seen, now):
+                return
+        self.has_more = True
+
+    def _heed_rules(self, at: int, now: Now) -> None:
+        """Correct next instants that were computed with older time zone data, by another leader or before a restart."""
+        for _ in range(min(MAX_FIRES_PER_BATCH, len(self._by_old_rules))):
+            schedule = self._journal.state.schedules.by_id.get(self._by_old_rules.pop())
+            if schedule is not None:
+                events = correct_next_due(schedule, self._timetables(schedule.plan), at)
+                self._journal.record(events, "time zones", now.wall_ms)
+
+    def _fire(self, schedule: Schedule, at: FiringContext, seen: Collection[str], now: Now) -> bool:
+        """Record the outcome of a schedule that is due. Returns whether that was possible."""
+
+        def decide(requested: RunRequest, limits: Limits) -> Decision | Refusal:
+            trigger = Trigger((requested,), internal=schedule.author is not Author.EXTERNAL)
+            state, settings = self._journal.state, self._settings
+            # No schedule from the API gets the reserved tenth. `decide_trigger` deducts it for an external trigger.
+            limits = limits.of(schedule.source is not Source.API) if trigger.internal else limits
+            return decide_trigger(state, trigger, limits, seen, settings.image_required, now.wall_ms)
+
+        def ask(requested: RunRequest) -> Decision | Refusal:
+            return self._memory.decide_new_work(lambda limits: decide(requested, limits))
+
+        timetable = self._timetables(schedule.plan)
+        if schedule.needs_retiming:
+            return self._journal.record((retiming(schedule, timetable),), "clock reset", now.wall_ms)
+        replaced = runs_to_replace(schedule, timetable, at, ask)
+        cause = f"schedule {schedule_id_text(schedule.schedule)}"
+        instant = timetable.latest(at.at, schedule.next_due)
+        actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
+        if not all(self._delete(schedule.job, run, seen, cause, actors, now) for run in replaced):
+            return False
+        events = decide_due(schedule, timetable, at, ask, replaced)
+        return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
+
+    def _delete(self, job: str, run: RunId, seen: Collection[str], cause: str, actors: RecordActors, now: Now) -> bool:
+        decision = decide_deletion(self._journal.state, DeleteRun(job, run, internal=True), seen)
+        return not isinstance(decision, Decision) or self._journal.record(decision.events, cause, now.wall_ms, actors)

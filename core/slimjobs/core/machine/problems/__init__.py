@@ -1,0 +1,1 @@
+"""The problems that a node reports in its status."""

@@ -1,0 +1,81 @@
+"""The known problems, in words. Internal callers see them with the status of the definitions."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from datetime import UTC, datetime
+from itertools import filterfalse
+
+from slimjobs.core.configuration.cron import is_time_zone
+from slimjobs.core.decide.clock import time_ahead
+from slimjobs.core.decide.runs.idempotency import key_problems
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.machine.problems.foreign_jobs import describe_foreign_jobs
+from slimjobs.core.machine.problems.stalled_work import StalledWork
+from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
+from slimjobs.projections.state import EFFECTS, State
+
+
+class KnownProblems:
+    """What this node itself knows. `of_configuration`, `of_backups` and `of_disks` are empty if all is well.
+
+    `wall_ms` is the clock at the present call of the machine.
+    """
+
+    def __init__(
+        self, settings: MachineSettings, why_no_leader: Callable[[], str], of_memory: Callable[[], Iterator[str]]
+    ) -> None:
+        self._limits = settings.limits
+        self.wall_ms = 0
+        self.stalled = StalledWork(settings)
+        self._why_no_leader = why_no_leader
+        self._of_memory = of_memory
+        self.of_configuration: tuple[str, ...] = ()
+        self.of_backups = self.of_history = ""
+        self.of_disks: tuple[str, ...] = ()
+        self._unknown_authors = UnknownAuthors()
+        self.of_foreign_jobs: tuple[ForeignCluster, ...] = ()  # what the leader cannot record at event level 1
+        self._is_log_ahead = False
+
+    def log_got_ahead(self, state: State, now: Now) -> bool:
+        """Compare the log's time with this node's clock. True only when the log has just got ahead."""
+        was_ahead = self._is_log_ahead
+        self._is_log_ahead = time_ahead(state, now.wall_ms) is not None
+        return self._is_log_ahead and not was_ahead
+
+    def describe(self, state: State) -> tuple[str, ...]:
+        """All problems of this node's configuration, and those that are in the log."""
+        return tuple(self._each(state))
+
+    def _each(self, state: State) -> Iterator[str]:
+        if reason := self._why_no_leader():
+            yield f"No run is accepted or started: {reason}"
+        yield from self.of_configuration
+        yield from self.of_disks
+        yield from self._of_memory()
+        yield from self.stalled.problems(state)
+        yield from filter(None, (self.of_backups, self.of_history))
+        if (ahead := time_ahead(state, self.wall_ms)) is not None:
+            yield (
+                f"The log's time is ahead of this node's clock: {_instant(ahead)}. Until then no schedule is due and "
+                "nothing expires. If the clocks of the nodes are right now, run 'slimjobs cluster reset-clock'"
+            )
+        yield from key_problems(state, self._limits, self.wall_ms)
+        for zone in sorted(filterfalse(is_time_zone, state.schedules.time_zones())):
+            yield f"This node does not know the time zone '{zone}': its schedules do not fire while this node leads"
+        if (expected := state.schedules.expected) is not None:
+            yield f"The schedules in the backup of {expected.node} are not restored yet"
+        yield from self._unknown_authors.problems(state)
+        yield from map(describe_foreign_jobs, state.foreign_clusters or self.of_foreign_jobs)
+        for name, problems in sorted(state.refused.items()):
+            yield from (f"CronJob '{name}': {problem}" for problem in problems)
+        for what, trouble in sorted(state.conditions.items()):
+            if trouble.detail:
+                said = "A write to the orchestrator has been failing" if what == EFFECTS else f"{what} cannot be read"
+                yield f"{said} since {_instant(trouble.since)}: {trouble.detail}"
+
+
+def _instant(at: int) -> str:
+    return datetime.fromtimestamp(at / 1000, UTC).isoformat(timespec="seconds")

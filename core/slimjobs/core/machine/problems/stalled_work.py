@@ -1,0 +1,117 @@
+"""Finds work that the service was asked for and is not doing: refused schedules, a full queue, absent dependencies."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+from typing import Final
+
+from slimjobs.core.decide.commands import RunRequest
+from slimjobs.core.decide.runs.trigger import forbid_if_private, validate_runs
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import State
+
+LISTED_PER_KIND: Final = 20
+"""Callers can create thousands of schedules and names of dependencies, so each kind of problem is capped."""
+
+QUEUED_BYTES_PERCENT: Final = 80
+"""Whether a trigger fits depends on its size, so this limit is listed before it is reached."""
+
+REFUSAL_LISTED_MS: Final = 3_600_000
+"""How long a schedule is listed after its latest instant was refused."""
+
+DEPENDENCY_WAIT_MS: Final = 900_000
+"""A dependency may take this long to become ready, as when it is woken, before it is a problem."""
+
+
+class StalledWork:
+    """Derives problems from the state. It is not replicated: each node finds them by itself."""
+
+    def __init__(self, settings: MachineSettings) -> None:
+        self._settings = settings
+        self._now_ms = 0
+        self._awaited_since: dict[str, int] = {}
+        self._checked: object = None
+        self._invalid: list[ScheduleId] = []
+
+    def observe(self, state: State, now_ms: int) -> None:
+        """Note the time, and since when runs wait for each dependency."""
+        self._now_ms = now_ms
+        awaited = (name for name in state.needed if name in state.dependencies and not state.dependencies[name].ready)
+        self._awaited_since = {name: min(self._awaited_since.get(name, now_ms), now_ms) for name in awaited}
+
+    def problems(self, state: State) -> Iterator[str]:
+        """The problems, one sentence each."""
+        yield from self._schedule_problems(state)
+        yield from _capped(self._queue_problems(state), "queues are full")
+        yield from _capped(self._dependency_problems(state), "dependencies are not ready")
+
+    def _queue_problems(self, state: State) -> Iterator[str]:
+        limits = self._settings.limits
+        if state.queued and len(state.queued) >= limits.of(internal=False).queued_jobs:
+            yield (
+                f"{len(state.queued)} runs are queued: external triggers and schedules from the API are refused, and "
+                f"all triggers at {limits.queued_jobs} (SlimFaas__MaxQueuedJobs)"
+            )
+        if 100 * state.queued_bytes >= QUEUED_BYTES_PERCENT * limits.queued_bytes:
+            yield (
+                f"The overrides and paths of queued runs take {state.queued_bytes} of {limits.queued_bytes} bytes "
+                "(SlimFaas__MaxQueuedBytes); triggers that do not fit are refused"
+            )
+        for queue in state.waiting_queues():
+            if queue.limit is not None and queue.order.length >= queue.limit:
+                yield f"The queue of '{queue.name}' is at its MaxQueuedJobs of {queue.limit}; triggers are refused"
+
+    def _dependency_problems(self, state: State) -> Iterator[str]:
+        for name, since in self._awaited_since.items():
+            dependency = state.dependencies.get(name)
+            if dependency is not None and not dependency.ready and self._now_ms - since >= DEPENDENCY_WAIT_MS:
+                minutes = DEPENDENCY_WAIT_MS // 60_000
+                yield f"Runs have waited over {minutes} minutes for the dependency '{name}': {dependency.reason}"
+
+    def _schedule_problems(self, state: State) -> Iterator[str]:
+        by_id, since = state.schedules.by_id, max(self._now_ms, state.at) - REFUSAL_LISTED_MS
+        invalid = {each for each in self._invalid_schedules(state) if each in by_id}
+        stalled = [
+            each
+            for each in by_id.values()
+            if not each.is_paused and (each.schedule in invalid or each.refused_at > since)
+        ]
+        for schedule in stalled[:LISTED_PER_KIND]:
+            subject = f"Schedule {schedule_id_text(schedule.schedule)} of job '{schedule.job}'"
+            if reason := self._why_invalid(state, schedule):
+                yield f"{subject} cannot fire: {reason}"
+            else:
+                yield f"{subject} was refused when it was last due; 'slimjobs schedule audit' shows why"
+        if len(stalled) > LISTED_PER_KIND:
+            yield f"{len(stalled) - LISTED_PER_KIND} more schedules do not fire"
+
+    # A schedule was valid when it was added, so only a change of the definitions or a restore needs a new check.
+    def _invalid_schedules(self, state: State) -> list[ScheduleId]:
+        basis = state.restored_from, state.next_version, len(state.current), state.schedules.restored
+        if basis != self._checked:
+            self._checked = basis
+            added = (each for each in state.schedules.by_id.values() if each.source is Source.API)
+            self._invalid = [each.schedule for each in added if self._why_invalid(state, each)]
+        return self._invalid
+
+    def _why_invalid(self, state: State, schedule: Schedule) -> str:
+        version = state.definition_for(schedule.job)
+        if version is None:
+            return ""
+        requested = RunRequest(RunId(schedule.schedule), schedule.job, schedule.plan.overrides)
+        internal = schedule.author is not Author.EXTERNAL
+        refusal = forbid_if_private(state, schedule.job, internal) or validate_runs(
+            [(requested, version)], (), self._settings.image_required, (), internal=internal
+        )
+        return "" if refusal is None else refusal.detail
+
+
+def _capped(problems: Iterator[str], of_the_rest: str) -> Iterator[str]:
+    yield from islice(problems, LISTED_PER_KIND)
+    if more := sum(1 for _ in problems):
+        yield f"{more} more {of_the_rest}"

@@ -1,0 +1,1 @@
+"""Requests of callers, from their arrival to their response."""

@@ -1,0 +1,440 @@
+"""The callers that wait for a decision or an event, and what each may be told now."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator
+
+import msgspec
+
+from slimjobs.core.decide.clock import decide_clock_reset
+from slimjobs.core.decide.commands import (
+    AddSchedule,
+    Command,
+    Configure,
+    Deleted,
+    DeleteRun,
+    PauseSchedule,
+    RemoveMember,
+    RemoveSchedule,
+    ResetClock,
+    RestoreBackup,
+    RunSchedule,
+    ScheduleCommand,
+    TransferLeadership,
+    Transferred,
+    Trigger,
+)
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.definitions import decide_configuration
+from slimjobs.core.decide.errors import DiskFull, NoLeader, OutcomeUnknown, Refusal
+from slimjobs.core.decide.runs.deletion import decide_deletion
+from slimjobs.core.decide.runs.trigger import decide_trigger
+from slimjobs.core.decide.schedules.management import (
+    decide_add_schedule,
+    decide_pause,
+    decide_remove_schedule,
+    trigger_of,
+)
+from slimjobs.core.decide.schedules.restore import decide_restore
+from slimjobs.core.machine.cluster.level_gate import LevelGate
+from slimjobs.core.machine.cluster.members import Members
+from slimjobs.core.machine.cluster.messages import ForwardedRequest
+from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS
+from slimjobs.core.machine.inputs import CommandRequest, Now, QueryRequest, Token
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.machine.memory_gauge import MemoryGauge
+from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.problems.known import KnownProblems
+from slimjobs.core.machine.requests.forwarded_order import ForwardedOrder
+from slimjobs.core.machine.requests.pending import PendingRequest, RequestQueue, Value, as_retry, timeout_error
+from slimjobs.core.machine.requests.queries import Query, ShowCluster, ShowRun
+from slimjobs.core.machine.requests.reads import read
+from slimjobs.core.machine.requests.responses import PendingResponses
+from slimjobs.core.machine.requests.waiters import RunWaiters
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.events.actors import RecordActors, sole_actor
+from slimjobs.eventlog.events.cluster import LeaderTransferRequested
+from slimjobs.eventlog.events.definitions import Definition
+from slimjobs.eventlog.events.levels import blocking
+from slimjobs.eventlog.events.runs import RunId, parse_run_id
+from slimjobs.eventlog.raft import Index, NodeId, Term
+from slimjobs.projections.runs.listing import status_of
+from slimjobs.projections.views import RunDetail, RunStatus, Why, WhyKind
+
+MAX_WAITING = 10_000
+
+MAX_RUNS_PER_BATCH = 2_000
+"""After so many triggered runs (some 10 ms of work) a call ends. A single longer batch is still decided at once."""
+
+_FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
+_NOT_TOLD = Definition()
+_NO_NEW_WORK = frozenset({DeleteRun, RemoveSchedule, PauseSchedule, RemoveMember, ResetClock})
+_NOT_PROMISED = Deleted(promised=False)
+
+
+class _StatusWait(msgspec.Struct, frozen=True):
+    request: PendingRequest
+    until_ns: int
+    query: ShowRun
+    status: RunStatus
+
+
+class _DeletionWait(msgspec.Struct, frozen=True):
+    """`index` and `term`: the entry that contains the deletion."""
+
+    request: PendingRequest
+    index: Index
+    term: Term
+
+
+class RequestDispatcher:
+    """All callers that have neither been answered nor forwarded to another node.
+
+    `has_more`: some of them still wait for this node, and need another call whatever comes in.
+    """
+
+    def __init__(
+        self,
+        journal: Journal,
+        supervisor: Supervisor,
+        members: Members,
+        gate: LevelGate,
+        memory: MemoryGauge,
+        timetables: TimetableCache,
+        outbox: Outbox,
+        settings: MachineSettings,
+    ) -> None:
+        self.responses = PendingResponses(outbox)
+        self.problems = KnownProblems(settings, members.unavailable_reason, memory.problems)
+        self.memory = memory
+        self.waiting: RequestQueue[PendingRequest] = RequestQueue()
+        self.has_more = False
+        self._journal = journal
+        self._supervisor = supervisor
+        self._members = members
+        self._gate = gate
+        self._timetables = timetables
+        self._outbox = outbox
+        self._settings = settings
+        self._patience_ns = int(settings.request_timeout_seconds * 1e9)
+        self._arrivals = ForwardedOrder()
+        self._status_waits: RunWaiters[_StatusWait] = RunWaiters()
+        self._deletion_waits: RunWaiters[_DeletionWait] = RunWaiters()
+
+    def submit(self, said: CommandRequest | QueryRequest, now: Now) -> None:
+        """Let a caller wait for its turn, or refuse it if too many wait."""
+        if len(self.waiting) >= MAX_WAITING:
+            self._outbox.respond(said.token, self._journal.committed, NoLeader("too many requests are waiting"))
+        else:
+            self.waiting.append(PendingRequest(said, now.monotonic_ns + self._patience_ns))
+
+    def submit_forwarded(self, message: ForwardedRequest, now: Now) -> None:
+        """The same for a caller of another node. A request that waits here already, or was overtaken, is ignored."""
+        if not self._arrivals.admit(message):
+            return
+        token = self._outbox.register_forwarded(message.sender, message.token)
+        if token is not None:
+            said = message.payload
+            if isinstance(said, Command):
+                self.submit(CommandRequest(token, said, message.cause, message.actor), now)
+            else:
+                self.submit(QueryRequest(token, said), now)
+
+    def requeue(self, requests: Iterable[PendingRequest]) -> None:
+        """Let these requests wait again, before all others."""
+        self.waiting.prepend(requests)
+
+    def abandon(self, token: Token) -> None:
+        """A caller has stopped waiting."""
+        self._status_waits.drop(token)
+        self._deletion_waits.drop(token)
+
+    def abandon_forwarded(self, sender: NodeId, guest_token: int) -> None:
+        """A caller of another node has stopped waiting."""
+        token = self._outbox.forwarded_token(sender, guest_token)
+        if token is not None and (token in self._status_waits or token in self._deletion_waits):
+            self.abandon(token)
+            self._outbox.unregister_forwarded(token)
+
+    # As a leader ----------------------------------------------------------------------------------------------------
+
+    def serve(self, dependencies_seen: Collection[str], now: Now) -> None:
+        """Decide everything that waits. Each command sees the state with the ones before it.
+
+        If a command has no room only because the disk is behind or being compacted, it waits, and so do all later
+        ones. After very many runs, the rest waits for the next call, since a leader must send its heartbeats.
+        """
+        runs, self.has_more = 0, False
+        while self.waiting:
+            if runs >= MAX_RUNS_PER_BATCH:
+                self.has_more = True
+                return
+            request = self.waiting[0]
+            said = request.message
+            if isinstance(said, CommandRequest):
+                if not self._decide(request, said, dependencies_seen, now):
+                    return
+                runs += len(said.command.runs) if type(said.command) is Trigger else 1
+            else:
+                self._read(request, said.query, dependencies_seen, now, stale=said.stale)
+            self.waiting.popleft()
+
+    def serve_queries(self, dependencies_seen: Collection[str], now: Now) -> None:
+        """Answer queries only. Commands wait until more of the cluster is there."""
+        self.has_more = False
+        for request in self.waiting.take_all():
+            said = request.message
+            if isinstance(said, QueryRequest):
+                self._read(request, said.query, dependencies_seen, now, stale=said.stale)
+            else:
+                self.waiting.append(request)
+
+    def _decide(
+        self, request: PendingRequest, called: CommandRequest, dependencies_seen: Collection[str], now: Now
+    ) -> bool:
+        """Decide a command. False if it must wait for the disk."""
+        command = called.command
+        level = self._journal.state.level
+        if (refusal := self._gate.refusal(command, level)) is not None:
+            self._hold(request, refusal)
+            return True
+        if isinstance(command, TransferLeadership):
+            self._transfer(request, called, command.to, now)
+            return True
+        decision = self.memory.decide_new_work(lambda limits: self._decision(command, limits, dependencies_seen, now))
+        if isinstance(decision, Decision):
+            decision = self._gate.refusal(command, level, decision.events) or decision
+        if not isinstance(decision, Decision):
+            self._hold(request, decision)
+            return True
+        if not decision.events:
+            if decision.result == _NOT_PROMISED:
+                self._wait_for_deletion(request, command, self._journal.seal())
+            else:
+                self._hold(request, decision.result)
+            return True
+        new_work = type(command) not in _NO_NEW_WORK
+        actors = _actors_of(called)
+        written = self._journal.append(decision.events, called.cause, now.wall_ms, new_work=new_work, actors=actors)
+        if written is None and self._may_wait_for_disk(request, now):
+            return False
+        if written is None:
+            self._hold(request, DiskFull())
+        elif type(command) is DeleteRun and decision.result == _NOT_PROMISED:
+            self._wait_for_deletion(request, command, written.index)
+        else:
+            self.responses.hold_until_committed(request, written.index, written.term, decision.result)
+        return True
+
+    # Later requests wait behind this one, reads too. So the wait for compaction ends well before they time out.
+    def _may_wait_for_disk(self, request: PendingRequest, now: Now) -> bool:
+        disk, waited_ns = self._journal.disk, now.monotonic_ns + self._patience_ns - request.until_ns
+        return disk.is_behind or (disk.is_reclaiming and waited_ns < DEMAND_WAIT_NS)
+
+    def _decision(
+        self,
+        command: Trigger | DeleteRun | Configure | ScheduleCommand | RestoreBackup | RemoveMember | ResetClock,
+        limits: Limits,
+        dependencies_seen: Collection[str],
+        now: Now,
+    ) -> Decision | Refusal:
+        state, image_required = self._journal.state, self._settings.image_required
+        match command:
+            case Trigger():
+                return decide_trigger(state, command, limits, dependencies_seen, image_required, now.wall_ms)
+            case DeleteRun():
+                return decide_deletion(state, command, dependencies_seen)
+            case Configure():
+                return decide_configuration(state, command, dependencies_seen, self._timetables, now.wall_ms)
+            case AddSchedule():
+                return decide_add_schedule(state, command, limits, self._timetables, image_required, now.wall_ms)
+            case RemoveSchedule():
+                return decide_remove_schedule(state, command, self._timetables, now.wall_ms)
+            case PauseSchedule():
+                return decide_pause(state, command, self._timetables, now.wall_ms)
+            case RunSchedule():
+                trigger = trigger_of(state, command, now.wall_ms)
+                if not isinstance(trigger, Trigger):
+                    return trigger
+                author = state.schedules.by_id[command.schedule].overrides_author
+                return decide_trigger(
+                    state, trigger, limits, dependencies_seen, image_required, now.wall_ms, author=author
+                )
+            case RestoreBackup(expected=None) if (refusal := self.memory.refusal()) is not None:
+                return refusal
+            case RestoreBackup():
+                return decide_restore(state, command, self._timetables, now.wall_ms)
+            case RemoveMember(name):
+                return self._members.decide_removal(name)
+            case ResetClock():
+                return decide_clock_reset(state, now.wall_ms)
+
+    # Answered at once. If the answer were held, the next leader would get the same request, and transfer leadership
+    # too. Its record reaches the successor before that takes over. A full disk costs the record, not the transfer.
+    def _transfer(self, request: PendingRequest, called: CommandRequest, to: str, now: Now) -> None:
+        result = self._members.transfer(to)
+        if isinstance(result, Transferred):
+            event = LeaderTransferRequested(self._settings.name, result.to)
+            if event.to != event.leader and not blocking(event, self._journal.state.level):
+                self._journal.record((event,), called.cause, now.wall_ms, _actors_of(called))
+            self._outbox.respond(request.token, self._journal.committed, result)
+        else:
+            self._hold(request, result)
+
+    def _wait_for_deletion(self, request: PendingRequest, command: Command, index: Index) -> None:
+        if isinstance(command, DeleteRun):
+            wait = _DeletionWait(request, index, self._journal.term)
+            self._deletion_waits.add(request.token, command.run, request.until_ns, wait)
+
+    def _hold(self, request: PendingRequest, value: Value) -> None:
+        self.responses.hold_read(request, self._journal.seal(), value)
+
+    def _read(
+        self, request: PendingRequest, query: Query, dependencies_seen: Collection[str], now: Now, *, stale: bool
+    ) -> None:
+        view = self._view(query, dependencies_seen)
+        if isinstance(query, ShowRun) and query.wait_seconds > 0 and isinstance(view, RunDetail):
+            if view.row.status not in _FINAL:
+                until = now.monotonic_ns + int(query.wait_seconds * 1e9)
+                self._status_waits.add(
+                    request.token, query.run, until, _StatusWait(request, until, query, view.row.status)
+                )
+                return
+            view = _short(view)
+        self._hold_view(request, view, now, stale=stale)
+
+    def _hold_view(self, request: PendingRequest, view: Value, now: Now, *, stale: bool) -> None:
+        fresh = PendingRequest(request.message, now.monotonic_ns + self._patience_ns, request.was_forwarded)
+        if stale:
+            self.responses.hold_stale_read(fresh, self._journal.seal(), view)
+        else:
+            self._hold(fresh, view)
+
+    def _view(self, query: Query, dependencies_seen: Collection[str]) -> Value:
+        if isinstance(query, ShowCluster):
+            return self._members.view()
+        view = self.memory.admit_view(read(self._journal.state, query, dependencies_seen, self.problems.describe))
+        return (
+            self._with_trouble(query.run, view) if isinstance(query, ShowRun) and isinstance(view, RunDetail) else view
+        )
+
+    # An admitted run whose effects fail holds its slot while they are retried. Whoever asks about the run sees the
+    # reason. Nobody can ask about a deleted run, so its reason is shown for the runs that wait for its slot.
+    def _with_trouble(self, run: RunId, view: RunDetail) -> RunDetail:
+        if view.row.status in _FINAL:
+            return view
+        return msgspec.structs.replace(view, why=(*view.why, *self._troubles(run, view)))
+
+    def _troubles(self, run: RunId, view: RunDetail) -> Iterator[Why]:
+        if (held_back := self._supervisor.held_back.get(run)) is not None:
+            yield held_back
+        about: list[tuple[RunId, tuple[str, ...]]] = [(run, ())]
+        for text in (text for why in view.why if why.kind is WhyKind.CAP for text in why.ids):
+            holder = parse_run_id(text)
+            if holder is not None and holder in self._journal.state.deleted:
+                about.append((holder, (text,)))
+        for each, ids in about:
+            trouble, since_ms = self._supervisor.error(each)
+            if trouble:
+                yield Why(WhyKind.RETRY, trouble, since_ms, ids)
+
+    # Callers that wait for an event ---------------------------------------------------------------------------------
+
+    @property
+    def has_status_waits(self) -> bool:
+        """Whether any caller waits for a change of a run's status."""
+        return bool(self._status_waits)
+
+    def notify_waiters(self, touched: Collection[RunId], dependencies_seen: Collection[str], now: Now) -> None:
+        """Answer the callers that waited for a change of these runs' status, and those whose time is over."""
+        if not self._status_waits:
+            return
+        state = self._journal.state
+        for token, run, wait in self._status_waits.of(touched):
+            if status_of(state, run) is not wait.status:
+                self._end_status_wait(token, wait, dependencies_seen, now)
+        for token, _, wait in self._status_waits.overdue(now.monotonic_ns):
+            self._end_status_wait(token, wait, dependencies_seen, now)
+
+    def _end_status_wait(self, token: Token, wait: _StatusWait, seen: Collection[str], now: Now) -> None:
+        self._status_waits.drop(token)
+        query = msgspec.structs.replace(wait.query, wait_seconds=0.0)
+        request = PendingRequest(QueryRequest(token, query), wait.request.until_ns)
+        self._hold_view(request, _short(self._view(query, seen)), now, stale=False)
+
+    def complete_deletions(self, now: Now) -> None:
+        """Answer callers whose deletion the orchestrator has accepted, and those whose time is over."""
+        if not self._deletion_waits:
+            return
+        for token, run, wait in self._deletion_waits.all():
+            if self._journal.is_committed(wait.index, wait.term) and self._supervisor.deletion_accepted(run):
+                self._end_deletion_wait(token, wait, Deleted(promised=True))
+        for token, run, wait in self._deletion_waits.overdue(now.monotonic_ns):
+            done = self._journal.is_committed(wait.index, wait.term)
+            self._end_deletion_wait(token, wait, Deleted(promised=False) if done else OutcomeUnknown((run,)))
+
+    def _end_deletion_wait(self, token: Token, wait: _DeletionWait, value: Value) -> None:
+        self._deletion_waits.drop(token)
+        self._outbox.respond(token, min(wait.index, self._journal.committed), value)
+
+    # The end of waiting ---------------------------------------------------------------------------------------------
+
+    def on_step_down(self) -> None:
+        """Stop leading. Another node answers the callers, except for those that wait for a deletion: they stay here."""
+        self.requeue(self._asked_again(wait) for _, _, wait in self._status_waits.clear())
+        self.requeue(self.responses.on_step_down())
+
+    def _asked_again(self, wait: _StatusWait) -> PendingRequest:
+        until_ns = wait.until_ns + self._patience_ns
+        return msgspec.structs.replace(as_retry(wait.request), until_ns=until_ns)
+
+    def reject_forwarded(self) -> None:
+        """As a follower: tell the callers of other nodes that this one does not lead."""
+        guests = [request for request in self.waiting if self._outbox.is_forwarded(request.token)]
+        if guests:
+            for request in self.waiting.take_all():
+                if not self._outbox.is_forwarded(request.token):
+                    self.waiting.append(request)
+        for guest in guests:
+            self._outbox.reject_not_leader(guest.token)
+
+    # Only a guest's own node knows whether it still waits: another leader may have refused it meanwhile.
+    def release_due(self) -> None:
+        """Give the answers that are due. Requests that certainly were not done wait again, each at its own node."""
+        for request in reversed(self.responses.release_due(self._journal.committed, self._journal.term_at)):
+            if self._outbox.is_forwarded(request.token):
+                self._outbox.reject_not_leader(request.token)
+            else:
+                self.requeue((request,))
+
+    def expire_requests(self, now: Now, why: Callable[[], str]) -> None:
+        """Refuse the requests whose turn did not come in time, and those that were not confirmed in time."""
+        committed = self._journal.committed
+        for request in self.waiting.take_overdue(now.monotonic_ns):
+            self._outbox.respond(request.token, committed, timeout_error(request, why()))
+        self.responses.expire_requests(committed, now.monotonic_ns)
+
+    def next_deadline_ns(self) -> int | None:
+        """The earliest deadline of a caller."""
+        deadlines = [
+            *self._status_waits.deadlines(),
+            *self._deletion_waits.deadlines(),
+            *self.responses.deadlines(),
+        ]
+        if (deadline := self.waiting.deadline_ns()) is not None:
+            deadlines.append(deadline)
+        return min(deadlines, default=None)
+
+
+def _actors_of(called: CommandRequest) -> RecordActors:
+    """The actor of a command, for its record. A run of a schedule that was started by hand also names the schedule."""
+    if called.actor is not None and type(called.command) is RunSchedule:
+        return sole_actor(msgspec.structs.replace(called.actor, schedule=called.command.schedule))
+    return sole_actor(called.actor)
+
+
+def _short(view: Value) -> Value:
+    """The view for a caller that has waited for a change (see `ShowRun`)."""
+    return msgspec.structs.replace(view, definition=_NOT_TOLD) if isinstance(view, RunDetail) else view

@@ -1,0 +1,119 @@
+"""What callers may ask about. The answer is a view or a refusal; both are linearizable reads."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+import msgspec
+
+from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import ScheduleId
+from slimjobs.projections.metrics.gauges import Gauges
+from slimjobs.projections.schedules.backups import BackupView
+from slimjobs.projections.views import FireList, RunDetail, RunPage, RunStatus, ScheduleList, Status
+
+
+class ListRuns(msgspec.Struct, frozen=True, array_like=True, tag="ListRuns"):
+    """The runs under a name: queued ones in the order of the queue, then the others, newest first."""
+
+    job: str
+    internal: bool
+    status: RunStatus | None = None
+    limit: int = 1000
+    cursor: str | None = None
+
+
+class ShowRun(msgspec.Struct, frozen=True, array_like=True, tag="ShowRun"):
+    """One run. With `wait_seconds`: after its next change of status, or after this time, whichever comes first.
+
+    The answer to a caller that waits has no definition: it may be long, and very many may wait for the same change.
+    They can ask for it afterwards.
+    """
+
+    job: str
+    run: RunId
+    internal: bool
+    wait_seconds: float = 0.0
+
+
+class ListSchedules(msgspec.Struct, frozen=True, array_like=True, tag="ListSchedules"):
+    """The schedules of a job."""
+
+    job: str
+    internal: bool
+
+
+class ListFires(msgspec.Struct, frozen=True, array_like=True, tag="ListFires"):
+    """What happened to a schedule's instants between two times (Unix ms, both included)."""
+
+    job: str
+    schedule: ScheduleId
+    internal: bool
+    from_ms: int
+    to_ms: int
+    limit: int
+
+
+class ShowStatus(msgspec.Struct, frozen=True, array_like=True, tag="ShowStatus"):
+    """Every definition that the caller may see."""
+
+    internal: bool
+
+
+class ShowBackup(msgspec.Struct, frozen=True, array_like=True, tag="ShowBackup"):
+    """The schedules that callers added, in the form of a backup. Only for this node itself, not for callers."""
+
+
+class ShowGauges(msgspec.Struct, frozen=True, array_like=True, tag="ShowMeasures"):
+    """What is counted in the log, for monitoring."""
+
+    internal: bool
+
+
+class ShowCluster(msgspec.Struct, frozen=True, array_like=True, tag="ShowCluster"):
+    """The members as the leader sees them; without a leader, as this node does."""
+
+
+class MemberRole(StrEnum):
+    """The role of a member. `Absent`: it was removed from the cluster or has not joined yet."""
+
+    LEADER = "Leader"
+    FOLLOWER = "Follower"
+    LEARNER = "Learner"
+    ABSENT = "Absent"
+
+
+class MemberRow(msgspec.Struct, frozen=True, rename="pascal"):
+    """One member. Unknown numbers are -1, unknown texts empty.
+
+    `lag_entries`: how far its log is behind the leader's. `last_contact_ms`: the time since its last report.
+    """
+
+    name: str
+    address: str
+    role: MemberRole
+    voter: bool
+    index: int
+    commit_index: int
+    lag_entries: int
+    last_contact_ms: int
+    version: str
+    checkpoint_index: int
+    checkpoint_hash: str
+
+
+@added(2, "event_level", optional=True)
+class ClusterView(msgspec.Struct, frozen=True, tag="ClusterView"):
+    """The members by name. `leader` is empty if there is none; `told_by` is the node whose view this is."""
+
+    cluster_id: str
+    leader: str
+    term: int
+    members: tuple[MemberRow, ...]
+    told_by: str
+    event_level: int = FIRST_LEVEL
+
+
+Query = ListRuns | ShowRun | ListSchedules | ListFires | ShowStatus | ShowBackup | ShowGauges | ShowCluster
+View = RunPage | RunDetail | ScheduleList | FireList | Status | BackupView | Gauges | ClusterView

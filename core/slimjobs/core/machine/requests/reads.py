@@ -1,0 +1,87 @@
+"""Answers queries from the state, with a view or a refusal. Checks what the caller may see."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
+
+from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownSchedule
+from slimjobs.core.decide.runs.deletion import unknown_run
+from slimjobs.core.decide.runs.trigger import forbid_if_private, is_public
+from slimjobs.core.machine.requests.queries import (
+    ListFires,
+    ListRuns,
+    ListSchedules,
+    ShowBackup,
+    ShowGauges,
+    ShowRun,
+    ShowStatus,
+    View,
+)
+from slimjobs.projections.metrics.gauges import gauges_of
+from slimjobs.projections.runs.listing import (
+    BadCursor,
+    detail_of_run,
+    first_page,
+    page_of_runs,
+    parse_cursor,
+    status_of_definitions,
+)
+from slimjobs.projections.schedules.backups import backup_view
+from slimjobs.projections.schedules.listing import fires_of, schedules_of
+from slimjobs.projections.state import State
+from slimjobs.projections.views import Status
+
+Problems = Callable[[State], Sequence[str]]
+"""Describes the known problems. Called only for queries that show them, as it looks at every schedule."""
+
+Readable = ListRuns | ShowRun | ListSchedules | ListFires | ShowStatus | ShowBackup | ShowGauges
+
+
+def read(state: State, query: Readable, observed: Collection[str], problems: Problems) -> View | Refusal:
+    """Answer a query from the present state."""
+    if isinstance(query, ShowStatus):
+        return _status(state, query, problems)
+    if isinstance(query, ShowBackup):
+        return backup_view(state)
+    if isinstance(query, ShowGauges):
+        return gauges_of(state, internal=query.internal, problems=len(problems(state)))
+    if (hidden := forbid_if_private(state, query.job, query.internal)) is not None:
+        return hidden
+    match query:
+        case ListRuns():
+            return _list(state, query)
+        case ShowRun():
+            return _show(state, query, observed)
+        case ListSchedules(job):
+            return schedules_of(state, job)
+        case ListFires():
+            return _fires(state, query)
+
+
+def _fires(state: State, query: ListFires) -> View | Refusal:
+    schedule = state.schedules.by_id.get(query.schedule)
+    if schedule is None or schedule.job != query.job:
+        return UnknownSchedule(query.job, query.schedule)
+    return fires_of(schedule, query.from_ms, query.to_ms, query.limit)
+
+
+def _list(state: State, query: ListRuns) -> View | Refusal:
+    try:
+        after = parse_cursor(query.cursor) if query.cursor is not None else first_page(state)
+    except BadCursor:
+        said = "'continue' must be taken unchanged from the Link header of the previous page."
+        return Invalid((FieldError("", said),))
+    return page_of_runs(state, query.job, query.status, query.limit, after)
+
+
+def _show(state: State, query: ShowRun, observed: Collection[str]) -> View | Refusal:
+    detail = detail_of_run(state, query.run, observed)
+    if detail is None or detail.job != query.job:
+        return unknown_run(state, query.job, query.run)
+    return detail
+
+
+def _status(state: State, query: ShowStatus, problems: Problems) -> Status:
+    may_see = (lambda _: True) if query.internal else partial(is_public, state)
+    return Status(status_of_definitions(state, may_see), tuple(problems(state)) if query.internal else ())

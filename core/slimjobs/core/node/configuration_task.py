@@ -1,0 +1,81 @@
+"""Proposes the configuration to the log: once at the start, then whenever its file changes."""
+
+from __future__ import annotations
+
+import structlog
+import trio
+
+from slimjobs.core.configuration.jobs import Configuration
+from slimjobs.core.configuration.source import ConfigurationSource
+from slimjobs.core.decide.commands import Configure, Configured, DeclaredDefinition
+from slimjobs.core.decide.errors import NotPossible, Refusal
+from slimjobs.core.node.declared_services import Declaration
+from slimjobs.core.node.program import Node
+from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
+
+POLL_SECONDS = 1.0
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.configuration")
+
+
+def proposal(configuration: Configuration, time_zone: str = "UTC", *, only_first: bool = False) -> Configure:
+    """The command that puts this configuration in force. `time_zone` applies to schedules that name none."""
+    definitions = {
+        name: DeclaredDefinition(definition, configuration.source_of(name))
+        for name, definition in configuration.definitions.items()
+    }
+    schedules = {
+        job: tuple(each.plan(time_zone) for each in declared) for job, declared in configuration.schedules.items()
+    }
+    return Configure(definitions, schedules, only_first)
+
+
+async def propose_forever(
+    node: Node, source: ConfigurationSource, declaration: Declaration | None = None, time_zone: str = "UTC"
+) -> None:
+    """Propose the source's configuration, then check its file every second. An invalid file changes nothing.
+
+    Services go to `declaration` once their configuration is in force: they concern the runner, and are not in the log.
+    """
+    actor = Actor(ActorKind.CONFIGURATION, name=actor_text(source.name), node=node.hello.name)
+    proposed: Configuration | None = None
+    last_refusal: Refusal | None = None
+    while True:
+        found = source.configuration
+        if found is not None and found is not proposed:
+            refusal = await _propose(node, found, proposal(found, time_zone, only_first=source.is_absent), actor)
+            if refusal is None:
+                proposed = found
+                if declaration is not None:
+                    declaration.change(found.services)
+            elif refusal != last_refusal:
+                _log.warning("the configuration is not active yet", reason=refusal.detail)
+            if refusal != last_refusal:
+                _report_problems(node, source, refusal)
+            last_refusal = refusal
+        if source.file is None and proposed is not None:
+            return
+        await trio.sleep(POLL_SECONDS)
+        if source.file is not None and await trio.to_thread.run_sync(source.reload):
+            _report_problems(node, source, last_refusal)
+            for problem in map(str, source.problems):
+                _log.error("the changed configuration is invalid; the previous one stays active", problem=problem)
+
+
+async def _propose(node: Node, configuration: Configuration, command: Configure, actor: Actor) -> Refusal | None:
+    """Propose it. Returns why it is not in force yet and must be proposed again, or None."""
+    reply = await node.command(command, actor)
+    if isinstance(reply.value, Refusal):
+        return reply.value
+    assert isinstance(reply.value, Configured)
+    if reply.value.changed:
+        schedules = sum(map(len, configuration.schedules.values()))
+        definitions = len(configuration.definitions)
+        _log.info("new configuration active", definitions=definitions, schedules=schedules)
+    return None
+
+
+# Other refusals, such as a missing leader, pass by themselves. A wait for the event level needs an operator.
+def _report_problems(node: Node, source: ConfigurationSource, refusal: Refusal | None) -> None:
+    waiting = [f"The configuration is not active yet. {refusal.detail}"] if isinstance(refusal, NotPossible) else []
+    node.configuration_refused((*map(str, source.problems), *waiting))

@@ -1,0 +1,85 @@
+"""Declares a node's services to its runner, and implements the port `Discovery` on any runner.
+
+The leader repeats the declaration whenever it asks the runner for news. So a restarted runner has the services at once,
+and a new leader's services replace the old one's. An unchanged declaration has no effect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping
+from typing import Protocol
+from weakref import WeakSet
+
+import trio
+
+from slimjobs.core.configuration.services import Service
+from slimjobs.core.orchestrators.ports import DiscoveryEvent, Orchestrator, Outcome, Scale
+
+
+class ServiceWatch(Protocol):
+    """A view of a runner's services: a complete list first, then the changes in order, as in the port."""
+
+    async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
+        """Declare exactly these services and return the next observation. Cancellation loses none."""
+
+
+class ServiceHost(Protocol):
+    """Runs services. It wakes and stops them as they are scaled, and keeps them while nobody watches."""
+
+    async def scale(self, effect: Scale) -> Outcome:
+        """See the port `Discovery`."""
+
+    def watch_services(self) -> ServiceWatch:
+        """Open another view of the services, through which they are also declared."""
+
+
+class Runner(Orchestrator, ServiceHost, Protocol):
+    """Runs jobs and the services that they depend on, in this process or behind a socket."""
+
+
+class Declaration:
+    """The services that a node's configuration declares at present."""
+
+    def __init__(self, services: Mapping[str, Service]) -> None:
+        self.services = services
+        self._waits: WeakSet[trio.CancelScope] = WeakSet()
+
+    def change(self, services: Mapping[str, Service]) -> None:
+        """Replace the declaration. If it differs, every scope of `until_changed` is cancelled."""
+        if services != self.services:
+            self.services = services
+            for wait in self._waits:
+                wait.cancel()
+
+    def until_changed(self) -> trio.CancelScope:
+        """A scope to wait in with the present declaration. It is cancelled when that changes."""
+        wait = trio.CancelScope()
+        self._waits.add(wait)
+        return wait
+
+
+class DeclaredServices:
+    """The port `Discovery` for a node whose runner runs the services of the configuration."""
+
+    def __init__(self, host: ServiceHost, declaration: Declaration) -> None:
+        self._host = host
+        self._declaration = declaration
+
+    async def scale(self, effect: Scale) -> Outcome:
+        """See the port."""
+        return await self._host.scale(effect)
+
+    def watch(self) -> AsyncIterator[DiscoveryEvent]:
+        """Observe the declared services for ever. They are declared for as long as somebody iterates. See the port."""
+        return _Events(self._host.watch_services(), self._declaration)
+
+
+class _Events(AsyncIterator[DiscoveryEvent]):
+    def __init__(self, lookout: ServiceWatch, declaration: Declaration) -> None:
+        self._lookout = lookout
+        self._declaration = declaration
+
+    async def __anext__(self) -> DiscoveryEvent:
+        while True:
+            with self._declaration.until_changed():
+                return await self._lookout.next(self._declaration.services)

@@ -1,0 +1,33 @@
+"""Locks a directory that another process may still hold for a moment.
+
+A killed node leaves its guard behind, which ends the node's jobs and then unlocks the directory.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final, TypeVar
+
+import trio
+
+from slimjobs.eventlog.storage.errors import DirectoryLocked
+
+WAIT_SECONDS: Final = 3.0
+RETRY_SECONDS: Final = 0.02
+
+Locked = TypeVar("Locked")
+
+
+# Only the attempts are made in threads, because a thread that waits cannot be cancelled.
+async def acquire_with_retry(take: Callable[[], Locked]) -> Locked:
+    """Returns what `take` returns in a thread. Retries for `WAIT_SECONDS` while another process holds the directory,
+    then raises `DirectoryLocked`.
+    """
+    deadline = trio.current_time() + WAIT_SECONDS
+    while True:
+        try:
+            return await trio.to_thread.run_sync(take)
+        except DirectoryLocked:
+            if trio.current_time() >= deadline:
+                raise
+        await trio.sleep(RETRY_SECONDS)

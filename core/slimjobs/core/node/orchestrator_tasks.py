@@ -1,0 +1,76 @@
+"""The tasks between the machine and the world: they carry out its effects, and report what is observed.
+
+The world is the orchestrator and its surroundings. These tasks run in the node's nursery, beside the machine's turns.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import trio
+
+from slimjobs.core.machine.inputs import DiscoveryObserved, EffectEnded, Input, JobObserved, ScalingEnded
+from slimjobs.core.machine.outputs import StartEffect, StartScaling
+from slimjobs.core.node.output_tail import read_output_tail
+from slimjobs.core.orchestrators.ports import Changed, Discovery, Orchestrator, ServicesListed
+from slimjobs.core.supervisor.output_reads import ReadOutput
+
+
+class OrchestratorTasks:
+    """`tell` passes an input to the machine. `turned` wakes its waiters after each turn of the machine."""
+
+    def __init__(
+        self,
+        orchestrator: Orchestrator,
+        surroundings: Discovery | None,
+        tell: Callable[[Input], None],
+        turned: trio.lowlevel.ParkingLot,
+    ) -> None:
+        self._orchestrator = orchestrator
+        self._surroundings = surroundings
+        self._tell = tell
+        self._turned = turned
+        self._watching = trio.CancelScope()
+
+    async def carry_out(self, started: StartEffect) -> None:
+        """Request an effect from the orchestrator, and report the outcome."""
+        self._tell(EffectEnded(started.effect_id, await self._orchestrator.carry_out(started.effect)))
+
+    async def read_output(self, request: ReadOutput) -> None:
+        """Read the end of an attempt's output, and report the result."""
+        self._tell(await read_output_tail(self._orchestrator, request))
+
+    async def scale(self, started: StartScaling) -> None:
+        """Request this many replicas of a service, and report the outcome."""
+        assert self._surroundings is not None, "nothing was seen that could be scaled"
+        self._tell(ScalingEnded(started.number, await self._surroundings.scale(started.scale)))
+
+    def watch(self, watch: int | None, nursery: trio.Nursery) -> None:
+        """Replace the current watch by one of this number, or by none."""
+        self._watching.cancel()
+        self._watching = trio.CancelScope()
+        if watch is not None:
+            nursery.start_soon(self._watch, watch, self._watching)
+
+    async def _watch(self, watch: int, scope: trio.CancelScope) -> None:
+        with scope:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._observe, watch)
+                nursery.start_soon(self._look_around, watch)
+
+    # Changes that are there already share a turn, which comes as soon as the orchestrator has to wait for more.
+    # Anything else ends the turn: a list begins only after the machine was told that it will, and the end of an object
+    # is recorded before another one takes its place.
+    async def _observe(self, watch: int) -> None:
+        async for observation in self._orchestrator.observe():
+            self._tell(JobObserved(watch, observation))
+            if not isinstance(observation, Changed):
+                await self._turned.park()
+
+    async def _look_around(self, watch: int) -> None:
+        if self._surroundings is None:
+            self._tell(DiscoveryObserved(watch, ServicesListed(())))
+            return
+        async for sight in self._surroundings.watch():
+            self._tell(DiscoveryObserved(watch, sight))
+            await self._turned.park()

@@ -1,0 +1,186 @@
+"""Observes the annotated CronJobs of a namespace and the workloads that runs may depend on, by three watches.
+
+A failed watch removes nothing: whatever was seen stays until there is a complete list again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import aclosing, asynccontextmanager
+from typing import Final, Generic, Literal, TypeVar
+
+import trio
+
+from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Api, NoResponse, api_error
+from slimjobs.core.orchestrators.kubernetes.cron_jobs import CronJob, cron_jobs_path, found_definition
+from slimjobs.core.orchestrators.kubernetes.outcomes import PERMANENT_STATUSES
+from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
+from slimjobs.core.orchestrators.kubernetes.watch import FullList, Put, Relisting, Removal, ResourceKind, list_and_watch
+from slimjobs.core.orchestrators.kubernetes.workloads import (
+    Workload,
+    deployments_path,
+    observed_service,
+    stateful_sets_path,
+)
+from slimjobs.core.orchestrators.ports import (
+    Accepted,
+    DefinitionsFound,
+    DiscoveryEvent,
+    DiscoveryUnavailable,
+    FoundDefinition,
+    Missing,
+    ObservedService,
+    Outcome,
+    Rejected,
+    Scale,
+    ServiceChanged,
+    ServicesListed,
+    ServiceVanished,
+    Unavailable,
+)
+
+_GONE: Final = frozenset({404, 409})
+
+T = TypeVar("T")
+
+
+class KubernetesDiscovery:
+    """The port `Discovery` for a namespace. Made by `open_discovery`."""
+
+    def __init__(self, api: Api, namespace: str, nursery: trio.Nursery) -> None:
+        self._api = api
+        self._namespace = namespace
+        self._nursery = nursery
+        self._stateful_sets: set[str] = set()
+
+    def watch(self) -> AsyncIterator[DiscoveryEvent]:
+        """See the port. Ends with its last reference."""
+        return _Events(Pump(self._nursery, self._give))
+
+    async def scale(self, effect: Scale) -> Outcome:
+        """See the port."""
+        path_of = stateful_sets_path if effect.name in self._stateful_sets else deployments_path
+        path = f"{path_of(self._namespace, effect.name)}/scale"
+        body = {"metadata": {"resourceVersion": effect.version}, "spec": {"replicas": effect.replicas}}
+        try:
+            answer = await self._api.call("PATCH", path, body, content_type=MERGE_PATCH)
+        except NoResponse as away:
+            return Unavailable(str(away))
+        if answer.status < 300:
+            return Accepted()
+        if answer.status in _GONE:
+            return Missing()
+        said = str(api_error(answer))
+        return Rejected(said) if answer.status in PERMANENT_STATUSES else Unavailable(said)
+
+    async def _give(self, send: Send[DiscoveryEvent]) -> None:
+        around = _Combined(self._stateful_sets)
+        watches: tuple[_Watch[CronJob] | _Watch[Workload], ...] = (
+            _Watch(ResourceKind(cron_jobs_path(self._namespace), CronJob), "definitions", around.take_cron_jobs),
+            _Watch(ResourceKind(deployments_path(self._namespace), Workload), "services", around.deployments.take),
+            _Watch(ResourceKind(stateful_sets_path(self._namespace), Workload), "services", around.stateful_sets.take),
+        )
+        async with trio.open_nursery() as nursery:
+            for watch in watches:
+                nursery.start_soon(watch.run, self._api, send)
+
+
+class _Events(AsyncIterator[DiscoveryEvent]):
+    def __init__(self, pump: Pump[DiscoveryEvent]) -> None:
+        self._pump = pump
+
+    async def __anext__(self) -> DiscoveryEvent:
+        return await self._pump.next()
+
+
+class _Watch(Generic[T]):
+    """The watch of one kind, and what its changes mean."""
+
+    def __init__(
+        self,
+        kind: ResourceKind[T],
+        what: Literal["services", "definitions"],
+        take: Callable[[FullList[T] | Put[T] | Removal[T]], DiscoveryEvent | None],
+    ) -> None:
+        self._kind = kind
+        self._what = what
+        self._take = take
+
+    async def run(self, api: Api, send: Callable[[DiscoveryEvent], Awaitable[None]]) -> None:
+        told = ""
+        async with aclosing(list_and_watch(api, self._kind)) as news:
+            async for each in news:
+                if not isinstance(each, Relisting):
+                    sight = self._take(each)
+                    del each  # may be a whole list: freed before waiting
+                    if sight is not None:
+                        await send(sight)
+                    del sight
+                    told = ""
+                elif each.detail and each.detail != told:
+                    told = each.detail
+                    await send(DiscoveryUnavailable(self._what, told))
+
+
+class _Workloads:
+    """Deployments or StatefulSets: those that were seen, by name."""
+
+    def __init__(self, changed: Callable[[str | None], DiscoveryEvent | None]) -> None:
+        self.seen: dict[str, ObservedService] | None = None
+        self._changed = changed
+
+    def take(self, news: FullList[Workload] | Put[Workload] | Removal[Workload]) -> DiscoveryEvent | None:
+        if isinstance(news, FullList):
+            self.seen = {each.metadata.name: observed_service(each) for each in news.items}
+            return self._changed(None)
+        assert self.seen is not None
+        name = news.item.metadata.name
+        before = self.seen.get(name)
+        if isinstance(news, Put):
+            self.seen[name] = observed_service(news.item)
+        else:
+            self.seen.pop(name, None)
+        return self._changed(name) if self.seen.get(name) != before else None
+
+
+class _Combined:
+    """What the three watches have seen, combined. A Deployment hides a StatefulSet of the same name."""
+
+    def __init__(self, only_stateful_sets: set[str]) -> None:
+        self.deployments = _Workloads(self._changed)
+        self.stateful_sets = _Workloads(self._changed)
+        self._only_stateful_sets = only_stateful_sets
+        self._found: dict[str, FoundDefinition] = {}
+
+    def take_cron_jobs(self, news: FullList[CronJob] | Put[CronJob] | Removal[CronJob]) -> DiscoveryEvent | None:
+        found = dict(self._found)
+        if isinstance(news, FullList):
+            found = {each.metadata.name: found_definition(each) for each in news.items if each.declares}
+        elif isinstance(news, Put) and news.item.declares:
+            found[news.item.metadata.name] = found_definition(news.item)
+        else:
+            found.pop(news.item.metadata.name, None)
+        if found == self._found and not isinstance(news, FullList):
+            return None
+        self._found = found
+        return DefinitionsFound(tuple(found[name] for name in sorted(found)))
+
+    def _changed(self, name: str | None) -> DiscoveryEvent | None:
+        """What to report of a changed service, or of a new list (None). Nothing until both kinds were listed."""
+        deployments, stateful_sets = self.deployments.seen, self.stateful_sets.seen
+        if deployments is None or stateful_sets is None:
+            return None
+        self._only_stateful_sets.clear()
+        self._only_stateful_sets.update(stateful_sets.keys() - deployments.keys())
+        services = {**stateful_sets, **deployments}
+        if name is None:
+            return ServicesListed(tuple(services[each] for each in sorted(services)))
+        return ServiceChanged(services[name]) if name in services else ServiceVanished(name)
+
+
+@asynccontextmanager
+async def open_discovery(api: Api, namespace: str) -> AsyncIterator[KubernetesDiscovery]:
+    """Open the surroundings in this namespace. The API server need not be reachable yet."""
+    async with trio.open_nursery() as nursery:
+        yield KubernetesDiscovery(api, namespace, nursery)
+        nursery.cancel_scope.cancel()

@@ -1,0 +1,215 @@
+"""Combines what is reported about Jobs and about pods into objects. Pure; `observer.py` feeds it.
+
+The two watches are independent. A pod may be reported before its Job, and a Job may be gone while its pods still run.
+So an object is shown once both lists are complete and its Job is known. It has vanished when its Job is gone and
+nothing of it runs. If one watch lags behind, so that this cannot be decided, both are listed again.
+
+An object whose end is certain can only be deleted. So all that is kept of it is how it was last shown.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+
+from slimjobs.core.orchestrators.kubernetes.phases import FINAL, PENDING, JobSummary, PodSummary, observed, removed
+from slimjobs.core.orchestrators.ports import Changed, Listed, ObservedJob, Unobserved, Vanished
+
+Update = Changed | Vanished | Unobserved | None
+"""What follows from a report. `Unobserved`: only new lists can tell whether an object is gone, because its Job or one
+of its pods was not reported yet.
+"""
+
+
+class _Live(msgspec.Struct):
+    """An object whose end is not certain yet, or of which something runs.
+
+    `lost` is how many pods it had before the first of `pods`, known once all pods were listed. `refusal` is why no pod
+    is created, or why the latest does not start, if that was reported since the last news of a pod.
+    """
+
+    job: JobSummary | None = None
+    is_gone: bool = False
+    pods: dict[str, PodSummary] = {}
+    lost: int | None = None
+    refusal: str = ""
+    reported: ObservedJob | None = None
+
+    @property
+    def runs(self) -> bool:
+        return any(not pod.terminated for pod in self.pods.values())
+
+    @property
+    def knows_all_pods(self) -> bool:
+        return self.job is not None and len(self.pods) + (self.lost or 0) >= self.job.pods.ever
+
+    @property
+    def lost_before(self) -> int:
+        """How many pods there were that nobody saw."""
+        over = sum(pod.terminated for pod in self.pods.values())
+        return 0 if self.job is None else self.job.pods.lost(len(self.pods), over)
+
+    def gone(self) -> None:
+        """The Job no longer exists."""
+        self.is_gone = True
+        if self.job is not None:
+            self.job = msgspec.structs.replace(self.job, ending=True)
+
+
+class ObjectCache:
+    """The objects by uid. It survives a lost watch, so that attempts keep their numbers."""
+
+    def __init__(self) -> None:
+        self._live: dict[str, _Live] = {}
+        self._ended: dict[str, ObservedJob] = {}
+        self._is_listed = False
+
+    @property
+    def live(self) -> int:
+        """The number of objects that may still change."""
+        return len(self._live)
+
+    @property
+    def ended(self) -> int:
+        """The number of objects of which only the last state is kept."""
+        return len(self._ended)
+
+    # Lists ----------------------------------------------------------------------------------------------------------
+
+    def replace_jobs(self, jobs: Iterable[JobSummary | ObservedJob]) -> None:
+        """Take a complete list of Jobs. An `ObservedJob` is one that has ended, and whose pods do not matter."""
+        self._is_listed = False
+        there: set[str] = set()
+        for job in jobs:
+            if isinstance(job, ObservedJob):
+                there.add(job.uid)
+                self._live.pop(job.uid, None)
+                self._ended[job.uid] = job
+            else:
+                there.add(job.owner.uid)
+                self.put_job(job)
+        for uid in self._ended.keys() - there:
+            del self._ended[uid]
+        for uid in self._live.keys() - there:
+            self._live[uid].gone()
+
+    def shared(self, ended: ObservedJob) -> ObservedJob:
+        """The equal object that is kept already, if there is one. A new list then takes no memory for it."""
+        kept = self._ended.get(ended.uid)
+        return kept if kept is not None and kept == ended else ended
+
+    def replace_pods(self, pods: Iterable[PodSummary], now_ms: int) -> None:
+        """Take a complete list of pods."""
+        self._is_listed = False
+        there: set[str] = set()
+        for pod in pods:
+            there.add(pod.uid)
+            self.put_pod(pod)
+        for live in self._live.values():
+            for missing in [pod for pod in live.pods.values() if not pod.terminated and pod.uid not in there]:
+                live.pods[missing.uid] = removed(missing, now_ms)
+
+    def listed(self) -> Listed:
+        """All objects, after both lists were taken: the Jobs, and deleted ones of which something still runs."""
+        self._is_listed = True
+        for uid, live in list(self._live.items()):
+            if live.job is None:
+                live.gone()
+            if live.is_gone and not live.runs:
+                del self._live[uid]
+                continue
+            if live.lost is None:
+                live.lost = live.lost_before
+            self._tell(uid, live)
+        told = (live.reported for live in self._live.values())
+        return Listed((*self._ended.values(), *(job for job in told if job is not None)))
+
+    # Changes --------------------------------------------------------------------------------------------------------
+
+    def put_job(self, job: JobSummary) -> Changed | None:
+        """A Job appeared or changed."""
+        uid = job.owner.uid
+        if (ended := self._ended.get(uid)) is not None:
+            # A successor must not replace a TTL that the Job's own cluster has set meanwhile.
+            ttl_seconds = job.ttl_seconds if ended.installation else ended.ttl_seconds
+            if (ended.ending, ended.ttl_seconds) == (job.ending, ttl_seconds):
+                return None
+            self._ended[uid] = msgspec.structs.replace(ended, ending=job.ending, ttl_seconds=ttl_seconds)
+            return Changed(self._ended[uid])
+        live = self._live.setdefault(uid, _Live())
+        live.job, live.is_gone = job, False
+        return self._tell(uid, live)
+
+    def remove_job(self, job: JobSummary) -> Update:
+        """A Job was deleted. `job` is its last state."""
+        uid = job.owner.uid
+        if (ended := self._ended.pop(uid, None)) is not None:
+            return Vanished(msgspec.structs.replace(ended, ending=True))
+        live = self._live.setdefault(uid, _Live())
+        live.job = job
+        live.gone()
+        return self._told_or_gone(uid, live)
+
+    def put_pod(self, pod: PodSummary) -> Update:
+        """A pod appeared or changed."""
+        uid = pod.owner.uid
+        if uid in self._ended:
+            return None
+        live = self._live.setdefault(uid, _Live())
+        before = live.pods.get(pod.uid)
+        if before is None or (before.terminated, before.status) != (pod.terminated, pod.status):
+            live.refusal = ""
+        live.pods[pod.uid] = pod
+        return self._told_or_gone(uid, live)
+
+    def on_pod_rejected(self, uid: str, why: str, at_ms: int) -> Changed | None:
+        """No pod is created for a Job, for this reason. Ignored if that was reported before the latest pod."""
+        live = self._live.get(uid)
+        if live is None or live.job is None or live.runs:
+            return None
+        if any(pod.attempts.created_at_ms > at_ms for pod in live.pods.values()):
+            return None
+        live.refusal = why
+        return self._tell(uid, live)
+
+    def on_pod_blocked(self, pod: str, why: str, _: int) -> Changed | None:
+        """A pod of this uid exists but does not start, for this reason."""
+        for uid, live in self._live.items():
+            if pod in live.pods and not live.pods[pod].terminated and live.pods[pod].status is PENDING:
+                live.refusal = why
+                return self._tell(uid, live)
+        return None
+
+    def remove_pod(self, pod: PodSummary, now_ms: int) -> Update:
+        """A pod was deleted. `pod` is its last state."""
+        uid = pod.owner.uid
+        change = self.put_pod(removed(pod, now_ms))
+        live = self._live.get(uid)
+        if live is not None and live.job is None and not live.runs:
+            del self._live[uid]
+        return change
+
+    def _told_or_gone(self, uid: str, live: _Live) -> Update:
+        changed = self._tell(uid, live)
+        if not live.is_gone or live.runs or live.reported is None:
+            return changed
+        if live.reported.phase not in FINAL and not live.knows_all_pods:
+            return Unobserved("")
+        self._live.pop(uid, None)
+        self._ended.pop(uid, None)
+        return Vanished(live.reported)
+
+    def _tell(self, uid: str, live: _Live) -> Changed | None:
+        """The object's new state, if it differs from the one last shown. Keeps only that if it can change no more."""
+        before = live.reported
+        if not self._is_listed or (live.job is None and not live.is_gone):
+            return None
+        told = observed(live.job, list(live.pods.values()), live.lost or 0, live.refusal)
+        if before is not None and before.phase in FINAL:
+            told = msgspec.structs.replace(told, phase=before.phase, reason=before.reason, detail=before.detail)
+        live.reported = told
+        if told.phase in FINAL and live.knows_all_pods and not live.runs:
+            del self._live[uid]
+            self._ended[uid] = told
+        return None if told == before else Changed(told)

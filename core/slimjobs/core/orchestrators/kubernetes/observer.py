@@ -1,0 +1,248 @@
+"""Lists and watches Jobs and pods together, and turns both into the observations of the port.
+
+    Unobserved -> (taken) -> both are listed -> Listed -> Changed, Vanished ... -> one watch is lost -> Unobserved
+
+When either watch is lost, both begin again: only two lists that began after `Unobserved` was taken show together what
+does not exist. Two optional watches of events report why pods are not created, and why they do not start.
+
+While many runs are under way, their changes are taken together: they share one turn of the node and one fsync. A change
+that follows a silence is still taken at once (docs/decisions/job-writes.md).
+"""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import aclosing
+from typing import Final, NamedTuple, TypeVar
+
+import structlog
+import trio
+
+from slimjobs.core.orchestrators.kubernetes.api import Api
+from slimjobs.core.orchestrators.kubernetes.attempts import ms
+from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache, Update
+from slimjobs.core.orchestrators.kubernetes.objects import (
+    CLUSTER,
+    PODS_REFUSED,
+    VOLUMES_MISSING,
+    JobObject,
+    PodObject,
+    WarningEvent,
+    events_path,
+    jobs_path,
+    pods_path,
+)
+from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
+from slimjobs.core.orchestrators.kubernetes.phases import JobSummary, PodSummary
+from slimjobs.core.orchestrators.kubernetes.pump import Pump, Send
+from slimjobs.core.orchestrators.kubernetes.watch import (
+    FullList,
+    Put,
+    Relisting,
+    Removal,
+    ResourceKind,
+    list_and_watch,
+    list_and_watch_reduced,
+)
+from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, ObservedJob, Unobserved
+
+INITIAL_BACKOFF_SECONDS: Final = 0.1
+MAX_BACKOFF_SECONDS: Final = 10.0
+
+GATHER_FROM_RUNS: Final = 10
+GATHER_SECONDS_EACH, MAX_GATHER_SECONDS = 0.002, 0.1
+
+CHANGES_AHEAD: Final = 64
+"""How many changes may wait to be taken."""
+
+UNTOLD_SECONDS: Final = 60.0
+"""The pause after the events of refused pods could not be read: an older Role does not allow that."""
+
+T = TypeVar("T")
+S = TypeVar("S")
+_ReducedJob = JobSummary | ObservedJob
+_JobEvent = FullList[_ReducedJob] | Put[_ReducedJob] | Removal[_ReducedJob]
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
+
+
+class _Lost(NamedTuple):
+    """One of the watches is lost, or lags too far behind the other. In the latter case there is no detail."""
+
+    detail: str
+
+
+class Observations(AsyncIterator[Observation]):
+    """The objects of a namespace, except those of other installations, for ever.
+
+    It needs no closing: it ends with its last reference. Its watches run in `nursery`.
+    """
+
+    def __init__(self, api: Api, namespace: str, nursery: trio.Nursery, ownership: Ownership) -> None:
+        self._ownership = ownership
+        self._api = api
+        self._namespace = namespace
+        self._nursery = nursery
+        self._view = ObjectCache()
+        self._watches: Pump[Observation | _Lost] | None = None
+        self._trouble: str | None = ""
+        self._is_told = False
+        self._pause_seconds = 0.0
+
+    async def __anext__(self) -> Observation:
+        while True:
+            if self._trouble is not None:
+                return await self._tell_trouble(self._trouble)
+            if self._watches is None:
+                source = _Watches(self._api, self._namespace, self._view, self._ownership).run
+                self._watches = Pump(self._nursery, source, ahead=CHANGES_AHEAD)
+            heard = await self._watches.next()
+            if not isinstance(heard, _Lost):
+                self._pause_seconds = 0.0
+                return heard
+            self._watches.close()
+            self._watches, self._trouble = None, heard.detail
+
+    # Sent at once, and if that is followed by a pause, again right before the lists begin: what came and went during
+    # the pause is in none of them. The pause grows while the lists keep failing.
+    async def _tell_trouble(self, trouble: str) -> Unobserved:
+        if self._pause_seconds and not self._is_told:
+            self._is_told = True
+            await trio.lowlevel.checkpoint()
+            return Unobserved(trouble)
+        await trio.sleep(self._pause_seconds * random.uniform(0.5, 1))
+        longer = min(2 * self._pause_seconds, MAX_BACKOFF_SECONDS)
+        self._pause_seconds = max(INITIAL_BACKOFF_SECONDS, longer)
+        self._trouble, self._is_told = None, False
+        return Unobserved(trouble)
+
+
+# Of the changes of a run's Job and pod, three or four change what the port shows, and a dozen do not. So the view is
+# here, and only the former are handed over.
+class _Watches:
+    """Both watches, from the beginning of their lists. Nothing is reported before both lists are complete."""
+
+    def __init__(self, api: Api, namespace: str, view: ObjectCache, ownership: Ownership) -> None:
+        self._ownership = ownership
+        self._api = api
+        self._namespace = namespace
+        self._view = view
+        self._listed: set[type[JobSummary | PodSummary]] = set()
+        self._both_were_listed = trio.Event()
+
+    async def run(self, send: Send[Observation | _Lost]) -> None:
+        """Report what is observed, until one of the watches is lost."""
+        jobs = ResourceKind(
+            jobs_path(self._namespace), JobObject
+        )  # without a selector, since labels may have been removed
+        pods = ResourceKind(pods_path(self._namespace), PodObject, CLUSTER)
+        job_changes: AsyncGenerator[Relisting | _JobEvent, None] = self._changes(jobs, self._reduce_job)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._watch, job_changes, self._take_jobs, send)
+            nursery.start_soon(self._watch, self._changes(pods, self._reduce_pod), self._take_pods, send)
+            nursery.start_soon(self._heed, PODS_REFUSED, self._view.on_pod_rejected, send)
+            nursery.start_soon(self._heed, VOLUMES_MISSING, self._view.on_pod_blocked, send)
+
+    def _reduce_job(self, job: JobObject) -> _ReducedJob | None:
+        if JobSummary in self._listed:
+            return self._ownership.job(job)
+        reduced = self._ownership.listed_job(job)
+        return self._view.shared(reduced) if isinstance(reduced, ObservedJob) else reduced
+
+    def _reduce_pod(self, pod: PodObject) -> PodSummary | None:
+        return self._ownership.pod(pod) if PodSummary in self._listed else self._ownership.listed_pod(pod)
+
+    def _changes(
+        self, kind: ResourceKind[T], reduce: Callable[[T], S | None]
+    ) -> AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None]:
+        return list_and_watch_reduced(self._api, kind, reduce, gather_seconds=lambda: gather_seconds(self._view.live))
+
+    async def _watch(
+        self,
+        seen: AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None],
+        take: Callable[[FullList[S] | Put[S] | Removal[S]], Observation | _Lost | None],
+        send: Send[Observation | _Lost],
+    ) -> None:
+        begun = False
+        async with aclosing(seen) as events:
+            async for event in events:
+                if not isinstance(event, Relisting):
+                    news = take(event)
+                    del event  # may be a whole list: freed before waiting
+                    if news is not None:
+                        await send(news)
+                        del news
+                elif begun:
+                    await send(_Lost(event.detail))
+                    return
+                begun = True
+
+    async def _heed(
+        self, fields: str, take: Callable[[str, str, int], Changed | None], send: Send[Observation | _Lost]
+    ) -> None:
+        await self._both_were_listed.wait()
+        kind, told = ResourceKind(events_path(self._namespace), WarningEvent, fields=fields), ""
+        async with aclosing(list_and_watch(self._api, kind)) as events:
+            async for event in events:
+                if isinstance(event, Relisting) and event.detail:
+                    if event.detail != told:
+                        _log.info(
+                            "cannot watch the events that say why pods are not created, or do not start",
+                            reason=event.detail,
+                        )
+                    told = event.detail
+                    await trio.sleep(UNTOLD_SECONDS)
+                said = event.items if isinstance(event, FullList) else (event.item,) if isinstance(event, Put) else ()
+                del event  # may be a whole list: freed before waiting
+                for each in said:
+                    said_at_ms = ms(each.last_timestamp) or _now_ms()
+                    news = take(each.involved_object.uid, each.message, said_at_ms)
+                    if news is not None:
+                        await send(news)
+
+    def _take_jobs(self, event: _JobEvent) -> Observation | _Lost | None:
+        match event:
+            case FullList(jobs):
+                self._view.replace_jobs(jobs)
+                return self._both_listed(JobSummary)
+            case Put(JobSummary() as job):
+                return self._once_listed(self._view.put_job(job))
+            case Removal(JobSummary() as job):
+                return self._once_listed(self._view.remove_job(job))
+        raise AssertionError("only a list has Jobs in their final form")
+
+    def _take_pods(
+        self, event: FullList[PodSummary] | Put[PodSummary] | Removal[PodSummary]
+    ) -> Observation | _Lost | None:
+        match event:
+            case FullList(pods):
+                self._view.replace_pods(pods, _now_ms())
+                return self._both_listed(PodSummary)
+            case Put(pod):
+                return self._once_listed(self._view.put_pod(pod))
+            case Removal(pod):
+                return self._once_listed(self._view.remove_pod(pod, _now_ms()))
+
+    def _both_listed(self, kind: type[JobSummary | PodSummary]) -> Listed | None:
+        self._listed.add(kind)
+        if len(self._listed) < 2:
+            return None
+        self._both_were_listed.set()
+        return self._view.listed()
+
+    def _once_listed(self, told: Update) -> Observation | _Lost | None:
+        if len(self._listed) < 2:
+            return None
+        return _Lost(told.detail) if isinstance(told, Unobserved) else told
+
+
+# The pause grows with the number of runs that share it, so that few runs do not wait long for a small saving.
+def gather_seconds(live: int) -> float:
+    """How long changes gather after a read of a watch, while this many objects may still change."""
+    return 0.0 if live < GATHER_FROM_RUNS else min(live * GATHER_SECONDS_EACH, MAX_GATHER_SECONDS)
+
+
+def _now_ms() -> int:
+    return time.time_ns() // 1_000_000

@@ -1,0 +1,321 @@
+"""List and watch: all objects of one kind, and then every change, for as long as somebody iterates.
+
+    Beginning -> (taken) -> a list, in pages -> All -> Put, Gone ... -> the watch is lost -> Beginning
+
+A watch that ends, breaks or falls silent resumes after the last version that it has seen. If that fails for a while, or
+the API server no longer knows the version (410), the watch is lost, and everything is listed again.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import AsyncGenerator, AsyncIterator, Callable
+from contextlib import aclosing
+from typing import Final, Generic, TypeVar
+from urllib.parse import urlencode
+
+import msgspec
+import trio
+
+from slimjobs.core.orchestrators.kubernetes.api import (
+    MAX_BYTES,
+    READ_SECONDS,
+    Api,
+    ApiError,
+    NoResponse,
+    ResponseTooLarge,
+    api_error,
+)
+from slimjobs.core.orchestrators.kubernetes.connection import CHUNK_BYTES
+from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
+
+PAGE: Final = 150
+WATCH_SECONDS: Final = 25
+"""The API server ends a watch after this time. So one that does not end is known to be dead soon after."""
+
+MIN_WATCH_SECONDS: Final = 1.0
+"""While watches end sooner than this, the pauses between them grow."""
+
+MAX_LINE_BYTES: Final = 4 << 20
+"""The limit of a change: an object has at most 1.5 MiB in etcd, and JSON writes some characters with six bytes."""
+
+MAX_PAGE_BYTES: Final = 1 << 20
+"""The limit of a page of several objects. It is briefly in memory twice, also on a new leader that is short of memory.
+
+150 usual pods take 0.6 MiB. Runs may have arguments of 256 KiB, which are in their Jobs and pods too; pages then become
+smaller.
+"""
+
+GATHERED_BYTES: Final = CHUNK_BYTES // 2
+"""After a piece of this size the next is read at once: more may have arrived, and a watch must not fall behind."""
+
+IDLE_TIMEOUT_SECONDS: Final = 30.0
+RESUMED_FOR_SECONDS: Final = 5.0
+INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 0.1, 10.0
+
+_OK, _GONE = 200, 410
+_CHANGES: Final = frozenset({"ADDED", "MODIFIED", "DELETED"})
+
+T = TypeVar("T")
+S = TypeVar("S")
+
+
+class ResourceKind(msgspec.Struct, Generic[T], frozen=True):
+    """A kind of object: the path of its list, the type to decode, and selectors by labels and fields.
+
+    `page` is the largest number of objects in a page, which is in memory as a whole.
+    """
+
+    path: str
+    item: type[T]
+    selector: str = ""
+    fields: str = ""
+    page: int = PAGE
+
+
+class Relisting(msgspec.Struct, frozen=True):
+    """A list is about to begin, and nothing is seen until then. `detail` says why the last watch was lost, if any."""
+
+    detail: str
+
+
+class FullList(msgspec.Struct, Generic[T], frozen=True):
+    """All objects."""
+
+    items: tuple[T, ...]
+
+
+class Put(msgspec.Struct, Generic[T], frozen=True):
+    """An object was created or changed."""
+
+    item: T
+
+
+class Removal(msgspec.Struct, Generic[T], frozen=True):
+    """An object was deleted. `item` is its last state."""
+
+    item: T
+
+
+class _ListMeta(msgspec.Struct):
+    resource_version: str = msgspec.field(default="", name="resourceVersion")
+    more: str = msgspec.field(default="", name="continue")
+
+
+class _Page(msgspec.Struct):
+    metadata: _ListMeta
+    items: list[msgspec.Raw] = []
+
+
+class _Event(msgspec.Struct):
+    type: str
+    object: msgspec.Raw
+
+
+class _Versioned(WithMessage, frozen=True):
+    metadata: _ListMeta = msgspec.field(default_factory=_ListMeta)
+    code: int = 0
+
+
+class _Lost(Exception):
+    """The watch is lost, for a reason in words. `retry_after` is the requested pause in seconds, if there was one."""
+
+    def __init__(self, detail: str, retry_after: float | None = None) -> None:
+        super().__init__(detail)
+        self.retry_after = retry_after
+
+
+_PAGES: Final = msgspec.json.Decoder(_Page)
+_EVENTS: Final = msgspec.json.Decoder(_Event)
+_VERSIONS: Final = msgspec.json.Decoder(_Versioned)
+
+
+def list_and_watch(
+    api: Api, kind: ResourceKind[T]
+) -> AsyncGenerator[Relisting | FullList[T] | Put[T] | Removal[T], None]:
+    """All objects of a kind and their changes, until it is closed or the task that iterates is cancelled."""
+    return list_and_watch_reduced(api, kind, lambda item: item)
+
+
+def _nobody_listens() -> None:
+    """For those who only need the changes."""
+
+
+def _at_once() -> float:
+    return 0.0
+
+
+async def list_and_watch_reduced(
+    api: Api,
+    kind: ResourceKind[T],
+    reduce: Callable[[T], S | None],
+    heard: Callable[[], None] = _nobody_listens,
+    gather_seconds: Callable[[], float] = _at_once,
+) -> AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None]:
+    """Like `list_and_watch`, with each object replaced by the result of `reduce`; None leaves it out.
+
+    `heard` is called whenever the API server has sent anything, even if nothing has changed: at least every
+    `WATCH_SECONDS` while all is well. Lists are reduced page by page: ten thousand whole pods take 26 MB, what matters
+    of them 5. After each read of the watch, further changes may gather for `gather_seconds`, and then come together.
+    """
+    watch, detail, pauses = _Watch(api, kind, reduce, heard), "", _Backoff()
+    while True:
+        yield Relisting(detail)
+        begun, at_least = trio.current_time(), 0.0
+        try:
+            yield FullList(await watch.list())
+            async with aclosing(watch.changes(gather_seconds)) as changes:
+                async for change in changes:
+                    pauses.reset()
+                    yield change
+        except (_Lost, NoResponse, ApiError) as lost:
+            detail, at_least = str(lost), _seconds_told(lost)
+        if trio.current_time() - begun > MAX_BACKOFF_SECONDS:
+            pauses.reset()
+        await pauses.take(at_least)
+
+
+def _seconds_told(lost: _Lost | NoResponse | ApiError) -> float:
+    """The pause that the API server has requested, limited to `MAX_BACKOFF_SECONDS`."""
+    told = None if isinstance(lost, NoResponse) else lost.retry_after
+    return min(told or 0.0, MAX_BACKOFF_SECONDS)
+
+
+class _Backoff:
+    """Growing pauses with random jitter."""
+
+    def __init__(self) -> None:
+        self._next = 0.0
+
+    def reset(self) -> None:
+        self._next = 0.0
+
+    async def take(self, at_least: float) -> None:
+        await trio.sleep(max(self._next * random.uniform(0.5, 1), at_least))
+        self._next = min(max(2 * self._next, INITIAL_BACKOFF_SECONDS), MAX_BACKOFF_SECONDS)
+
+
+class _Watch(Generic[T, S]):
+    """The watch of one kind, and the last version that it has seen."""
+
+    def __init__(
+        self, api: Api, kind: ResourceKind[T], reduce: Callable[[T], S | None], heard: Callable[[], None]
+    ) -> None:
+        self._api = api
+        self._kind = kind
+        self._reduce = reduce
+        self._heard = heard
+        self._items = msgspec.json.Decoder(kind.item)
+        self._version = ""
+
+    async def list(self) -> tuple[S, ...]:
+        items: list[S] = []
+        more, limit = "", self._kind.page
+        while True:
+            query: dict[str, str | int] = {"limit": limit, **self._selector()}
+            if more:
+                query["continue"] = more
+            longest = MAX_PAGE_BYTES if limit > 1 else MAX_BYTES
+            try:
+                answer = await self._api.get(f"{self._kind.path}?{urlencode(query)}", max_bytes=longest)
+            except ResponseTooLarge:
+                if limit == 1:
+                    raise
+                limit = max(1, limit // 4)
+                continue
+            limit = min(2 * limit, self._kind.page)
+            if answer.status != _OK:
+                raise api_error(answer)
+            page = _decoded(_PAGES, answer.body)
+            items += (kept for kept in map(self._read, page.items) if kept is not None)
+            more, self._version = page.metadata.more, page.metadata.resource_version
+            del answer, page  # not kept while the next one is read
+            if not more:
+                return tuple(items)
+
+    async def changes(self, gather_seconds: Callable[[], float]) -> AsyncGenerator[Put[S] | Removal[S], None]:
+        """Changes since that version. Raises `_Lost` when they are no longer available."""
+        pauses, heard_at, was_lost = _Backoff(), trio.current_time(), False
+        while True:
+            begun, at_least = trio.current_time(), 0.0
+            try:
+                if was_lost:
+                    await self._check_version()
+                    was_lost = False
+                async with self._api.stream(self._path(), idle_seconds=IDLE_TIMEOUT_SECONDS) as pieces:
+                    async with aclosing(lines_of(pieces, gather_seconds)) as lines:
+                        async for line in lines:
+                            heard_at = trio.current_time()
+                            change = self._change(line)
+                            self._heard()
+                            if change is not None:
+                                yield change
+                    heard_at = trio.current_time()
+                    self._heard()
+            except (ApiError, NoResponse) as lost:
+                is_gone = isinstance(lost, ApiError) and lost.status == _GONE
+                if is_gone or trio.current_time() - heard_at > RESUMED_FOR_SECONDS:
+                    raise _Lost(str(lost), _seconds_told(lost)) from lost
+                at_least, was_lost = _seconds_told(lost), True
+            if trio.current_time() - begun > MIN_WATCH_SECONDS:
+                pauses.reset()
+            await pauses.take(at_least)
+
+    # An API server that was restored from a backup waits silently for our version, as if it were in the future.
+    async def _check_version(self) -> None:
+        """Raises `_Lost` if the API server is at an earlier version than the last one that was seen."""
+        path = f"{self._kind.path}?{urlencode({'limit': 1, **self._selector()})}"
+        answer = await self._api.call("GET", path, timeout_seconds=READ_SECONDS)
+        if answer.status != _OK:
+            raise api_error(answer)
+        versions = _decoded(_PAGES, answer.body).metadata.resource_version, self._version
+        if all(version.isdecimal() for version in versions) and int(versions[0]) < int(versions[1]):
+            raise _Lost("the API server is back at an earlier version")
+
+    def _path(self) -> str:
+        seconds = random.randint(WATCH_SECONDS - 5, WATCH_SECONDS)
+        query = {"watch": "1", "allowWatchBookmarks": "true", "timeoutSeconds": seconds, **self._selector()}
+        return f"{self._kind.path}?{urlencode({**query, 'resourceVersion': self._version})}"
+
+    def _selector(self) -> dict[str, str]:
+        selectors = {"labelSelector": self._kind.selector, "fieldSelector": self._kind.fields}
+        return {name: selector for name, selector in selectors.items() if selector}
+
+    def _read(self, raw: msgspec.Raw) -> S | None:
+        return self._reduce(_decoded(self._items, raw))
+
+    def _change(self, line: bytes) -> Put[S] | Removal[S] | None:
+        event = _decoded(_EVENTS, line)
+        about = _decoded(_VERSIONS, event.object)
+        if event.type == "ERROR":
+            raise ApiError(about.code, "", about.message)
+        self._version = about.metadata.resource_version or self._version
+        if event.type not in _CHANGES or (kept := self._read(event.object)) is None:
+            return None
+        return Removal(kept) if event.type == "DELETED" else Put(kept)
+
+
+async def lines_of(pieces: AsyncIterator[bytes], gather_seconds: Callable[[], float]) -> AsyncGenerator[bytes, None]:
+    """The lines in the pieces of a watch. Whenever it has caught up, it lets more gather for so many seconds."""
+    held: list[bytes] = []
+    size = 0
+    async for piece in pieces:
+        rest, *others = piece.split(b"\n")
+        held.append(rest)
+        size += len(rest)
+        for other in others:
+            if line := b"".join(held):
+                yield line
+            held, size = [other], len(other)
+        if size > MAX_LINE_BYTES:
+            raise _Lost(f"a change has more than {MAX_LINE_BYTES} bytes")
+        has_caught_up = len(piece) < GATHERED_BYTES and piece.endswith(b"\n")
+        if has_caught_up and (seconds := gather_seconds()):
+            await trio.sleep(seconds)
+
+
+def _decoded(decoder: msgspec.json.Decoder[T], content: bytes | msgspec.Raw) -> T:
+    try:
+        return decoder.decode(content)
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+        raise _Lost(f"the API server's answer cannot be read: {error}") from error

@@ -1,0 +1,36 @@
+"""Checks whether something answers on a local port: that makes a service ready."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import trio
+
+HOST: Final = "127.0.0.1"
+CONNECT_TIMEOUT_SECONDS: Final = 1.0
+INITIAL_BACKOFF_SECONDS: Final = 0.01
+MAX_BACKOFF_SECONDS: Final = 1.0
+
+
+async def is_listening(port: int) -> bool:
+    """Whether a connection to this port of 127.0.0.1 is accepted within 1 s."""
+    with trio.socket.socket() as connecting:
+        try:
+            with trio.fail_after(CONNECT_TIMEOUT_SECONDS):
+                await connecting.connect((HOST, port))
+            # If nobody listens, the kernel may pick this very port as the source port. The socket then meets itself.
+            return bool(connecting.getsockname() != connecting.getpeername())
+        except (OSError, trio.TooSlowError):
+            return False
+
+
+class ProbeBackoff:
+    """Pauses between checks of a port: from 10 ms to 1 s, each 1.5 times as long as the one before."""
+
+    def __init__(self) -> None:
+        self._seconds = INITIAL_BACKOFF_SECONDS
+
+    def next_seconds(self) -> float:
+        """The length of the next pause."""
+        seconds, self._seconds = self._seconds, min(1.5 * self._seconds, MAX_BACKOFF_SECONDS)
+        return seconds

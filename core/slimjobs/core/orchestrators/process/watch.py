@@ -1,0 +1,75 @@
+"""Watches of objects and services. Each watcher has a bounded buffer; one that is too slow gets a new list instead.
+
+`store.py` publishes changes of objects here once they are durable, and `service_manager.py` those of services.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import AsyncIterator, Callable
+from typing import Final, Generic, TypeVar
+from weakref import WeakSet
+
+import trio
+
+Item = TypeVar("Item")
+
+BUFFER_SIZE: Final = 1000
+"""How many changes may wait for a watcher before a list replaces them."""
+
+
+class Watch(AsyncIterator[Item], Generic[Item]):
+    """One watcher's view: `beginning`, a complete list, then the changes since. If it is too slow, all over again.
+
+    It needs no closing: it ends with its last reference.
+    """
+
+    def __init__(self, beginning: Item, list_all: Callable[[], Item]) -> None:
+        self._beginning = beginning
+        self._list_all = list_all
+        self._changes: deque[Item] = deque()
+        self._list_next = True
+        self._announced = False
+        self._news = trio.Event()
+
+    def notify(self, change: Item) -> None:
+        """Buffer a change, or note that a list is due."""
+        if not self._list_next and len(self._changes) < BUFFER_SIZE:
+            self._changes.append(change)
+        else:
+            self._changes.clear()
+            self._list_next = True
+        self._news.set()
+
+    async def __anext__(self) -> Item:
+        await trio.lowlevel.checkpoint()
+        while not self._list_next and not self._changes:
+            self._news = trio.Event()
+            await self._news.wait()
+        if self._list_next and not self._announced:
+            self._announced = True
+            return self._beginning
+        if self._list_next:
+            self._list_next = self._announced = False
+            return self._list_all()
+        return self._changes.popleft()
+
+
+class Watchers(Generic[Item]):
+    """All current watchers. Before every list, each gets `beginning`."""
+
+    def __init__(self, beginning: Item, list_all: Callable[[], Item]) -> None:
+        self._beginning = beginning
+        self._list_all = list_all
+        self._watches: WeakSet[Watch[Item]] = WeakSet()
+
+    def watch(self) -> Watch[Item]:
+        """Add a watcher."""
+        watch = Watch(self._beginning, self._list_all)
+        self._watches.add(watch)
+        return watch
+
+    def publish(self, change: Item) -> None:
+        """Send a change to all watchers."""
+        for watch in self._watches:
+            watch.notify(change)

@@ -1,0 +1,60 @@
+"""Rate limits: so many turns a second, and a burst after a pause."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import trio
+
+MAX_KEYS: Final = 10_000
+
+
+class RateLimiter:
+    """A rate limit that grants turns in the order of the requests."""
+
+    def __init__(self, per_second: float, burst: float) -> None:
+        self._interval = 1 / per_second
+        self._allowance = burst * self._interval
+        self._free_at = -self._allowance
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether more than half of the burst is used up."""
+        return self._free_at > trio.current_time() - self._allowance / 2
+
+    async def acquire(self) -> None:
+        """Wait for a turn. If cancelled, it uses none up."""
+        now = trio.current_time()
+        at = max(self._free_at, now - self._allowance + self._interval)
+        self._free_at = at + self._interval
+        if at > now:
+            try:
+                await trio.sleep_until(at)
+            except trio.Cancelled:
+                self._free_at -= self._interval
+                raise
+
+    def try_acquire(self) -> bool:
+        """Take a turn if one is free now. A refusal uses none up."""
+        now = trio.current_time()
+        at = max(self._free_at, now - self._allowance + self._interval)
+        if at > now:
+            return False
+        self._free_at = at + self._interval
+        return True
+
+
+class KeyedRateLimiter:
+    """The same rate limit for each of many keys. The key that asked longest ago is forgotten, and starts afresh."""
+
+    def __init__(self, per_second: float, burst: float) -> None:
+        self._per_second, self._burst = per_second, burst
+        self._rates: dict[str, RateLimiter] = {}
+
+    def try_acquire(self, who: str) -> bool:
+        """Take a turn of this key if one is free now."""
+        known = self._rates.pop(who, None)
+        rate = self._rates[who] = RateLimiter(self._per_second, self._burst) if known is None else known
+        if len(self._rates) > MAX_KEYS:
+            del self._rates[next(iter(self._rates))]
+        return rate.try_acquire()

@@ -1,0 +1,36 @@
+"""What follows a failed attempt, and the words for it. The rules are those of Kubernetes' Job controller; the process
+runner has the same.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.core.orchestrators.ports import ObservedAttempt
+
+BACKOFF_LIMIT_EXCEEDED: Final = "BackoffLimitExceeded"
+"""The reason for which a run fails whose last attempt did."""
+
+MAX_BACKOFF_SECONDS: Final = 60
+"""The longest back-off as a multiple of the first: 10 min of 10 s."""
+
+
+def backoff(failures: int, first_seconds: float) -> float:
+    """Seconds between an attempt's end and the next attempt, after so many failures."""
+    return float(first_seconds * min(2 ** min(failures - 1, 6), MAX_BACKOFF_SECONDS))
+
+
+def describe_attempt(reason: str, exit_code: int | None) -> str:
+    """How an attempt ended, in words."""
+    return reason if exit_code is None else f"{reason} with exit code {exit_code}"
+
+
+def describe_backoff(last: ObservedAttempt, wait_seconds: float) -> str:
+    """How the last attempt ended, and when another follows."""
+    return f"attempt {last.number}: {describe_attempt(last.reason, last.exit_code)}; retrying in {wait_seconds:g} s"
+
+
+def describe_exhausted(failures: int, reason: str, exit_code: int | None) -> str:
+    """That so many attempts are all there are, and how the last one ended."""
+    failed = "the only attempt failed" if failures == 1 else f"{failures} attempts failed, the last"
+    return f"{failed}: {describe_attempt(reason, exit_code)}"

@@ -1,0 +1,154 @@
+"""The last observation of each run's object. Lists are trusted about missing objects only as far as possible.
+
+A list shows the moment at which it began. An object that was created later may be missing from it. So whatever appeared
+since the list began is kept, whatever the list says.
+
+The answer to a request may be ahead of the watch. Another object of the same name proves that the earlier one is gone,
+but only if it came later. So until the watch has reported the object that an answer named, any other that it reports is
+older. Pods of the earlier one may still run: somebody who deletes a Job and creates it again at once does not wait for
+them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from slimjobs.core.decide.runs.observation import ObjectState
+from slimjobs.core.orchestrators.ports import Changed, Listed, Observation, ObservedJob, Unobserved, Vanished
+from slimjobs.eventlog.events.runs import RunId
+
+_NOT_SEEN = ObjectState(None, gone=False)
+
+
+class JobCache:
+    """The objects of this cluster, as seen since this node leads.
+
+    `listed`: there has been a list, so an object that is missing here is new when it appears. `unlisted`: runs whose
+    objects appeared since the last list began, but are not in it. Such an object came after the list, or was gone
+    before it; of the latter the watch will never report anything.
+
+    An `Unobserved` precedes every list, so what appears between two lists need not be remembered for the next.
+    """
+
+    def __init__(self) -> None:
+        self.listed = False
+        self.watch_error = ""
+        self.unlisted: frozenset[RunId] = frozenset()
+        self._seen: dict[RunId, ObjectState] = {}
+        self._list_is_under_way = True
+        self._since_list_began: set[RunId] = set()
+        self._ahead_of_watch: set[RunId] = set()
+        self._replaced: dict[RunId, str] = {}
+
+    def get(self, run: RunId) -> ObjectState:
+        """The last observation of a run's object."""
+        return self._seen.get(run, _NOT_SEEN)
+
+    def observe(self, cluster: str, observation: Observation, bound: Callable[[], set[RunId]]) -> list[RunId]:
+        """Take in an observation. Returns the runs that need a look. `bound`: the runs that must have an object."""
+        match observation:
+            case Unobserved(detail):
+                self.watch_error = detail
+                self._list_is_under_way = True
+                self._since_list_began.clear()
+                return []
+            case Listed(jobs):
+                return self._listed([job for job in jobs if job.cluster == cluster], bound())
+            case Changed(job) if job.cluster == cluster:
+                if self._is_older(job) or self._replaced.get(job.run) == job.uid:
+                    return []
+                self.on_seen(job)
+                return [job.run]
+            case Vanished(job) if job.cluster == cluster:
+                return self._vanished(job)
+        return []
+
+    def on_seen(self, job: ObservedJob) -> None:
+        """An object was seen."""
+        before = self.get(job.run)
+        if before.job is not None and before.job.uid != job.uid and before.job.ending and not before.gone:
+            self._replaced[job.run] = before.job.uid
+        self._seen[job.run] = ObjectState(job, gone=False)
+        if self._list_is_under_way:
+            self._since_list_began.add(job.run)
+        self._ahead_of_watch.discard(job.run)
+
+    def has_another(self, job: ObservedJob) -> bool:
+        """Whether another object of this name exists, as far as is known.
+
+        Which of the two is older is unknown, unless an answer says that this one was just created.
+        """
+        seen = self.get(job.run)
+        return seen.job is not None and not seen.gone and seen.job.uid != job.uid
+
+    def still_runs(self, run: RunId) -> bool:
+        """Whether pods of an earlier object of this run may still run."""
+        return run in self._replaced
+
+    def on_response(self, job: ObservedJob) -> None:
+        """The answer to a request named this object. If it is known already, the watch may have a newer state of it."""
+        before = self.get(job.run).job
+        if before is None or before.uid != job.uid:
+            self.on_seen(job)
+            self._ahead_of_watch.add(job.run)
+
+    def on_missing(self, run: RunId) -> None:
+        """The answer to a request was that the object does not exist. Its last observation shows how it ended."""
+        self._seen[run] = ObjectState(self.get(run).job, gone=True)
+        self._ahead_of_watch.discard(run)
+
+    def forget(self, run: RunId) -> None:
+        """Nothing is wanted of this run any more, and its object is gone."""
+        self._seen.pop(run, None)
+        self._since_list_began.discard(run)
+        self._ahead_of_watch.discard(run)
+        self._replaced.pop(run, None)
+
+    def _is_older(self, job: ObservedJob) -> bool:
+        """Whether the watch reports an object that is older than the one that an answer named."""
+        return job.run in self._ahead_of_watch and self.has_another(job)
+
+    def _is_ending(self, run: RunId) -> bool:
+        job = self.get(run).job
+        return job is not None and job.ending
+
+    def _vanished(self, job: ObservedJob) -> list[RunId]:
+        if self._replaced.get(job.run) == job.uid:
+            del self._replaced[job.run]
+            return [job.run]
+        before = self.get(job.run).job
+        if before is not None and before.uid != job.uid:
+            return []
+        self._seen[job.run] = ObjectState(job, gone=True)
+        self._ahead_of_watch.discard(job.run)
+        return [job.run]
+
+    def _listed(self, jobs: list[ObservedJob], bound: set[RunId]) -> list[RunId]:
+        self._ahead_of_watch &= self._since_list_began
+        listed: dict[RunId, ObjectState] = {}
+        self._replaced.clear()
+        for job in jobs:
+            if not self._is_older(job):
+                self._add(listed, job)
+        self._ahead_of_watch -= listed.keys()
+        self.unlisted = frozenset(self._since_list_began - listed.keys())
+        self._list_is_under_way = False
+        self._since_list_began.clear()
+        for run in (self._seen.keys() | bound) - listed.keys():
+            if run in self.unlisted:
+                if not self._is_ending(run):  # its end may have gone unseen, and would be awaited for ever
+                    listed[run] = self.get(run)
+            elif run in bound:
+                listed[run] = ObjectState(self.get(run).job, gone=True)
+        worth_a_look = self._seen.keys() | listed.keys()
+        self._seen = listed
+        self.listed, self.watch_error = True, ""
+        return sorted(worth_a_look)
+
+    def _add(self, listed: dict[RunId, ObjectState], job: ObservedJob) -> None:
+        """Of two objects of a run, the one that is ending is the older."""
+        other = listed[job.run].job if job.run in listed else None
+        if other is not None:
+            job, before = (other, job) if job.ending else (job, other)
+            self._replaced[job.run] = before.uid
+        listed[job.run] = ObjectState(job, gone=False)

@@ -1,0 +1,46 @@
+"""The services on which runs may depend, as this leader last saw them.
+
+Nothing is concluded from a missing observation: an old picture stays as it is until there is a new one.
+"""
+
+from __future__ import annotations
+
+from slimjobs.core.orchestrators.ports import (
+    DiscoveryEvent,
+    DiscoveryUnavailable,
+    ObservedService,
+    ServiceChanged,
+    ServicesListed,
+    ServiceVanished,
+)
+
+NOT_FOUND = "it does not exist"
+
+
+class ServiceCache:
+    """The services by name. `listed`: all were seen since this node leads, so a missing one does not exist."""
+
+    def __init__(self) -> None:
+        self.listed = False
+        self.watch_error = ""
+        self.services: dict[str, ObservedService] = {}
+
+    def observe(self, sight: DiscoveryEvent) -> None:
+        """Take in an observation of services."""
+        match sight:
+            case ServicesListed(services):
+                self.services = {service.name: service for service in services}
+                self.listed, self.watch_error = True, ""
+            case ServiceChanged(service):
+                self.services[service.name] = service
+            case ServiceVanished(name):
+                self.services.pop(name, None)
+            case DiscoveryUnavailable("services", detail):
+                self.watch_error = detail
+
+    def readiness(self, name: str) -> tuple[bool, str]:
+        """Whether a service is ready, and if not, why."""
+        service = self.services.get(name)
+        if service is None:
+            return False, NOT_FOUND
+        return service.ready, "" if service.ready else service.reason

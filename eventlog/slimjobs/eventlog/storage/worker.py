@@ -1,0 +1,242 @@
+"""The work of a node's disk, run by the thread of `disk` or by a simulator: requests in order, answers in lists.
+
+All requests that wait share one write and one fdatasync. In between, the next segment is preallocated, so that the
+available space is known in advance, and the marker is updated once a second. The volume is measured after writes, the
+more often the less is free; an idle disk does nothing.
+
+A full disk is not fatal. Writes without space are held and tried again every second, while reads, snapshots and hard
+states continue. (A machine that respects `writable_bytes` never gets there.) Any other error is fatal: nobody knows
+what the disk contains, and nothing here may be called again.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import time
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.eventlog.storage.batch import footprint_of
+from slimjobs.eventlog.storage.coalesce import coalesce
+from slimjobs.eventlog.storage.errors import OutOfSpace
+from slimjobs.eventlog.storage.requests import (
+    ApplyRetention,
+    DiscardSnapshot,
+    DiskRequest,
+    DiskResponse,
+    FreeSpace,
+    InstallSnapshot,
+    Load,
+    LoadChunk,
+    Loaded,
+    LoadState,
+    LogStart,
+    Persist,
+    Persisted,
+    PublishSnapshot,
+    Reserve,
+    SaveChunk,
+    Ticket,
+)
+from slimjobs.eventlog.storage.store import Storage
+
+GROUP_BYTES: Final = 4 * 1024 * 1024
+"""The size up to which requests share a write, well below that of a segment."""
+
+RETRY_SECONDS: Final = 1.0
+MARK_SECONDS: Final = 1.0
+
+AMPLE_BYTES: Final = 1024**3
+MEASURE_SECONDS: Final = 0.25
+AMPLE_MEASURE_SECONDS: Final = 5.0
+MEASURE_SHARE: Final = 64
+"""A write is followed by a measurement after this time, or when one such share of the free space has been written."""
+
+
+class DiskWorker:
+    """`deliver` gets the answers as they are produced. `clock` is monotonic, in seconds."""
+
+    def __init__(
+        self,
+        storage: Storage,
+        deliver: Callable[[Sequence[DiskResponse]], None],
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._storage, self._deliver, self._clock = storage, deliver, clock
+        self._answers: list[DiskResponse] = []
+        self._held: list[Persist] = []
+        self._written = 0
+        self._persisted = 0
+        self._retry_at = self._marked_at = self._due_at = self._measure_at = clock()
+        self._bytes_to_measure = 0
+        self._reported_start = LogStart()
+
+    def serve(self, requests: Sequence[DiskRequest]) -> None:
+        """Does what is due of `run_background`, then these requests, which waited together."""
+        self.run_background()
+        for request in requests:
+            self._carry_out(request)
+        self._persist()
+
+    def run_background(self) -> None:
+        """Does background work that is due."""
+        now = self._clock()
+        if now < self._due_at:
+            return
+        if self._storage.wants_preallocation and now >= self._retry_at:
+            self._preallocate(now)
+        if self._held and now >= self._retry_at:
+            self._persist()
+        if self._storage.marker_behind and now >= self._marked_at + MARK_SECONDS:
+            self._storage.mark()
+            self._marked_at = now
+        self._look_ahead()
+
+    @property
+    def idle_timeout(self) -> float | None:
+        """The seconds until `run_background` has something to do, if no request comes; None if never."""
+        return None if self._due_at == math.inf else max(0.0, self._due_at - self._clock())
+
+    # This runs before answers are delivered. After that the loop is busy, and two Python threads slow each other down.
+    def _look_ahead(self) -> None:
+        """Computes when `run_background` will have something to do."""
+        self._due_at = math.inf
+        if self._held or self._storage.wants_preallocation:
+            self._due_at = self._retry_at
+        if self._storage.marker_behind:
+            self._due_at = min(self._due_at, self._marked_at + MARK_SECONDS)
+
+    def _carry_out(self, request: DiskRequest) -> None:
+        match request:
+            case Persist():
+                self._held.append(request)
+            case Load(low, high, max_bytes):
+                self._write_held()
+                self._answers.append(Loaded(self._storage.load(low, high, max_bytes)))
+            case PublishSnapshot(index):
+                self._persist()
+                self._publish(index)
+            case DiscardSnapshot(index):
+                self._storage.discard(index)
+            case LoadState():
+                self._answers.append(self._storage.load_state())
+            case LoadChunk(index, offset, max_bytes):
+                self._answers.append(self._storage.load_chunk(index, offset, max_bytes))
+            case SaveChunk(index, offset, content):
+                self._reclaim(len(content))
+                self._answers.append(self._storage.save_chunk(index, offset, content))
+            case Reserve(size):
+                self._reclaim(size)
+                with contextlib.suppress(OutOfSpace):  # the answer shows how much room there is
+                    self._storage.reserve(size)
+                self._report_space(size)
+            case ApplyRetention():
+                if (compacted := self._storage.apply_retention()) is not None:
+                    self._answers.append(compacted)
+            case InstallSnapshot(index):
+                self._persist()
+                self._answers.append(self._storage.install(index))
+
+    def _persist(self) -> None:
+        """Writes the requests that wait, makes them durable and answers them."""
+        self._write_held()
+        if self._persisted < self._written:
+            began = self._clock()
+            self._storage.sync()
+            self._storage.syncs.add(round((self._clock() - began) * 1e6))
+            self._persisted = self._written
+            if self._bytes_to_measure <= 0 or began >= self._measure_at:
+                self._reclaim()
+                self._report_space()
+            self._answers.append(Persisted(Ticket(self._persisted), self._storage.writable_bytes))
+        self._look_ahead()
+        self._tell()
+
+    def _publish(self, index: Index) -> None:
+        published = self._storage.publish(index)
+        self._report_space()
+        self._answers.append(published)
+        self._tell()
+
+    def _reclaim(self, extra_bytes: int = 0) -> None:
+        room = self._storage.writable_bytes
+        if (compacted := self._storage.reclaim(extra_bytes)) is not None:
+            self._answers.append(compacted)
+        if self._storage.writable_bytes != room:
+            self._answers.append(FreeSpace(self._storage.writable_bytes))
+
+    def _report_space(self, reserved: int | None = None) -> None:
+        space = self._storage.space(reserved)
+        self._answers.append(space)
+        self._bytes_to_measure = space.free // MEASURE_SHARE
+        self._measure_at = self._clock() + (AMPLE_MEASURE_SECONDS if space.free >= AMPLE_BYTES else MEASURE_SECONDS)
+
+    # The newest hard state may become durable before entries that were requested earlier. This is harmless, since
+    # nothing that depends on either is sent before both are durable.
+    def _write_held(self) -> None:
+        """Writes the waiting requests that have space. The newest hard state needs none, so it never waits."""
+        if not self._held:
+            return
+        hard_states = [request.hard_state for request in self._held if request.hard_state is not None]
+        if hard_states:
+            self._storage.write_hard_state(hard_states[-1])
+        try:
+            while self._held:
+                self._write_group(_group(self._held))
+        except OutOfSpace:
+            # New requests do not postpone this, since `run_background` has to make room.
+            now = self._clock()
+            if now >= self._retry_at:
+                self._retry_at = now + RETRY_SECONDS
+
+    def _write_group(self, group: Sequence[Persist]) -> None:
+        write = coalesce(group)
+        try:
+            self._storage.append(write.truncate_after, write.entries, write.restart_after)
+        except OutOfSpace:
+            least = _dropped(group) + 1
+            if len(group) == least:
+                raise
+            return self._write_group(group[:least])
+        self._written = group[-1].ticket
+        self._bytes_to_measure -= footprint_of(write.entries)
+        if write.restart_after is not None:
+            self._bytes_to_measure = 0
+        del self._held[: len(group)]
+        return None
+
+    def _preallocate(self, now: float) -> None:
+        self._reclaim()
+        try:
+            self._storage.preallocate()
+        except OutOfSpace:
+            self._retry_at = now + RETRY_SECONDS
+        else:
+            self._answers.append(FreeSpace(self._storage.writable_bytes))
+        self._report_space()
+        self._tell()
+
+    def _tell(self) -> None:
+        if (start := self._storage.log_start).dropped != self._reported_start.dropped:
+            self._reported_start = start
+            self._answers.insert(0, start)
+        if self._answers:
+            answers, self._answers = self._answers, []
+            self._deliver(answers)
+
+
+def _group(requests: Sequence[Persist]) -> Sequence[Persist]:
+    """The first requests that share a write, at least one. What a restart drops does not count."""
+    size, dropped = 0, _dropped(requests)
+    for position, request in enumerate(requests[dropped:], dropped):
+        size += footprint_of(request.entries)
+        if position > dropped and size > GROUP_BYTES:
+            return requests[:position]
+    return list(requests)
+
+
+def _dropped(requests: Sequence[Persist]) -> int:
+    """The number of requests before the last one that restarts the log."""
+    return max((position for position, request in enumerate(requests) if request.restart_after is not None), default=0)

@@ -1,0 +1,219 @@
+"""What all routes share: the service behind them, the limits, and common answers."""
+
+from __future__ import annotations
+
+import secrets
+from collections import Counter
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
+from contextlib import asynccontextmanager
+from itertools import product
+from typing import Final, TypeVar
+
+import msgspec
+import trio
+
+from slimjobs.core.configuration.json_tree import printable
+from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.configuration.stateful_set import parse_pod_name
+from slimjobs.core.decide.commands import Command
+from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, Refusal
+from slimjobs.core.machine.requests.queries import ListFires, ListRuns, ListSchedules, ShowRun, ShowStatus
+from slimjobs.core.node.service import NodeService, Reply
+from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.http.metrics.process import ProcessMetrics
+from slimjobs.http.middleware.tracing import Trace
+from slimjobs.http.middleware.trust import Caller, Network
+from slimjobs.http.problems import refusal_response
+from slimjobs.http.responses import HttpResponse
+from slimjobs.http.server import ConnectionLimits
+from slimjobs.projections.views import RunDetail
+
+MAX_CONCURRENT_VIEWS: Final = 4
+"""How many answers that may be long are made at once for internal callers, and as many again for external ones."""
+
+QUEUE_TIMEOUT_SECONDS: Final = 5.0
+"""How long a request waits for its turn to get such an answer."""
+
+View = ListRuns | ShowRun | ListSchedules | ListFires | ShowStatus
+_T = TypeVar("_T")
+
+
+class ApiSettings(msgspec.Struct, frozen=True):
+    """The settings that the REST API uses."""
+
+    trusted_networks: tuple[Network, ...] = ()
+    trusted_proxies: tuple[Network, ...] = ()
+    names: frozenset[str] = frozenset()
+    max_body_bytes: int = 256 * 1024
+    max_batch_bytes: int = 1024 * 1024
+    external_requests_per_second: float = 0.0
+    default_time_zone: str = "UTC"
+    connections: ConnectionLimits = ConnectionLimits()
+    local_token: str | None = None
+    user_header: str | None = None
+
+
+def api_settings(settings: Settings, local_token: str | None = None) -> ApiSettings:
+    """The part of a node's settings that the REST API uses. Only a node in a pod has a `local_token`."""
+    return ApiSettings(
+        trusted_networks=settings.trusted_networks,
+        trusted_proxies=settings.trusted_proxies,
+        names=frozenset(own_names(settings)),
+        max_body_bytes=settings.max_body_bytes,
+        max_batch_bytes=settings.max_batch_bytes,
+        external_requests_per_second=settings.external_requests_per_second,
+        default_time_zone=settings.job_default_time_zone,
+        connections=ConnectionLimits(
+            settings.max_connections, settings.max_connections_per_address, settings.http_keep_alive_seconds
+        ),
+        local_token=local_token,
+        user_header=settings.trusted_proxy_user_header,
+    )
+
+
+def own_names(settings: Settings) -> Iterator[str]:
+    """The names of this service that look like public domain names: those configured, and those of its nodes.
+
+    In a namespace `jobs`, `slimfaas.jobs` is one too, if the Service has the name of the StatefulSet.
+    """
+    yield from settings.host_names
+    yield settings.node_name.lower()
+    yield from (peer.host.removesuffix(".svc").lower() for peer in settings.peers)
+    if (pod := parse_pod_name(settings.node_name)) is not None:
+        yield f"{pod.name}.{settings.namespace}"
+
+
+class RequestContext(msgspec.Struct, frozen=True):
+    """What every route needs of a request: its caller, its path, and its ids for tracing."""
+
+    caller: Caller
+    path: str
+    trace: Trace
+
+
+@asynccontextmanager
+async def acquire_slot(turn: trio.Lock | trio.CapacityLimiter, seconds: float) -> AsyncIterator[bool]:
+    """Hold a turn during the block. False if there was none within this time."""
+    with trio.move_on_after(seconds) as patience:
+        await turn.acquire()
+    if patience.cancelled_caught:
+        yield False
+        return
+    try:
+        yield True
+    finally:
+        turn.release()
+
+
+class BadRequest(Exception):
+    """A request that is refused before the service is asked."""
+
+    def __init__(self, refusal: Refusal) -> None:
+        super().__init__(refusal)
+        self.refusal = refusal
+
+
+class ApiContext:
+    """The service as the routes see it.
+
+    `newest_index` is the newest log index that any answer reflected, and `counted_until` that of the last counters on
+    the metrics page. One such page is written at a time. `metrics_pages` has the last ones, for internal (True) and
+    external callers, with the time when they were begun. `streams` counts the open event streams of both,
+    `exports` their exports of the history, and `long_batches` lets one long batch at a time of each in.
+    """
+
+    def __init__(self, service: NodeService, settings: ApiSettings, stop: trio.Event, meters: ProcessMetrics) -> None:
+        self.service = service
+        self.settings = settings
+        self.metrics = meters
+        self._stop = stop
+        self.newest_index = 0
+        self.counted_until = 0
+        self.metrics_lock = trio.Lock()
+        self.metrics_pages: dict[bool, tuple[float, bytes]] = {}
+        self.streams = Counter[bool]()
+        self.exports = Counter[bool]()
+        self.long_batches = {True: trio.Lock(), False: trio.Lock()}
+        kinds = product((True, False), repeat=2)  # internal or external, stale or not
+        self._views = {each: trio.CapacityLimiter(MAX_CONCURRENT_VIEWS) for each in kinds}
+
+    def observe(self, reply: Reply) -> Reply:
+        """Note the index of a reply, and return the reply."""
+        self.newest_index = max(self.newest_index, reply.index)
+        return reply
+
+    async def command(self, command: Command, asked: RequestContext) -> Reply:
+        """Have a command decided, with the caller as its actor. Routes send all commands this way."""
+        return self.observe(await self.service.command(command, asked.caller.actor(asked.trace.request)))
+
+    # All reads that wait for the same index are answered in one turn of the event loop. Without a limit, external
+    # callers would decide how much time and memory that takes. Stale reads have limits of their own, so that they never
+    # queue behind reads that wait for a leader.
+    async def view(self, query: View, stale: bool) -> Reply:
+        """The reply to a query whose answer may be long, once it has its turn."""
+        async with acquire_slot(self._views[query.internal, stale], QUEUE_TIMEOUT_SECONDS) as has_turn:
+            if not has_turn:
+                return Reply(Index(self.newest_index), NoLeader("too many long answers are being sent"))
+            return self.observe(await self.service.query(query, stale))
+
+    async def wait_for_change(self, query: ShowRun, stale: bool) -> Reply:
+        """The state of a run after waiting for a change of its status.
+
+        Stopping the node ends the wait: the client then gets the present state, not a closed connection.
+        """
+        if query.wait_seconds:
+            reply = await self.unless_stopped(lambda: self.service.query(query, stale))
+            if reply is not None and not isinstance(reply.value, RunDetail):
+                return reply
+        return await self.view(msgspec.structs.replace(query, wait_seconds=0.0), stale)
+
+    @property
+    def is_stopping(self) -> bool:
+        """Whether the node was told to stop."""
+        return self._stop.is_set()
+
+    async def unless_stopped(self, ask: Callable[[], Awaitable[_T]]) -> _T | None:
+        """The result of `ask`; None if the node is stopped first."""
+        answer = None
+        if not self.is_stopping:
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._cancel_at_stop, nursery.cancel_scope)
+                answer = await ask()
+                nursery.cancel_scope.cancel()
+        return answer
+
+    async def _cancel_at_stop(self, scope: trio.CancelScope) -> None:
+        await self._stop.wait()
+        scope.cancel()
+
+    def refusal(self, reply: Reply, asked: RequestContext, lines: Sequence[int] | None = None) -> HttpResponse:
+        """The answer to a request that the service refused."""
+        if not isinstance(reply.value, Refusal):
+            raise TypeError(f"the node answered {asked.path} with {type(reply.value).__name__}")
+        self.metrics.count_refusal(reply.value)
+        return msgspec.structs.replace(refusal_response(reply.value, asked.path, lines), index=reply.index)
+
+    async def forbidden(self, job: str, asked: RequestContext, stale: bool = False) -> HttpResponse | None:
+        """The 403 for a caller that may not see this job; None if it may.
+
+        For refusals without asking the service: they must tell an external caller nothing else about a private job.
+        """
+        if asked.caller.internal:
+            return None
+        reply = self.observe(await self.service.query(ListRuns(job, internal=False, limit=1), stale))
+        return self.refusal(reply, asked) if isinstance(reply.value, Refusal) else None
+
+
+def checked_name(text: str) -> str:
+    """Read a part of the path as a job's name. Raises BadRequest."""
+    name = job_name(text)
+    if name is None:
+        raise BadRequest(Invalid((FieldError("", f"'{printable(text)}' is not a valid job name: {JOB_NAME_RULE}"),)))
+    return name
+
+
+def new_run_ids(count: int) -> list[RunId]:
+    """New run ids."""
+    return ids_of_batch(secrets.token_bytes(RUN_ID_BYTES), count)

@@ -1,0 +1,88 @@
+"""What this process counts about itself: requests, connections, refusals; and where other measurements are.
+
+Unlike counters from the log, these start at zero with the process and differ between nodes. `metrics` shows both.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from slimjobs.core.decide.decision import Limits
+from slimjobs.core.decide.errors import DiskFull, QueueFull, Refusal, TooManyKeys
+from slimjobs.core.node.memory_budget import MemoryBudget
+from slimjobs.eventlog.histogram import Histogram, histogram
+from slimjobs.eventlog.storage.files import Volume
+
+if TYPE_CHECKING:
+    from slimjobs.http.server.budgets import BodyBudget, ResponseBudget
+
+BOUNDS_US: Final = (1_000, 2_500, 5_000, 10_000, 25_000, 100_000, 250_000, 1_000_000, 5_000_000, 30_000_000)
+METHODS: Final = frozenset({"GET", "HEAD", "POST", "DELETE", "OPTIONS"})
+OTHER: Final = "(other)"
+"""Counts requests with any other method."""
+
+KEYS, KEYS_OF_DEFINITION, DISK = "idempotency_keys", "definition_idempotency_keys", "disk"
+CONNECTIONS, CONNECTIONS_PER_ADDRESS = "connections", "connections_per_address"
+EXTERNAL_REQUESTS, BODY, BATCH = "external_requests", "body_bytes", "batch_bytes"
+LONG_BODIES, LONG_RESPONSES, MEMORY = "long_bodies_bytes", "long_answers_bytes", "memory_bytes"
+
+_NO_CALLS: Final[Mapping[tuple[str, str], Histogram]] = {}
+_TOO_LARGE: Final = 413
+
+
+class ProcessMetrics:
+    """All meters of the process.
+
+    `requests` by route, method and status; `durations` by route (us); `refusals` by limit; open `connections` by host;
+    the room for `bodies` and for `unsent` answers.
+
+    From elsewhere: the log's `limits`, the durations of its fdatasyncs (us) and of calls to the API server by verb and
+    outcome (us), and the directory whose disk usage is shown, with its `volume` if that is not the file system;
+    the `memory` budget.
+    """
+
+    def __init__(
+        self,
+        limits: Limits | None = None,
+        syncs: Histogram | None = None,
+        calls: Mapping[tuple[str, str], Histogram] = _NO_CALLS,
+        directory: Path | None = None,
+        volume: Callable[[], Volume] | None = None,
+        memory: MemoryBudget | None = None,
+    ) -> None:
+        self.memory = memory or MemoryBudget()
+        self.limits = limits or Limits()
+        self.syncs = syncs
+        self.calls = calls
+        self.directory = directory
+        self.volume = volume
+        self.requests: Counter[tuple[str, str, int]] = Counter()
+        self.durations: dict[str, Histogram] = {}
+        self.refusals: Counter[str] = Counter()
+        self.connections: Counter[str] = Counter()
+        self.bodies: tuple[BodyBudget, ...] = ()
+        self.unsent: ResponseBudget | None = None
+
+    def count_response(self, route: str, method: str, status: int, seconds: float) -> None:
+        """Count an answered request. A status of 0 means that its client left before."""
+        self.requests[route, method if method in METHODS else OTHER, status] += 1
+        if (durations := self.durations.get(route)) is None:
+            durations = self.durations[route] = histogram(BOUNDS_US)
+        durations.add(int(seconds * 1e6))
+        if status == _TOO_LARGE:
+            self.refusals[BATCH if route == "/jobs" else BODY] += 1
+
+    def count_refusal(self, refusal: Refusal) -> None:
+        """Count a refusal by the service, if a limit was its reason."""
+        match refusal:
+            case QueueFull(memory=True):
+                self.refusals[MEMORY] += 1
+            case QueueFull(limit=limit):
+                self.refusals[limit] += 1
+            case TooManyKeys(definition=definition):
+                self.refusals[KEYS_OF_DEFINITION if definition else KEYS] += 1
+            case DiskFull():
+                self.refusals[DISK] += 1

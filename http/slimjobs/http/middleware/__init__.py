@@ -1,0 +1,1 @@
+"""The steps that every request passes before and after its route."""

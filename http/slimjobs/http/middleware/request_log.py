@@ -1,0 +1,89 @@
+"""One log message per request. That of a refused request names the caller, like the actor of a change, and the reason.
+
+Successes are logged at debug level: `process` counts them, and writing a line costs a tenth of answering a trigger.
+Refusals above a rate are too, so that a flood cannot fill the disk that holds the messages.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final
+
+import msgspec
+import structlog
+
+from slimjobs.core.addresses import host_of
+from slimjobs.core.rate_limit import RateLimiter
+from slimjobs.eventlog.events.actors import MAX_ACTOR_TEXT
+from slimjobs.http.context import RequestContext
+from slimjobs.http.middleware.trust import Caller
+
+LINES_PER_SECOND, LINES_BURST = 10.0, 200
+"""The limit for internal callers, and again for external ones."""
+
+ADDRESS_LINES_PER_SECOND, ADDRESS_LINES_BURST = 2.0, 50
+"""The limit for one address, so that its flood does not hide the refusals of others."""
+
+ADDRESS_BUCKETS: Final = 256
+"""Addresses share so many limits by their hash, which bounds the memory."""
+
+REASON_CHARACTERS: Final = 500
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
+
+
+class _ProblemDocument(msgspec.Struct):
+    detail: str = ""
+
+
+class RequestLog:
+    """Logs requests. The next line after suppressed ones says how many they were."""
+
+    def __init__(self) -> None:
+        self._rates = {internal: RateLimiter(LINES_PER_SECOND, LINES_BURST) for internal in (True, False)}
+        self._address_rates: dict[tuple[bool, int], RateLimiter] = {}
+        self._suppressed = Counter[bool]()
+
+    def write(
+        self, method: str, route: str, asked: RequestContext, status: int, index: int, seconds: float, problem: bytes
+    ) -> None:
+        """Log a request. Status 0 is a client that left before its response. `problem` is the body of a refusal."""
+        caller, write = asked.caller, _log.debug
+        fields: dict[str, object] = {each.name.lower(): each.value for each in asked.trace.variables}
+        if status >= 400 or not status:
+            known = {"pod": caller.workload.pod, "service_account": caller.workload.service_account}
+            known |= {"user": caller.user, "reason": _reason(problem)}
+            fields |= {name: text for name, text in known.items() if text}
+            if self._is_within_rate(caller):
+                write = _log.warning if status >= 500 else _log.info
+                if suppressed := self._suppressed.pop(caller.internal, 0):
+                    fields["suppressed"] = suppressed
+            else:
+                self._suppressed[caller.internal] += 1
+        write(
+            "request",
+            request=asked.trace.request,
+            method=method[:MAX_ACTOR_TEXT],
+            route=route,
+            path=asked.path[:MAX_ACTOR_TEXT],
+            status=status,
+            index=index,
+            milliseconds=round(seconds * 1000, 3),
+            caller="internal" if caller.internal else "external",
+            address=caller.address,
+            **fields,
+        )
+
+    def _is_within_rate(self, caller: Caller) -> bool:
+        bucket = caller.internal, hash(host_of(caller.address)) % ADDRESS_BUCKETS
+        if bucket not in self._address_rates:
+            self._address_rates[bucket] = RateLimiter(ADDRESS_LINES_PER_SECOND, ADDRESS_LINES_BURST)
+        return self._address_rates[bucket].try_acquire() and self._rates[caller.internal].try_acquire()
+
+
+def _reason(problem: bytes) -> str:
+    """The `detail` of a problem document; empty if there is no such body."""
+    try:
+        return msgspec.json.decode(problem, type=_ProblemDocument).detail[:REASON_CHARACTERS]
+    except msgspec.DecodeError:
+        return ""

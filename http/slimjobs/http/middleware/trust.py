@@ -1,0 +1,252 @@
+"""Decides whether a caller is internal or external, once per request.
+
+The first rule that applies decides:
+
+    the request has the local token of this node's pod                                    ->  internal
+    sent by a page of another site                                                        ->  external
+    the connection may be a sidecar's                                                     ->  only a token counts
+    forwarded by something other than a trusted proxy                                     ->  external
+    the caller's address belongs to an insider                                            ->  internal
+    the address is in a trusted network, and the Host header has a name of this service
+    or one that no stranger can own                                                       ->  internal
+    the request has an insider's token                                                    ->  internal
+    anything else                                                                         ->  external
+
+The caller's address is the peer's. Behind trusted proxies, it is the address that the outermost of them saw. In any
+doubt, the caller is external. Insiders belong to the place where jobs run (the port `Authenticator`). What external
+callers may do is decided in one place too: `core.decide.triggering.is_public`.
+
+The caller's pod, service account and user decide nothing. They are recorded in the log, as the actor of its commands.
+"""
+
+from __future__ import annotations
+
+import hmac
+import re
+from collections.abc import Collection, Mapping, Sequence
+from functools import lru_cache
+from ipaddress import IPv4Network, IPv6Network
+from typing import Final
+
+import msgspec
+import structlog
+
+from slimjobs.core.addresses import IpAddress, parse_address
+from slimjobs.core.orchestrators.ports import UNKNOWN_IDENTITY, Authenticator, CallerIdentity
+from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
+from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER, may_be_sidecar
+
+Network = IPv4Network | IPv6Network
+Headers = Mapping[bytes, bytes]
+
+# Proxies name their client in these. From any peer but a trusted proxy, they only show that there is another client.
+FORWARDING: Final = (b"forwarded", b"x-forwarded-for", b"x-real-ip")
+
+_FORWARDED_PAIR: Final = re.compile(
+    r"""[ \t]*(?P<name>[!#$%&'*+.^_`|~0-9A-Za-z-]+)[ \t]*=[ \t]*"""
+    r"""(?:"(?P<quoted>(?:[^"\\]|\\.)*)"|(?P<token>[^;,"\s]*))[ \t]*(?P<end>[;,]|\Z)"""
+)
+_WITH_PORT: Final = re.compile(r"\[(?P<v6>[^\]]+)\](?::\w+)?|(?P<v4>[0-9.]+):\w+")
+# Nobody can register a domain under these: RFC 6761, RFC 8375, an ICANN resolution, and Kubernetes' own names.
+_FOR_NOBODY: Final = (".localhost", ".test", ".home.arpa", ".internal", ".svc", ".cluster.local")
+_NO_TOP_LEVEL: Final = re.compile(r"(?!xn--).*[0-9-]")
+"""Addresses end like this, and many namespaces. Top-level domains have only letters, or begin with `xn--`."""
+
+_BEARER: Final = re.compile(rb"bearer +([A-Za-z0-9._~+/-]+=*)", re.IGNORECASE)
+"""RFC 6750 §2.1. Two such headers are joined by a comma, which does not match."""
+
+_LOCAL_TOKEN: Final = LOCAL_TOKEN_HEADER.lower().encode()
+
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
+
+
+class Caller(msgspec.Struct, frozen=True):
+    """Who sent a request: the address that decided, whether the caller is internal, and what else is known of it."""
+
+    address: str
+    internal: bool
+    workload: CallerIdentity = UNKNOWN_IDENTITY
+    user: str = ""
+
+    def actor(self, request_id: str) -> Actor:
+        """The caller as the log records it."""
+        kind = ActorKind.INTERNAL if self.internal else ActorKind.EXTERNAL
+        actor = Actor(kind, actor_text(self.address), request_id, user=self.user)
+        if self.workload is UNKNOWN_IDENTITY:
+            return actor
+        pod, account = actor_text(self.workload.pod), actor_text(self.workload.service_account)
+        return msgspec.structs.replace(actor, pod=pod, service_account=account)
+
+
+class TrustPolicy:
+    """The rules that make a caller internal or external. `names` are domain names that lead to this service.
+
+    `local_token` is None outside a pod, where there are no sidecars, and empty if it could not be stored.
+    `user_header` is the header in which trusted proxies name their user.
+    """
+
+    def __init__(
+        self,
+        trusted_networks: Sequence[Network],
+        trusted_proxies: Sequence[Network],
+        insiders: Authenticator,
+        names: Collection[str] = (),
+        local_token: str | None = None,
+        user_header: str | None = None,
+    ) -> None:
+        self._networks = trusted_networks
+        self._proxies = trusted_proxies
+        self._insiders = insiders
+        self._names = names
+        self._in_pod = local_token is not None
+        self._local_token = (local_token or "").encode()
+        self._user_header = None if user_header is None else user_header.lower().encode()
+        self._has_seen_sidecar = False
+        # Most requests come from few addresses, so the result for each network address is cached.
+        self._by_network = lru_cache(maxsize=1024)(self._judge_by_network)
+        self._may_be_sidecar = lru_cache(maxsize=1024)(may_be_sidecar)
+
+    async def classify(self, peer: str, headers: Headers, local: str = "", scheme: str = "http") -> Caller:
+        """Decide on a request from this peer to this `local` address.
+
+        Header names are lower case, and repeated headers joined by commas. Waits only for the review of a token, if
+        that decides.
+        """
+        if self._local_token and hmac.compare_digest(headers.get(_LOCAL_TOKEN, b""), self._local_token):
+            return Caller(self._by_network(peer).address, True)
+        if scheme == "https" and headers.get(b"origin", b"").lower().startswith(b"http:"):
+            headers = {**headers, b"origin": b"null"}  # port 80 of the same host is another origin, and easy to forge
+        if self._in_pod and self._may_be_sidecar(peer, local):
+            return await self._behind_sidecar(self._by_network(peer).address, headers)
+        caller = await self._by_address(peer, headers)
+        pod = self._insiders.workload_at(caller.address)
+        if pod is not UNKNOWN_IDENTITY and caller.workload is UNKNOWN_IDENTITY:
+            caller = msgspec.structs.replace(caller, workload=pod)
+        if self._user_header is not None and self._user_header in headers and self._is_proxy(peer):
+            user = actor_text(headers[self._user_header].decode(errors="replace"))
+            caller = msgspec.structs.replace(caller, user=user)
+        return caller
+
+    async def _by_address(self, peer: str, headers: Headers) -> Caller:
+        is_sent_on = any(name in headers for name in FORWARDING)
+        asks = self._seen_by_proxies(peer, headers) if is_sent_on else peer
+        if asks is None:
+            return Caller(self._by_network(peer).address, False)
+        caller = self._by_network(asks)
+        if _from_another_site(headers):
+            return Caller(caller.address, False)
+        if self._insiders.has_address(caller.address) or (caller.internal and self._is_ours(_host(headers))):
+            return Caller(caller.address, True)
+        return await self._by_token(caller.address, headers)
+
+    async def _behind_sidecar(self, address: str, headers: Headers) -> Caller:
+        if not self._has_seen_sidecar:
+            self._has_seen_sidecar = True
+            _log.warning(
+                "requests from this pod's own address or a mesh sidecar are external unless they have a token; see "
+                "'Service meshes' in docs/access.md",
+                address=address,
+            )
+        return Caller(address, False) if _from_another_site(headers) else await self._by_token(address, headers)
+
+    async def _by_token(self, address: str, headers: Headers) -> Caller:
+        token = _bearer(headers)
+        if token is None or not await self._insiders.has_token(token, address):
+            return Caller(address, False)
+        return Caller(address, True, self._insiders.workload_of(token))
+
+    def _is_proxy(self, peer: str) -> bool:
+        address = parse_address(peer)
+        return address is not None and _within(address, self._proxies)
+
+    def _is_ours(self, name: str) -> bool:
+        """Whether a name can lead here only because this service's operators arranged it."""
+        return name in self._names or _is_of_no_domain(name)
+
+    def _judge_by_network(self, text: str) -> Caller:
+        address = parse_address(text)
+        return Caller(text, False) if address is None else Caller(str(address), _within(address, self._networks))
+
+    def _seen_by_proxies(self, peer: str, headers: Headers) -> str | None:
+        """The client's address as seen by the outermost trusted proxy; None if the peer is no trusted proxy."""
+        hops = _forwarded_for(headers)
+        if not hops or not self._is_proxy(peer):
+            return None
+        for text in reversed(hops):
+            address = parse_address(text)
+            if address is None:
+                return None
+            if not _within(address, self._proxies):
+                break
+        return text
+
+
+def _within(address: IpAddress, networks: Sequence[Network]) -> bool:
+    return any(address in network for network in networks)
+
+
+def _forwarded_for(headers: Headers) -> Sequence[str]:
+    """The addresses that forwarding headers name, the client's first. Two kinds of header at once are not believed."""
+    standard, usual = headers.get(b"forwarded"), headers.get(b"x-forwarded-for")
+    if usual is not None and standard is None:
+        return [_without_port(hop.strip()) for hop in usual.decode("latin-1").split(",")]
+    return _nodes(standard.decode("latin-1")) if standard is not None and usual is None else []
+
+
+# A client can choose quoted parts of this header (`host`), so all of it is parsed by its grammar, or none is believed.
+def _nodes(forwarded: str) -> Sequence[str]:
+    """The `for` of each element of `ForwardedRequest` (RFC 7239 §4); empty for an element without one."""
+    nodes: list[str] = []
+    node, at = None, 0
+    while (pair := _FORWARDED_PAIR.match(forwarded, at)) is not None:
+        at = pair.end()
+        if pair["name"].lower() == "for":
+            if node is not None:
+                return []
+            node = _without_port(pair["quoted"] or pair["token"] or "")
+        if pair["end"] != ";":
+            nodes.append(node or "")
+            node = None
+        if not pair["end"]:
+            return nodes
+    return []
+
+
+def _without_port(node: str) -> str:
+    match = _WITH_PORT.fullmatch(node)
+    return (match["v6"] or match["v4"]) if match else node
+
+
+def _bearer(headers: Headers) -> str | None:
+    """The bearer token of a request."""
+    match = _BEARER.fullmatch(headers.get(b"authorization", b""))
+    return match[1].decode() if match else None
+
+
+def _from_another_site(headers: Headers) -> bool:
+    """Whether a browser sent this for a page of another site. Then its user's address does not vouch for the page.
+
+    Bodies are read whatever their Content-Type. So no preflight request would keep such a page from triggering jobs on
+    its visitor's machine (Fetch standard, Origin header).
+    """
+    origin = headers.get(b"origin")
+    if origin is None:
+        return headers.get(b"sec-fetch-site") == b"cross-site"
+    return origin.partition(b"://")[2].lower() != headers.get(b"host", b"").lower()
+
+
+def _host(headers: Headers) -> str:
+    """The host name that a request was sent to, without port; empty if absent or an IPv6 address."""
+    name = _without_port(headers.get(b"host", b"").decode("latin-1")).partition(":")[0]
+    return name.lower().removesuffix(".")
+
+
+def _is_of_no_domain(name: str) -> bool:
+    """Whether nobody can have this name by owning a public domain.
+
+    The owner of a domain can point any name under it to this service. A page of that name then has the same origin as
+    the service, and its visitor's browser reports no other site ("DNS rebinding"). Nothing else in a request proves
+    that no browser sent it.
+    """
+    above, _, last = name.rpartition(".")
+    return not above or name.endswith(_FOR_NOBODY) or _NO_TOP_LEVEL.match(last) is not None

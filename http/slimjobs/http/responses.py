@@ -1,0 +1,82 @@
+"""What every route returns: a complete or a streamed answer, independent of how it is sent."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Iterable, Iterator
+from typing import Final
+
+import msgspec
+
+JSON: Final = b"application/json"
+NDJSON: Final = b"application/x-ndjson"
+EVENT_STREAM: Final = b"text/event-stream"
+
+NO_CONTENT: Final = 204
+"""Such an answer has neither Content-Type nor Content-Length (RFC 9110 §8.6)."""
+
+PIECE_BYTES: Final = 64 * 1024
+
+Header = tuple[bytes, bytes]
+
+
+class HttpResponse(msgspec.Struct, frozen=True):
+    """A status, a body and additional headers. `index` is the log index that the answer reflects."""
+
+    status: int
+    body: bytes
+    content_type: bytes = JSON
+    headers: tuple[Header, ...] = ()
+    index: int | None = None
+
+    def header_list(self, newest: int) -> list[Header]:
+        """All headers. An answer that does not depend on the log carries `newest`, the newest index sent so far."""
+        index = newest if self.index is None else self.index
+        given: list[Header] = [(b"x-slimfaas-index", str(index).encode()), *self.headers]
+        if self.status == NO_CONTENT:
+            return given
+        length = str(len(self.body)).encode()
+        return [(b"content-type", self.content_type), (b"content-length", length), *given]
+
+
+class StreamingResponse(msgspec.Struct, frozen=True):
+    """A 200 whose body is produced while it is sent. If `chunks` raises, the response breaks off without its end."""
+
+    chunks: AsyncGenerator[bytes, None]
+    content_type: bytes
+    headers: tuple[Header, ...]
+    index: int
+
+    def header_list(self, newest: int) -> list[Header]:
+        """All headers."""
+        return [(b"content-type", self.content_type), (b"x-slimfaas-index", b"%d" % self.index), *self.headers]
+
+
+def json_response(status: int, value: object, index: int, headers: tuple[Header, ...] = ()) -> HttpResponse:
+    """An answer with this value as JSON."""
+    return HttpResponse(status, msgspec.json.encode(value), JSON, headers, index)
+
+
+def json_array_answer(items: Iterable[object], index: int) -> HttpResponse | StreamingResponse:
+    """A 200 with these items as a JSON array. A long one is encoded while it is sent: it may take many MiB."""
+    pieces = _array_pieces(items)
+    first = next(pieces)
+    if len(first) < PIECE_BYTES:
+        return HttpResponse(200, first, JSON, (), index)
+
+    async def stream(piece: bytes) -> AsyncGenerator[bytes, None]:
+        while piece:
+            yield piece
+            piece = next(pieces, b"")
+
+    return StreamingResponse(stream(first), JSON, (), index)
+
+
+def _array_pieces(items: Iterable[object]) -> Iterator[bytes]:
+    """Only the last piece can be shorter than `PIECE_BYTES`."""
+    piece = bytearray(b"[")
+    for number, item in enumerate(items):
+        piece += b"," * (number > 0) + msgspec.json.encode(item)
+        if len(piece) >= PIECE_BYTES:
+            yield bytes(piece)
+            piece.clear()
+    yield bytes(piece + b"]")

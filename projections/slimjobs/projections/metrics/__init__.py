@@ -1,0 +1,1 @@
+"""Counters and gauges that follow from the log."""

@@ -1,0 +1,108 @@
+"""Counters that are part of the log's fold: equal on every node, unaffected by restarts, and never counting twice.
+
+Each definition has a tally as long as it has a queue; those beyond the limit share one. External callers see the sum of
+all definitions that they may not see by name. That sum must never decrease: a reader would take that for a restart from
+zero, and count everything again. So when a definition is removed or becomes public, its counts stay in the sum as a
+balance.
+
+Nodes compare these numbers as part of the state. To change bounds or reasons is to change the fold, and takes a new
+event level.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.histogram import Histogram, histogram
+
+MAX_NAMED: Final = 100
+OTHERS: Final = "(others)"
+HIDDEN: Final = "(hidden)"
+"""No definition can have these names, since names are DNS labels."""
+
+BOUNDS_MS: Final = (100, *(1000 * seconds for seconds in (1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 24 * 3600)))
+
+SUCCEEDED: Final = "Succeeded"
+DELETED: Final = "Deleted"
+OTHER: Final = "Other"
+REASONS: Final = frozenset(
+    {
+        # by this service
+        "ClusterRecovered",
+        "CreateRejected",
+        "Failed",
+        "ImagePullBackOff",
+        "JobVanished",
+        # by the process runner and the Job controller (Kubernetes, batch/v1, JobReason...)
+        "BackoffLimitExceeded",
+        "DeadlineExceeded",
+        "FailedIndexes",
+        "MaxFailedIndexesExceeded",
+        "PodFailurePolicy",
+    }
+)
+"""The reasons for failures that are counted separately. A Job may have any reason; all others count as `OTHER`."""
+
+OUTCOMES: Final = (SUCCEEDED, DELETED, *sorted(REASONS), OTHER)
+
+
+class DefinitionCounters(msgspec.Struct, array_like=True):
+    """What happened to the runs and schedules of a definition.
+
+    `accepted` counts runs. `waited` is how long they waited for a slot, and `ran` how long they held it until they
+    ended by themselves (ms). `outcomes` counts how they ended, and `instants` counts by `FireOutcome` and `SkipReason`.
+    """
+
+    accepted: int
+    waited: Histogram
+    ran: Histogram
+    outcomes: dict[str, int]
+    instants: dict[str, int]
+
+    def add(self, other: DefinitionCounters, times: int = 1) -> None:
+        """Adds all counts of the other tally; with `times=-1`, subtracts them."""
+        self.accepted += times * other.accepted
+        self.waited.add_all(other.waited, times)
+        self.ran.add_all(other.ran, times)
+        for own, others in ((self.outcomes, other.outcomes), (self.instants, other.instants)):
+            for word, count in others.items():
+                own[word] = own.get(word, 0) + times * count
+
+
+def new_counters() -> DefinitionCounters:
+    return DefinitionCounters(0, histogram(BOUNDS_MS), histogram(BOUNDS_MS), {}, {})
+
+
+class Counters:
+    """The tallies by definition, and the balance in the sum that external callers see."""
+
+    def __init__(self) -> None:
+        self.by_name = {OTHERS: new_counters()}
+        self.balance = new_counters()
+
+    def begin(self, name: str) -> None:
+        """Starts counting for a new definition, in a tally of its own if there are not too many."""
+        if len(self.by_name) <= MAX_NAMED:
+            self.by_name[name] = new_counters()
+
+    def of(self, name: str) -> DefinitionCounters:
+        """The tally that counts for this definition."""
+        return self.by_name.get(name) or self.by_name[OTHERS]
+
+    def show(self, name: str) -> None:
+        """External callers see this definition by name from now on."""
+        if name in self.by_name:
+            self.balance.add(self.by_name[name])
+
+    def hide(self, name: str) -> None:
+        """External callers see this definition only as a part of the sum from now on."""
+        if name in self.by_name:
+            self.balance.add(self.by_name[name], -1)
+
+    def end(self, name: str, *, is_public: bool) -> None:
+        """A definition and its queue are gone."""
+        if not is_public:
+            self.show(name)
+        self.by_name.pop(name, None)

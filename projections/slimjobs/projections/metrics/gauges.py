@@ -1,0 +1,130 @@
+"""Measurements of the state for monitoring: current numbers, and what has been counted so far.
+
+An external caller gets one row, `HIDDEN`, for everything that it may not see by name. An internal caller gets one row
+for each definition, and `OTHERS` if some definitions share a tally.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from itertools import islice
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
+from slimjobs.projections.metrics.counters import HIDDEN, OTHERS, DefinitionCounters, new_counters
+from slimjobs.projections.runs.why import not_ready
+from slimjobs.projections.state import Queue, State, queued_numbers
+from slimjobs.projections.views import RunStatus
+
+ENDING: Final = "Ending"
+"""The status of a deleted run whose object is not gone yet."""
+
+HOLDERS: Final = (RunStatus.PENDING, RunStatus.RUNNING, RunStatus.IMAGE_PULL_BACK_OFF, ENDING)
+"""The possible statuses of a run that holds a slot."""
+
+
+class DefinitionGauges(msgspec.Struct, array_like=True):
+    """Measurements of one definition, or of several together.
+
+    `waiting_for_nothing` counts queued runs that could start: their dependencies are ready and a slot is free.
+    `first_queued_at` is since when the first run waits (Unix ms; -1: none waits). `holders` counts the runs that hold a
+    slot by status.
+    """
+
+    definition: str
+    tally: DefinitionCounters
+    queued: int = 0
+    waiting_for_dependencies: int = 0
+    waiting_for_nothing: int = 0
+    first_queued_at: int = -1
+    slots: int = 0
+    holders: dict[str, int] = {}
+    schedules: int = 0
+
+
+@added(2, "most_keys", optional=True)
+class Gauges(msgspec.Struct, frozen=True, tag="Measures"):
+    """The measurements of all definitions, and how far the limits of the log's state are used.
+
+    `most_queued` has the queued runs and the limit of the definition closest to its own limit, or (0, 0) if none has
+    one. `finished_jobs` and `most_schedules` are for the definition that has most. `problems` is only a number.
+    `most_keys` is for the definition with most idempotency keys; None at event level 1, which counts only their total.
+    """
+
+    definitions: tuple[DefinitionGauges, ...]
+    queued_jobs: int
+    queued_bytes: int
+    most_queued: tuple[int, int]
+    idempotency_keys: int
+    finished_jobs: int
+    schedules: int
+    schedule_bytes: int
+    most_schedules: int
+    problems: int
+    most_keys: int | None = None
+
+
+def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
+    """Returns the measurements that an internal or external caller may see."""
+    by_name = state.counters.by_name
+    shown_as = {
+        name: name if internal or (name != OTHERS and state.queues[name].is_public) else HIDDEN for name in by_name
+    }
+    rows = {shown: DefinitionGauges(shown, new_counters()) for shown in shown_as.values()}
+    if not internal:
+        rows[HIDDEN].tally.add(state.counters.balance)
+    for name, tally in by_name.items():
+        rows[shown_as[name]].tally.add(tally)
+    for name in sorted(state.queues):
+        _add_queue(rows[shown_as[name if name in by_name else OTHERS]], state, state.queues[name])
+    schedules = _schedules(state)
+    for name, count in schedules.items():
+        rows[shown_as[name if name in by_name else OTHERS]].schedules += count
+    return Gauges(
+        tuple(row for name, row in rows.items() if name != OTHERS or row.slots or row.tally.accepted),
+        len(state.queued),
+        state.queued_bytes,
+        _fullest(state),
+        len(state.keys),
+        max((len(queue.finished) for queue in state.queues.values()), default=0),
+        len(state.schedules.by_id),
+        state.schedules.override_bytes,
+        max(schedules.values(), default=0),
+        problems,
+        None if state.level == FIRST_LEVEL else max(state.keys.counts(state.at).values(), default=0),
+    )
+
+
+def _schedules(state: State) -> Counter[str]:
+    """The number of schedules of each definition, under all job names."""
+    counts = Counter[str]()
+    for job, schedules in state.schedules.by_job.items():
+        if (version := state.definition_for(job)) is not None:
+            counts[version.name] += len(schedules)
+    return counts
+
+
+def _fullest(state: State) -> tuple[int, int]:
+    limited = ((queue.order.length, queue.limit) for queue in state.queues.values() if queue.limit)
+    return max(limited, key=lambda each: each[0] / each[1], default=(0, 0))
+
+
+def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
+    row.queued += queue.order.length
+    row.slots += queue.slots
+    end = queue.order.next_ordinal
+    held_back = sum(
+        lane.before(end) for names, lane in queue.lanes.items() if not_ready(state, names, state.dependencies)
+    )
+    row.waiting_for_dependencies += held_back
+    row.waiting_for_nothing += queue.order.length - held_back if queue.free > 0 else 0
+    for first in islice(queue.order.after(-1), 1):
+        at = queued_numbers(state.queued[queue.order.run_at(first)]).at
+        row.first_queued_at = at if row.first_queued_at < 0 else min(at, row.first_queued_at)
+    holders = row.holders
+    for run in queue.holders:
+        active = state.active.get(run)
+        status = ENDING if active is None else active.status
+        holders[status] = holders.get(status, 0) + 1

@@ -1,0 +1,112 @@
+"""Which objects the committed log wants, and in which condition.
+
+The state also includes records that are not committed yet, but effects may follow only from committed ones. So this is
+a small separate fold, which advances when records commit.
+"""
+
+from __future__ import annotations
+
+import enum
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events.cluster import ClusterFounded
+from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.runs import (
+    ImageGivenUp,
+    RunAdmitted,
+    RunBound,
+    RunDeleted,
+    RunFailed,
+    RunGone,
+    RunId,
+    RunsExpired,
+    RunSucceeded,
+)
+from slimjobs.projections.state import State
+
+
+class DesiredPhase(enum.StrEnum):
+    EXISTS = "Exists"
+    RELEASED = "Released"
+    GIVEN_UP = "GivenUp"
+    EXPIRES = "Expires"
+    GONE = "Gone"
+
+
+class DesiredRun(msgspec.Struct, frozen=True, gc=False):
+    """The wanted condition of one run's object. `uid` is empty until the run is bound."""
+
+    phase: DesiredPhase
+    uid: str = ""
+
+
+# Most records only queue a run. This lookup takes a tenth of the time of a `match` without a matching case.
+_SAYS_WHAT_IS_WANTED: Final = frozenset(
+    {RunAdmitted, RunBound, ImageGivenUp, RunSucceeded, RunFailed, RunDeleted, RunGone, RunsExpired, ClusterFounded}
+)
+
+
+class Desired:
+    """The runs whose objects are wanted in some condition. A run that is not here should have no object."""
+
+    __slots__ = ("runs",)
+
+    def __init__(self) -> None:
+        self.runs: dict[RunId, DesiredRun] = {}
+
+    def commit(self, record: Record) -> list[RunId]:
+        """Folds a committed record. Returns the runs for which something else is wanted now."""
+        touched: list[RunId] = []
+        for event in record.events:
+            if type(event) not in _SAYS_WHAT_IS_WANTED:
+                continue
+            match event:
+                case RunAdmitted(run):
+                    self.runs[run] = DesiredRun(DesiredPhase.EXISTS)
+                case RunBound(run, uid):
+                    self.runs[run] = DesiredRun(DesiredPhase.RELEASED, uid)
+                case ImageGivenUp(run):
+                    self._bound_or_drop(run, DesiredPhase.GIVEN_UP)
+                case RunSucceeded(run) | RunFailed(run):
+                    self._bound_or_drop(run, DesiredPhase.EXPIRES)
+                case RunDeleted(run):
+                    self._bound_or_drop(run, DesiredPhase.GONE)
+                case RunGone(run):
+                    self.runs.pop(run, None)
+                case RunsExpired(runs):
+                    for each in runs:
+                        self.runs.pop(each, None)
+                    touched.extend(runs)
+                    continue
+                case ClusterFounded():
+                    touched.extend(self.runs)
+                    self.runs.clear()
+                    continue
+                case _:
+                    continue
+            touched.append(run)
+        return touched
+
+    def _bound_or_drop(self, run: RunId, wanted: DesiredPhase) -> None:
+        before = self.runs.get(run)
+        if before is not None and before.uid:
+            self.runs[run] = DesiredRun(wanted, before.uid)
+        else:
+            self.runs.pop(run, None)
+
+
+def desired_of(state: State) -> Desired:
+    """Derives the same from a state in which every record is committed."""
+    desired = Desired()
+    for run in state.active.values():
+        bound = DesiredPhase.GIVEN_UP if run.given_up else DesiredPhase.RELEASED
+        desired.runs[run.run] = DesiredRun(bound if run.uid else DesiredPhase.EXISTS, run.uid)
+    for run_id in state.finished:
+        run_ended = state.left_queue(run_id)
+        if run_ended is not None and run_ended.uid:
+            desired.runs[run_id] = DesiredRun(DesiredPhase.EXPIRES, run_ended.uid)
+    for deleted in state.deleted.values():
+        desired.runs[deleted.run] = DesiredRun(DesiredPhase.GONE, deleted.uid)
+    return desired

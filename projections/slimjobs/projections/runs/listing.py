@@ -1,0 +1,273 @@
+"""Makes lists and details of runs from the state, for readers.
+
+A list has the queued runs in queue order, then the others, those admitted last first. A cursor names the last row
+shown, so the next page continues there even if runs have moved or left meanwhile. No run is shown twice.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Collection, Iterator
+from itertools import dropwhile, islice, takewhile
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import (
+    AttemptEnded,
+    AttemptStarted,
+    ImageNotPulled,
+    RunBound,
+    RunEnqueued,
+    RunFailed,
+    RunId,
+    job_object_name,
+    run_id_text,
+)
+from slimjobs.eventlog.events.type_names import type_name
+from slimjobs.projections.runs import tables
+from slimjobs.projections.runs.effective import effective
+from slimjobs.projections.runs.why import why_queued
+from slimjobs.projections.schedules.listing import schedule_row
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import (
+    DEFAULT_DEFINITION,
+    Departure,
+    HistoryEvent,
+    JobIndex,
+    Queue,
+    Run,
+    State,
+    Version,
+    queued_numbers,
+    unpack_finished,
+    unpack_queued,
+)
+from slimjobs.projections.views import DefinitionStatus, RunDetail, RunEvent, RunPage, RunRow, RunStatus
+
+ROWS_IN_STATUS = 100
+
+
+class ListCursor(msgspec.Struct, frozen=True):
+    """How far a reader of a list has come: the last queued row shown, then the last admission number.
+
+    `began` was the next admission number when the first page was made, and `new_admissions` when this page was made. A
+    run admitted between the two was queued at first. Either it was shown there, or the next page shows it as news.
+    """
+
+    began: int = 0
+    new_admissions: int = 0
+    queue: str = ""
+    ordinal: int = -1
+    admission: int | None = None
+
+
+class BadCursor(ValueError):
+    """A cursor that no page returned."""
+
+
+_CURSOR: Final = re.compile(r"([0-9]{1,18})-([0-9]{1,18})-([0-9]{1,18})-([0-9]{1,18})-(.*)")
+
+
+def first_page(state: State) -> ListCursor:
+    """The cursor before the first row."""
+    return ListCursor(state.next_admission, state.next_admission)
+
+
+def parse_cursor(text: str) -> ListCursor:
+    """Parses the cursor of a page. Raises `BadCursor`."""
+    matched = _CURSOR.fullmatch(text)
+    if matched is None:
+        raise BadCursor(text)
+    began, news, admission, ordinals, queue = matched.groups()
+    return ListCursor(int(began), int(news), queue, int(ordinals) - 1, int(admission) or None)
+
+
+def _cursor_text(cursor: ListCursor) -> str:
+    return f"{cursor.began}-{cursor.new_admissions}-{cursor.admission or 0}-{cursor.ordinal + 1}-{cursor.queue}"
+
+
+def page_of_runs(state: State, job: str, status: RunStatus | None, limit: int, after: ListCursor) -> RunPage:
+    """At most `limit` rows of the runs under this name, only those with `status` if it is given."""
+    index = state.jobs.get(job)
+    if index is None:
+        return RunPage(())
+    found = list(islice(_rows(state, index, status, after), limit + 1))
+    rows = tuple(row for _, row in found[:limit])
+    return RunPage(rows, _cursor_text(found[limit - 1][0]) if len(found) > limit else None)
+
+
+def _rows(
+    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor
+) -> Iterator[tuple[ListCursor, RunRow]]:
+    if status is None and after.admission is None:
+        yield from _news(state, index, after)
+    if status in (None, RunStatus.QUEUED) and after.admission is None:
+        yield from _queued_rows(state, index, after)
+    if status is not RunStatus.QUEUED:
+        yield from _admitted_rows(state, index, status, after)
+
+
+def _news(state: State, index: JobIndex, after: ListCursor) -> Iterator[tuple[ListCursor, RunRow]]:
+    """Runs admitted since the previous page whose place in the queue no page had reached."""
+    since = takewhile(lambda admission: admission >= after.new_admissions, reversed(index.admitted))
+    for admission in reversed(list(since)):
+        run = state.left_queue(index.admitted[admission])
+        if run is None or (state.versions[run.definition].name, run.ordinal) <= (after.queue, after.ordinal):
+            continue
+        yield msgspec.structs.replace(after, new_admissions=admission + 1), admitted_row(run)
+
+
+def _queued_rows(state: State, index: JobIndex, after: ListCursor) -> Iterator[tuple[ListCursor, RunRow]]:
+    for name in sorted(index.queued):
+        if name < after.queue:
+            continue
+        order = state.queues[name].order
+        for ordinal in index.queued[name].after(after.ordinal if name == after.queue else -1):
+            yield ListCursor(after.began, state.next_admission, name, ordinal), queued_row(state, order.run_at(ordinal))
+
+
+def _admitted_rows(
+    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor
+) -> Iterator[tuple[ListCursor, RunRow]]:
+    above = after.began if after.admission is None else after.admission
+    for admission in dropwhile(lambda each: each >= above, reversed(index.admitted)):
+        run = state.left_queue(index.admitted[admission])
+        if run is not None and status in (None, run.status):
+            yield msgspec.structs.replace(after, admission=admission), admitted_row(run)
+
+
+def queued_row(state: State, run: RunId) -> RunRow:
+    packed = state.queued[run]
+    numbers = queued_numbers(packed)
+    position = state.queue_of(numbers.definition).order.position(numbers.ordinal)
+    name = job_object_name(unpack_queued(packed).job, run)
+    return RunRow(run_id_text(run), name, RunStatus.QUEUED, position, numbers.at)
+
+
+def admitted_row(run: Run) -> RunRow:
+    """The row of a run that has left its queue."""
+    return RunRow(
+        run_id_text(run.run),
+        job_object_name(run.job, run.run),
+        run.status,
+        -1,
+        run.enqueued_at,
+        run.admitted_at,
+        run.ended_at,
+        run.reason,
+        run.attempt,
+    )
+
+
+def status_of(state: State, run: RunId) -> RunStatus | None:
+    """The status of a run in the lists; None if it is not there."""
+    if run in state.queued:
+        return RunStatus.QUEUED
+    found = state.left_queue(run)
+    return None if found is None else found.status
+
+
+def detail_of_run(state: State, run: RunId, observed: Collection[str]) -> RunDetail | None:
+    """Everything about a run in the lists; None if it is not there."""
+    if (packed := state.queued.get(run)) is not None:
+        numbers, queued = queued_numbers(packed), unpack_queued(packed)
+        version = state.versions[numbers.definition]
+        enqueued = RunEnqueued(run, queued.job, version.number, queued.overrides, queued.path)
+        return RunDetail(
+            queued_row(state, run),
+            queued.job,
+            queued.path,
+            "",
+            effective(version.definition, queued.overrides),
+            (_shown(HistoryEvent(numbers.index, numbers.at, enqueued)),),
+            why_queued(state, run, observed),
+        )
+    found = state.left_queue(run)
+    if found is None:
+        return None
+    definition = effective(state.versions[found.definition].definition, found.overrides)
+    events = tuple(map(_shown, found.history))
+    return RunDetail(admitted_row(found), found.job, found.path, found.uid, definition, events, ())
+
+
+def _shown(event: HistoryEvent) -> RunEvent:
+    return RunEvent(event.index, event.at, type_name(event.event), event_detail(event.event))
+
+
+def event_detail(event: Event) -> str:
+    """The details of an event of a run, as text."""
+    match event:
+        case RunBound(uid=uid):
+            return uid
+        case AttemptStarted(attempt=attempt):
+            return f"attempt {attempt}"
+        case AttemptEnded(attempt=attempt, exit_code=code, reason=reason):
+            exited = "" if code is None else f", exit code {code}"
+            return f"attempt {attempt}{exited}{f', {reason}' if reason else ''}"
+        case RunFailed(reason=reason, detail=detail):
+            return f"{reason}: {detail}" if detail else reason
+        case ImageNotPulled(detail=detail):
+            return detail
+        case _:
+            return ""
+
+
+def departure_of(state: State, run: RunId) -> Departure | None:
+    """When and why a run left the lists; None if that is forgotten or unknown."""
+    packed = state.departures.get(run)
+    return None if packed is None else msgspec.msgpack.decode(packed, type=Departure)
+
+
+def oldest_departure(state: State) -> Departure | None:
+    """The oldest departure remembered, if older ones may be forgotten; otherwise None."""
+    if len(state.departures) < tables.DEPARTURES_KEPT:
+        return None
+    return departure_of(state, next(iter(state.departures)))
+
+
+def status_of_definitions(state: State, may_see: Callable[[str], bool]) -> tuple[DefinitionStatus, ...]:
+    """All definitions with their queues, active runs and schedules, without what the reader may not see.
+
+    Each list has the first 100. A removed definition is included as long as it has queued or active runs.
+    """
+    latest = {version.name: version for version in state.versions.values()}  # sorted by version number
+    shown = (name for name in sorted(latest) if (name in state.current or _is_draining(state, name)) and may_see(name))
+    return tuple(_status_of_definition(state, latest[name], may_see) for name in shown)
+
+
+def _is_draining(state: State, name: str) -> bool:
+    queue = state.queues[name]
+    return bool(queue.order.length or queue.holders.keys() & state.active.keys())
+
+
+def _status_of_definition(state: State, version: Version, may_see: Callable[[str], bool]) -> DefinitionStatus:
+    queue = state.queues[version.name]
+    waiting = (queue.order.run_at(ordinal) for ordinal in islice(queue.order.after(-1), ROWS_IN_STATUS))
+    active = (state.active[run] for run in queue.holders if run in state.active)
+    schedules = (schedule for schedule in _schedules_under(state, version.name) if may_see(schedule.job))
+    return DefinitionStatus(
+        version.name,
+        version.source,
+        version.definition,
+        queue.order.length,
+        len(queue.holders),
+        tuple(queued_row(state, run) for run in waiting if may_see(unpack_queued(state.queued[run]).job)),
+        tuple(admitted_row(run) for run in islice(active, ROWS_IN_STATUS) if may_see(run.job)),
+        tuple(map(schedule_row, islice(schedules, ROWS_IN_STATUS))),
+        is_removed=version.name not in state.current,
+        last_ended=_last_ended(state, queue, may_see),
+    )
+
+
+def _last_ended(state: State, queue: Queue, may_see: Callable[[str], bool]) -> RunRow | None:
+    ended = next((unpack_finished(state.finished[run]) for run in reversed(queue.finished)), None)
+    return admitted_row(ended) if ended is not None and may_see(ended.job) else None
+
+
+def _schedules_under(state: State, name: str) -> Iterator[Schedule]:
+    """The schedules whose runs join this definition's queue. Default has those of jobs without their own."""
+    for job in state.schedules.by_job:
+        if (job if job in state.current else DEFAULT_DEFINITION) == name:
+            yield from state.schedules.of(job)

@@ -1,0 +1,218 @@
+"""The functions that put runs into tables and take them out, and keep the indexes up to date.
+
+    enter_queue -> leave_queue, enter_active -> leave_active, enter_finished -> leave_lists
+                                      deleted while it has an object: enter_deleted -> leave_deleted
+
+The fold calls them for events, and `snapshot` for restored rows. `fold` defines what an event means.
+"""
+
+from __future__ import annotations
+
+import heapq
+from collections.abc import Iterable
+from typing import TypeVar
+
+from slimjobs.eventlog.events.definitions import Visibility
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.runs.order import Lane
+from slimjobs.projections.state import (
+    DeletedRun,
+    Departure,
+    JobIndex,
+    QueuedNumbers,
+    QueuedRun,
+    Run,
+    State,
+    Version,
+    caller_bytes,
+    pack_finished,
+    queued_numbers,
+    unpack_queued,
+)
+
+DEPARTURES_KEPT = 10_000
+
+SHOWN_SECONDS = 10
+"""The least time that an ended run stays in the lists, so that clients see how it ended even with a TTL of 0."""
+
+_K = TypeVar("_K")
+
+
+# Queued -------------------------------------------------------------------------------------------------------------
+
+
+def enter_queue(state: State, run: RunId, ordinal: int, version: Version, queued: QueuedRun, packed: bytes) -> None:
+    """Adds a run to the queue of its version, at this ordinal."""
+    version.runs += 1
+    queue = state.queues[version.name]
+    queue.order.join(ordinal, run)
+    state.queued.append(run, packed)
+    state.queued_bytes += caller_bytes(queued.overrides, queued.path)
+    lane = queue.lanes.get(waits_for := state.depends_on(version.number, queued.overrides))
+    if lane is None:
+        lane = queue.lanes[waits_for] = Lane()
+        count_names(state.needed, waits_for, 1)
+    lane.append(ordinal)
+    job = state.jobs.get(queued.job)
+    if job is None:
+        job = state.jobs[queued.job] = JobIndex()
+    lane = job.queued.get(version.name)
+    if lane is None:
+        lane = job.queued[version.name] = Lane()
+    lane.append(ordinal)
+
+
+def leave_queue(state: State, run: RunId) -> tuple[QueuedNumbers, QueuedRun]:
+    """Removes a run from its queue. Returns what the queue had of it."""
+    packed = state.queued.take(run)
+    queued, numbers = unpack_queued(packed), queued_numbers(packed)
+    queue = state.queue_of(numbers.definition)
+    queue.order.remove(numbers.ordinal)
+    state.queued_bytes -= caller_bytes(queued.overrides, queued.path)
+    waited_for = state.depends_on(numbers.definition, queued.overrides)
+    if _leave_lane(queue.lanes, waited_for, numbers.ordinal):
+        count_names(state.needed, waited_for, -1)
+    _leave_lane(state.jobs[queued.job].queued, queue.name, numbers.ordinal)
+    return numbers, queued
+
+
+def _leave_lane(lanes: dict[_K, Lane], key: _K, ordinal: int) -> bool:
+    """Removes an ordinal from its lane, and the lane if that was its last. Returns whether it was."""
+    lane = lanes[key]
+    lane.remove(ordinal)
+    if lane:
+        return False
+    del lanes[key]
+    return True
+
+
+def count_names(counts: dict[str, int], names: Iterable[str], more: int) -> None:
+    """Adds `more` to the count of each name, and removes names whose count becomes zero."""
+    for name in names:
+        count = counts.get(name, 0) + more
+        if count:
+            counts[name] = count
+        else:
+            del counts[name]
+
+
+# Under way ----------------------------------------------------------------------------------------------------------
+
+
+def enter_active(state: State, run: Run) -> None:
+    """Gives a run its slot. The caller counts the runs of its version."""
+    state.active[run.run] = run
+    state.jobs.setdefault(run.job, JobIndex()).admitted[run.admission] = run.run
+    state.queue_of(run.definition).holders[run.run] = None
+    count_names(state.needed, state.depends_on(run.definition, run.overrides), 1)
+    if run.without_image_since >= 0 and not run.given_up:
+        state.without_image[run.run] = run.without_image_since
+
+
+def leave_active(state: State, run: Run) -> None:
+    """Removes a run that ended or was deleted. The caller releases the slot, which a deleted run may keep."""
+    del state.active[run.run]
+    count_names(state.needed, state.depends_on(run.definition, run.overrides), -1)
+    state.without_image.pop(run.run, None)
+
+
+# Ended --------------------------------------------------------------------------------------------------------------
+
+
+def enter_finished(state: State, run: Run) -> None:
+    """Adds an ended run to the lists until it expires. The caller counts the runs of its version."""
+    keep_finished(state, run)
+    state.queue_of(run.definition).finished[run.run] = None
+    state.jobs.setdefault(run.job, JobIndex()).admitted[run.admission] = run.run
+    heapq.heappush(state.expiries, (expiry_of(state, run), run.run))
+
+
+def expiry_of(state: State, run: Run) -> int:
+    """When an ended run leaves the lists (Unix ms)."""
+    return run.ended_at + 1000 * max(ttl_seconds(state, run), SHOWN_SECONDS)
+
+
+def keep_finished(state: State, run: Run) -> None:
+    """Stores an ended run in its current form, in place of the previous one."""
+    packed, before = pack_finished(run), state.finished.get(run.run, b"")
+    state.finished[run.run] = packed
+    state.queue_of(run.definition).finished_bytes += len(packed) - len(before)
+
+
+def ttl_seconds(state: State, run: Run) -> int:
+    """How long a run stays in the lists after its end."""
+    if run.overrides.ttl_seconds_after_finished is not None:
+        return run.overrides.ttl_seconds_after_finished
+    return state.versions[run.definition].definition.ttl_seconds_after_finished
+
+
+# Out of the lists ---------------------------------------------------------------------------------------------------
+
+
+def leave_lists(state: State, run: Run, *, deleted: bool) -> None:
+    """Removes a run that had left its queue from the lists."""
+    queue = state.queue_of(run.definition)
+    queue.finished_bytes -= len(state.finished.pop(run.run, b""))
+    queue.finished.pop(run.run, None)
+    _drop_stale_expiries(state)
+    del state.jobs[run.job].admitted[run.admission]
+    depart(state, run.run, run.job, run.definition, deleted=deleted)
+
+
+# A run may leave before it expires, and most do where lists are full. Its entry stays in the heap until it reaches the
+# top, or until most entries are stale.
+def _drop_stale_expiries(state: State) -> None:
+    while state.expiries and state.expiries[0][1] not in state.finished:
+        heapq.heappop(state.expiries)
+    if len(state.expiries) > 2 * len(state.finished) + 64:
+        state.expiries = [expiry for expiry in state.expiries if expiry[1] in state.finished]
+        heapq.heapify(state.expiries)
+
+
+def depart(state: State, run: RunId, job: str, definition: int, *, deleted: bool) -> None:
+    """Remembers that a run left the lists, and drops what only that run still needed."""
+    if not state.jobs[job]:
+        del state.jobs[job]
+    version = state.versions[definition]
+    private = version.definition.visibility is Visibility.PRIVATE
+    state.departures[run] = encode(Departure(job, state.at, deleted, state.index, private))
+    if len(state.departures) > DEPARTURES_KEPT:
+        del state.departures[state.departures.oldest()]
+    version.runs -= 1
+    drop_version_if_unused(state, definition)
+
+
+def enter_deleted(state: State, deleted: DeletedRun) -> None:
+    """Keeps a deleted run until its object is gone."""
+    state.deleted[deleted.run] = deleted
+    if deleted.holds_slot:
+        state.queues[deleted.queue].holders[deleted.run] = None
+
+
+def leave_deleted(state: State, run: RunId) -> None:
+    """Removes a deleted run whose object is gone, and releases its slot if it still had one."""
+    deleted = state.deleted.pop(run)
+    if deleted.holds_slot:
+        del state.queues[deleted.queue].holders[run]
+    _drop_queue_if_unused(state, deleted.queue)
+
+
+# What runs were accepted with ---------------------------------------------------------------------------------------
+
+
+def drop_version_if_unused(state: State, number: int) -> None:
+    """Drops a version that is not in force and has no runs in the lists. The queue goes with the last version."""
+    version = state.versions[number]
+    if version.runs or state.current.get(version.name) == number:
+        return
+    del state.versions[number]
+    _drop_queue_if_unused(state, version.name)
+
+
+def _drop_queue_if_unused(state: State, name: str) -> None:
+    queue = state.queues.get(name)
+    if queue is None or name in state.current or queue.order.length or queue.holders or queue.finished:
+        return
+    del state.queues[name]
+    state.counters.end(name, is_public=queue.is_public)

@@ -1,0 +1,92 @@
+"""Why a run has not started: all current reasons, in the order in which a person would look for them.
+
+A queued run waits for dependencies, for startable runs before it, or for a slot.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from heapq import merge
+from itertools import chain, islice
+
+from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued
+from slimjobs.projections.views import Why, WhyKind
+
+MAX_IDS = 10
+
+
+def not_ready(state: State, depends_on: Collection[str], observed: Collection[str]) -> list[str]:
+    """The dependencies that hold a run back: not ready, unknown, or not yet observed by this leader."""
+    return [name for name in depends_on if name not in observed or not _is_ready(state, name)]
+
+
+def _is_ready(state: State, name: str) -> bool:
+    dependency = state.dependencies.get(name)
+    return dependency is not None and dependency.ready
+
+
+def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why, ...]:
+    """The reasons why a queued run has not been admitted."""
+    packed = state.queued[run]
+    numbers, queued = queued_numbers(packed), unpack_queued(packed)
+    queue = state.queue_of(numbers.definition)
+    waits_for = not_ready(state, state.depends_on(numbers.definition, queued.overrides), observed)
+    reasons = [_dependency_reason(state, name, numbers.at, name in observed) for name in waits_for]
+    if not waits_for:
+        reasons += _ahead_reason(state, queue, numbers.ordinal, numbers.at, observed)
+    if queue.free <= 0:
+        reasons.append(_cap_reason(state, queue))
+    return tuple(reasons)
+
+
+def _dependency_reason(state: State, name: str, enqueued_at: int, observed: bool) -> Why:
+    dependency = state.dependencies.get(name)
+    if dependency is None:
+        return Why(WhyKind.DEPENDENCY, f"'{name}' does not exist.", enqueued_at)
+    if not observed:
+        return Why(WhyKind.DEPENDENCY, f"'{name}' has not been observed yet since the leader changed.", enqueued_at)
+    return Why(WhyKind.DEPENDENCY, f"'{name}' is not ready: {dependency.reason}", max(dependency.since, enqueued_at))
+
+
+def _ahead_reason(state: State, queue: Queue, ordinal: int, at: int, observed: Collection[str]) -> list[Why]:
+    startable = [lane for names, lane in queue.lanes.items() if not not_ready(state, names, observed)]
+    if len(startable) == len(queue.lanes):
+        count, ahead = queue.order.position(ordinal) - 1, queue.order.after(-1)
+    else:
+        count, ahead = sum(lane.before(ordinal) for lane in startable), merge(*(lane.after(-1) for lane in startable))
+    if not count:
+        return []
+    said = "1 run is ahead in the queue." if count == 1 else f"{count} runs are ahead in the queue."
+    ids = (run_id_text(queue.order.run_at(each)) for each in islice(ahead, min(count, MAX_IDS)))
+    return [Why(WhyKind.AHEAD, said, at, tuple(ids))]
+
+
+def _cap_reason(state: State, queue: Queue) -> Why:
+    ending = [run for run in state.deleted if run in queue.holders]
+    others = (run for run in queue.holders if run in state.active)  # in the order of their admission
+    latest = next((state.active[run].admitted_at for run in reversed(queue.holders) if run in state.active), -1)
+    held = f"{queue.taken} of {queue.slots} slots of '{queue.name}' are held"
+    detail = f"{held}{_by_deleted(len(ending))}{_by_predecessors(queue.predecessors)}."
+    return Why(WhyKind.CAP, detail, latest, tuple(map(run_id_text, islice(chain(ending, others), MAX_IDS))))
+
+
+def why_held_back(queue: Queue, predecessors: int) -> Why:
+    """Why an admitted run gets no Job yet: so many Jobs of predecessors turned out to hold slots."""
+    return Why(WhyKind.CAP, f"All slots of '{queue.name}' are held{_by_predecessors(predecessors)}.")
+
+
+def _by_predecessors(count: int) -> str:
+    jobs = "a running Job" if count == 1 else "running Jobs"
+    return f", {count} by {jobs} from before the log was lost or recovered" if count else ""
+
+
+def _by_deleted(count: int) -> str:
+    """Mentions deleted runs among the holders of slots, because requests for those are answered with 404."""
+    match count:
+        case 0:
+            return ""
+        case 1:
+            return ", 1 by a run that was deleted and is still ending"
+        case _:
+            return f", {count} by runs that were deleted and are still ending"

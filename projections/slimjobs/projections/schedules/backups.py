@@ -1,0 +1,62 @@
+"""The contents of a backup: the schedules that callers created, with their progress, at one index of one log.
+
+Schedules from the configuration or a CronJob are not included, since they come back by themselves.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from slimjobs.eventlog.events.definitions import Source
+from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan, ScheduleId
+from slimjobs.projections.schedules.tables import Schedule
+from slimjobs.projections.state import State
+
+
+@added(2, "author", optional=True)
+class BackupSchedule(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A schedule and its progress (Unix ms; -1: never, or not paused). Instants before `next_due` are accounted for."""
+
+    schedule: ScheduleId
+    job: str
+    plan: Plan
+    next_due: int
+    last_fired: int = -1
+    paused_since: int = -1
+    author: Author | None = None
+
+
+class Backup(msgspec.Struct, frozen=True, array_like=True):
+    """The schedules of a cluster at an index of its log, and the time of that record (Unix ms)."""
+
+    cluster: str
+    index: int
+    at: int
+    schedules: tuple[BackupSchedule, ...]
+
+
+class BackupView(msgspec.Struct, frozen=True, tag="BackupView"):
+    """The current backup, and what the log says about older ones."""
+
+    backup: Backup
+    expected: BackupExpected | None
+    restored: BackupRestored | None
+
+
+def backup_of(state: State) -> Backup:
+    """The backup of this state."""
+    schedules = tuple(_backed(each) for each in state.schedules.by_id.values() if each.source is Source.API)
+    return Backup(state.cluster, state.index, state.at, schedules)
+
+
+# Only an external author restricts a schedule. Leaving out the others keeps most backups readable by release 0.1.0.
+def _backed(schedule: Schedule) -> BackupSchedule:
+    progress = schedule.next_due, schedule.last_fired, schedule.paused_since
+    author = Author.EXTERNAL if schedule.author is Author.EXTERNAL else None
+    return BackupSchedule(schedule.schedule, schedule.job, schedule.plan, *progress, author)
+
+
+def backup_view(state: State) -> BackupView:
+    """The backup of this state, and what the log says about older ones."""
+    return BackupView(backup_of(state), state.schedules.expected, state.schedules.restored)

@@ -1,0 +1,283 @@
+"""A log written by the real decision functions, without a machine. Tests send commands and observations to
+`LogBuilder`.
+
+`run_steps` turns any sequence of small numbers into a history, so that Hypothesis can generate and shrink one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+import msgspec
+
+from slimjobs.core.decide.commands import (
+    Configure,
+    Configured,
+    DeclaredDefinition,
+    DeleteRun,
+    IdempotencyKey,
+    RunRequest,
+    Trigger,
+)
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.definitions import decide_configuration
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.runs.admission import (
+    admit_all,
+    admit_waiting_for,
+    expire_surplus,
+    record_readiness,
+    with_consequences,
+)
+from slimjobs.core.decide.runs.deadlines import expire_due
+from slimjobs.core.decide.runs.deletion import decide_deletion
+from slimjobs.core.decide.runs.observation import ObjectState, events_for_observation
+from slimjobs.core.decide.runs.trigger import decide_trigger
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
+from slimjobs.eventlog.events.cluster import ClusterFounded
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
+from slimjobs.eventlog.events.record import Event, Record, encode_record
+from slimjobs.eventlog.events.runs import RunFailed, RunId, job_object_name
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.projections.fold import apply
+from slimjobs.projections.state import State
+from tests.core.decide.support.log_checker import LogChecker
+
+CLUSTER = "c1"
+DEFAULT_LIMITS, NO_OVERRIDES = Limits(), Overrides()
+DEFAULT = Definition(command=("default",), visibility=Visibility.PUBLIC)
+FIB = Definition(command=("fib",), visibility=Visibility.PUBLIC, number_parallel_job=2)
+
+
+class WrittenRecord(msgspec.Struct, frozen=True):
+    """A record and its index in the log."""
+
+    index: Index
+    payload: bytes
+    record: Record
+
+
+def run_of(number: int) -> RunId:
+    """The id of the n-th run of a test."""
+    return RunId(number.to_bytes(10, "big"))
+
+
+class LogBuilder:
+    """A state, the log that gave it, and the onlooker that checks every record.
+
+    `observed`: the dependencies that the present leader has seen itself. `runs`: all requested runs with their jobs.
+    """
+
+    def __init__(self, limits: Limits = DEFAULT_LIMITS) -> None:
+        self.state = State()
+        self.limits = limits
+        self.now = 1_700_000_000_000
+        self.observed: set[str] = set()
+        self.log: list[WrittenRecord] = []
+        self.log_checker = LogChecker()
+        self.runs: list[tuple[str, RunId]] = []
+        self.append((ClusterFounded(CLUSTER),))
+
+    def append(self, events: tuple[Event, ...]) -> None:
+        """Write and apply a record, unless there are no events."""
+        if not events:
+            return
+        record = Record(max(self.now, self.state.at), "test", events)
+        written = WrittenRecord(Index(self.state.index + 1), encode_record(record), record)
+        apply(self.state, written.index, written.payload, record)
+        self.log.append(written)
+        self.log_checker.read(record, self.observed)
+
+    def _take(self, decided: Decision | Refusal) -> Decision | Refusal:
+        if isinstance(decided, Decision):
+            self.append(decided.events)
+        return decided
+
+    # Commands -------------------------------------------------------------------------------------------------------
+
+    def configure(self, definitions: Mapping[str, Definition]) -> Configured:
+        """Put these definitions in force, with `DEFAULT` if they have no default of their own."""
+        everything = {"default": DEFAULT, **definitions}
+        command = Configure({name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in everything.items()})
+        decision = decide_configuration(self.state, command, self.observed, TimetableCache(), self.now)
+        self.append(decision.events)
+        assert isinstance(decision.result, Configured)
+        return decision.result
+
+    def trigger(
+        self,
+        *jobs: str,
+        overrides: Overrides = NO_OVERRIDES,
+        key: IdempotencyKey | None = None,
+        internal: bool = True,
+        path: str = "",
+    ) -> Decision | Refusal:
+        """Trigger a run of each of these jobs, as one batch."""
+        first = len(self.runs) + 1
+        asked = tuple(RunRequest(run_of(first + i), job, overrides, path, f"/{i}") for i, job in enumerate(jobs))
+        self.runs += [(each.job, each.run) for each in asked]
+        command = Trigger(asked, internal, key)
+        return self._take(decide_trigger(self.state, command, self.limits, self.observed, False, self.now))
+
+    def enqueue(self, job: str, overrides: Overrides = NO_OVERRIDES) -> RunId:
+        """Trigger one run, which must be accepted. Returns its id."""
+        assert isinstance(self.trigger(job, overrides=overrides), Decision)
+        return self.runs[-1][1]
+
+    def delete(self, job: str, run: RunId, *, internal: bool = True) -> Decision | Refusal:
+        """Delete a run."""
+        return self._take(decide_deletion(self.state, DeleteRun(job, run, internal), self.observed))
+
+    # What is seen ---------------------------------------------------------------------------------------------------
+
+    def observe(self, run: RunId, phase: Phase, *attempts: ObservedAttempt, uid: str = "", gone: bool = False) -> None:
+        """Observe the run's object, until the log has nothing more to learn from it."""
+        name = job_object_name(self.state.job_of(run) or "gone", run)
+        job = ObservedJob(name, uid or f"uid-{run.hex()}", CLUSTER, run, phase, attempts=attempts)
+        self._learn(run, ObjectState(job, gone))
+
+    def observe_gone(self, run: RunId) -> None:
+        """Observe that the run's object is gone."""
+        self._learn(run, ObjectState(None, gone=True))
+
+    def _learn(self, run: RunId, seen: ObjectState) -> None:
+        while events := events_for_observation(self.state, run, seen):
+            self.append(with_consequences(self.state, events, self.observed, self.limits))
+
+    def reject(self, run: RunId) -> None:
+        """Let the orchestrator refuse the run's object for good."""
+        events = (RunFailed(run, "CreateRejected", "no such thing"),)
+        self.append(with_consequences(self.state, events, self.observed, self.limits))
+
+    def depend(self, name: str, ready: bool) -> None:
+        """Observe a dependency."""
+        self.append(record_readiness(self.state, name, ready, "" if ready else "0 of 1 replicas"))
+        self.observed.add(name)
+        if ready:
+            self.append(admit_waiting_for(self.state, name, self.observed))
+
+    def new_leader(self) -> None:
+        """Change the leader. The new one has not observed anything yet."""
+        self.observed.clear()
+        self.append(admit_all(self.state, self.observed))
+        self.append(expire_surplus(self.state, self.limits))
+
+    def wait(self, seconds: float) -> None:
+        """Let time pass, and remove the ended runs that are due."""
+        self.now += int(seconds * 1000)
+        self.append(expire_due(self.state, self.now))
+
+    # Random histories -----------------------------------------------------------------------------------------------
+
+    def run_steps(self, steps: Iterable[tuple[int, int, int]]) -> None:
+        """Carry out each step: a kind of action, and two numbers that choose its details."""
+        for kind, a, b in steps:
+            _DEEDS[kind % len(_DEEDS)](self, a, b)
+
+    def drain(self) -> None:
+        """Let every run end: all dependencies become ready, and every object succeeds or is gone."""
+        for name in ("db", "web"):
+            self.depend(name, True)
+        while self.state.active or self.state.deleted:
+            for run in list(self.state.active):
+                self.observe(run, Phase.SUCCEEDED)
+            for run in list(self.state.deleted):
+                self.observe_gone(run)
+
+
+JOBS = ("fib", "web-job", "elsewhere", "unheard-of")
+OVERRIDES = (
+    Overrides(),
+    Overrides(args=("1",)),
+    Overrides(depends_on=("db",)),
+    Overrides(depends_on=("db", "web"), ttl_seconds_after_finished=5),
+    Overrides(depends_on=()),
+)
+CONFIGURATIONS: tuple[Mapping[str, Definition], ...] = (
+    {"fib": FIB, "web-job": msgspec.structs.replace(FIB, depends_on=("web",), number_parallel_job=1)},
+    {"fib": msgspec.structs.replace(FIB, number_parallel_job=1, ttl_seconds_after_finished=1)},
+    {"fib": msgspec.structs.replace(FIB, number_parallel_job=4, max_queued_jobs=5), "elsewhere": FIB},
+    {},
+)
+ATTEMPT = ObservedAttempt(1, 10)
+OBSERVATIONS = (
+    (Phase.SUSPENDED, (), False),
+    (Phase.RUNNING, (ATTEMPT,), False),
+    (Phase.PENDING, (ObservedAttempt(1, 10, 20, 1, "Error"),), False),
+    (Phase.RUNNING, (ObservedAttempt(1, 10, 20, 1, "Error"), ObservedAttempt(2, 30)), False),
+    (Phase.WAITING_FOR_IMAGE, (), False),
+    (Phase.SUCCEEDED, (ObservedAttempt(2, 30, 40, 0),), False),
+    (Phase.FAILED, (), False),
+    (Phase.RUNNING, (), True),
+)
+
+
+def _trigger(chronicle: LogBuilder, a: int, b: int) -> None:
+    jobs = (JOBS[a % len(JOBS)],) if b % 3 else (JOBS[a % len(JOBS)], JOBS[b % len(JOBS)])
+    chronicle.trigger(*jobs, overrides=OVERRIDES[b % len(OVERRIDES)])
+
+
+def _trigger_with_key(chronicle: LogBuilder, a: int, b: int) -> None:
+    key = IdempotencyKey((a % 4).to_bytes(16, "big"), (b % 2).to_bytes(16, "big"))
+    chronicle.trigger(JOBS[b % len(JOBS)], key=key)
+
+
+def _see(chronicle: LogBuilder, a: int, b: int) -> None:
+    if runs := list(chronicle.state.active):
+        phase, attempts, gone = OBSERVATIONS[b % len(OBSERVATIONS)]
+        chronicle.observe(runs[a % len(runs)], phase, *attempts, gone=gone)
+
+
+def _see_another(chronicle: LogBuilder, a: int, b: int) -> None:
+    if runs := [*chronicle.state.active, *chronicle.state.deleted]:
+        chronicle.observe(runs[a % len(runs)], Phase.SUSPENDED, uid=f"another-{b}")
+
+
+def _see_nothing(chronicle: LogBuilder, a: int, _: int) -> None:
+    if runs := list(chronicle.state.deleted):
+        chronicle.observe_gone(runs[a % len(runs)])
+
+
+def _reject(chronicle: LogBuilder, a: int, _: int) -> None:
+    if runs := [run.run for run in chronicle.state.active.values() if not run.uid]:
+        chronicle.reject(runs[a % len(runs)])
+
+
+def _delete(chronicle: LogBuilder, a: int, _: int) -> None:
+    if chronicle.runs:
+        chronicle.delete(*chronicle.runs[a % len(chronicle.runs)])
+
+
+def _configure(chronicle: LogBuilder, a: int, _: int) -> None:
+    chronicle.configure(CONFIGURATIONS[a % len(CONFIGURATIONS)])
+
+
+def _depend(chronicle: LogBuilder, a: int, b: int) -> None:
+    chronicle.depend(("db", "web")[a % 2], ready=bool(b % 2))
+
+
+def _wait(chronicle: LogBuilder, a: int, _: int) -> None:
+    chronicle.wait((0.5, 2, 70, 90_000)[a % 4])
+
+
+def _new_leader(chronicle: LogBuilder, _: int, __: int) -> None:
+    chronicle.new_leader()
+
+
+_DEEDS = (
+    _trigger,
+    _see,
+    _trigger,
+    _see,
+    _delete,
+    _see,
+    _depend,
+    _trigger_with_key,
+    _wait,
+    _configure,
+    _see_nothing,
+    _see_another,
+    _reject,
+    _new_leader,
+)

@@ -1,0 +1,83 @@
+"""Writes a data directory whose log has a month of finished runs, as a busy node leaves it, without a history store."""
+
+import secrets
+import time
+import uuid
+from random import Random
+
+from slimjobs.core.node.startup import node_id
+from slimjobs.eventlog.events.actors import Actor, ActorKind
+from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared, LevelRaised, MemberNamed
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Source, Visibility
+from slimjobs.eventlog.events.levels import EVENT_LEVEL
+from slimjobs.eventlog.events.record import Record, encode_record
+from slimjobs.eventlog.events.runs import (
+    AttemptEnded,
+    AttemptStarted,
+    RunAdmitted,
+    RunBound,
+    RunEnqueued,
+    RunFailed,
+    RunsExpired,
+    RunSucceeded,
+)
+from slimjobs.eventlog.raft import Entry, EntryKind, HardState, Membership, encode_membership
+from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from slimjobs.eventlog.storage.requests import SnapshotHeader
+from slimjobs.eventlog.storage.store import Storage
+from slimjobs.projections.fold import apply
+from slimjobs.projections.snapshot import snapshot_frames
+from slimjobs.projections.state import State
+
+NODE = "month"
+JOBS = tuple(f"report-{number}" for number in range(10))
+SPAN_MS = 29 * 24 * 3600 * 1000
+FAILING_SHARE = 0.05
+
+
+def write_month(directory, runs):
+    """Write the log, and a snapshot at its end. Returns the ids of some runs from all over it."""
+    storage = Storage.open(DirectoryOnDisk(directory), secrets.token_hex(16))
+    node, state, sample = node_id(storage.incarnation), State(), []
+    storage.write_hard_state(HardState(1, node))
+    entries = [Entry(1, 1, EntryKind.CONFIGURATION, encode_membership(Membership((node,))))]
+    for index, record in enumerate(_records(node, runs, sample), 2):
+        entries.append(Entry(index, 1, EntryKind.RECORD, encode_record(record)))
+        apply(state, index, entries[-1].payload, record)
+        if len(entries) == 256:
+            storage.append(None, entries)
+            entries = []
+    storage.append(None, entries)
+    snapshot = storage.snapshot_writer(SnapshotHeader(state.index, 1, Membership((node,)), state.chain))
+    for frame in snapshot_frames(state):
+        snapshot.write(frame)
+    assert snapshot.finish() is None
+    storage.publish(state.index)
+    storage.close()
+    return sample
+
+
+def _records(node, runs, sample):
+    chance, began = Random(runs), time.time_ns() // 1_000_000 - SPAN_MS - 600_000
+    yield Record(began, "founding", (ClusterFounded("month"), MemberNamed(NODE, node)))
+    yield Record(began, "membership", (LevelRaised(EVENT_LEVEL),))
+    definition = Definition(command=("/bin/true",), visibility=Visibility.PUBLIC)
+    declared = (DefinitionDeclared(number, job, Source.CONFIGURATION, definition) for number, job in enumerate(JOBS, 1))
+    yield Record(began, "internal", tuple(declared))
+    step = SPAN_MS // runs
+    for number in range(runs):
+        run, job, at = chance.randbytes(10), chance.randrange(len(JOBS)), began + number * step
+        if number % max(1, runs // 100) == 0:
+            sample.append(run)
+        actor = Actor(ActorKind.INTERNAL, f"10.0.0.{number % 50}", f"f68e831b-{number}", f"api-{number % 50}")
+        enqueued = RunEnqueued(run, JOBS[job], job + 1, Overrides(args=(f"--customer={number}",)))
+        yield Record(at, "internal", (enqueued, RunAdmitted(run)), ((0, actor),))
+        yield Record(at + 10, "orchestrator", (RunBound(run, str(uuid.UUID(bytes=chance.randbytes(16)))),))
+        yield Record(at + 20, "orchestrator", (AttemptStarted(run, 1, at + 20),))
+        at += chance.randrange(30, min(step, 60_000))
+        if chance.random() < FAILING_SHARE:
+            ending = AttemptEnded(run, 1, at, 1, "Error"), RunFailed(run, "BackoffLimitExceeded", "the attempt failed")
+        else:
+            ending = AttemptEnded(run, 1, at, 0, "Completed"), RunSucceeded(run)
+        yield Record(at, "orchestrator", ending)
+        yield Record(at, "time", (RunsExpired((run,)),))

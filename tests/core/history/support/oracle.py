@@ -1,0 +1,81 @@
+"""What a history store must contain, from the fold of the state alone. It shares no code with the store's mapping."""
+
+from collections import Counter
+
+from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
+from slimjobs.eventlog.events.runs import KeyUsed, RunDeleted, RunsExpired, run_id_text
+from slimjobs.projections.fold import apply_events, begin_record
+from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
+from slimjobs.projections.history.views import ChangeFilter, ChangeSubject, RunFilter, StatsFilter
+from slimjobs.projections.runs.listing import detail_of_run
+from slimjobs.projections.state import State
+
+
+def all_pages(query, where, limit=7):
+    """The rows of all pages of `reader.runs` or `reader.changes`."""
+    page = query(where, limit)
+    rows = list(page.value)
+    while page.next is not None:
+        page = query(where, limit, page.next)
+        rows += page.value
+    return rows
+
+
+def fold_runs(records):
+    """Each run as the state last showed it, and the index and name of each change of a definition."""
+    state, runs, changes = State(), {}, []
+    for index, record in records:
+        begin_record(state, index, record.at)
+        for event in record.events:
+            apply_events(state, (event,))
+            if isinstance(event, DefinitionDeclared | DefinitionRemoved):
+                changes.append((index, event.name))
+            elif isinstance(event, RunsExpired):
+                for run in event.runs:
+                    runs[run]["listed"] = False
+            elif isinstance(event, RunDeleted):
+                runs[event.run]["listed"] = False
+                if runs[event.run]["ended_at"] < 0:
+                    runs[event.run] |= {"status": "Deleted", "reason": "", "ended_at": record.at, "end": index}
+            elif not isinstance(event, KeyUsed) and (detail := detail_of_run(state, getattr(event, "run", b""), ())):
+                row, known = detail.row, runs.setdefault(event.run, {"index": index, "listed": True, "end": None})
+                known |= {"job": detail.job, "status": row.status, "reason": row.reason, "attempts": row.attempts}
+                known |= {"enqueued_at": row.in_queue_timestamp, "admitted_at": row.start_timestamp}
+                known |= {"ended_at": row.finish_timestamp, "args": detail.definition.args, "path": detail.path}
+                if row.finish_timestamp >= 0 and known["end"] is None:
+                    known["end"] = index
+    return runs, changes
+
+
+def assert_equals_fold(reader, records):
+    """The store has all that it claims to have, and nothing that the log does not say. Returns where it begins."""
+    first = reader.runs(RunFilter(), 1)
+    start, progress = first.start, reader.progress
+    expected, changes = fold_runs((index, record) for index, record in records if index <= first.index)
+    stored = all_pages(reader.runs, RunFilter())
+    ids = {row.id for row in stored}
+    assert len(ids) == len(stored)
+    assert [row.index for row in stored] == sorted((row.index for row in stored), reverse=True)
+    for row in stored:
+        wanted = {key: value for key, value in expected[row.id].items() if key != "end"}
+        if row.partial and reader.run(row.id).value.definition is None:
+            del wanted["args"]
+        assert {key: getattr(row, key) for key in wanted} == wanted, run_id_text(row.id)
+    for run, known in expected.items():
+        is_in_range = known["end"] is None or known["end"] >= start.index or known["ended_at"] > start.at
+        may_be_lost = progress.dropped_unfinished or (known["end"] or first.index + 1) <= progress.snapshot_index
+        if is_in_range and not (start.partial and known["index"] < start.index and may_be_lost):
+            assert run in ids, f"{run_id_text(run)} is missing from a history that begins at {start}: {known}"
+    assert start.index > 1 or (start.at, start.partial) == (0, False)
+    shown = [(each.index, each.name) for each in all_pages(reader.changes, ChangeFilter(kind=ChangeSubject.DEFINITION))]
+    assert [each for each in shown[::-1] if each[0] >= start.index] == [
+        each for each in changes if each[0] >= start.index
+    ]
+    for step in (60_000, HOUR_MS, DAY_MS):
+        counted = Counter((row.ended_at // step * step, row.job, row.status) for row in stored if row.ended_at >= 0)
+        summed = Counter()
+        for each in reader.stats(StatsFilter(0, 1 << 60, step)).value:
+            for status in ("Succeeded", "Failed", "Deleted"):
+                summed[each.from_ms, each.job, status] += getattr(each, status.lower())
+        assert +summed == counted
+    return start

@@ -1,0 +1,92 @@
+"""Checks what the log records for audits: the actor of each trigger and deletion, and the output of failed attempts."""
+
+from __future__ import annotations
+
+from slimjobs.core.decide.commands import Command, DeleteRun, RunSchedule, Trigger
+from slimjobs.core.orchestrators.ports import ObservedJob
+from slimjobs.eventlog.events.actors import Actor, ActorKind
+from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
+from slimjobs.eventlog.events.levels import FIRST_LEVEL
+from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.runs import AttemptEnded, OutputKept, RunDeleted, RunEnqueued, RunId
+from slimjobs.eventlog.events.schedules import ScheduleFired
+from tests.core.machine.support.invariants import CheckCounter, Invariant
+from tests.core.machine.support.orchestrator import output_of
+
+
+class AuditChecker:
+    """`may_skip_output`: a leader has reported a short disk.
+
+    Right after an upgrade a follower may still forward without actors, so they are required only in a cluster that was
+    founded at level 2.
+    """
+
+    def __init__(self, checked: CheckCounter) -> None:
+        self.may_skip_output = False
+        self._checked = checked
+        self._level = FIRST_LEVEL
+        self._requires_actors = False
+        self._requests: dict[tuple[type, RunId], set[str]] = {}
+        self._count = 0
+        self._ended: set[tuple[RunId, int]] = set()
+        self._output_owed: dict[RunId, set[int]] = {}
+
+    def actor_for(self, command: Command) -> Actor:
+        """A new actor for a command that is about to be sent."""
+        self._count += 1
+        actor = Actor(ActorKind.INTERNAL, "10.0.0.1", str(self._count))
+        match command:
+            case Trigger(runs):
+                expected = [(RunEnqueued, each.run) for each in runs]
+            case RunSchedule(run=run):
+                expected = [(RunEnqueued, run)]
+            case DeleteRun(run=run):
+                expected = [(RunDeleted, run)]
+            case _:
+                expected = []
+        for each in expected:
+            self._requests.setdefault(each, set()).add(actor.request_id)
+        return actor
+
+    def read(self, record: Record) -> None:
+        """Check a committed record."""
+        for position, event in enumerate(record.events):
+            actor = record.actor_at(position)
+            match event:
+                case LevelRaised(level):
+                    self._level = level
+                    self._requires_actors |= type(record.events[0]) is ClusterFounded
+                case ScheduleFired(schedule, instant) if self._level > FIRST_LEVEL:
+                    self._checked.count(Invariant.ACTOR)
+                    assert actor == Actor(ActorKind.SCHEDULE, schedule=schedule, instant=instant), record
+                case RunEnqueued(run) | RunDeleted(run) if not record.cause.startswith("schedule "):
+                    self._check_caller(actor, self._requests.get((type(event), run), set()), record)
+                case AttemptEnded(run, attempt, _, exit_code):
+                    self._ended.add((run, attempt))
+                    if exit_code != 0 and self._level > FIRST_LEVEL:
+                        self._output_owed.setdefault(run, set()).add(attempt)
+                case OutputKept(run, _, attempt, output, _, error):
+                    self._checked.count(Invariant.OUTPUT)
+                    assert (run, attempt) in self._ended, f"{event} comes before the end of its attempt"
+                    assert output == (b"" if error else output_of(run, attempt)), f"{event} has other output"
+                    self._output_owed.get(run, set()).discard(attempt)
+            if type(event) is RunDeleted:
+                self._output_owed.pop(event.run, None)
+
+    def _check_caller(self, actor: Actor | None, request_ids: set[str], record: Record) -> None:
+        self._checked.count(Invariant.ACTOR)
+        if actor is None:
+            assert not (self._requires_actors and request_ids), f"{record} names no actor"
+        else:
+            assert self._level > FIRST_LEVEL, f"{record} names an actor at level 1"
+            assert actor.request_id in request_ids, f"{record} names the actor of another request"
+
+    def note_message(self, text: str) -> None:
+        """A node has written this log message."""
+        self.may_skip_output |= "output of failed attempts is not kept" in text
+
+    def check_removal(self, job: ObservedJob) -> None:
+        """A node gives this object a TTL, or deletes it."""
+        owed = self._output_owed.get(job.run, set()) & {attempt.number for attempt in job.attempts}
+        self._checked.count(Invariant.OUTPUT)
+        assert self.may_skip_output or not owed, f"{job.name} may go before the output of attempts {owed} is committed"

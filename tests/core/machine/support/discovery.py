@@ -1,0 +1,133 @@
+"""Simulated services and annotated CronJobs of a cluster. Each node sees their changes in order, but at its own pace.
+
+A woken service becomes ready after a while. `perform` checks that the nodes scale only what they may.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+
+import msgspec
+
+from slimjobs.core.orchestrators.ports import (
+    Accepted,
+    DefinitionsFound,
+    DiscoveryEvent,
+    DiscoveryUnavailable,
+    FoundDefinition,
+    Missing,
+    ObservedService,
+    Outcome,
+    Scale,
+    Scaling,
+    ServiceChanged,
+    ServicesListed,
+    ServiceVanished,
+)
+from tests.core.machine.support.invariants import CheckCounter, Invariant
+
+SLEEPS = "it sleeps"
+STARTS = "0 of 1 replicas are ready"
+
+
+class SimulatedDiscovery:
+    """Services and declared definitions, by name. A `looker` is a node that watches them."""
+
+    def __init__(self, checked: CheckCounter) -> None:
+        self.services: dict[str, ObservedService] = {}
+        self.declared: dict[str, FoundDefinition] = {}
+        self.events: dict[str, deque[DiscoveryEvent]] = {}
+        """What each looker has yet to see, in order."""
+        self._checked = checked
+        self._versions = 0
+
+    def put(
+        self, name: str, *, ready: bool = True, replicas: int = 1, reason: str = "", scaling: Scaling | None = None
+    ) -> None:
+        """Add a service, or replace it."""
+        self._versions += 1
+        service = ObservedService(
+            name, ready, "" if ready else reason or STARTS, replicas, f"v{self._versions}", scaling
+        )
+        self.services[name] = service
+        self._tell(ServiceChanged(service))
+
+    def change(self, name: str, **fields: object) -> None:
+        """Change a service, as it does itself or as somebody else does."""
+        self._versions += 1
+        changed = msgspec.structs.replace(self.services[name], version=f"v{self._versions}", **fields)
+        self.services[name] = changed
+        self._tell(ServiceChanged(changed))
+
+    def vanish(self, name: str) -> None:
+        if self.services.pop(name, None) is not None:
+            self._tell(ServiceVanished(name))
+
+    def declare(self, found: FoundDefinition) -> None:
+        """Apply an annotated CronJob, given as it is read: valid or not."""
+        self.declared[found.name] = found
+        self._tell(self._declarations())
+
+    def undeclare(self, name: str) -> None:
+        del self.declared[name]
+        self._tell(self._declarations())
+
+    def fail_cron_job_watch(self, looker: str) -> None:
+        """Break the looker's watch on CronJobs. After what it has yet to see, it sees the error and a new list."""
+        if looker in self.events:
+            self.events[looker] += (DiscoveryUnavailable("definitions", "connection lost"), self._declarations())
+
+    def fail_watches(self, looker: str) -> None:
+        """Break all its watches. It sees the error and new lists, and nothing of what it had yet to see."""
+        if looker in self.events:
+            self.events[looker] = deque(
+                [DiscoveryUnavailable("services", "connection lost"), self._all(), self._declarations()]
+            )
+
+    def start_watch(self, looker: str) -> None:
+        self.events[looker] = deque([self._all(), self._declarations()])
+
+    def stop_watch(self, looker: str) -> None:
+        self.events.pop(looker, None)
+
+    def next_for(self, looker: str) -> DiscoveryEvent | None:
+        """What a looker sees next. A list is as of now, so the changes that wait behind it are dropped."""
+        ahead = self.events.get(looker)
+        if not ahead:
+            return None
+        sight = ahead.popleft()
+        if isinstance(sight, ServicesListed):
+            self.events[looker] = deque(
+                each for each in ahead if not isinstance(each, ServiceChanged | ServiceVanished)
+            )
+            return self._all()
+        return sight
+
+    def perform(self, scale: Scale) -> Outcome:
+        """Scale as the Kubernetes API would, and check that the node may ask for that."""
+        service = self.services.get(scale.name)
+        if service is None or service.version != scale.version:
+            return Missing()
+        self._checked.count(Invariant.SLEEP)
+        assert service.scaling is not None, f"{scale.name} is not ours to scale"
+        if scale.replicas > service.replicas:
+            assert service.replicas == 0, f"{scale.name} is woken though it does not sleep"
+            self.change(scale.name, replicas=scale.replicas, ready=False, reason=STARTS)
+        else:
+            assert scale.replicas == service.scaling.replicas_min, f"{scale.name} is scaled down to {scale.replicas}"
+            self.change(scale.name, replicas=scale.replicas, ready=scale.replicas > 0, reason=SLEEPS)
+        return Accepted()
+
+    def starting(self) -> list[str]:
+        """The services that will become ready by themselves."""
+        return [name for name, each in self.services.items() if each.replicas and not each.ready and each.scaling]
+
+    def _all(self) -> ServicesListed:
+        return ServicesListed(tuple(self.services[name] for name in sorted(self.services)))
+
+    def _declarations(self) -> DefinitionsFound:
+        return DefinitionsFound(tuple(self.declared[name] for name in sorted(self.declared)))
+
+    def _tell(self, sight: DiscoveryEvent) -> None:
+        for ahead in self.events.values():
+            ahead.append(sight)

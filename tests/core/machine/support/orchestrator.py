@@ -1,0 +1,236 @@
+"""A simulated orchestrator with the rules of the port: unique names, a uid for each object, suspended creation.
+
+The world around it makes requests late and loses answers. This class judges what is asked of it: at most one object of
+a run is ever released, none after its deletion was promised, and a job never has more objects under way than its cap.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Collection
+
+import msgspec
+
+from slimjobs.core.orchestrators.ports import (
+    Accepted,
+    AlreadyExists,
+    Changed,
+    Create,
+    Created,
+    Delete,
+    Effect,
+    Expire,
+    GiveUp,
+    Job,
+    Listed,
+    Missing,
+    Observation,
+    ObservedAttempt,
+    ObservedJob,
+    Outcome,
+    Phase,
+    Release,
+    Unobserved,
+    Vanished,
+)
+from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
+from slimjobs.eventlog.events.runs import RunId, job_object_name
+from tests.core.machine.support.invariants import CheckCounter, Invariant
+
+FINAL = frozenset({Phase.SUCCEEDED, Phase.FAILED})
+
+
+def output_of(run: RunId, attempt: int) -> bytes:
+    """What a simulated attempt writes."""
+    return f"attempt {attempt} of {run.hex()}\n".encode()
+
+
+class Watch:
+    """One node's watch: first the notice that a list begins, then the list, then every change since.
+
+    Every other list shows the objects of the moment at which the node gets it. An object that was created and removed
+    between the notice and that moment is never seen.
+    """
+
+    def __init__(self, number: int) -> None:
+        self.number = number
+        self.ahead: deque[Observation] = deque([Unobserved("")])
+        self.listed = False
+        self._lists = 0
+
+    def lose(self) -> None:
+        """Break the connection. The node is told so, and gets a new list."""
+        self.ahead, self.listed = deque([Unobserved("connection lost")]), False
+
+    def on_change(self, observation: Observation) -> None:
+        """An object has changed."""
+        if self.listed:
+            self.ahead.append(observation)
+
+    def next(self, objects: Collection[ObservedJob]) -> Observation:
+        """The next observation for the node. `objects` are those that exist now."""
+        observation = self.ahead.popleft()
+        if isinstance(observation, Unobserved):
+            self._lists += 1
+            self.listed = (self.number + self._lists) % 2 == 0
+            self.ahead.append(Listed(tuple(objects)))
+        elif not self.listed:
+            self.listed = True
+            return Listed(tuple(objects))
+        return observation
+
+
+class SimulatedOrchestrator:
+    """Objects by name. `caps` are by job. No object of a run in `forbidden` may start any more.
+
+    `released`: the uids of the released objects of each run. `foreign`: the uids of another cluster's objects.
+    """
+
+    def __init__(self, caps: dict[str, int]) -> None:
+        self.objects: dict[str, ObservedJob] = {}
+        self.forbidden: set[RunId] = set()
+        self.released: dict[RunId, set[str]] = {}
+        self.foreign: set[str] = set()
+        self.checked = CheckCounter()
+        self.watch: Watch | None = None
+        self.on_removal: Callable[[ObservedJob], None] = lambda job: None
+        self._caps = caps
+        self._jobs: dict[str, str] = {}
+        self._uids = 0
+
+    def allow(self, name: str, cap: int) -> None:
+        """Raise a cap. A lower one is ignored: it stops nothing that is under way, so the highest cap stays allowed."""
+        self._caps[name] = max(cap, self._caps.get(name, 0))
+
+    # Requests -------------------------------------------------------------------------------------------------------
+
+    def perform(self, effect: Effect) -> Outcome:
+        """Do what is asked, as the Kubernetes API would."""
+        if isinstance(effect, Create):
+            return self._create(effect.job)
+        self.checked.count(Invariant.STRANGERS)
+        assert effect.uid not in self.foreign, f"{effect} is about an object of another cluster"
+        job = self.objects.get(effect.name)
+        if job is None or job.uid != effect.uid:
+            return Missing()
+        if isinstance(effect, Expire | Delete):
+            self.on_removal(job)
+        match effect:
+            case Release():
+                self._release(job)
+            case Expire(ttl_seconds=ttl_seconds):
+                self._change(msgspec.structs.replace(job, ttl_seconds=ttl_seconds))
+            case GiveUp():
+                self._give_up(job)
+            case Delete():
+                self._change(msgspec.structs.replace(job, ending=True))
+        return Accepted()
+
+    def output(self, name: str, uid: str, attempt: int) -> bytes | None:
+        """The output of an attempt; None if its object is gone."""
+        job = self.objects.get(name)
+        return None if job is None or job.uid != uid else output_of(job.run, attempt)
+
+    def read_output(self, request: ReadOutput) -> OutputRead:
+        """Carry out a machine's read."""
+        output = self.output(request.name, request.uid, request.attempt)
+        return OutputRead(request, error="it is gone") if output is None else OutputRead(request, output)
+
+    def _create(self, asked: Job) -> Outcome:
+        if (there := self.objects.get(asked.name)) is not None:
+            return AlreadyExists(there)
+        job = ObservedJob(asked.name, self._new_uid(), asked.cluster, asked.run, Phase.SUSPENDED)
+        self._jobs[asked.name] = self._queue_of(asked)
+        self._change(job)
+        return Created(job)
+
+    def add_foreign(self, job: str, run: RunId, cluster: str, phase: Phase, **fields) -> ObservedJob:
+        """Add an object that another cluster has created."""
+        foreign = ObservedJob(job_object_name(job, run), self._new_uid(), cluster, run, phase, **fields)
+        self._jobs[foreign.name] = cluster
+        self._change(foreign)
+        return foreign
+
+    def _new_uid(self) -> str:
+        self._uids += 1
+        return f"uid-{self._uids}"
+
+    def _release(self, job: ObservedJob) -> None:
+        if job.ending or job.phase is not Phase.SUSPENDED:
+            return
+        self.checked.count(Invariant.ONE_RELEASE)
+        assert job.run not in self.forbidden, "a run starts after its deletion was promised"
+        uids = self.released.setdefault(job.run, set())
+        uids.add(job.uid)
+        assert len(uids) == 1, "two objects of one run were released"
+        self._change(msgspec.structs.replace(job, phase=Phase.PENDING))
+
+    def _give_up(self, job: ObservedJob) -> None:
+        self.checked.count(Invariant.GIVEN_UP)
+        if job.phase not in {Phase.SUSPENDED, *FINAL}:
+            self._change(msgspec.structs.replace(job, phase=Phase.FAILED, reason="DeadlineExceeded"))
+
+    # What happens by itself -----------------------------------------------------------------------------------------
+
+    def moving(self) -> list[str]:
+        """The objects that will change by themselves."""
+        return [
+            name
+            for name, job in self.objects.items()
+            if job.ending
+            or (job.phase is not Phase.SUSPENDED if job.phase not in FINAL else job.ttl_seconds is not None)
+        ]
+
+    def move(self, name: str, *, well: bool = True) -> None:
+        """Advance an object to its next phase, or remove it if it has ended."""
+        job = self.objects[name]
+        if job.ending or job.phase in FINAL:
+            self.vanish(name)
+        elif job.phase is Phase.PENDING:
+            running = msgspec.structs.replace(job, phase=Phase.RUNNING, attempts=(ObservedAttempt(1, 1),))
+            self._change(running)
+        else:
+            attempts = (ObservedAttempt(1, 1, 2, 0 if well else 1),)
+            phase, reason = (Phase.SUCCEEDED, "") if well else (Phase.FAILED, "BackoffLimitExceeded")
+            self._change(msgspec.structs.replace(job, phase=phase, attempts=attempts, reason=reason))
+
+    def vanish(self, name: str) -> None:
+        """Remove an object: at the end of its deletion, when its time to live is over, or by hand."""
+        job = self.objects.pop(name)
+        self._tell(Vanished(job))
+
+    def _change(self, job: ObservedJob) -> None:
+        self.objects[job.name] = job
+        self._tell(Changed(job))
+        self._judge_caps()
+
+    def _judge_caps(self) -> None:
+        self.checked.count(Invariant.CAP)
+        under_way = [each for each in self.objects.values() if each.phase not in {Phase.SUSPENDED, *FINAL}]
+        for name, cap in self._caps.items():
+            assert sum(self._jobs[each.name] == name for each in under_way) <= cap, f"more of {name} than its cap"
+
+    def _queue_of(self, asked: Job) -> str:
+        """The job whose cap counts for the run. Here every job has a definition of its own."""
+        return asked.job
+
+    # Watching -------------------------------------------------------------------------------------------------------
+
+    def begin_watch(self, number: int) -> None:
+        """Start a new watch, which replaces the previous one."""
+        self.watch = Watch(number)
+
+    def lose_watch(self) -> None:
+        """Break the connection. The node is told so, and gets a new list."""
+        if self.watch is not None:
+            self.watch.lose()
+
+    def next_observation(self) -> Observation | None:
+        """The next observation for the node, if there is one."""
+        if self.watch is None or not self.watch.ahead:
+            return None
+        return self.watch.next(self.objects.values())
+
+    def _tell(self, observation: Observation) -> None:
+        if self.watch is not None:
+            self.watch.on_change(observation)

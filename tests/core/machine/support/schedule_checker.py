@@ -1,0 +1,173 @@
+"""Checks from the log that every instant of a schedule fires or is skipped exactly once, and in order.
+
+The almanac calculates the instants itself, and never asks the machine.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from slimjobs.core.configuration.cron import Timetable, parse_cron
+from slimjobs.eventlog.events.cluster import ClockReset
+from slimjobs.eventlog.events.record import Record
+from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunFailed, RunId, RunSucceeded
+from slimjobs.eventlog.events.schedules import (
+    BackupRestored,
+    ConcurrencyPolicy,
+    Plan,
+    ScheduleAdded,
+    ScheduleFired,
+    ScheduleId,
+    SchedulePaused,
+    ScheduleRemoved,
+    ScheduleResumed,
+    ScheduleRetimed,
+    ScheduleSkipped,
+    SkipReason,
+)
+from tests.core.machine.support.invariants import CheckCounter, Invariant
+
+NEVER = -1
+
+
+class Expected(msgspec.Struct):
+    """A schedule in force. `due` is its next instant that is not accounted for, and `runs` its unfinished runs."""
+
+    plan: Plan
+    timetable: Timetable
+    due: int
+    paused: bool
+    runs: set[RunId]
+
+
+class ScheduleChecker:
+    """All schedules by the log. `fired`: every instant that has fired, except those that a clock reset voided."""
+
+    def __init__(self, checked: CheckCounter) -> None:
+        self.schedules: dict[ScheduleId, Expected] = {}
+        self.fired: set[tuple[ScheduleId, int]] = set()
+        self.resets = 0
+        self._checked = checked
+
+    def read(self, record: Record) -> None:
+        """Check what a record says about schedules."""
+        enqueued = {event.run for event in record.events if isinstance(event, RunEnqueued)}
+        attempts = [event for event in record.events if _is_attempt(event)]
+        restores = any(isinstance(event, BackupRestored) for event in record.events)
+        ends = {event.schedule for event in record.events if isinstance(event, ScheduleRemoved)}
+        pauses = {event.schedule for event in record.events if isinstance(event, SchedulePaused)}
+        for event in record.events:
+            match event:
+                case ScheduleAdded():
+                    self._added(event, record.at, has_past=restores or bool(ends))
+                case ScheduleRemoved(schedule):
+                    self._is_not_due(schedule, record.at)
+                    del self.schedules[schedule]
+                case SchedulePaused(schedule):
+                    self._is_not_due(schedule, record.at)
+                    assert not self.schedules[schedule].paused, "it is paused already"
+                    self.schedules[schedule].paused = True
+                case ScheduleResumed(schedule, next_due):
+                    self._resumed(self.schedules[schedule], next_due, record.at)
+                case ScheduleRetimed(schedule, next_due):
+                    assert self.resets, "it is due at another time, and the rules of no time zone have changed"
+                    assert next_due == self.schedules[schedule].due, f"{event} is not the first instant after the reset"
+                case ClockReset(to_ms=at):
+                    self._reset(at)
+                case ScheduleFired():
+                    self._fired(event, record.at, enqueued)
+                case ScheduleSkipped():
+                    may_fire = not (restores or event.schedule in ends)
+                    pause = event.schedule in pauses
+                    fires = any(attempt is not event for attempt in attempts)
+                    self._skipped(event, record.at, fires=fires, may_fire=may_fire, pauses=pause)
+                case RunSucceeded(run) | RunFailed(run) | RunDeleted(run):
+                    for expected in self.schedules.values():
+                        expected.runs.discard(run)
+
+    def overdue(self, at: int) -> list[ScheduleId]:
+        """The schedules that should have fired or skipped an instant by this time."""
+        return [
+            schedule
+            for schedule, expected in self.schedules.items()
+            if not expected.paused and expected.due != NEVER and expected.due <= at
+        ]
+
+    def _reset(self, at: int) -> None:
+        """Instants after this time are due again. Earlier ones stay in `fired`, so they must not fire again."""
+        self.resets += 1
+        self.fired = {(schedule, instant) for schedule, instant in self.fired if instant <= at}
+        for expected in self.schedules.values():
+            if expected.due == NEVER or expected.due > at:
+                expected.due = _next(expected.timetable, at)
+
+    def _is_not_due(self, schedule: ScheduleId, at: int) -> None:
+        due = self.schedules[schedule].due
+        assert due == NEVER or due > at, "what was due when it ended or was paused is not accounted for"
+
+    def _added(self, event: ScheduleAdded, at: int, *, has_past: bool) -> None:
+        timetable = Timetable(parse_cron(event.plan.expression), event.plan.time_zone)
+        after = min(at, event.next_due - 1) if has_past and event.next_due != NEVER else at
+        after = max(after, event.last_fired)  # a backup may come from a clock that was ahead
+        assert event.next_due == _next(timetable, after), "it begins with the first instant that is not accounted for"
+        paused = event.paused_since != NEVER
+        self.schedules[event.schedule] = Expected(event.plan, timetable, event.next_due, paused, set(event.unfinished))
+
+    def _resumed(self, expected: Expected, next_due: int, at: int) -> None:
+        assert expected.paused, "it was not paused"
+        assert next_due == _next(expected.timetable, at), "it goes on with the next instant"
+        assert expected.due in (next_due, NEVER), "what was due while it was paused is not accounted for"
+        expected.due, expected.paused = next_due, False
+
+    def _fired(self, event: ScheduleFired, at: int, enqueued: set[RunId]) -> None:
+        self._checked.count(Invariant.INSTANTS)
+        expected = self.schedules[event.schedule]
+        assert not expected.paused, "it fires while it is paused"
+        assert event.instant == expected.due, f"{event} is not what is due ({expected.due})"
+        assert event.instant <= at, "it fires before its time"
+        late_ms = at - event.instant
+        assert late_ms <= 1000 * expected.plan.starting_deadline_seconds, f"{event} fires {late_ms} ms late"
+        assert (event.schedule, event.instant) not in self.fired, "an instant fires twice"
+        assert event.run in enqueued, "a fire and its run are one record"
+        self.fired.add((event.schedule, event.instant))
+        self._checked.count(Invariant.OVERLAP)
+        minds = expected.plan.concurrency is not ConcurrencyPolicy.ALLOW
+        assert not (minds and expected.runs), f"{event} fires beside {[run.hex() for run in expected.runs]}"
+        expected.runs.add(event.run)
+        self._goes_on(expected, event.instant, event.next_due, at)
+
+    def _skipped(self, event: ScheduleSkipped, at: int, *, fires: bool, may_fire: bool, pauses: bool) -> None:
+        self._checked.count(Invariant.INSTANTS)
+        expected = self.schedules[event.schedule]
+        assert event.first == expected.due, f"{event} does not begin with what is due ({expected.due})"
+        assert event.last <= at, "it is skipped before its time"
+        instants = list(expected.timetable.upto(event.first - 1, event.last))
+        assert (instants[-1], len(instants)) == (event.last, event.count), f"{event} is miscounted"
+        late_ms = at - event.last
+        if event.reason in (SkipReason.DEADLINE, SkipReason.NO_LEADER):
+            too_late = late_ms > 1000 * expected.plan.starting_deadline_seconds
+            assert too_late or fires or not may_fire, f"{event} could have fired ({late_ms} ms late)"
+        if event.reason is SkipReason.OVERLAP:
+            self._checked.count(Invariant.OVERLAP)
+            assert expected.plan.concurrency is ConcurrencyPolicy.FORBID, f"{event}: it may overlap"
+            assert expected.runs, f"{event}: no earlier run is in the way"
+        paused = expected.paused or pauses
+        assert paused == (event.reason is SkipReason.PAUSED), f"{event}: paused is {paused}"
+        self._goes_on(expected, event.last, event.next_due, at, fires=fires)
+
+    def _goes_on(self, expected: Expected, last: int, next_due: int, at: int, *, fires: bool = False) -> None:
+        following = _next(expected.timetable, last)
+        assert next_due == following, f"the next is {following}, not {next_due}"
+        assert fires or next_due == NEVER or next_due > at, "what was due too is passed over"
+        expected.due = next_due
+
+
+def _is_attempt(event: object) -> bool:
+    """Whether an instant was in time: it fired, or only an earlier run or a refusal kept it from firing."""
+    is_blocked = isinstance(event, ScheduleSkipped) and event.reason in (SkipReason.OVERLAP, SkipReason.REFUSED)
+    return is_blocked or isinstance(event, ScheduleFired)
+
+
+def _next(timetable: Timetable, after: int) -> int:
+    found = timetable.next_after(after)
+    return NEVER if found is None else found

@@ -1,0 +1,185 @@
+"""The disk of a simulated cluster's node with the real storage, on simulated files.
+
+It is opened like in production, by `core.node.opening`. The work of the disk thread is done when the world says so. A
+damaged directory is set aside and replaced, so one disk may be several nodes, one after the other.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Sequence
+from functools import partial
+from random import Random
+from typing import Final
+
+from slimjobs.core.machine.outputs import SaveSnapshot
+from slimjobs.core.node.startup import node_id, start_of
+from slimjobs.eventlog.raft import Entry, Index, NodeId
+from slimjobs.eventlog.storage.errors import StorageError
+from slimjobs.eventlog.storage.pages import Compacted, PageReader
+from slimjobs.eventlog.storage.requests import DiskResponse, SnapshotInstalled, SnapshotPublished, SnapshotRefused
+from slimjobs.eventlog.storage.retention import Retention
+from slimjobs.eventlog.storage.snapshots import SnapshotReader
+from slimjobs.eventlog.storage.store import Storage, StorageOptions
+from slimjobs.eventlog.storage.worker import DiskWorker
+from slimjobs.projections.snapshot import restore
+from tests.core.machine.support.cluster_disk import ClusterDisk, Snapshot, StartupState
+from tests.core.machine.support.timeline import SECOND, Timeline
+from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
+
+PAGE_BYTES: Final = 32 * 1024
+OPTIONS: Final = StorageOptions(segment_bytes=(1 << 20) + (1 << 18), retention=Retention(bytes=3 << 20))
+"""Segments are little larger than the headroom that new work must leave, so a few writes fill one."""
+
+
+def incarnation_of(node: NodeId) -> str:
+    """The incarnation that makes a directory belong to this node."""
+    return f"{node:015x}{'0' * 17}"
+
+
+class StoredDisk(ClusterDisk):
+    """`files` outlive every process. `mint` gives the id of the node that a new directory here will be."""
+
+    def __init__(self, mint: Callable[[], NodeId], timeline: Timeline, chance: Random) -> None:
+        super().__init__(mint())
+        self.files = SimulatedFiles()
+        self._mint, self._timeline, self._chance = mint, timeline, chance
+        self._next_node = self.node
+        self._answers: list[DiskResponse] = []
+        self._storage: Storage | None = None
+        self._work: DiskWorker | None = None
+        self._pages: PageReader | None = None
+
+    # Requests -------------------------------------------------------------------------------------------------------
+
+    @property
+    def storage(self) -> Storage:
+        """The storage that the present process has opened."""
+        assert self._storage is not None, "nobody has opened it"
+        return self._storage
+
+    def write(self, saved: SaveSnapshot) -> Snapshot | SnapshotRefused:
+        frames, writer = tuple(saved.frames), self.storage.snapshot_writer(saved.header)
+        for frame in frames:
+            writer.write(frame)
+        return writer.finish() or Snapshot(saved.header, frames)
+
+    def carry_out(self, most: int = 1) -> list[DiskResponse]:
+        """Let the disk thread serve up to `most` pending requests as one batch, and then its own work that is due.
+
+        Raises `OSError` or `StorageError` if the disk fails. The process must end then.
+        """
+        assert self._work is not None, "nobody has opened it"
+        requests = [self.pending.popleft() for _ in range(min(most, len(self.pending)))]
+        self._work.serve(requests)
+        self._work.run_background()
+        answers, self._answers = self._answers, []
+        return answers
+
+    def read_settled(self, low: Index, high: Index) -> list[Entry]:
+        assert self._pages is not None, "nobody has opened it"
+        found, near = list[Entry](), None
+        while low <= high:
+            page = self._pages.read(low, near, high, PAGE_BYTES)
+            if isinstance(page, Compacted):
+                assert not found
+                break
+            found += page.entries
+            low, near = Index(found[-1].index + 1), page.near
+        return found
+
+    # A later request of the same batch may remove the snapshot that an answer names, so it is read now.
+    def _deliver(self, answers: Sequence[DiskResponse]) -> None:
+        self._answers += answers
+        for answer in answers:
+            self._note(answer)
+
+    def _note(self, answer: DiskResponse) -> None:
+        match answer:
+            case SnapshotPublished(index):
+                self.published[index] = self.read_snapshot(index)
+            case SnapshotInstalled(header):
+                self.published[header.index] = self.read_snapshot(header.index)
+
+    def read_snapshot(self, index: Index) -> Snapshot:
+        """A published snapshot, read from the disk."""
+        reader = SnapshotReader(self.files, index)
+        return Snapshot(reader.header, tuple(reader.frames()))
+
+    @property
+    def idle_timeout_ns(self) -> int | None:
+        """After how long the thread would do something without a request; None if it has nothing to do."""
+        patience = self._work.idle_timeout if self._work is not None else None
+        return None if patience is None else int(patience * SECOND) + 1
+
+    @property
+    def is_blank(self) -> bool:
+        return self.storage.is_blank
+
+    # Life and death -------------------------------------------------------------------------------------------------
+
+    def start(self, seed: int) -> StartupState:
+        """What a node finds here when it starts. Raises the errors of opening a storage, and `PowerLost` if due."""
+        storage = Storage.open_or_set_aside(self.files, incarnation_of(self._next_node), OPTIONS)
+        self.files.steps_to_power_loss = None
+        self._storage = storage
+        self.node = node_id(storage.incarnation)
+        if self.node == self._next_node:
+            self._next_node = self._mint()
+        self._work = DiskWorker(storage, self._deliver, lambda: self._timeline.now_ns / SECOND)
+        self._pages = storage.pages()
+        self._answers.clear()
+        self.pending.clear()
+        self.published.clear()
+        self.view = {entry.index: entry for entry in storage.entries(storage.first_index)}
+        self.writable_bytes = storage.writable_bytes
+        return StartupState(start_of(storage, seed), restore(storage.snapshot_frames()), storage.is_blank)
+
+    def copied(self) -> Callable[[], None]:
+        """Copy the directory as it is now. Returns what restores the copy, to be called while no process lives here."""
+        return partial(setattr, self, "files", self.files.copy())
+
+    def open_copy(self) -> Storage:
+        """What a start would find here now. It reads a copy, so the disk does not change."""
+        return Storage.open(self.files.copy(), incarnation_of(self._next_node), OPTIONS)
+
+    def die(self, steps: int) -> None:
+        """Kill the process, `steps` operations into its pending work. The operating system keeps what was written."""
+        self._work_on(steps)
+        self.files.kill()
+
+    def lose_power(self, done: int = 0, parts: int = 0) -> None:
+        """Cut the power, `parts` operations into what follows the first `done` requests."""
+        with contextlib.suppress(OSError, StorageError):
+            self.carry_out(done)
+        self._work_on(parts)
+        self.files.crash(self._chance)
+
+    def fail_sync(self, after: int = 0) -> None:
+        """Let a sync fail after this many that succeed."""
+        self.files.syncs_to_failure = after + 1
+
+    def has_failed(self) -> None:
+        """End the process after a failed sync, which may have lost what was not synced. Later syncs succeed."""
+        self.stop_failing_syncs()
+        self.files.forget_unsynced(self._chance)
+        self.files.kill()
+
+    def stop_failing_syncs(self) -> None:
+        """Let all syncs succeed from now on."""
+        self.files.syncs_to_failure = None
+
+    def stop(self) -> None:
+        """End the process in an orderly way."""
+        try:
+            self.carry_out(len(self.pending))
+            self.storage.close()
+        except OSError:
+            self.has_failed()
+        else:
+            self.files.kill()
+
+    def _work_on(self, steps: int) -> None:
+        self.files.steps_to_power_loss = steps + 1
+        with contextlib.suppress(PowerLost, OSError, StorageError):
+            self.carry_out(len(self.pending))

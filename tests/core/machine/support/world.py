@@ -1,0 +1,347 @@
+"""A simulated world around one real node machine: disk, orchestrator, callers and clock, without real time.
+
+Nothing happens by itself. The test chooses the next step from `possible`, or calls `settle` to take them all in a fixed
+order. Every answer is checked against what callers were told before. `crash` may come at any point, and the node then
+starts from what is on the disk.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+
+import msgspec
+
+from slimjobs.core.decide.commands import (
+    Command,
+    Configure,
+    DeclaredDefinition,
+    Deleted,
+    DeleteRun,
+    RunsAccepted,
+    Trigger,
+)
+from slimjobs.core.decide.errors import UnknownRun
+from slimjobs.core.machine.inputs import (
+    CommandRequest,
+    DiscoveryObserved,
+    EffectEnded,
+    Input,
+    JobObserved,
+    Now,
+    QueryRequest,
+    Started,
+    Tick,
+    Token,
+)
+from slimjobs.core.machine.machine import Machine
+from slimjobs.core.machine.outputs import (
+    LogMessage,
+    Observe,
+    Response,
+    SaveSnapshot,
+    Send,
+    StartEffect,
+    StartScaling,
+    Stop,
+    WakeAt,
+)
+from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowRun
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.orchestrators.ports import Effect, ObservedService, Outcome, ServicesListed, Unavailable
+from slimjobs.core.supervisor.output_reads import ReadOutput
+from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
+from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.events.runs import RunEnqueued, RunId, run_id_text
+from slimjobs.eventlog.raft import EntryKind
+from slimjobs.projections.fold import apply
+from slimjobs.projections.snapshot import state_hash
+from slimjobs.projections.state import State
+from slimjobs.projections.views import RunDetail, RunPage, RunStatus
+from tests.core.decide.support.log_checker import LogChecker
+from tests.core.machine.support.disk import SimulatedDisk
+from tests.core.machine.support.orchestrator import SimulatedOrchestrator
+
+FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
+FOUNDING_ID = "c1"
+DEFAULT = Definition(command=("default",), visibility=Visibility.PUBLIC)
+IDLE_WAKES = 100  # the wall clock is checked every second, and the longest wait is half a minute
+KEPT = 10**9  # seconds; ended runs stay in the lists, so that tests can look for them
+
+
+def definition(cap: int, ttl_seconds: int = KEPT) -> Definition:
+    return Definition(command=("run",), number_parallel_job=cap, ttl_seconds_after_finished=ttl_seconds)
+
+
+class InFlight(msgspec.Struct):
+    """A request to the orchestrator, and the life of the node that sent it. `outcome` is set once it has arrived."""
+
+    generation: int
+    effect_id: int
+    effect: Effect
+    outcome: Outcome | None = None
+
+
+class World:
+    """One node and everything around it. `queries`: the requests that wait; `responses`: those given. Both by token."""
+
+    def __init__(
+        self, definitions: dict[str, Definition], settings: MachineSettings | None = None, room: int = 1 << 30
+    ) -> None:
+        self.settings = settings or MachineSettings()
+        self.definitions = {"default": DEFAULT, **definitions}
+        self.disk = SimulatedDisk(room)
+        caps = {name: each.number_parallel_job for name, each in definitions.items()}
+        self.orchestrator = SimulatedOrchestrator(caps)
+        self.generation = 0
+        self.now = Now(1_700_000_000_000, 0)
+        self.wake_at: int | None = None
+        self.in_flight: list[InFlight] = []
+        self.output_reads: list[ReadOutput] = []
+        self.queries: dict[Token, Command | Query] = {}
+        self.responses: dict[Token, Response] = {}
+        self.acknowledged: dict[RunId, str] = {}
+        self.deletion_asked: set[RunId] = set()
+        self._expected: dict[Token, set[RunId]] = {}
+        self._last_token = 0
+        self.watch_number = 0
+        self.messages: list[str] = []
+        self.scalings: list[StartScaling] = []
+        self.boot()
+
+    # The node -------------------------------------------------------------------------------------------------------
+
+    def boot(self) -> None:
+        """Start the node from what is durable, and propose its configuration, as after every start."""
+        self.generation += 1
+        start, state = self.disk.start(seed=self.generation)
+        self.machine = Machine(start, state, self.disk.writable_bytes, FOUNDING_ID, self.settings, self.disk.blank)
+        self.turn(Started())
+        declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in self.definitions.items()}
+        self.call(Configure(declared))
+
+    def crash(self, kept: int = 0) -> None:
+        """Kill the node and start it again. Its callers get no answer, but requests to the orchestrator still arrive.
+
+        `kept` pending disk requests become durable all the same.
+        """
+        self.disk.lose_power(kept)
+        self.queries.clear()
+        self.output_reads.clear()
+        self._expected.clear()
+        self.orchestrator.watch = None
+        self.boot()
+
+    def turn(self, *inputs: Input) -> None:
+        """Call the machine once, and pass on all its outputs."""
+        for output in self.machine.handle(inputs, self.now):
+            match output:
+                case Response():
+                    self._answered(output)
+                case StartEffect(effect_id, effect):
+                    self.in_flight.append(InFlight(self.generation, effect_id, effect))
+                case ReadOutput():
+                    self.output_reads.append(output)
+                case StartScaling():
+                    self.scalings.append(output)
+                case Observe(watch):
+                    assert watch is not None, "a lone voter leads on"
+                    self.watch_number = watch
+                    self.orchestrator.begin_watch(watch)
+                case SaveSnapshot():
+                    if (refused := self.disk.write(output)) is not None:
+                        self.turn(refused)
+                case WakeAt(monotonic_ns):
+                    self.wake_at = monotonic_ns
+                case LogMessage(text):
+                    self.messages.append(text)
+                case Send() | Stop():
+                    raise AssertionError(f"a lone voter has no use for {output}")
+                case _:
+                    self.disk.take(output)
+
+    def list_services(self, *services: ObservedService) -> None:
+        """Show the node the complete list of services."""
+        self.turn(DiscoveryObserved(self.watch_number, ServicesListed(services)))
+
+    # Callers --------------------------------------------------------------------------------------------------------
+
+    def call(self, command: Command) -> Token:
+        """Send a command. Returns its token."""
+        [token] = self.call_together([command])
+        return token
+
+    def query(self, query: Query) -> Token:
+        """Send a query. Its answer must reflect everything that was acknowledged before."""
+        [token] = self.call_together([query])
+        return token
+
+    def call_together(self, said: Iterable[Command | Query]) -> list[Token]:
+        """Send several commands and queries in one call of the machine."""
+        inputs = list(map(self._input, said))
+        self.turn(*inputs)
+        return [each.token for each in inputs]
+
+    def _input(self, said: Command | Query) -> CommandRequest | QueryRequest:
+        token = self._token(said)
+        if isinstance(said, DeleteRun):
+            self.deletion_asked.add(said.run)
+        if isinstance(said, Command):
+            return CommandRequest(token, said, "test")
+        self._expected[token] = set(self.acknowledged) - self.deletion_asked
+        return QueryRequest(token, said)
+
+    def _token(self, said: Command | Query) -> Token:
+        self._last_token += 1
+        token = Token(self._last_token)
+        self.queries[token] = said
+        return token
+
+    def _answered(self, answer: Response) -> None:
+        assert answer.token not in self.responses, "a caller is answered twice"
+        said = self.queries.pop(answer.token)
+        self.responses[answer.token] = answer
+        match said, answer.value:
+            case Trigger(runs), RunsAccepted(accepted):
+                for run, requested in zip(accepted, runs, strict=True):
+                    self.acknowledged[run] = requested.job
+            case DeleteRun(run=run), Deleted(promised=True):
+                self.orchestrator.forbidden.add(run)
+            case ShowRun(run=run), value if run in self._expected[answer.token] - self.deletion_asked:
+                expired = isinstance(value, UnknownRun) and value.history.startswith("It ended")
+                assert expired or not isinstance(value, UnknownRun), f"an acknowledged run is not there: {value}"
+            case ListRuns(job=job), RunPage(rows):
+                shown = {row.id for row in rows}
+                expected = self._expected[answer.token] - self.deletion_asked
+                assert {run_id_text(run) for run in expected if self.acknowledged[run] == job} <= shown
+
+    def value_of(self, token: Token) -> object:
+        return self.responses[token].value
+
+    def request(self, said: Command | Query) -> object:
+        """Send this, let things happen until it is answered, and return the answer."""
+        token = self.call(said) if isinstance(said, Command) else self.query(said)
+        while token not in self.responses:
+            self.write() if self.disk.pending else self.wake()
+        return self.value_of(token)
+
+    # What may happen next -------------------------------------------------------------------------------------------
+
+    def possible(self) -> list[Callable[[], None]]:
+        """All possible next steps, in the order of a quiet world: the disk first, time last."""
+        things: list[Callable[[], None]] = []
+        if self.disk.pending:
+            things.append(self.write)
+        things += [partial(self.arrive, sent) for sent in self.in_flight if sent.outcome is None]
+        things += [partial(self.reply, sent) for sent in self.in_flight if sent.outcome is not None]
+        things += [partial(self.read_output, request) for request in self.output_reads]
+        if self.orchestrator.watch is not None and self.orchestrator.watch.ahead:
+            things.append(self.watch)
+        things += [partial(self.orchestrator.move, name) for name in self.orchestrator.moving()]
+        if self.wake_at is not None:
+            things.append(self.wake)
+        return things
+
+    def write(self) -> None:
+        """Let the disk carry out its first pending request."""
+        answer = self.disk.carry_out()
+        if answer is not None:
+            self.turn(answer)
+
+    def arrive(self, sent: InFlight) -> None:
+        """Let a request arrive at the orchestrator, however late."""
+        sent.outcome = self.orchestrator.perform(sent.effect)
+
+    def reply(self, sent: InFlight, outcome: Outcome | None = None) -> None:
+        """Return the outcome of a request to the node, if the process that sent it still lives."""
+        self.in_flight.remove(sent)
+        if sent.generation == self.generation:
+            self.turn(EffectEnded(sent.effect_id, outcome or sent.outcome or Unavailable("no answer")))
+
+    def read_output(self, request: ReadOutput) -> None:
+        """Answer a read of an attempt's output."""
+        self.output_reads.remove(request)
+        self.turn(self.orchestrator.read_output(request))
+
+    def watch(self) -> None:
+        """Pass the next observation of the orchestrator's objects to the node."""
+        number = self.orchestrator.watch.number if self.orchestrator.watch is not None else 0
+        observation = self.orchestrator.next_observation()
+        if observation is not None:
+            self.turn(JobObserved(number, observation))
+
+    def wake(self) -> None:
+        """Let time pass until the machine asked to be called."""
+        if self.wake_at is not None:
+            self.pass_time(max(self.wake_at - self.now.monotonic_ns, 0))
+
+    def pass_time(self, nanoseconds: int) -> None:
+        """Let time pass, and call the machine."""
+        monotonic_ns = self.now.monotonic_ns + nanoseconds
+        self.now = Now(self.now.wall_ms + nanoseconds // 1_000_000, monotonic_ns)
+        self.turn(Tick())
+
+    # Quiet worlds ---------------------------------------------------------------------------------------------------
+
+    def settle(self, steps: int = 100_000) -> None:
+        """Take all possible steps in a fixed order, until nothing is left to do, even after the longest wait."""
+        idle = 0
+        for _ in range(steps):
+            things = [thing for thing in self.possible() if thing != self.wake]
+            if things:
+                idle = 0
+                things[0]()
+            elif idle < IDLE_WAKES and self.wake_at is not None and (self.unfinished() or self.orphans()):
+                idle += 1
+                self.wake()
+            else:
+                return
+        raise AssertionError("it never comes to rest")
+
+    def settle_node(self) -> None:
+        """Let the disk carry out all pending requests. The orchestrator and the clock stand still."""
+        while self.disk.pending:
+            self.write()
+
+    def orphans(self) -> list[str]:
+        """The objects of runs that the state does not know any more."""
+        state = self.machine.state
+        return [name for name, job in self.orchestrator.objects.items() if state.job_of(job.run) is None]
+
+    def unfinished(self) -> list[RunId]:
+        """The runs that are queued, active or being deleted."""
+        state = self.machine.state
+        return [*state.queued, *state.active, *state.deleted]
+
+    # Judgement ------------------------------------------------------------------------------------------------------
+
+    def check(self) -> None:
+        """Check that what callers were told is true, that every run has ended, and that the log gives the state."""
+        assert not self.unfinished(), "somebody waits for ever"
+        assert not self.orphans(), "an object is left behind"
+        for run, job in self.acknowledged.items():
+            value = self.request(ShowRun(job, run, True))
+            if run not in self.deletion_asked:
+                assert isinstance(value, RunDetail), value
+                assert value.row.status in FINAL
+        self.check_log()
+
+    def check_log(self) -> None:
+        """Read the whole log from its first entry. Its fold must equal the node's state."""
+        log_checker, state = LogChecker(), State()
+        for index in sorted(self.disk.history):
+            entry = self.disk.history[index]
+            if entry.kind is EntryKind.RECORD:
+                record = decode_record(entry.payload)
+                log_checker.read(record, ())
+                apply(state, index, entry.payload, record)
+        assert set(self.acknowledged) <= set(log_checker.enqueued)
+        assert state_hash(state) == state_hash(self.machine.state), "the node knows something that is not in the log"
+        log_checker.assert_matches(state)
+
+
+def runs_in(world: World, runs: Iterable[RunId]) -> set[RunId]:
+    """Which of these runs are in the log."""
+    logged = [decode_record(entry.payload) for entry in world.disk.history.values() if entry.kind is EntryKind.RECORD]
+    enqueued = {event.run for record in logged for event in record.events if isinstance(event, RunEnqueued)}
+    return enqueued & set(runs)

@@ -1,0 +1,1056 @@
+"""Scenarios with several nodes: how they form a cluster, lose each other, and what their callers notice."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from itertools import pairwise
+
+import msgspec
+import pytest
+
+from slimjobs.core.decide.commands import (
+    AddSchedule,
+    Command,
+    Deleted,
+    DeleteRun,
+    PauseSchedule,
+    Removed,
+    RemoveMember,
+    RunRequest,
+    RunsAccepted,
+    TransferLeadership,
+    Transferred,
+    Trigger,
+)
+from slimjobs.core.decide.errors import DiskFull, NoLeader, NotPossible, OutcomeUnknown
+from slimjobs.core.machine.cluster.messages import (
+    ChunkRequest,
+    ForwardedRequest,
+    ForwardedResponse,
+    PeerMessage,
+    SnapshotChunk,
+)
+from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
+from slimjobs.core.machine.inputs import HandOver, PeersExpected
+from slimjobs.core.machine.machine import BACKLOG
+from slimjobs.core.machine.outputs import StopReason
+from slimjobs.core.machine.requests.queries import ListRuns, ShowRun
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.orchestrators.ports import Create, Job
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
+from slimjobs.eventlog.events.schedules import Plan, ScheduleId
+from slimjobs.eventlog.raft import NodeId
+from slimjobs.eventlog.raft.messages import Append, TimeoutNow
+from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected
+from slimjobs.projections.views import RunDetail, RunPage
+from tests.core.machine.support.cluster_world import ClusterWorld, Host
+from tests.core.machine.support.timeline import SECOND
+from tests.core.machine.support.world import definition
+
+NAMES = ("node-0", "node-1", "node-2")
+LATER = ("node-3", "node-4")
+DEFINITIONS = {"fib": definition(cap=2)}
+OFTEN = MachineSettings(snapshot_interval_entries=20)
+OLDER = MachineSettings(event_level=1)
+NEWER = MachineSettings(event_level=2)
+BIG = Overrides(args=("x" * 20_000,))
+
+
+def run_of(number: int) -> RunId:
+    return RunId(number.to_bytes(10, "big"))
+
+
+def trigger(*runs: int, overrides: Overrides | None = None) -> Trigger:
+    return Trigger(tuple(RunRequest(run_of(run), "fib", overrides or Overrides()) for run in runs), internal=True)
+
+
+def delete(run: int) -> DeleteRun:
+    return DeleteRun("fib", run_of(run), True)
+
+
+def show(run: int, wait_seconds: float = 0.0) -> ShowRun:
+    return ShowRun("fib", run_of(run), True, wait_seconds)
+
+
+def new_world(settings: MachineSettings | None = None) -> ClusterWorld:
+    """Three hosts without processes. Every node has these settings, and its own name."""
+    world = ClusterWorld(NAMES, DEFINITIONS)
+    for host in world.hosts.values():
+        own = host.settings
+        host.settings = msgspec.structs.replace(settings or own, name=own.name, peers=own.peers, version=own.version)
+    return world
+
+
+def three_nodes(settings: MachineSettings | None = None) -> ClusterWorld:
+    """A cluster that is ready."""
+    world = new_world(settings)
+    world.boot_all()
+    world.run_until(lambda: all_ready(world) and level(world))
+    return world
+
+
+def all_ready(world: ClusterWorld) -> bool:
+    return all(host.process is not None and host.process.ready for host in world.hosts.values())
+
+
+def level(world: ClusterWorld) -> bool:
+    """Whether every live node has applied the whole log, and nothing is uncommitted."""
+    at = world.consistency.last_index
+    return all((host.machine.raft_status.applied_index, host.raft.last_index) == (at, at) for host in world.live)
+
+
+def agree(world: ClusterWorld) -> None:
+    """Wait until all nodes are ready and level, and compare them with the log."""
+    world.run_until(lambda: all_ready(world) and level(world))
+    for host in world.hosts.values():
+        world.consistency.assert_matches(host.machine)
+
+
+def the_leader(world: ClusterWorld) -> Host:
+    assert world.leader is not None
+    return world.leader
+
+
+def followers(world: ClusterWorld) -> list[Host]:
+    return [host for host in world.hosts.values() if host is not the_leader(world)]
+
+
+def seconds_until(world: ClusterWorld, happens: Callable[[], bool]) -> float:
+    begun = world.timeline.now_ns
+    world.run_until(happens)
+    return (world.timeline.now_ns - begun) / 1e9
+
+
+def another_leads(world: ClusterWorld, than: str) -> Callable[[], bool]:
+    return lambda: world.leader is not None and world.leader.name != than and world.leader.machine.is_leader
+
+
+# Forming a cluster --------------------------------------------------------------------------------------------------
+
+
+def test_a_cluster_is_founded_only_when_all_peers_are_met() -> None:
+    world = new_world()
+    world.boot("node-0")
+    world.boot("node-1")
+    told = world.call("node-1", trigger(1))
+    world.run_for(20)
+    assert not world.consistency.entries
+    assert isinstance(world.value_of(told), NoLeader)
+    world.boot("node-2")
+    world.run_until(lambda: all_ready(world) and level(world))
+    assert world.consistency.state.cluster.startswith("node-0"), "the lowest of them founds"
+    assert set(world.consistency.membership.voters) == {1, 2, 3}
+
+
+@pytest.mark.parametrize("wrong", NAMES)
+def test_no_cluster_is_founded_until_all_clocks_agree(wrong: str) -> None:
+    world = new_world()
+    clock = world.hosts[wrong].clock
+    clock.skew_ms = 3 * 365 * 86_400_000
+    world.boot_all()
+    world.run_for(20)
+    assert not world.consistency.entries
+    others = [host.machine.not_ready for host in world.hosts.values() if host.name != wrong]
+    assert others == 2 * [f"the cluster is not formed yet; not connected: {wrong}"]
+    clock.skew_ms = 0
+    world.run_until(lambda: all_ready(world) and level(world))
+    assert world.consistency.state.at <= clock.now(world.timeline.now_ns).wall_ms
+
+
+def test_voters_become_more_one_by_one_and_each_was_a_learner_before() -> None:
+    world = three_nodes()
+    steps = [(set(each.voters), set(each.learners)) for each in world.consistency.memberships[1:]]
+    assert steps[0] == ({1}, set()), "the founder is the first"
+    for (voters, learners), (more, _) in pairwise(steps):
+        assert more - voters <= learners
+        assert len(more - voters) <= 1
+
+
+def test_a_lone_node_becomes_three() -> None:
+    world = new_world()
+    alone, peers = world.hosts["node-0"], world.hosts["node-0"].settings.peers
+    alone.settings = msgspec.structs.replace(alone.settings, peers={})
+    world.boot("node-0")
+    assert world.request("node-0", trigger(1)) == RunsAccepted((run_of(1),))
+    world.crash("node-0")
+    alone.settings = msgspec.structs.replace(alone.settings, peers=peers)
+    world.boot_all()
+    agree(world)
+    assert isinstance(world.request("node-2", show(1)), RunDetail)
+
+
+def scale(world: ClusterWorld, replicas: int) -> None:
+    """Change the number of expected nodes. A surplus node still expects itself and all nodes before it."""
+    for ordinal, host in enumerate(world.hosts.values()):
+        peers = {f"node-{each}": f"node-{each}:3262" for each in range(max(replicas, ordinal + 1))}
+        host.settings = msgspec.structs.replace(host.settings, peers=peers)
+        if host.process is not None:
+            world.deliver(host.name, PeersExpected(peers))
+
+
+def led_by(world: ClusterWorld, name: str) -> ClusterWorld:
+    """The same world, once this node leads."""
+    if the_leader(world).name != name:
+        world.request("node-0", TransferLeadership(name))
+        world.run_until(lambda: world.leader is world.hosts[name] and world.hosts[name].machine.is_leader)
+    return world
+
+
+def end_all_but_the_first(world: ClusterWorld) -> None:
+    """Tell all other nodes to end, which they do a moment later."""
+    for name in NAMES[1:]:
+        world.deliver(name, HandOver())
+    world.run_for(4)
+    for name in NAMES[1:]:
+        world.crash(name)
+
+
+def one_that_is_to_be_three() -> ClusterWorld:
+    """A node that has served alone, and was stopped. Now three nodes are expected."""
+    world = new_world()
+    scale(world, 1)
+    world.boot("node-0")
+    world.request("node-0", trigger(1))
+    world.crash("node-0")
+    scale(world, 3)
+    return world
+
+
+def test_a_leader_of_an_incomplete_cluster_answers_questions_and_takes_no_work() -> None:
+    world = one_that_is_to_be_three()
+    world.network.loses = lambda message: isinstance(message, Append)  # so the other node never catches up
+    world.boot("node-0")
+    world.run_for(10)
+    alone = world.request("node-0", show(1))
+    assert isinstance(alone, NoLeader)
+    assert alone.why == "not enough nodes have joined the cluster yet"
+    world.boot("node-1")
+    assert isinstance(world.request("node-0", show(1)), RunDetail)
+    assert world.hosts["node-0"].machine.not_ready == "not enough nodes have joined the cluster yet"
+    refused = world.request("node-0", trigger(2))
+    assert isinstance(refused, NoLeader)
+    assert refused.why == "not enough nodes have joined the cluster yet"
+
+
+def test_a_node_that_waits_for_others_leads_at_once_when_there_are_to_be_none() -> None:
+    world = one_that_is_to_be_three()
+    world.boot("node-0")
+    world.run_for(10)
+    assert world.leader is None
+    scale(world, 1)
+    assert seconds_until(world, lambda: world.hosts["node-0"].machine.ready) < 0.1
+
+
+def test_a_node_that_votes_alone_stands_once_however_slow_its_disk_is() -> None:
+    world = ClusterWorld(NAMES[:1], DEFINITIONS)
+    world.boot_all()
+    world.run_until(lambda: all_ready(world))
+    term = the_leader(world).raft.term
+    world.crash("node-0")
+    world.hosts["node-0"].disk_delay_ns = (5 * SECOND, 5 * SECOND)
+    world.boot("node-0")
+    world.run_until(lambda: world.leader is not None)
+    assert the_leader(world).raft.term == term + 1
+
+
+def test_a_cluster_grows_while_it_serves() -> None:
+    world = ClusterWorld((*NAMES, *LATER), DEFINITIONS)
+    scale(world, 3)
+    world.boot_all()
+    world.run_for(5)
+    assert len(world.consistency.membership.voters) == 3, "strangers are not let in"
+    scale(world, 5)
+    told = world.call("node-1", trigger(1))
+    agree(world)
+    assert len(world.consistency.membership.voters) == 5
+    assert world.value_of(told) == RunsAccepted((run_of(1),))
+
+
+def test_a_lone_node_becomes_three_and_serves_all_the_time() -> None:
+    world = new_world()
+    scale(world, 1)
+    world.boot("node-0")
+    assert world.request("node-0", trigger(1)) == RunsAccepted((run_of(1),))
+    scale(world, 3)
+    assert world.request("node-0", trigger(2)) == RunsAccepted((run_of(2),))
+    world.boot_all()
+    agree(world)
+    assert len(world.consistency.membership.voters) == 3
+
+
+@pytest.mark.parametrize("leader", NAMES)
+def test_who_is_no_longer_expected_leaves_and_comes_back_with_what_it_has(leader: str) -> None:
+    world = three_nodes()
+    before = set(world.consistency.membership.voters)
+    scale(led_by(world, leader), 1)
+    end_all_but_the_first(world)
+    assert world.request("node-0", trigger(1)) == RunsAccepted((run_of(1),))
+    assert len(world.consistency.membership.voters) == 1
+    scale(world, 3)
+    world.boot_all()
+    agree(world)
+    assert set(world.consistency.membership.voters) == before
+
+
+def test_leadership_ends_with_the_one_that_stays_however_far_the_others_are() -> None:
+    world = three_nodes()
+    world.crash("node-0")
+    world.wipe("node-0")
+    world.boot("node-0")
+    agree(world)
+    scale(led_by(world, "node-2"), 1)
+    world.run_for(5)
+    end_all_but_the_first(world)
+    assert world.request("node-0", trigger(1)) == RunsAccepted((run_of(1),))
+
+
+def test_who_is_no_longer_expected_serves_for_as_long_as_it_is_there() -> None:
+    world = led_by(three_nodes(), "node-0")
+    scale(world, 1)
+    world.run_for(3)
+    assert world.request("node-1", trigger(1)) == RunsAccepted((run_of(1),))
+    assert isinstance(world.request("node-2", ListRuns("fib", True)), RunPage)
+
+
+def test_who_has_just_lost_its_disk_when_all_others_are_to_go_has_what_they_had() -> None:
+    world = three_nodes()
+    world.request("node-1", trigger(1))
+    world.crash("node-0")
+    world.wipe("node-0")
+    world.boot("node-0")
+    wiped = world.hosts["node-0"]
+    world.run_until(lambda: all(world.hosts[name].machine._members.is_connected(wiped.raft.id) for name in NAMES[1:]))
+    world.run_until(lambda: wiped.machine._members.all_connected)
+    assert not wiped.raft.last_index
+    scale(world, 1)
+    world.run_for(5)
+    end_all_but_the_first(world)
+    assert isinstance(world.request("node-0", show(1)), RunDetail)
+
+
+def test_who_is_gone_when_it_is_no_longer_expected_leaves_too() -> None:
+    world = three_nodes()
+    world.crash("node-2")
+    scale(world, 2)
+    world.run_until(lambda: len(world.consistency.membership.voters) == 2)
+
+
+def test_a_cluster_is_founded_by_as_many_as_there_should_be_by_then() -> None:
+    world = ClusterWorld((*NAMES, *LATER), DEFINITIONS)
+    for name in NAMES:
+        world.boot(name)
+    world.run_for(5)
+    assert not world.consistency.entries
+    scale(world, 3)
+    world.run_until(lambda: len(world.consistency.membership.voters) == 3)
+
+
+def test_a_founder_that_was_interrupted_founds_nothing_beside_a_cluster() -> None:
+    world = new_world()
+    world.boot_all()
+    world.run_until(lambda: world.hosts["node-0"].raft.last_index > 0)
+    for name in NAMES:
+        world.crash(name, done=1000)
+    world.boot("node-0")
+    for number, name in enumerate(NAMES[1:], 70):
+        member = Hello(PROTOCOL, "another", name, NodeId(number), False, False, 1, "1", has_log=True)
+        world.deliver("node-0", PeerConnected(member))
+    world.run_for(20)
+    assert world.hosts["node-0"].raft.last_index > 0
+    assert not world.consistency.state.cluster
+
+
+def test_a_node_that_lost_its_disk_comes_back_as_another_and_the_old_one_is_removed() -> None:
+    world = three_nodes()
+    world.request("node-1", trigger(1))
+    name = followers(world)[0].name
+    world.crash(name)
+    world.wipe(name)
+    world.boot(name)
+    world.run_until(lambda: world.hosts[name].machine.ready)
+    agree(world)
+    assert len(world.consistency.membership.voters) == 3
+    assert NodeId(4) in world.consistency.membership.voters
+
+
+def test_a_member_that_was_removed_comes_back_only_with_an_empty_disk() -> None:
+    world = three_nodes()
+    name = followers(world)[0].name
+    assert world.request(the_leader(world).name, RemoveMember(name)) == Removed(name)
+    world.run_for(5)
+    assert len(world.consistency.membership.voters) == 2
+    assert "removed from the cluster" in world.hosts[name].machine.not_ready
+    world.crash(name)
+    world.boot(name)
+    world.run_for(5)
+    assert len(world.consistency.membership.voters) == 2
+    world.crash(name)
+    world.wipe(name)
+    world.boot(name)
+    agree(world)
+    assert len(world.consistency.membership.voters) == 3
+
+
+def test_who_was_to_be_removed_is_listened_to_when_it_leads_instead() -> None:
+    world = led_by(three_nodes(), "node-0")
+    world.network.split({"node-0"}, {"node-1", "node-2"})
+    world.call("node-0", RemoveMember("node-1"))
+    world.run_until(another_leads(world, "node-0"))
+    world.request("node-2", TransferLeadership("node-1"))
+    world.run_until(lambda: the_leader(world).name == "node-1")
+    world.run_for(5)
+    world.network.heal()
+    agree(world)
+
+
+def test_a_removal_that_came_to_nothing_holds_up_no_change_of_the_membership() -> None:
+    world = led_by(three_nodes(), "node-0")
+    world.network.split({"node-0"}, {"node-1", "node-2"})
+    for run in range(10):
+        world.call("node-0", trigger(run))
+        world.run_for(0.001)
+    world.call("node-0", RemoveMember("node-1"))
+    world.run_for(10)
+    world.network.heal()
+    agree(world)
+    scale(led_by(world, "node-0"), 2)
+    world.run_until(lambda: len(world.consistency.membership.voters) == 2)
+
+
+def test_no_member_is_removed_without_whom_nothing_would_be_accepted() -> None:
+    world = three_nodes()
+    last, first = (each.name for each in followers(world))
+    assert world.request(the_leader(world).name, RemoveMember(first)) == Removed(first)
+    world.run_for(5)
+    refused = world.request(the_leader(world).name, RemoveMember(last))
+    assert isinstance(refused, NotPossible)
+    assert f"Without '{last}' too few nodes" in refused.detail
+    world.request(the_leader(world).name, trigger(1))
+
+
+def test_a_learner_that_holds_nothing_yet_is_no_voter_and_outlives_its_leader() -> None:
+    world = new_world()
+    world.network.loses = lambda message: isinstance(message, Append) and message.to == NodeId(3)
+    world.boot_all()
+    world.run_until(lambda: NodeId(2) in world.hosts["node-0"].raft.membership.voters)
+    world.run_for(2)
+    assert NodeId(3) in world.hosts["node-0"].raft.membership.learners
+    world.crash("node-0", done=1000)
+    world.network.loses = lambda message: False
+    world.boot("node-0")
+    agree(world)
+
+
+# Forwarding ---------------------------------------------------------------------------------------------------------
+
+
+def test_any_node_takes_a_trigger_and_any_node_knows_of_it_then() -> None:
+    world = three_nodes()
+    for number, name in enumerate(NAMES, 1):
+        assert world.request(name, trigger(number)) == RunsAccepted((run_of(number),))
+        for other in NAMES:
+            page = world.request(other, ListRuns("fib", True))
+            assert isinstance(page, RunPage)
+            assert len(page.rows) == number
+
+
+def test_a_follower_answers_who_waits_for_a_run() -> None:
+    world = three_nodes()
+    name = followers(world)[0].name
+    world.request(name, trigger(1))
+    waiting = world.query(name, show(1, wait_seconds=20))
+    assert seconds_until(world, lambda: waiting in world.clients.responses) < 1
+
+
+def test_who_waits_at_a_follower_for_what_does_not_happen_waits_as_long_as_asked() -> None:
+    world = three_nodes()
+    name = followers(world)[0].name
+    world.effect_delay_ns = (60 * SECOND, 60 * SECOND)
+    world.request(name, trigger(1, 2, 3, 4))
+    waiting = world.query(name, show(4, wait_seconds=8))
+    assert 8 <= seconds_until(world, lambda: waiting in world.clients.responses) < 9
+
+
+def test_when_the_leader_dies_another_one_takes_triggers_soon() -> None:
+    world = three_nodes()
+    name = followers(world)[0].name
+    world.crash(the_leader(world).name)
+    token = world.call(name, trigger(1))
+    assert seconds_until(world, lambda: token in world.clients.responses) < 2.5
+    assert world.value_of(token) == RunsAccepted((run_of(1),))
+
+
+def passed_on_to_a_leader_that_dies(*, done: bool) -> ClusterWorld:
+    """A follower forwards a trigger, and the leader dies before it can answer. `done`: the third node has the entry."""
+    world = three_nodes()
+    leader, (one, other) = the_leader(world), followers(world)
+    world.network.sever(leader.name, one.name)
+    if not done:
+        world.network.sever(leader.name, other.name)
+    token = world.call(one.name, trigger(1))
+    if done:
+        world.run_until(lambda: run_of(1) in world.consistency.enqueued)
+    else:
+        world.run_until(lambda: run_of(1) in leader.machine.state.active)
+    world.crash(leader.name, done=1000)
+    world.network.heal()
+    world.run_until(lambda: token in world.clients.responses)
+    assert world.value_of(token) == RunsAccepted((run_of(1),))
+    world.boot_all()
+    agree(world)
+    return world
+
+
+def test_what_was_passed_on_to_a_leader_that_died_with_the_answer_is_enqueued_once() -> None:
+    world = passed_on_to_a_leader_that_dies(done=True)
+    assert list(world.consistency.enqueued) == [run_of(1)]
+
+
+def test_what_it_had_not_committed_is_done_by_the_next_one() -> None:
+    world = passed_on_to_a_leader_that_dies(done=False)
+    assert list(world.consistency.enqueued) == [run_of(1)]
+
+
+def test_a_deposed_leader_forgets_what_it_had_applied_and_nobody_committed() -> None:
+    world = three_nodes()
+    deposed, others = the_leader(world), followers(world)
+    world.network.split({deposed.name}, {host.name for host in others})
+    lost = world.call(deposed.name, trigger(1))
+    world.run_until(lambda: run_of(1) in deposed.machine.state.active)
+    world.run_until(another_leads(world, deposed.name))
+    assert world.request(others[0].name, trigger(2)) == RunsAccepted((run_of(2),))
+    assert run_of(1) in deposed.machine.state.active
+    world.network.heal()
+    world.run_until(lambda: run_of(2) in {*deposed.machine.state.active, *deposed.machine.state.finished})
+    world.run_until(lambda: lost in world.clients.responses)
+    agree(world)
+
+
+def test_a_leader_without_a_majority_answers_no_read() -> None:
+    world = three_nodes()
+    alone, others = the_leader(world), followers(world)
+    world.network.split({alone.name}, {host.name for host in others})
+    read = world.query(alone.name, ListRuns("fib", True))
+    stale = world.query(alone.name, ListRuns("fib", True), stale=True)
+    world.run_until(lambda: read in world.clients.responses)
+    assert isinstance(world.value_of(read), NoLeader)
+    assert isinstance(world.value_of(stale), RunPage)
+
+
+def test_a_deposed_leader_that_is_alone_tells_how_it_was_without_what_came_to_nothing() -> None:
+    world = three_nodes()
+    alone, others = the_leader(world), followers(world)
+    assert isinstance(world.request(alone.name, trigger(1)), RunsAccepted)
+    world.network.split({alone.name}, {host.name for host in others})
+    world.call(alone.name, trigger(2))
+    world.run_until(lambda: world.clients.waiting == {})
+    stale = world.query(alone.name, ListRuns("fib", True), stale=True)
+    world.run_until(lambda: stale in world.clients.responses)
+    page = world.value_of(stale)
+    assert isinstance(page, RunPage)
+    assert [row.id for row in page.rows] == [run_id_text(run_of(1))]
+    world.network.heal()
+    agree(world)
+
+
+def test_a_follower_answers_when_it_holds_what_the_answer_has_to_show() -> None:
+    world = three_nodes()
+    leader, behind = the_leader(world), followers(world)[0]
+    world.network.loses = lambda message: isinstance(message, Append) and message.to == behind.raft.id
+    world.request(leader.name, trigger(1))
+    read = world.query(behind.name, ListRuns("fib", True))
+    world.run_for(1)
+    assert read not in world.clients.responses
+    world.network.loses = lambda message: False
+    world.run_until(lambda: read in world.clients.responses)
+    page = world.value_of(read)
+    assert isinstance(page, RunPage)
+    assert len(page.rows) == 1
+
+
+def test_a_deletion_whose_answer_is_lost_was_done_all_the_same() -> None:
+    world = three_nodes()
+    name = followers(world)[0].name
+    world.request(name, trigger(1, 2, 3))
+    answers: list[PeerMessage] = []
+
+    def loses_the_first(message: PeerMessage) -> bool:
+        answers.extend([message] if isinstance(message, ForwardedResponse) else [])
+        return answers == [message]
+
+    world.network.loses = loses_the_first
+    assert world.request(name, delete(3)) == Deleted(promised=True)
+    assert len(answers) == 2
+
+
+@contextmanager
+def full_disks(world: ClusterWorld, settling_seconds: float = 1.5) -> Iterator[None]:
+    """Let the leader refuse new work during the block, because its followers have no room for it."""
+    taken = {host.name: host.disk.writable_bytes - HEADROOM_BYTES for host in followers(world)}
+    for name, room in taken.items():
+        world.deliver(name, world.hosts[name].disk.grow(-room))
+    world.run_for(settling_seconds)
+    yield
+    for name, room in taken.items():
+        world.deliver(name, world.hosts[name].disk.grow(room))
+    world.run_for(settling_seconds)
+
+
+def hold_back_the_first(world: ClusterWorld, kind: type[PeerMessage]) -> list[PeerMessage]:
+    """Keep the next message of this kind from arriving. Returns a list into which it is put."""
+    held: list[PeerMessage] = []
+
+    def holds(message: PeerMessage) -> bool:
+        if held or not isinstance(message, kind):
+            return False
+        held.append(message)
+        return True
+
+    world.network.loses = holds
+    return held
+
+
+def test_a_trigger_that_was_refused_is_not_done_later_by_the_same_request_once_more() -> None:
+    world = three_nodes()
+    leader, asked = the_leader(world), followers(world)[0]
+    with full_disks(world):
+        held = hold_back_the_first(world, ForwardedResponse)
+        token = world.call(asked.name, trigger(1))
+        world.run_until(lambda: bool(held))
+    assert isinstance(held[0], ForwardedResponse)
+    assert held[0].value == DiskFull()
+    repeated = hold_back_the_first(world, ForwardedRequest)
+    world.run_until(lambda: bool(repeated))
+    world.deliver(asked.name, *held)  # too late to count
+    world.deliver(leader.name, *repeated)
+    world.run_until(lambda: token in world.clients.responses)
+    assert world.value_of(token) == RunsAccepted((run_of(1),))
+
+
+def test_a_trigger_that_the_next_leader_refused_is_not_done_when_the_first_leads_again() -> None:
+    world = three_nodes()
+    first, others = the_leader(world), followers(world)
+    for host in others:
+        world.network.sever(first.name, host.name)  # it hears the others, but is not heard
+    for number in range(10, 18):  # so that the trigger's index is still open when it leads again
+        world.call(first.name, trigger(number))
+        world.run_for(0.005)
+    token = world.call(others[0].name, trigger(1))
+    world.run_until(lambda: first.machine.state.run_state(run_of(1)) is not None)
+    doubtful = first.raft.last_index
+    with full_disks(world, settling_seconds=0):
+        world.run_until(lambda: token in world.clients.responses)
+    assert world.value_of(token) == DiskFull()
+    second = the_leader(world)
+    world.network.heal()
+    world.run_until(lambda: first.raft.log.term_at(first.raft.commit) == second.raft.term)
+    world.request(second.name, TransferLeadership(first.name))
+    world.run_until(lambda: first.machine.is_leader)
+    assert first.raft.commit < doubtful
+    for number in range(20, 30):
+        world.request(first.name, trigger(number))
+    assert first.raft.commit > doubtful
+    assert run_of(1) not in world.consistency.enqueued
+
+
+@pytest.mark.parametrize("paused", [True, False])
+def test_a_pause_or_resume_that_is_passed_on_again_does_not_undo_a_later_one(paused: bool) -> None:
+    world = three_nodes()
+    leader, asked, schedule = the_leader(world), followers(world)[0], ScheduleId(bytes(10))
+    world.request(leader.name, AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True, paused=not paused))
+    lost = hold_back_the_first(world, ForwardedResponse)
+    token = world.call(asked.name, PauseSchedule("fib", schedule, paused, internal=True))
+    world.run_until(lambda: bool(lost))
+    world.request(leader.name, PauseSchedule("fib", schedule, not paused, internal=True))
+    world.run_until(lambda: token in world.clients.responses)
+    assert leader.machine.state.schedules.by_id[schedule].is_paused is not paused
+    assert world.value_of(token) == OutcomeUnknown()
+
+
+def test_a_pause_that_is_passed_on_again_is_done_whatever_happened_to_other_schedules() -> None:
+    world = three_nodes()
+    leader, asked = the_leader(world), followers(world)[0]
+    one, other = ScheduleId(b"1" * 10), ScheduleId(b"2" * 10)
+    for schedule in (one, other):
+        world.request(leader.name, AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True))
+    world.request(leader.name, PauseSchedule("fib", other, paused=True, internal=True))
+    lost = hold_back_the_first(world, ForwardedRequest)
+    world.request(asked.name, PauseSchedule("fib", one, paused=True, internal=True))
+    assert lost
+    assert leader.machine.state.schedules.by_id[one].is_paused
+
+
+def test_what_is_not_known_to_be_done_is_told_with_an_index_that_is_committed() -> None:
+    world = three_nodes()
+    leader, others = the_leader(world), followers(world)
+    world.request(leader.name, trigger(1))
+    world.run_until(lambda: bool(leader.machine.state.active[run_of(1)].uid))
+    world.network.split({leader.name}, {host.name for host in others})
+    told = world.call(leader.name, delete(1))
+    world.run_until(lambda: told in world.clients.responses)
+    assert isinstance(world.value_of(told), OutcomeUnknown)
+
+
+def test_callers_of_a_node_that_started_again_are_not_taken_for_those_before() -> None:
+    world = three_nodes()
+    world.effect_delay_ns = (60 * SECOND, 61 * SECOND)
+    name = followers(world)[0].name
+    world.request(the_leader(world).name, trigger(1))
+    world.query(name, show(1, wait_seconds=20))
+    world.run_for(0.1)
+    world.crash(name)
+    world.boot(name)
+    world.run_until(lambda: world.hosts[name].machine.ready)
+    assert [world.request(name, trigger(number)) for number in (2, 3)] == [
+        RunsAccepted((run_of(2),)),
+        RunsAccepted((run_of(3),)),
+    ]
+
+
+# Handing over -------------------------------------------------------------------------------------------------------
+
+
+def test_a_leader_that_is_about_to_stop_hands_over_at_once() -> None:
+    world = three_nodes()
+    leader = the_leader(world).name
+    world.deliver(leader, HandOver())
+    assert seconds_until(world, another_leads(world, leader)) < 0.3
+
+
+def test_when_all_are_about_to_stop_leadership_does_not_go_round_in_circles() -> None:
+    world = three_nodes()
+    term = the_leader(world).raft.term
+    for name in NAMES:
+        world.deliver(name, HandOver())
+    world.run_for(2)
+    assert the_leader(world).raft.term <= term + len(NAMES)
+
+
+def test_leadership_goes_where_an_operator_wants_it() -> None:
+    world = three_nodes()
+    to = followers(world)[0].name
+    asked: Command = TransferLeadership(to)
+    assert world.request(followers(world)[1].name, asked) == Transferred(to)
+    world.run_until(lambda: world.leader is world.hosts[to])
+
+
+def test_a_handing_over_that_comes_to_nothing_holds_back_no_run() -> None:
+    world = three_nodes()
+    leader, (gone, _) = the_leader(world), followers(world)
+    world.request(leader.name, trigger(1, 2, 3, 4))
+    world.crash(gone.name)
+    world.call(leader.name, TransferLeadership(gone.name))
+    world.run_until(lambda: leader.raft.transferee != 0)
+    world.run_until(lambda: not world.consistency.state.queued and not world.consistency.state.active)
+    assert world.leader is leader
+
+
+def test_a_leader_whose_clock_is_wrong_hands_over_and_none_of_its_times_gets_into_the_log() -> None:
+    world = three_nodes()
+    leader = the_leader(world)
+    leader.clock.skew_ms = 60_000
+    world.run_until(another_leads(world, leader.name))
+    world.request(leader.name, trigger(1))
+    right = world.hosts[NAMES[0] if leader.name != NAMES[0] else NAMES[1]].clock.now(world.timeline.now_ns)
+    assert abs(world.consistency.state.at - right.wall_ms) < 5000
+
+
+@pytest.mark.parametrize("hours", [-24, 24])
+def test_a_leader_whose_clock_is_set_wrong_stamps_nothing_even_before_it_hears_the_others_again(hours: int) -> None:
+    world = three_nodes()
+    leader = the_leader(world)
+    assert isinstance(world.request(leader.name, trigger(1)), RunsAccepted)
+    before = world.consistency.state.at
+    leader.clock.skew_ms = hours * 3_600_000
+    assert isinstance(world.request(leader.name, trigger(2)), RunsAccepted)
+    assert world.leader is not leader
+    assert before < world.consistency.state.at < before + 60_000
+
+
+def test_a_directory_under_another_members_name_is_refused_and_costs_nobody_the_name() -> None:
+    world = three_nodes()
+    leader, (other, _) = the_leader(world), followers(world)
+    before, own = dict(leader.machine.state.members), other.disk
+    for stranger in (leader.disk, followers(world)[1].disk):
+        world.crash(other.name)
+        other.disk = world.new_disk()
+        other.disk.node, other.disk.hard_state = stranger.node, stranger.hard_state
+        other.disk.log, other.disk.view = dict(stranger.log), dict(stranger.log)
+        world.boot(other.name)
+        assert "it uses the data directory of" in leader.machine.check_peer(other.machine.hello, wall_ms=0)
+        world.run_for(5)
+    world.crash(other.name)
+    other.disk = own
+    world.boot(other.name)
+    agree(world)
+    assert leader.machine.state.members == before
+
+
+def test_a_copy_does_not_take_the_place_of_a_member_that_is_away() -> None:
+    world = three_nodes()
+    leader, (original, other) = the_leader(world), followers(world)
+    own = other.disk
+    world.crash(original.name)
+    world.crash(other.name)
+    other.disk = original.disk
+    world.boot(other.name)
+    world.run_for(5)
+    refusal = leader.machine.check_peer(other.machine.hello, wall_ms=0)
+    assert f"it uses the data directory of '{original.name}'" in refusal
+    world.crash(other.name)
+    other.disk = own
+    world.boot(other.name)
+    world.boot(original.name)
+    agree(world)
+    assert isinstance(world.request(original.name, trigger(1)), RunsAccepted)
+
+
+def test_whose_clock_is_wrong_hands_over_to_none_that_falls_behind() -> None:
+    world = three_nodes()
+    leader, (behind, well) = the_leader(world), followers(world)
+    behind.clock.skew_ms, well.clock.skew_ms = 0, 300
+    behind.disk.writable_bytes = 0
+    for run in range(1, 4):
+        assert isinstance(world.request(leader.name, trigger(run)), RunsAccepted)
+    leader.clock.skew_ms = -60_000
+    world.run_until(lambda: world.leader is well)
+    assert isinstance(world.request(well.name, trigger(4)), RunsAccepted)
+
+
+def test_a_leader_whose_disk_is_full_lets_another_lead_that_has_room() -> None:
+    world = three_nodes()
+    full = the_leader(world)
+    world.deliver(full.name, full.disk.grow(HEADROOM_BYTES - full.disk.writable_bytes))
+    world.run_until(another_leads(world, full.name))
+    for run in range(1, 4):
+        assert isinstance(world.request(full.name, trigger(run)), RunsAccepted)
+
+
+def test_where_a_majority_of_the_disks_is_full_new_work_is_refused_whoever_leads_and_the_rest_goes_on() -> None:
+    for roomy in NAMES:
+        world = three_nodes()
+        assert isinstance(world.request("node-0", trigger(1, 2, 3)), RunsAccepted)
+        for host in world.hosts.values():
+            if host.name != roomy:
+                world.deliver(host.name, host.disk.grow(HEADROOM_BYTES - host.disk.writable_bytes))
+        world.run_for(10)
+        assert world.request("node-0", trigger(4)) == DiskFull()
+        assert isinstance(world.request("node-0", delete(3)), Deleted)
+
+
+def test_an_object_that_was_asked_for_long_ago_is_swept_whenever_it_comes() -> None:
+    world = three_nodes()
+    world.request("node-0", trigger(1))
+    world.run_until(lambda: run_of(1) in world.consistency.state.finished and not world.orchestrator.objects)
+    cluster, name = world.consistency.state.cluster, job_object_name("fib", run_of(1))
+    world.orchestrator.perform(Create(Job(name, cluster, run_of(1), "fib", "", DEFINITIONS["fib"])))
+    world.orchestrator_changed()
+    world.run_for(1)
+    assert world.request("node-0", delete(1)) == Deleted(promised=True)
+    world.run_until(lambda: not world.orchestrator.objects)
+
+
+def test_a_leader_without_a_majority_sweeps_nothing() -> None:
+    world = three_nodes()
+    alone, others = the_leader(world), followers(world)
+    world.network.split({alone.name}, {host.name for host in others})
+    name = job_object_name("fib", run_of(1))
+    world.orchestrator.perform(
+        Create(Job(name, world.consistency.state.cluster, run_of(1), "fib", "", DEFINITIONS["fib"]))
+    )
+    world.orchestrator_changed()
+    world.run_for(0.8)
+    assert alone.machine.is_leader, "it does not know yet that it leads nobody"
+    assert not world.orchestrator.objects[name].ending
+    world.run_until(lambda: not world.orchestrator.objects)
+
+
+# Snapshots ----------------------------------------------------------------------------------------------------------
+
+
+def test_who_was_away_too_long_gets_a_snapshot_and_a_cut_link_costs_only_the_rest_of_it() -> None:
+    world = three_nodes(OFTEN)
+    away, here = followers(world)
+    world.crash(away.name)
+    for number in range(1, 60):
+        world.request(here.name, trigger(number, overrides=BIG))
+    world.boot(away.name)
+    world.run_until(lambda: sum(isinstance(message, SnapshotChunk) for message in world.messages) >= 2)
+    world.network.split({away.name}, set(NAMES) - {away.name})
+    world.run_for(5)
+    before = len(world.messages)
+    world.network.heal()
+    world.run_until(lambda: all_ready(world) and level(world))
+    wanted = [message for message in world.messages[before:] if isinstance(message, ChunkRequest)]
+    assert wanted[0].offset > 0
+    agree(world)
+
+
+def test_a_snapshot_that_is_tried_again_is_of_its_moment_although_the_leader_goes_on() -> None:
+    world = three_nodes(OFTEN)
+    leader = the_leader(world)
+    leader.disk.refuses_snapshots = True
+    for number in range(1, 200):
+        world.call(leader.name, trigger(number))
+        world.run_for(0.001 + number * 0.000_01)
+        leader.disk.refuses_snapshots = not leader.disk.refused
+        leader.disk.refused.clear()
+    agree(world)
+
+
+def corrupt(world: ClusterWorld, host: Host) -> None:
+    """Change the state of a node behind the log's back."""
+    world.consistency.corrupt.add(host.disk.node)
+    world.may_stop = True
+    host.machine.state.next_admission += 7
+
+
+def test_a_node_in_another_state_than_the_majority_stops() -> None:
+    world = three_nodes(OFTEN)
+    wrong, right = followers(world)
+    corrupt(world, wrong)
+    for number in range(1, 20):
+        world.request(right.name, trigger(number))
+    world.run_until(lambda: wrong.stopped is not None)
+    assert wrong.stopped is not None
+    assert wrong.stopped.reason is StopReason.STATE_DIVERGED
+    assert wrong.process is None
+    assert right.process is not None
+
+
+def test_a_node_whose_snapshot_is_of_another_state_stops_at_every_start() -> None:
+    world = three_nodes(OFTEN)
+    wrong, right = followers(world)
+    corrupt(world, wrong)
+    for number in range(1, 20):
+        world.request(right.name, trigger(number))
+        world.run_for(0.3)
+        if wrong.process is None:
+            break  # if it fell further behind, the leader's snapshot would replace its own
+    assert wrong.process is None
+    assert wrong.disk.published
+    for _ in range(2):
+        world.boot(wrong.name)
+        assert seconds_until(world, lambda: wrong.stopped is not None) < 1
+        assert wrong.stopped is not None
+        assert wrong.stopped.reason is StopReason.STATE_DIVERGED
+
+
+# Versions -----------------------------------------------------------------------------------------------------------
+
+
+def test_the_event_level_rises_only_when_every_voter_understands_it() -> None:
+    world = three_nodes(OLDER)
+    for name in NAMES:
+        assert world.consistency.state.level == 1
+        world.crash(name)
+        host = world.hosts[name]
+        host.settings = msgspec.structs.replace(host.settings, event_level=2)
+        world.boot(name)
+        world.run_until(lambda: all_ready(world))
+        world.run_for(3)
+    assert world.consistency.state.level == 2
+
+
+def test_the_event_level_waits_for_who_comes_with_an_empty_disk() -> None:
+    world = three_nodes(OLDER)
+    old, *others = sorted(world.hosts.values(), key=lambda host: host is world.leader)
+    for host in others:
+        world.crash(host.name)
+        host.settings = msgspec.structs.replace(host.settings, event_level=2)
+        world.boot(host.name)
+        world.run_until(lambda: all_ready(world))
+        world.run_for(3)
+    world.crash(old.name)
+    world.wipe(old.name)
+    world.boot(old.name)
+    world.run_until(lambda: all_ready(world))
+    world.run_for(3)
+    assert world.consistency.state.level == 1
+    assert old.stopped is None
+    world.crash(old.name)
+    old.settings = msgspec.structs.replace(old.settings, event_level=2)
+    world.boot(old.name)
+    world.run_until(lambda: world.consistency.state.level == 2)
+
+
+def test_a_node_that_is_too_old_for_the_level_stops() -> None:
+    world = three_nodes(NEWER)
+    world.run_until(lambda: world.consistency.state.level == 2)
+    old = followers(world)[0]
+    world.may_stop = True
+    world.run_until(lambda: level(world))
+    world.crash(old.name)
+    old.settings = msgspec.structs.replace(old.settings, event_level=1)
+    world.boot(old.name)
+    world.run_until(lambda: old.stopped is not None)
+    assert old.stopped is not None
+    assert old.stopped.reason is StopReason.TOO_OLD
+
+
+def test_a_leader_that_hands_over_sleeps_until_there_is_something_to_do() -> None:
+    world = three_nodes()
+    leader = world.leader
+    assert leader is not None
+    world.request(leader.name, trigger(1, overrides=Overrides(depends_on=("db",))))
+    question = world.query(leader.name, show(1, wait_seconds=1.0))
+    world.run_for(0.9)
+    world.network.loses = lambda message: isinstance(message, TimeoutNow)
+    world.call(leader.name, TransferLeadership())
+    world.transcript.clear()
+    world.run_for(0.3)
+    assert world.leader is leader
+    assert question in world.clients.responses
+    assert sum(f"{leader.name} takes Tick" in line for line in world.transcript) < 100
+
+
+# Readiness ----------------------------------------------------------------------------------------------------------
+
+
+def complete_runs(world: ClusterWorld, runs: range) -> None:
+    """Trigger these runs, and wait until all live nodes know of their ends."""
+    for run in runs:
+        world.request(the_leader(world).name, trigger(run))
+    world.run_until(lambda: not world.consistency.state.queued and not world.consistency.state.active and level(world))
+    world.run_for(1)
+
+
+# A rolling update takes the next node away as soon as this one is ready.
+@pytest.mark.parametrize(("missed_runs", "lost"), [(50, SnapshotChunk), (1, Append)], ids=["snapshot", "log"])
+def test_a_voter_that_comes_back_is_not_ready_until_it_has_what_it_missed(
+    missed_runs: int, lost: type[PeerMessage]
+) -> None:
+    world = three_nodes(OFTEN)
+    away = followers(world)[0]
+    complete_runs(world, range(1, 12))
+    world.crash(away.name)
+    complete_runs(world, range(12, 12 + missed_runs))
+    world.network.loses = lambda message: isinstance(message, lost) and message.to == away.disk.node
+    world.boot(away.name)
+    world.run_for(3)
+    assert away.machine.not_ready == "this node is catching up"
+    assert world.request(away.name, ListRuns("fib", True)) == NoLeader("this node is catching up")
+    world.network.loses = lambda _: False
+    world.run_until(lambda: away.machine.ready)
+    assert away.raft.last_index == world.consistency.last_index
+
+
+def test_a_voter_that_is_not_ready_names_whom_it_misses_before_it_has_read_its_log() -> None:
+    world = three_nodes()
+    away = followers(world)[0]
+    world.crash(away.name)
+    world.boot(away.name)
+    assert away.machine.not_ready == "no leader is known; not reachable: node-0, node-2"
+
+
+def test_a_voter_is_not_ready_with_the_state_of_an_old_snapshot() -> None:
+    world = three_nodes(MachineSettings(snapshot_interval_entries=100))
+    away = followers(world)[0]
+    complete_runs(world, range(1, 40))
+    world.crash(away.name)
+    world.boot(away.name)
+    assert 0 < away.machine.raft_status.applied_index < world.consistency.last_index - BACKLOG
+    world.run_until(lambda: away.machine.ready)
+    assert level(world)

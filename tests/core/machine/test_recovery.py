@@ -1,0 +1,43 @@
+"""A cluster that is recovered from the directory of its only remaining node."""
+
+from __future__ import annotations
+
+from slimjobs.core.decide.commands import Removed, RemoveMember
+from slimjobs.core.node.recovery import recover_directory
+from slimjobs.eventlog.raft import NodeId
+from tests.core.machine.support.stored_disk import OPTIONS
+from tests.core.machine.support.stored_world import StoredWorld
+from tests.core.machine.test_cluster_scenarios import DEFINITIONS, NAMES, followers, the_leader
+
+
+class Successor(StoredWorld):
+    """The same names, with new node ids."""
+
+    def mint_node(self) -> NodeId:
+        return NodeId(super().mint_node() + len(NAMES))
+
+
+def are_ready(world: StoredWorld) -> bool:
+    return all(host.awake and host.machine.ready for host in world.hosts.values())
+
+
+def test_one_that_was_removed_before_belongs_again_once_it_was_recovered_from() -> None:
+    before = StoredWorld(NAMES, DEFINITIONS)
+    before.boot_all()
+    before.run_until(lambda: are_ready(before))
+    survivor = followers(before)[0].name
+    assert isinstance(before.request(the_leader(before).name, RemoveMember(survivor)), Removed)
+    before.run_for(3)
+    for name in NAMES:
+        before.stop(name)
+    recover_directory(before.disk_of(survivor).files, OPTIONS, survivor)
+
+    world = Successor(NAMES, DEFINITIONS)
+    disk = world.disk_of(survivor)
+    disk.files, disk.node = before.disk_of(survivor).files, before.disk_of(survivor).node
+    world.boot_all()
+    world.run_until(lambda: are_ready(world))
+    world.network.split({survivor}, {name for name in NAMES if name != survivor})
+    world.run_for(5)
+    world.network.heal()
+    world.run_until(lambda: are_ready(world))

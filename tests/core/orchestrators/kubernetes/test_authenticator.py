@@ -1,0 +1,150 @@
+"""From the API server's watch on pods to whether an address is an insider's, over real connections."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import parse_qs, urlsplit
+
+import pytest
+import trio
+import trio.testing
+
+from slimjobs.core.orchestrators.kubernetes.authenticator import KubernetesAuthenticator, open_authenticator
+from slimjobs.core.orchestrators.kubernetes.namespace_pods import FIELD_SELECTOR, MAX_STALE_SECONDS
+from tests.core.orchestrators.kubernetes.support.scripted_server import CHUNKED, Exchange, client_of
+
+ADDRESS: Final = "10.1.1.1"
+
+
+@pytest.fixture
+def clock() -> trio.testing.MockClock:
+    """Real time, which a test can put forward."""
+    return trio.testing.MockClock(rate=1.0)
+
+
+def pod(name: str, address: str = ADDRESS, version: int = 1, **metadata: object) -> dict[str, Any]:
+    status = {"phase": "Running", "podIP": address, "podIPs": [{"ip": address}]}
+    return {"metadata": {"name": name, "resourceVersion": str(version), **metadata}, "spec": {}, "status": status}
+
+
+class ApiServer:
+    """An API server that lists `pods`. Its watch sends what the test tells it to."""
+
+    def __init__(self, *pods: dict[str, Any]) -> None:
+        self.pods = list(pods)
+        self.may_list = True
+        self.refusals = 0
+        self.refused_twice = trio.Event()
+        self._watch: Exchange | None = None
+        self._watched = trio.Event()
+
+    async def answer(self, exchange: Exchange) -> None:
+        where = urlsplit(exchange.path)
+        assert where.path == "/api/v1/namespaces/demo/pods"
+        assert parse_qs(where.query)["fieldSelector"] == [FIELD_SELECTOR]
+        if exchange.watches:
+            await exchange.send(CHUNKED)
+            self._watch = exchange
+            self._watched.set()
+            await trio.sleep_forever()
+        elif self.may_list:
+            await exchange.respond(200, {"metadata": {"resourceVersion": "1"}, "items": self.pods})
+        else:
+            await exchange.respond(403, {"message": "pods is forbidden"})
+            self.refusals += 1
+            if self.refusals == 2:
+                self.refused_twice.set()
+
+    async def tell(self, kind: str, version: int, **changed: Any) -> None:
+        """Send this in the watch, as soon as there is one."""
+        with trio.fail_after(20):
+            await self._watched.wait()
+        assert self._watch is not None
+        await self._watch.send_event(kind, version, **changed)
+
+
+@asynccontextmanager
+async def insiders_of(server: ApiServer, directory: Path) -> AsyncIterator[KubernetesAuthenticator]:
+    async with client_of(server.answer, directory) as (_, api), open_authenticator(api, "demo") as insiders:
+        yield insiders
+
+
+async def until(insiders: KubernetesAuthenticator, address: str, is_inside: bool) -> None:
+    """Wait until the address is an insider's, or is not."""
+    with trio.fail_after(20):
+        while True:
+            if insiders.has_address(address) is is_inside:
+                return
+            await trio.sleep(0.01)
+
+
+async def until_watching(insiders: KubernetesAuthenticator, server: ApiServer) -> None:
+    """Wait until a change has come through the watch. Before that, a jump of the clock would time its request out."""
+    await server.tell("ADDED", 2, **pod("first-change", "10.9.9.9"))
+    await until(insiders, "10.9.9.9", True)
+
+
+async def test_pods_are_known_as_they_come_and_go(tmp_path: Path) -> None:
+    server = ApiServer(pod("a"))
+    async with insiders_of(server, tmp_path) as insiders:
+        assert not insiders.has_address(ADDRESS)  # nothing was received yet
+        await until(insiders, ADDRESS, True)
+        await server.tell("ADDED", 2, **pod("b", "fd00::2"))
+        await until(insiders, "fd00::2", True)
+        await server.tell("MODIFIED", 3, **pod("b", "fd00::2", deletionTimestamp="2026-12-17T14:00:00Z"))
+        await until(insiders, "fd00::2", False)
+        await server.tell("DELETED", 4, **pod("a"))
+        await until(insiders, ADDRESS, False)
+
+
+async def test_what_is_silent_for_half_a_minute_vouches_for_nobody(
+    tmp_path: Path, clock: trio.testing.MockClock
+) -> None:
+    server = ApiServer(pod("a"))
+    async with insiders_of(server, tmp_path) as insiders:
+        await until_watching(insiders, server)
+        clock.jump(MAX_STALE_SECONDS / 2)
+        await server.tell("BOOKMARK", 5)
+        await server.tell("ADDED", 6, **pod("b", "10.1.1.2"))
+        await until(insiders, "10.1.1.2", True)
+        clock.jump(MAX_STALE_SECONDS / 2)
+        assert insiders.has_address(ADDRESS)
+        clock.jump(MAX_STALE_SECONDS / 2)
+        assert not insiders.has_address(ADDRESS)
+        await server.tell("BOOKMARK", 7)
+        await until(insiders, ADDRESS, True)
+
+
+async def test_a_thread_that_was_lost_is_taken_up_with_a_whole_list(
+    tmp_path: Path, clock: trio.testing.MockClock, capsys: pytest.CaptureFixture[str]
+) -> None:
+    server = ApiServer(pod("a"), pod("b", "10.1.1.2"))
+    async with insiders_of(server, tmp_path) as insiders:
+        await until(insiders, ADDRESS, True)
+        server.pods.pop()
+        server.may_list = False
+        await server.tell("ERROR", 2, code=410, message="too old resource version")
+        await server.refused_twice.wait()
+        assert insiders.has_address(ADDRESS)  # until the silence lasts too long
+        clock.jump(MAX_STALE_SECONDS)
+        assert not insiders.has_address(ADDRESS)
+        server.may_list = True
+        await until(insiders, ADDRESS, True)
+        assert not insiders.has_address("10.1.1.2")
+    assert "pods is forbidden" in capsys.readouterr().out
+
+
+async def test_a_thread_that_was_lost_confirms_nothing(tmp_path: Path, clock: trio.testing.MockClock) -> None:
+    server = ApiServer(pod("a"))
+    async with insiders_of(server, tmp_path) as insiders:
+        await until_watching(insiders, server)
+        assert insiders.has_address(ADDRESS)
+        clock.jump(MAX_STALE_SECONDS - 5)
+        server.may_list = False
+        await server.tell("ERROR", 3, code=410, message="too old resource version")
+        await server.refused_twice.wait()
+        clock.jump(5)
+        assert not insiders.has_address(ADDRESS)

@@ -1,0 +1,33 @@
+"""What people are told through the API server is kept up to a length, wherever it stands."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.orchestrators.kubernetes.api import ApiResponse, api_error
+from slimjobs.core.orchestrators.kubernetes.objects import WarningEvent
+from slimjobs.core.orchestrators.kubernetes.outcomes import create_outcome
+from slimjobs.core.orchestrators.kubernetes.phases import observed
+from slimjobs.core.orchestrators.kubernetes.workloads import WorkloadCondition
+from slimjobs.core.orchestrators.ports import Rejected, Unavailable
+from tests.core.orchestrators.kubernetes.support.objects import NAME, condition, container, job, pod, waiting
+from tests.core.orchestrators.kubernetes.test_outcomes import status
+
+LONG: Final = "a policy says no: " + 40_000 * "x"
+KEPT: Final = LONG[:999] + "…"
+
+
+def test_a_long_refusal_is_cut() -> None:
+    assert create_outcome(NAME, 422, status("Invalid", LONG)) == Rejected(KEPT)
+    assert create_outcome(NAME, 403, status("Forbidden", LONG)) == Unavailable(KEPT)
+    assert str(api_error(ApiResponse(403, status("Forbidden", LONG)))) == KEPT
+
+
+def test_what_jobs_pods_events_and_workloads_say_is_cut() -> None:
+    assert observed(job(condition("Failed", "Evil", LONG)), (), 0).detail == KEPT
+    assert observed(job(), (pod("Pending", container(waiting("ErrImagePull", LONG))),), 0).detail == KEPT
+    event = {"involvedObject": {"uid": "1"}, "message": LONG}
+    assert msgspec.convert(event, WarningEvent).message == KEPT
+    assert WorkloadCondition("ReplicaFailure", "True", message=LONG).message == KEPT

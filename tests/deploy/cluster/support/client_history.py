@@ -1,0 +1,173 @@
+"""What clients were told, and whether a single log explains it.
+
+The log gives every answer its place: the index that it reflects. So a history is linearizable if two things hold. An
+answer never has a lower index than one that had arrived, from any node, before it was asked for. And its content is
+what the log says up to its index.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.machine.requests.queries import ListRuns, ShowRun
+from slimjobs.core.machine.requests.reads import read
+from slimjobs.eventlog.events.runs import RunId, parse_run_id
+from slimjobs.projections.state import State
+from slimjobs.projections.views import RunDetail, RunPage, RunRow
+
+ROWS: Final = 200
+"""The page size of all lists."""
+
+Row = tuple[str, str]
+"""The id and the status of a run."""
+
+
+class TriggerIntent(msgspec.Struct, frozen=True):
+    """Runs that a client wants once: their job, and tokens that identify them in the log.
+
+    Without a key, a client may ask again only if the first request certainly had no effect.
+    """
+
+    job: str
+    tokens: tuple[str, ...]
+    key: str
+
+
+class ResponseInfo(msgspec.Struct, frozen=True):
+    """An answer: its node, when it was asked for and came (in seconds of one clock), and the index that it reflects."""
+
+    node: int
+    begun: float
+    ended: float
+    index: int
+
+
+class Accepted(msgspec.Struct, frozen=True):
+    """Runs were accepted."""
+
+    intent: TriggerIntent
+    ids: tuple[str, ...]
+    response: ResponseInfo
+
+
+class Unknown(msgspec.Struct, frozen=True):
+    """Runs that may have been accepted, with the ids that they would have, if the answer named any."""
+
+    intent: TriggerIntent
+    ids: tuple[str, ...]
+
+
+class Listed(msgspec.Struct, frozen=True):
+    """A list, as it was shown."""
+
+    job: str
+    rows: tuple[Row, ...]
+    response: ResponseInfo
+
+
+class Shown(msgspec.Struct, frozen=True):
+    """A run, as it was shown. Without a status, there was none."""
+
+    job: str
+    id: str
+    status: str | None
+    response: ResponseInfo
+
+
+class Deleted(msgspec.Struct, frozen=True):
+    """A run was deleted. `by_other_response`: by an earlier request, whose answer was lost."""
+
+    job: str
+    id: str
+    response: ResponseInfo
+    by_other_response: bool
+
+
+class History:
+    """Everything that the clients were told. They add to it from their own threads."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self.accepted: list[Accepted] = []
+        self.repeated: list[Accepted] = []
+        self.unknown: list[Unknown] = []
+        self.rejected: list[TriggerIntent] = []
+        self.listed: list[Listed] = []
+        self.shown: list[Shown] = []
+        self.deleted: list[Deleted] = []
+
+    def add(self, told: Accepted | Unknown | Listed | Shown | Deleted) -> None:
+        with self._lock:
+            match told:
+                case Accepted():
+                    self.accepted.append(told)
+                case Unknown():
+                    self.unknown.append(told)
+                case Listed():
+                    self.listed.append(told)
+                case Shown():
+                    self.shown.append(told)
+                case Deleted():
+                    self.deleted.append(told)
+
+    def acknowledged_since(self, moment: float) -> float | None:
+        """When the first trigger was accepted that was sent after this moment."""
+        with self._lock:
+            return min((each.response.ended for each in self.accepted if each.response.begun >= moment), default=None)
+
+    @property
+    def responses(self) -> list[ResponseInfo]:
+        told: Iterable[Accepted | Listed | Shown | Deleted] = (
+            *self.accepted,
+            *self.repeated,
+            *self.listed,
+            *self.shown,
+            *self.deleted,
+        )
+        return [each.response for each in told]
+
+
+def steps_back(answers: Sequence[ResponseInfo]) -> Iterator[tuple[ResponseInfo, ResponseInfo]]:
+    """Pairs of answers, where the second was asked for after the first had come, but reflects an older state."""
+    by_end = sorted(answers, key=lambda each: each.ended)
+    newest: ResponseInfo | None = None
+    seen = 0
+    for answer in sorted(answers, key=lambda each: each.begun):
+        while by_end[seen].ended < answer.begun:
+            if newest is None or by_end[seen].index > newest.index:
+                newest = by_end[seen]
+            seen += 1
+        if newest is not None and answer.index < newest.index:
+            yield newest, answer
+
+
+def contradiction(state: State, told: Listed | Shown) -> str:
+    """How an answer contradicts the state at its index. Empty if it does not."""
+    if isinstance(told, Listed):
+        page = read(state, ListRuns(told.job, True, limit=ROWS), (), _no_problems)
+        assert isinstance(page, RunPage)
+        expected = tuple(row_of(row) for row in page.rows)
+        return "" if told.rows == expected else f"{told} is {expected}"
+    detail = read(state, ShowRun(told.job, run_id(told.id), True), (), _no_problems)
+    assert isinstance(detail, RunDetail | Refusal)
+    status = str(detail.row.status) if isinstance(detail, RunDetail) else None
+    return "" if told.status == status else f"{told} is {status}"
+
+
+def row_of(row: RunRow) -> Row:
+    return row.id, str(row.status)
+
+
+def run_id(text: str) -> RunId:
+    found = parse_run_id(text)
+    assert found is not None, text
+    return found
+
+
+def _no_problems(_: State) -> Sequence[str]:
+    return ()

@@ -1,0 +1,184 @@
+"""The committed log, read from the nodes' directories. Everything else must agree with it.
+
+A node that is far behind, or has lost its disk, continues from a snapshot, without the entries before it. So whenever
+the nodes have healed, the new part of the log is read from a node that has it, before the next fault takes it away.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+
+import msgspec
+
+from slimjobs.eventlog.events.record import Event, Record, decode_record
+from slimjobs.eventlog.events.runs import (
+    AttemptStarted,
+    RunDeleted,
+    RunEnqueued,
+    RunFailed,
+    RunSucceeded,
+    run_id_text,
+)
+from slimjobs.eventlog.raft import Entry, EntryKind, Index
+from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from slimjobs.eventlog.storage.log_reader import read_log
+from slimjobs.eventlog.storage.snapshots import SnapshotReader
+from slimjobs.projections.fold import apply
+from slimjobs.projections.snapshot import restore, state_hash
+from slimjobs.projections.state import State
+from tests.deploy.cluster.support.client_history import History, Listed, Shown, contradiction
+from tests.deploy.cluster.support.machines import Cluster
+
+
+class CommittedLog:
+    """Every committed entry, from the first on."""
+
+    def __init__(self) -> None:
+        self.entries: list[Entry] = []
+
+    def refresh(self, cluster: Cluster) -> None:
+        """Add what was committed since the last call."""
+        rows = cluster.rows()
+        readers = {machine.name: read_log(machine.directory) for machine in cluster.machines}
+        begins = {name: reader.stat().first_index for name, reader in readers.items()}
+        assert min(begins.values()) <= len(self.entries) + 1, (begins, "nobody has what follows", len(self.entries))
+        for name in sorted(rows, key=lambda each: -int(rows[each]["CommitIndex"])):
+            committed, known = rows[name]["CommitIndex"], len(self.entries)
+            if known < committed and begins[name] <= known + 1:
+                entries = list(readers[name].entries(Index(known + 1)))[: committed - known]
+                assert [entry.index for entry in entries] == list(range(known + 1, known + 1 + len(entries)))
+                self.entries += entries
+
+    def states(self) -> Iterator[tuple[Entry, Record | None, State]]:
+        """Each entry, its record if it has one, and the state after it. The state is a single object that changes."""
+        state = State()
+        for entry in self.entries:
+            record = decode_record(entry.payload) if entry.kind is EntryKind.RECORD else None
+            if record is not None:
+                apply(state, entry.index, entry.payload, record)
+            yield entry, record, state
+
+
+def folded(directory: Path, entries: list[Entry], up_to: int) -> State:
+    """The state that a stopped node's files give at this index. Fails if its log differs from the chronicle."""
+    reader, files = read_log(directory), DirectoryOnDisk(directory)
+    found = reader.stat()
+    state = State() if found.first_index <= 1 else restore(SnapshotReader(files, min(found.snapshots)).frames())
+    for entry in reader.entries():
+        if entry.index <= up_to:
+            assert entry == entries[entry.index - 1], (directory, entry, entries[entry.index - 1])
+        if state.index < entry.index <= up_to and entry.kind is EntryKind.RECORD:
+            apply(state, entry.index, entry.payload, decode_record(entry.payload))
+    assert reader.verify().usable, (directory, reader.verify())
+    return state
+
+
+def assert_same_everywhere(cluster: Cluster, chronicle: CommittedLog, up_to: int) -> None:
+    """Check that the files of all nodes, each folded anew, give the same state and the same chain."""
+    found = {machine.name: folded(machine.directory, chronicle.entries, up_to) for machine in cluster.machines}
+    assert len({state.chain for state in found.values()}) == 1, {
+        name: state.chain.hex() for name, state in found.items()
+    }
+    assert len({state_hash(state) for state in found.values()}) == 1
+
+
+class RunRecord(msgspec.Struct):
+    """What the log says of one run."""
+
+    id: str
+    job: str
+    token: str
+    enqueued_at: Index
+    deleted_at: Index | None = None
+    ends: list[type[Event]] = msgspec.field(default_factory=list)
+    attempts: list[int] = msgspec.field(default_factory=list)
+
+    @property
+    def deleted(self) -> bool:
+        return self.deleted_at is not None
+
+
+def run_records(chronicle: CommittedLog) -> list[RunRecord]:
+    """All runs. Fails if an id was enqueued twice."""
+    found: dict[bytes, RunRecord] = {}
+    for entry, record, _ in chronicle.states():
+        for event in record.events if record is not None else ():
+            match event:
+                case RunEnqueued(run, job, _, overrides):
+                    assert run not in found, run_id_text(run)
+                    [token] = overrides.args or ()
+                    found[run] = RunRecord(run_id_text(run), job, token, entry.index)
+                case RunSucceeded(run) | RunFailed(run):
+                    assert not found[run].deleted, found[run]
+                    found[run].ends.append(type(event))
+                case RunDeleted(run):
+                    assert not found[run].deleted, found[run]
+                    found[run].deleted_at = entry.index
+                case AttemptStarted(run, attempt):
+                    found[run].attempts.append(attempt)
+    return list(found.values())
+
+
+def assert_kept(history: History, found: list[RunRecord]) -> None:
+    """Check that every acknowledged run is in the log once, at or before the index of the answer.
+
+    Nothing that nobody asked for is there.
+    """
+    by_token = {life.token: life for life in found}
+    assert len(by_token) == len(found), "something was enqueued twice"
+    for told in history.accepted:
+        there = [by_token[token] for token in told.intent.tokens]
+        assert [(life.id, life.job) for life in there] == [(each, told.intent.job) for each in told.ids], (told, there)
+        assert all(life.enqueued_at <= told.response.index for life in there), (told, there)
+    by_id = {life.id: life for life in found}
+    for deleted in history.deleted:
+        at = by_id[deleted.id].deleted_at
+        assert at is not None, deleted
+        assert at <= deleted.response.index, (deleted, at)
+    asked = [*(told.intent for told in history.accepted), *(told.intent for told in history.unknown)]
+    assert by_token.keys() <= {token for asking in asked for token in asking.tokens}
+
+
+def assert_refused_absent(history: History, found: list[RunRecord]) -> None:
+    """Check that what was refused is not in the log.
+
+    A run whose outcome is unknown is there with the id that the answer named, if it named one, or is not there.
+    """
+    ids = {life.token: life.id for life in found}
+    for asking in history.rejected:
+        assert not ids.keys() & set(asking.tokens), (asking, "was refused, and done")
+    for unknown in history.unknown:
+        there = tuple(ids[token] for token in unknown.intent.tokens if token in ids)
+        assert there in ((), unknown.ids) or not unknown.ids, (unknown, there)
+
+
+def assert_ended(found: list[RunRecord], starts: Counter[str], most: Mapping[str, int]) -> None:
+    """Check that every run ended once, with as many processes as the log counts attempts.
+
+    Nobody watched the end of a deleted run. So it may have had more processes than the log knows, up to `most` for its
+    job.
+    """
+    assert starts.keys() <= {life.id for life in found}
+    for life in found:
+        assert len(life.ends) == 1 or (life.deleted and not life.ends), life
+        assert len(set(life.attempts)) == len(life.attempts), life
+        if life.ends:
+            assert starts[life.id] == len(life.attempts), (life, starts[life.id])
+        else:
+            assert len(life.attempts) <= starts[life.id] <= most[life.job], (life, starts[life.id])
+
+
+def assert_reads_consistent(history: History, chronicle: CommittedLog) -> int:
+    """Check every list and run that was shown against the log at the index of its answer. Returns their number."""
+    told: list[Listed | Shown] = [*history.listed, *history.shown]
+    following = iter(sorted(told, key=lambda each: each.response.index))
+    each = next(following, None)
+    for entry, _, state in chronicle.states():
+        while each is not None and each.response.index == entry.index:
+            said = contradiction(state, each)
+            assert not said, said
+            each = next(following, None)
+    assert each is None, (each, "reflects what is not in the log")
+    return len(told)

@@ -1,0 +1,66 @@
+"""Nodes that believe they run in a pod.
+
+They get a pod's name, its variables, and the files of a service account that the test makes. Each has its own address,
+to which the names of the headless service resolve.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from tests.deploy.support.nodes import Node, configuration
+
+# `slimjobs serve`, with what the command line cannot set: the service account, and the network of the pod. In that
+# network, the pod with ordinal 2 is at 127.0.1.3.
+SERVE: Final = """
+import os
+import re
+import socket
+import sys
+from pathlib import Path
+
+resolve = socket.getaddrinfo
+
+def resolve_in_pod(host, *arguments, **named):
+    name = os.fsdecode(host or os.environ["SlimData__Name"])
+    pod = re.fullmatch(r"[^.]+-([0-9]+)([.][^.]+[.][^.]+[.]svc)?", name)
+    return resolve(host if pod is None else f"127.0.1.{1 + int(pod[1])}", *arguments, **named)
+
+socket.getaddrinfo = resolve_in_pod
+from slimjobs.deploy.cli.options import settings_of
+from slimjobs.deploy.exits import Ended
+from slimjobs.deploy.cli.nodes import import_structlog
+from slimjobs.http.lean_imports import import_web_framework
+import_structlog()
+import_web_framework()
+from slimjobs.deploy.server.serve import serve_until_stopped
+try:
+    serve_until_stopped(settings_of({}), Path(sys.argv[1]))
+except Ended as ended:
+    sys.stderr.write(f"{ended}\\n")
+    sys.exit(ended.code)
+"""
+
+
+@contextmanager
+def pod(
+    name: str,
+    directory: Path,
+    service_account: Path,
+    environment: Mapping[str, str],
+    launcher: Sequence[str] = (),
+    **settings: str,
+) -> Iterator[Node]:
+    """A node in a pod of this name. It ends with the block. `launcher` is put before its command."""
+    given = {"SlimData__Name": name, "SlimData__Directory": str(directory)}
+    given["SlimFaas__JobsConfiguration"] = configuration({"echo": {"Command": ["/bin/echo"]}})
+    program = (*launcher, sys.executable, "-c", SERVE, str(service_account))
+    started = Node({**given, **environment, **settings}, program=program)
+    try:
+        yield started
+    finally:
+        started.kill()

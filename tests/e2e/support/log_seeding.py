@@ -1,0 +1,63 @@
+"""Appends runs, schedules, ledgers and idempotency keys to the log of a stopped leader, which is fast."""
+
+import secrets
+import time
+from itertools import islice
+
+from slimjobs.eventlog.events.definitions import Overrides, Source
+from slimjobs.eventlog.events.record import Record, decode_record, encode_record
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunDeleted, RunEnqueued
+from slimjobs.eventlog.events.schedules import Author, Plan, ScheduleAdded, ScheduleSkipped, SkipReason
+from slimjobs.eventlog.raft.types import Entry, EntryKind
+from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from slimjobs.eventlog.storage.store import Storage
+from slimjobs.projections.fold import apply
+from slimjobs.projections.schedules.tables import ROWS_KEPT
+from slimjobs.projections.snapshot import restore
+
+EVENTS_PER_RECORD = 64
+YEAR_MS = 365 * 24 * 3600 * 1000
+
+
+def append_events(directory, make_events):
+    """Append what `make_events(state)` yields, in the term of the last entry."""
+    storage = Storage.open(DirectoryOnDisk(directory), secrets.token_hex(16))
+    try:
+        state = restore(storage.snapshot_frames())
+        for entry in storage.entries(max(storage.first_index, state.index + 1)):
+            if entry.kind is EntryKind.RECORD:
+                apply(state, entry.index, entry.payload, decode_record(entry.payload))
+        events, term = make_events(state), storage.hard_state.term
+        while some := tuple(islice(events, EVENTS_PER_RECORD)):
+            payload = encode_record(Record(state.at, "internal", some))
+            storage.append(None, [Entry(storage.last_index + 1, term, EntryKind.RECORD, payload)])
+        storage.sync()
+    finally:
+        storage.close()
+
+
+def queued_run(state, job, arguments):
+    run = secrets.token_bytes(RUN_ID_BYTES)
+    return RunEnqueued(run, job, state.current[job], Overrides(args=tuple(arguments))), _key(run, job)
+
+
+def deleted_run(state, job):
+    enqueued, key = queued_run(state, job, ())
+    return enqueued, key, RunDeleted(enqueued.run)
+
+
+def schedule(job, expression, arguments):
+    made, plan = secrets.token_bytes(RUN_ID_BYTES), Plan(expression, "UTC", Overrides(args=tuple(arguments)))
+    next_due = time.time_ns() // 1_000_000 + YEAR_MS
+    return ScheduleAdded(made, job, Source.API, plan, next_due, author=Author.INTERNAL)
+
+
+def full_ledger(schedule):
+    """Skipped instants, whose rows have the size of fired ones."""
+    for minute in range(1, ROWS_KEPT + 1):
+        instant = minute * 60_000
+        yield ScheduleSkipped(schedule.schedule, instant, instant, 1, SkipReason.DEADLINE, schedule.next_due)
+
+
+def _key(made, job):
+    return KeyUsed(secrets.token_bytes(16), secrets.token_bytes(16), made, job)

@@ -1,0 +1,122 @@
+"""Manifests as users apply them: YAML files, and the output of kustomize for a folder of ours.
+
+It supports only the parts of kustomize that those folders use: `resources`, `components` that contain nothing else,
+`namespace`, and `patches` of maps by kind and name.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import yaml
+
+from tests.cluster.api import Api, ApiResponse
+
+Manifest = dict[str, Any]
+
+KUSTOMIZATIONS: Final = Path(__file__).parents[3] / "deploy" / "kubernetes"
+DEMO: Final = KUSTOMIZATIONS / "overlays" / "demo"
+NAMESPACE: Final = "slimfaas-demo"
+"""The namespace of the demonstration."""
+
+
+class Kind(NamedTuple):
+    """The name of a kind in the API's paths. `is_global`: its objects are in no namespace."""
+
+    plural: str
+    is_global: bool = False
+
+
+KINDS: Final[Mapping[str, Kind]] = {
+    "ClusterRole": Kind("clusterroles", is_global=True),
+    "ClusterRoleBinding": Kind("clusterrolebindings", is_global=True),
+    "ConfigMap": Kind("configmaps"),
+    "CronJob": Kind("cronjobs"),
+    "Deployment": Kind("deployments"),
+    "Namespace": Kind("namespaces", is_global=True),
+    "NetworkPolicy": Kind("networkpolicies"),
+    "Pod": Kind("pods"),
+    "PodDisruptionBudget": Kind("poddisruptionbudgets"),
+    "Role": Kind("roles"),
+    "RoleBinding": Kind("rolebindings"),
+    "Secret": Kind("secrets"),
+    "Service": Kind("services"),
+    "ServiceAccount": Kind("serviceaccounts"),
+    "StatefulSet": Kind("statefulsets"),
+}
+
+
+def read(file: Path) -> list[Manifest]:
+    return [each for each in yaml.safe_load_all(file.read_text()) if each is not None]
+
+
+def built(folder: Path) -> list[Manifest]:
+    """The objects of a kustomization."""
+    [kustomization] = read(folder / "kustomization.yaml")
+    unknown = set(kustomization) - {"apiVersion", "kind", "resources", "components", "namespace", "patches"}
+    assert not unknown, f"this is not kustomize: {unknown}"
+    places = [folder / name for name in (*kustomization["resources"], *kustomization.get("components", ()))]
+    objects = [each for place in places for each in _resource(place)]
+    for patch in kustomization.get("patches", ()):
+        [change] = read(folder / patch["path"])
+        [changed] = [each for each in objects if identity(each) == identity(change)]
+        _merge(changed, change)
+    if "namespace" in kustomization:
+        for each in objects:
+            _move(each, kustomization["namespace"])
+    return objects
+
+
+def identity(manifest: Manifest) -> tuple[str, str]:
+    return manifest["kind"], manifest["metadata"]["name"]
+
+
+def one(objects: list[Manifest], kind: str, name: str) -> Manifest:
+    [found] = [each for each in objects if identity(each) == (kind, name)]
+    return found
+
+
+def path_of(manifest: Manifest) -> str:
+    """The path at which the API server creates objects of this kind."""
+    version, kind = manifest["apiVersion"], KINDS[manifest["kind"]]
+    root = f"/apis/{version}" if "/" in version else f"/api/{version}"
+    return f"{root}/{kind.plural}" if kind.is_global else f"{root}/namespaces/{_namespace(manifest)}/{kind.plural}"
+
+
+def post(api: Api, manifest: Manifest, query: str = "") -> ApiResponse:
+    """Create an object. Returns the answer. Unknown fields are refused."""
+    return api.post(f"{path_of(manifest)}?fieldValidation=Strict{query}", manifest)
+
+
+def apply(api: Api, objects: list[Manifest]) -> None:
+    """Create these objects."""
+    for each in objects:
+        answer = post(api, each)
+        assert answer.status == 201, (identity(each), answer)
+
+
+def _resource(place: Path) -> Iterator[Manifest]:
+    yield from built(place) if place.is_dir() else read(place)
+
+
+def _namespace(manifest: Manifest) -> str:
+    return str(manifest["metadata"].get("namespace", "default"))
+
+
+def _move(manifest: Manifest, namespace: str) -> None:
+    if not KINDS[manifest["kind"]].is_global:
+        manifest["metadata"]["namespace"] = namespace
+    for subject in manifest.get("subjects", ()):
+        subject["namespace"] = namespace
+
+
+def _merge(into: Manifest, change: Manifest) -> None:
+    """A strategic merge of maps. Lists are not supported, since that needs to know how their items are identified."""
+    for key, value in change.items():
+        assert not isinstance(value, list), f"a list in a patch: {key}"
+        if isinstance(value, dict) and isinstance(into.get(key), dict):
+            _merge(into[key], value)
+        else:
+            into[key] = value

@@ -1,0 +1,42 @@
+"""Namespaces that tests create and remove."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+
+from tests.cluster.api import Api
+from tests.deploy.support.nodes import until
+
+
+def new_namespace(api: Api, name: str, labels: Mapping[str, str] | None = None) -> None:
+    """Create a namespace in which pods can start."""
+    answer = api.post("/api/v1/namespaces", {"metadata": {"name": name, "labels": labels or {}}})
+    assert answer.status == 201, answer
+    await_account(api, name)
+
+
+@contextmanager
+def temporary_namespace(api: Api) -> Iterator[str]:
+    """A new namespace whose name nobody else has. It is deleted afterwards, without waiting for that."""
+    answer = api.post("/api/v1/namespaces", {"metadata": {"generateName": "slimjobs-test-"}})
+    assert answer.status == 201, answer
+    name: str = answer.body["metadata"]["name"]
+    try:
+        await_account(api, name)
+        yield name
+    finally:
+        api.request("DELETE", f"/api/v1/namespaces/{name}")
+
+
+def await_account(api: Api, namespace: str) -> None:
+    """Wait for the default service account, which the control plane creates. Pods need it."""
+    path = f"/api/v1/namespaces/{namespace}/serviceaccounts/default"
+    until(lambda: api.get(path).status == 200, "pods have an account", 60)
+
+
+def remove_namespace(api: Api, name: str) -> None:
+    """Delete a namespace, and wait until it is gone."""
+    path = f"/api/v1/namespaces/{name}"
+    api.request("DELETE", path)
+    until(lambda: api.get(path).status == 404, f"{name} is gone", 60)

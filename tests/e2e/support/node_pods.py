@@ -1,0 +1,120 @@
+"""The pods of our StatefulSet, run as processes on this machine.
+
+They get the environment of its manifest and the token of its service account. The API server allows them only what
+their Role allows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack, contextmanager
+from pathlib import Path
+from typing import Any, Final
+
+from tests.cluster.components import free_ports
+from tests.cluster.control_plane import ControlPlane
+from tests.deploy.support.nodes import Node
+from tests.deploy.support.pods import pod
+from tests.e2e.support.manifests import Manifest, one
+
+ACCOUNT: Final = "slimfaas"
+TOKEN_SECONDS: Final = 3600
+
+
+def service_account(plane: ControlPlane, namespace: str, directory: Path, name: str = ACCOUNT) -> Path:
+    """The files of a service account, as a kubelet places them in a pod."""
+    directory.mkdir(exist_ok=True)
+    request = {"spec": {"expirationSeconds": TOKEN_SECONDS}}
+    path = f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token"
+    answer = plane.api("admin").post(path, request)
+    assert answer.status == 201, answer
+    (directory / "token").write_text(answer.body["status"]["token"])
+    (directory / "namespace").write_text(namespace)
+    (directory / "ca.crt").write_bytes(plane.layout.certificate.read_bytes())
+    return directory
+
+
+def container_environment(objects: list[Manifest], name: str = "slimfaas") -> Mapping[str, str]:
+    """The environment of this StatefulSet's container, with the values from ConfigMaps."""
+    [container] = one(objects, "StatefulSet", name)["spec"]["template"]["spec"]["containers"]
+    return {each["name"]: _value(objects, each) for each in container["env"]}
+
+
+def _value(objects: list[Manifest], variable: Mapping[str, Any]) -> str:
+    if "value" in variable:
+        return str(variable["value"])
+    reference = variable["valueFrom"]["configMapKeyRef"]
+    return str(one(objects, "ConfigMap", reference["name"])["data"][reference["key"]])
+
+
+def as_mounted(objects: list[Manifest], directory: Path, name: str = "slimfaas") -> dict[str, str]:
+    """The environment of a pod that has the ConfigMap as a file. It listens for callers on any free port."""
+    mounted = directory / "SlimFaas__JobsConfiguration"
+    mounted.write_text(one(objects, "ConfigMap", f"{name}-config")["data"][mounted.name])
+    configuration = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(mounted)}
+    return {**configuration, "SlimFaas__HttpPort": "0"}
+
+
+@contextmanager
+def only_pod(
+    plane: ControlPlane, namespace: str, environment: Mapping[str, str], directory: Path, **settings: str
+) -> Iterator[Node]:
+    """The pod `slimfaas-0`, alone, with this environment and the addresses that it needs."""
+    directory.mkdir(exist_ok=True)
+    with _pod(plane, namespace, "slimfaas-0", directory, {**environment, **settings}) as node:
+        yield node.ready()
+
+
+@contextmanager
+def three_pods(
+    plane: ControlPlane, namespace: str, environment: Mapping[str, str], directory: Path, **settings: str
+) -> Iterator[list[Node]]:
+    """All pods. The names of their headless service do not resolve here, so they get the addresses of their peers."""
+    ports = {f"slimfaas-{ordinal}": port for ordinal, port in enumerate(free_ports(3))}
+    peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in ports.items())
+    given = {**environment, **settings, "SlimData__Peers": peers}
+    with ExitStack() as stack:
+        nodes = []
+        for name in ports:
+            (directory / name).mkdir(parents=True)
+            nodes.append(stack.enter_context(_pod(plane, namespace, name, directory / name, given)))
+        yield [node.ready() for node in nodes]
+
+
+@contextmanager
+def pod_by_name(
+    plane: ControlPlane,
+    namespace: str,
+    name: str,
+    environment: Mapping[str, str],
+    directory: Path,
+    launcher: Sequence[str] = (),
+    **settings: str,
+) -> Iterator[Node]:
+    """A pod that finds its peers through the StatefulSet, as in production."""
+    directory.mkdir(exist_ok=True)
+    with _pod(plane, namespace, name, directory, {**environment, **settings}, launcher) as node:
+        yield node
+
+
+def _pod(
+    plane: ControlPlane,
+    namespace: str,
+    name: str,
+    directory: Path,
+    environment: Mapping[str, str],
+    launcher: Sequence[str] = (),
+) -> AbstractContextManager[Node]:
+    where = {
+        "KUBERNETES_SERVICE_HOST": "127.0.0.1",
+        "KUBERNETES_SERVICE_PORT": str(plane.layout.api_port),
+        "no_proxy": "127.0.0.1",
+        "SlimFaas__Orchestrator": "Kubernetes",
+        "SlimFaas__Namespace": namespace,
+        "SlimFaas__HttpHost": "127.0.0.1",
+        "SlimData__Directory": str(directory / "database"),
+        "SlimData__BackupDirectory": "",
+    }
+    named_alike, _, _ = name.rpartition("-")  # the StatefulSet, and its service account
+    account = service_account(plane, namespace, directory / "serviceaccount", named_alike)
+    return pod(name, directory / "database", account, {**environment, **where}, launcher)

@@ -1,0 +1,49 @@
+"""An admission webhook that never answers. It holds up creations inside the API server, whoever asks for them."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from tests.cluster.api import Api
+from tests.deploy.support.nodes import until
+
+PATH: Final = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
+SECONDS: Final = 60.0
+
+
+@contextmanager
+def silent_webhook(admin: Api, namespace: str, resource: str, seconds: int) -> Iterator[socket.socket]:
+    """Hold up each creation of "jobs" or "pods" for this long. Yields the webhook's listening socket.
+
+    Each creation makes a connection to it, and goes on as soon as that is closed, or its TLS handshake times out.
+    """
+
+    def hook(of: str, port: int, policy: str) -> object:
+        return {
+            "name": f"{of}.example.com",
+            "clientConfig": {"url": f"https://127.0.0.1:{port}"},
+            "rules": [{"apiGroups": ["*"], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": [of]}],
+            "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": namespace}},
+            "timeoutSeconds": seconds,
+            "failurePolicy": policy,
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+        }
+
+    # A second hook, on a closed port, refuses Secrets. That shows when the configuration is in force.
+    def is_in_force() -> bool:
+        probe = {"metadata": {"name": "probe"}}
+        return admin.post(f"/api/v1/namespaces/{namespace}/secrets?dryRun=All", probe).status == 500
+
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        silent.settimeout(SECONDS)
+        hooks = [hook(resource, silent.getsockname()[1], "Ignore"), hook("secrets", 1, "Fail")]
+        assert admin.post(PATH, {"metadata": {"name": namespace}, "webhooks": hooks}).status == 201
+        try:
+            until(is_in_force, "the webhook is in force", SECONDS)
+            yield silent
+        finally:
+            admin.request("DELETE", f"{PATH}/{namespace}")

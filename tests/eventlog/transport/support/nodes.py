@@ -1,0 +1,150 @@
+"""Nodes that only exchange messages: the transport on loopback, with a record of everything that it reports."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager
+
+import msgspec
+import pytest
+import trio
+
+from slimjobs.eventlog.raft.types import NodeId
+from slimjobs.eventlog.transport.frames import FrameReader, frame
+from slimjobs.eventlog.transport.handshake import AddressCheck
+from slimjobs.eventlog.transport.hello import PROTOCOL, Hello, PeerConnected, PeerDisconnected
+from slimjobs.eventlog.transport.limits import TransportLimits
+from slimjobs.eventlog.transport.sockets import PeerAddress, listen
+from slimjobs.eventlog.transport.tls import TlsFiles
+from slimjobs.eventlog.transport.transport import Transport
+
+SHORT_TIMEOUTS = TransportLimits(initial_redial_seconds=0.01, max_redial_seconds=0.05)
+
+
+class Note(msgspec.Struct, frozen=True, array_like=True):
+    """The message type of these tests."""
+
+    to: NodeId
+    text: str
+
+
+class Notes:
+    def encode(self, message: Note) -> bytes:
+        return msgspec.msgpack.encode(message)
+
+    def decode(self, body: bytes, sender: Hello) -> Note:
+        return msgspec.msgpack.decode(body, type=Note)
+
+
+Delivery = Note | PeerConnected | PeerDisconnected
+
+
+class TransportNode:
+    """A node, and what its transport has told it."""
+
+    def __init__(
+        self,
+        name: str,
+        node: int,
+        peers: Sequence[PeerAddress],
+        *,
+        cluster: str = "c",
+        protocol: int = PROTOCOL,
+        tls: TlsFiles | None = None,
+        limits: TransportLimits = SHORT_TIMEOUTS,
+        allow_plaintext: bool = False,
+        check_address: AddressCheck | None = None,
+    ) -> None:
+        self.node = NodeId(node)
+        self.hello = Hello(protocol, cluster, name, self.node, False, False, 1, "1")
+        self.events: list[Delivery] = []
+        self.reads: list[int] = []
+        self._changed = trio.Event()
+        self.transport: Transport[Note] = Transport(
+            name,
+            peers,
+            lambda: self.hello,
+            self._judge,
+            Notes(),
+            self._take,
+            tls,
+            limits,
+            allow_plaintext=allow_plaintext,
+            check_address=check_address,
+        )
+
+    def _judge(self, greeting: Hello) -> str:
+        if greeting.cluster == self.hello.cluster:
+            return ""
+        return f"it belongs to cluster {greeting.cluster}, not to {self.hello.cluster}"
+
+    def _take(self, told: Sequence[Delivery]) -> None:
+        self.events += told
+        self.reads.append(len(told))
+        self._changed.set()
+
+    async def until(self, satisfied: Callable[[list[Delivery]], bool]) -> None:
+        while not satisfied(self.events):
+            self._changed = trio.Event()
+            await self._changed.wait()
+
+    async def connected(self, other: TransportNode) -> None:
+        await self.until(lambda told: PeerConnected(other.hello) in told)
+
+    async def disconnected(self, other: TransportNode, refused: bool = False) -> None:
+        await self.until(lambda told: PeerDisconnected(other.hello.name, other.node, refused) in told)
+
+    async def received(self, count: int) -> list[str]:
+        await self.until(lambda told: len(texts(told)) >= count)
+        return texts(self.events)
+
+    def send(self, other: TransportNode, *said: str) -> None:
+        self.transport.send([Note(other.node, text) for text in said])
+
+
+async def logged(caplog: pytest.LogCaptureFixture, text: str) -> None:
+    """Wait until the log contains this text."""
+    while text not in caplog.text:  # noqa: ASYNC110 - pytest's log has no event
+        await trio.sleep(0.005)
+
+
+def texts(told: Sequence[Delivery]) -> list[str]:
+    return [each.text for each in told if isinstance(each, Note)]
+
+
+class Listener:
+    """Where a node listens. The socket is bound first, so that others can dial it before the node exists."""
+
+    def __init__(self, name: str, listeners: list[trio.SocketListener]) -> None:
+        self.listeners = listeners
+        self.address = PeerAddress(name, "127.0.0.1", listeners[0].socket.getsockname()[1])
+
+
+async def new_listener(name: str) -> Listener:
+    return Listener(name, await listen("127.0.0.1", 0))
+
+
+async def rebind(address: PeerAddress) -> Listener:
+    """The same address again, after its listener has closed."""
+    return Listener(address.name, await listen(address.host, address.port))
+
+
+async def greet(listener: trio.SocketListener, greeting: Hello) -> trio.SocketStream:
+    """Accept the next connection and send a greeting on it, and nothing more."""
+    async with listener:
+        stream = await listener.accept()
+    greeted = FrameReader()
+    while greeted.take() is None:
+        greeted.feed(bytes(await stream.receive_some()))
+    await stream.send_all(frame(msgspec.msgpack.encode(greeting)))
+    return stream
+
+
+@asynccontextmanager
+async def running(*nodes: tuple[TransportNode, Sequence[trio.SocketListener]]) -> AsyncIterator[None]:
+    """Run these transports until the block ends."""
+    async with trio.open_nursery() as nursery:
+        for talker, listeners in nodes:
+            await nursery.start(talker.transport.run, listeners)
+        yield
+        nursery.cancel_scope.cancel()

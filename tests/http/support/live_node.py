@@ -1,0 +1,220 @@
+"""The real machine and node program, with a disk in memory and an orchestrator whose objects the test moves."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Callable, Iterable, Mapping, Sequence
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import msgspec
+import trio
+
+from slimjobs.core.decide.commands import Configure, Configured, DeclaredDefinition
+from slimjobs.core.decide.decision import Limits
+from slimjobs.core.history.live import LiveHistory
+from slimjobs.core.machine.machine import Machine
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.node.clock import Clock, SystemClock
+from slimjobs.core.node.program import Node
+from slimjobs.core.node.startup import open_machine
+from slimjobs.core.orchestrators.ports import (
+    Accepted,
+    Changed,
+    Create,
+    Created,
+    Delete,
+    Effect,
+    Listed,
+    Missing,
+    Observation,
+    ObservedAttempt,
+    ObservedJob,
+    Outcome,
+    OutputMissing,
+    Phase,
+    Release,
+    Vanished,
+)
+from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.raft import Start
+from slimjobs.eventlog.raft.types import Entry, Index, Membership, NodeId
+from slimjobs.eventlog.storage.errors import StorageError
+from slimjobs.eventlog.storage.files import DirectoryOnDisk
+from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
+from slimjobs.eventlog.storage.requests import (
+    DiskRequest,
+    DiskResponse,
+    Persist,
+    Persisted,
+    SnapshotHeader,
+    SnapshotRefused,
+)
+from slimjobs.eventlog.storage.retention import Retention
+from slimjobs.eventlog.storage.store import StorageOptions
+from slimjobs.projections.state import State
+
+FREE_BYTES = 1 << 30
+SETTINGS = MachineSettings()
+OPTIONS = StorageOptions()
+
+
+class MemoryDisk:
+    """Everything is durable at the next turn.
+
+    `writable_bytes`: the space that the node is told is left. `reads`: how often it has read a page.
+    """
+
+    def __init__(self) -> None:
+        self.writable_bytes = FREE_BYTES
+        self.entries: list[Entry] = []
+        self.reads = 0
+        self._deliver: Callable[[Sequence[DiskResponse]], None] = lambda _: None
+
+    def start(
+        self, deliver: Callable[[Sequence[DiskResponse]], None], failed: Callable[[StorageError], None]
+    ) -> MemoryDisk:
+        self._deliver = deliver
+        return self
+
+    def submit(self, request: DiskRequest) -> None:
+        if isinstance(request, Persist):
+            self.entries += request.entries
+            self._deliver([Persisted(request.ticket, self.writable_bytes)])
+
+    def read_page(self, index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
+        self.reads += 1
+        return Page(self.entries[index - 1 : through], BatchPosition("", 0))
+
+    def snapshot_writer(self, header: SnapshotHeader) -> NoSnapshot:
+        return NoSnapshot(header)
+
+
+class NoSnapshot:
+    """A snapshot that is not kept, since tests are short."""
+
+    def __init__(self, header: SnapshotHeader) -> None:
+        self._header = header
+
+    def write(self, frame: bytes) -> None:
+        assert frame
+
+    def finish(self) -> SnapshotRefused:
+        return SnapshotRefused(self._header.index, "nothing is kept here")
+
+
+class FakeOrchestrator:
+    """An orchestrator in memory. Released objects run until the test ends them. `written` replaces their output."""
+
+    def __init__(self) -> None:
+        self.jobs: dict[str, ObservedJob] = {}
+        self.output_chunks: Mapping[str, list[bytes]] = {}
+        self.written: bytes | None = None
+        self._send, self._receive = trio.open_memory_channel[Observation](1000)
+
+    async def carry_out(self, effect: Effect) -> Outcome:
+        await trio.lowlevel.checkpoint()
+        if isinstance(effect, Create):
+            job = effect.job
+            made = ObservedJob(job.name, f"uid-{len(self.jobs)}", job.cluster, job.run, Phase.SUSPENDED)
+            self.jobs[job.name] = made
+            return Created(made)
+        held = self.jobs.get(effect.name)
+        if held is None or held.uid != effect.uid:
+            return Missing()
+        if isinstance(effect, Release):
+            self.move(effect.run, Phase.RUNNING, ObservedAttempt(1, 1))
+        elif isinstance(effect, Delete):
+            self._send.send_nowait(Vanished(self.jobs.pop(effect.name)))
+        return Accepted()
+
+    def move(self, run: RunId, phase: Phase, attempt: ObservedAttempt) -> None:
+        """Set an object's phase and attempt, and report the change."""
+        [name] = [name for name, job in self.jobs.items() if job.run == run]
+        self.jobs[name] = msgspec.structs.replace(self.jobs[name], phase=phase, attempts=(attempt,))
+        self._send.send_nowait(Changed(self.jobs[name]))
+
+    def end(self, run: RunId, exit_code: int, detail: str = "") -> None:
+        """End an object and its only attempt."""
+        [name] = [name for name, job in self.jobs.items() if job.run == run]
+        if exit_code:
+            self.jobs[name] = msgspec.structs.replace(self.jobs[name], reason="BackoffLimitExceeded", detail=detail)
+        self.move(run, Phase.FAILED if exit_code else Phase.SUCCEEDED, ObservedAttempt(1, 1, 2, exit_code))
+
+    async def observe(self) -> AsyncIterator[Observation]:
+        yield Listed(tuple(self.jobs.values()))
+        async for observation in self._receive:
+            yield observation
+
+    def output(
+        self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
+    ) -> AsyncIterator[bytes]:
+        if name not in self.jobs:
+            raise OutputMissing("The object is gone.")
+        if attempt not in (None, 1):
+            raise OutputMissing(f"There is no attempt {attempt}.")
+        return self._output(self.written or f"{name} {attempt} {tail_lines} {follow}\n".encode())
+
+    async def _output(self, written: bytes) -> AsyncIterator[bytes]:
+        yield written
+
+
+class LiveNode(msgspec.Struct, frozen=True):
+    """A running node with its disk and its orchestrator."""
+
+    node: Node
+    disk: MemoryDisk
+    objects: FakeOrchestrator
+
+
+@asynccontextmanager
+async def live_node(
+    definitions: Iterable[tuple[str, Definition]], limits: Limits | None = None, clock: Clock | None = None
+) -> AsyncIterator[LiveNode]:
+    """A single node that leads, with these definitions."""
+    start = Start(id=NodeId(1), seed=7, membership=Membership())
+    machine = Machine(start, State(), FREE_BYTES, "cluster", MachineSettings(limits=limits or Limits()), blank=True)
+    disk, objects = MemoryDisk(), FakeOrchestrator()
+    node = Node(machine, disk.start, objects, clock or SystemClock())
+    async with _running(node, definitions):
+        yield LiveNode(node, disk, objects)
+
+
+@asynccontextmanager
+async def node_on_disk(
+    directory: Path,
+    definitions: Iterable[tuple[str, Definition]],
+    settings: MachineSettings = SETTINGS,
+    options: StorageOptions = OPTIONS,
+) -> AsyncIterator[Node]:
+    """The same with a log in a real directory."""
+    async with open_machine(DirectoryOnDisk(directory), options, settings) as opened:
+        node = Node(opened.machine, opened.start_disk, FakeOrchestrator(), SystemClock())
+        async with _running(node, definitions):
+            yield node
+
+
+@asynccontextmanager
+async def node_with_history(
+    directory: Path, definitions: Iterable[tuple[str, Definition]], objects: FakeOrchestrator
+) -> AsyncIterator[Node]:
+    """The same with a history store, and with these objects."""
+    files = DirectoryOnDisk(directory)
+    async with open_machine(files, OPTIONS, SETTINGS) as opened:
+        node = Node(opened.machine, opened.start_disk, objects, SystemClock())
+        node.history = history = LiveHistory(node, opened.machine, opened.log_source(files), Retention())
+        async with _running(node, definitions), trio.open_nursery() as nursery:
+            await nursery.start(history.run)
+            yield node
+            nursery.cancel_scope.cancel()
+
+
+@asynccontextmanager
+async def _running(node: Node, definitions: Iterable[tuple[str, Definition]]) -> AsyncIterator[None]:
+    async with trio.open_nursery() as nursery:
+        await nursery.start(node.run)
+        declared = {name: DeclaredDefinition(definition, Source.CONFIGURATION) for name, definition in definitions}
+        reply = await node.command(Configure(declared))
+        assert isinstance(reply.value, Configured)
+        yield
+        nursery.cancel_scope.cancel()

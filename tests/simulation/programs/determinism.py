@@ -1,0 +1,88 @@
+"""Runs trio deterministically: its scheduling, its entropy and its threads follow from a seed.
+
+Time comes from a `MockClock`, which stands still while any task can run. Sockets are real. Within one process, data can
+be read as soon as it is written, so they add no time of their own.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from random import Random
+from typing import Protocol, TypeVar
+from unittest.mock import patch
+
+import trio
+import trio._core._run as run_of_trio
+from trio.testing import MockClock
+
+from slimjobs.core.configuration import source
+from slimjobs.core.node import startup
+from slimjobs.eventlog.transport import outgoing
+from tests.simulation.programs.checked_machine import CheckedMachine
+from tests.simulation.programs.disk_task import DiskTask
+from tests.simulation.programs.network import dial
+from tests.simulation.programs.process import current_configuration
+
+T = TypeVar("T")
+SLOWEST_THREAD_SECONDS = 0.002
+
+
+class Secrets:
+    """Replaces the module `secrets`."""
+
+    def __init__(self, random: Random) -> None:
+        self._random = random
+
+    def token_hex(self, size: int) -> str:
+        return self._random.randbytes(size).hex()
+
+    def randbits(self, size: int) -> int:
+        return self._random.getrandbits(size)
+
+
+class Run(Protocol):
+    """The signature of `trio.to_thread.run_sync`."""
+
+    async def __call__(
+        self, work: Callable[..., T], *given: object, abandon_on_cancel: bool = False, limiter: object = None
+    ) -> T: ...
+
+
+def no_threads(random: Random) -> Run:
+    """Replaces threads: their work is done in the event loop, a moment later."""
+
+    async def run_sync(
+        work: Callable[..., T], *given: object, abandon_on_cancel: bool = False, limiter: object = None
+    ) -> T:
+        await trio.sleep(random.uniform(0, SLOWEST_THREAD_SECONDS))
+        return work(*given)
+
+    return run_sync
+
+
+@contextmanager
+def seeded(seed: int) -> Iterator[None]:
+    """Within this context, everything that trio and the parts of a node leave to chance follows from the seed."""
+    scheduling, random = run_of_trio._r, Random(seed)
+    before = scheduling.getstate()
+    with ExitStack() as stack:
+        stack.callback(scheduling.setstate, before)
+        scheduling.seed(random.getrandbits(64))
+        stack.enter_context(patch.object(run_of_trio, "_ALLOW_DETERMINISTIC_SCHEDULING", True))
+        stack.enter_context(patch.object(trio.to_thread, "run_sync", no_threads(random)))
+        stack.enter_context(patch.object(startup, "secrets", Secrets(random)))
+        stack.enter_context(patch.object(startup, "DiskThread", DiskTask))
+        stack.enter_context(patch.object(startup, "Machine", CheckedMachine))
+        stack.enter_context(patch.object(source, "_content", current_configuration))
+        stack.enter_context(patch.object(outgoing, "random", random))
+        stack.enter_context(patch.object(outgoing, "dial", dial))
+        yield
+
+
+def run(seed: int, story: Callable[[], Awaitable[None]]) -> None:
+    """Run this to its end. The clock jumps ahead whenever all tasks wait."""
+    clock = MockClock(autojump_threshold=0)
+    clock.jump(Random(seed).uniform(1, 1e5))
+    with seeded(seed):
+        trio.run(story, clock=clock, strict_exception_groups=True)

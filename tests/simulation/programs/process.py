@@ -1,0 +1,192 @@
+"""One process on a host: a node assembled as in production, but without REST, until it is stopped or killed.
+
+What a process does after its death has no effect: its files are a copy by then, and its machine returns nothing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+import trio
+
+from slimjobs.core.configuration.source import ConfigurationSource
+from slimjobs.core.machine.inputs import Now
+from slimjobs.core.node.configuration_task import propose_forever
+from slimjobs.core.node.program import Node
+from slimjobs.core.node.startup import open_machine
+from slimjobs.deploy.server.assembly import machine_settings
+from slimjobs.deploy.server.peering import transport
+from tests.core.machine.support.stored_disk import OPTIONS
+from tests.eventlog.storage.support.simulated_files import SimulatedFiles
+
+if TYPE_CHECKING:
+    from tests.simulation.programs.checked_machine import CheckedMachine
+    from tests.simulation.programs.cluster import Cluster, Host
+    from tests.simulation.programs.disk_task import DiskTask
+    from tests.simulation.programs.network import SimulatedNetwork
+
+T = TypeVar("T")
+
+THE_YEAR_2023_MS = 1_700_000_000_000
+CONFIGURATION_FILE = Path("jobs.json")
+TOKENS_PER_GENERATION = 1_000_000
+"""Each process numbers its callers from 1. This offset tells the callers of different processes apart."""
+
+_here: ContextVar[NodeProcess] = ContextVar("life")
+
+
+def current_process() -> NodeProcess:
+    """The process that the current task belongs to."""
+    return _here.get()
+
+
+def current_configuration(_: Path) -> bytes:
+    """Replaces reading the configuration file: the content of the file on this host."""
+    return current_process().host.configuration
+
+
+def current_host_name() -> str:
+    """The name of the host that the current task runs on, or "somebody" outside all processes."""
+    life = _here.get(None)
+    return "somebody" if life is None else life.name
+
+
+class Call(Generic[T]):
+    """A caller that waits for a node. `reply` stays None if the process dies first, or if the caller gives up."""
+
+    def __init__(self, ask: Callable[[Node], Awaitable[T]]) -> None:
+        self.action = ask
+        self.reply: T | None = None
+        self.scope = trio.CancelScope()
+        self.done = trio.Event()
+
+
+class NodeProcess:
+    """`machine` and `disk` are set while the node opens, `node` once it runs. `dead`: nothing it does counts."""
+
+    def __init__(self, cluster: Cluster, host: Host, number: int) -> None:
+        self.cluster, self.host = cluster, host
+        self.name, self.number = host.name, number
+        self.files: SimulatedFiles = host.files
+        self.first_token = number * TOKENS_PER_GENERATION
+        self.dead = False
+        self.suspended = self._closing = False
+        self.machine: CheckedMachine | None = None
+        self.disk: DiskTask | None = None
+        self.node: Node | None = None
+        self.calls: list[Call[Any]] = []
+        self.scope = trio.CancelScope()
+        self.ended = trio.Event()
+        self._running = trio.CancelScope()
+        self._goes_on = trio.Event()
+        self._nursery: trio.Nursery | None = None
+
+    @property
+    def network(self) -> SimulatedNetwork:
+        return self.cluster.network
+
+    @property
+    def nursery(self) -> trio.Nursery:
+        """The tasks that end with the process."""
+        assert self._nursery is not None, f"{self.name} has not opened its directory yet"
+        return self._nursery
+
+    @property
+    def checked_machine(self) -> CheckedMachine:
+        """Its machine, which exists once the directory is open."""
+        assert self.machine is not None, f"{self.name} has not opened its directory yet"
+        return self.machine
+
+    @property
+    def serves(self) -> bool:
+        """Whether it answers requests: it runs and is not paused."""
+        return self.node is not None and not self.dead and not self._closing and not self.suspended
+
+    def now(self) -> Now:
+        """The time, as a `Clock` gives it.
+
+        Rounded, since a clock that stands still must not do so just before a deadline.
+        """
+        seconds = trio.current_time()
+        return Now(THE_YEAR_2023_MS + int(seconds * 1000) + self.host.skew_ms, round(seconds * 1e9))
+
+    # Lifetime -------------------------------------------------------------------------------------------------------
+
+    async def run(self) -> None:
+        """Open the directory, run, and close. Raises what ended it, in groups."""
+        _here.set(self)
+        source = ConfigurationSource("", CONFIGURATION_FILE)
+        source.reload()
+        with self.scope:
+            settings = self.host.settings
+            async with (
+                open_machine(self.files, OPTIONS, machine_settings(settings), one_of_several=True) as opened,
+                trio.open_nursery() as self._nursery,
+            ):
+                orchestrator = self.cluster.server.client_of(self)
+                node = Node(opened.machine, opened.start_disk, orchestrator, self)
+                door = self.network.listen(self.name)
+                await self._nursery.start(transport(node, settings, pods=None).run, [door])
+                await self._nursery.start(self._run_node, node)
+                self._nursery.start_soon(propose_forever, node, source)
+                self.node = node
+                try:
+                    await trio.sleep_forever()
+                finally:
+                    self._closing = True
+
+    async def _run_node(self, node: Node, task_status: trio.TaskStatus[None]) -> None:
+        with self._running:
+            await node.run(task_status=task_status)
+
+    def end(self) -> None:
+        """Kill the process."""
+        self.dead = True
+        self.stops()
+
+    def stops(self) -> None:
+        """End its tasks. The callers are cancelled one by one, since trio would do it in any order."""
+        self._running.cancel()
+        for call in self.calls:
+            call.scope.cancel()
+        self.scope.cancel()
+
+    # Callers --------------------------------------------------------------------------------------------------------
+
+    async def request(self, ask: Callable[[Node], Awaitable[T]], seconds: float) -> T | None:
+        """The node's answer. None if the process died, or if the caller gave up after so many seconds."""
+        call = Call(ask)
+        self.calls.append(call)
+        self.nursery.start_soon(self._serve, call)
+        with trio.move_on_after(seconds):
+            await call.done.wait()
+        call.scope.cancel()
+        await call.done.wait()
+        return call.reply
+
+    async def _serve(self, call: Call[Any]) -> None:
+        assert self.node is not None
+        try:
+            with call.scope:
+                call.reply = await call.action(self.node)
+        finally:
+            self.calls.remove(call)
+            call.done.set()
+
+    # Pausing --------------------------------------------------------------------------------------------------------
+
+    async def until_awake(self) -> None:
+        """Return when the process is not paused."""
+        while self.suspended:
+            await self._goes_on.wait()
+
+    async def resume(self) -> None:
+        """Resume, and handle what has come meanwhile."""
+        self.suspended = False
+        self._goes_on.set()
+        self._goes_on = trio.Event()
+        if self.node is not None:
+            self.node.deliver([])

@@ -1,0 +1,31 @@
+"""How long ended runs are kept, by the judge that also the simulator asks."""
+
+from __future__ import annotations
+
+from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
+from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.raft import EntryKind
+from tests.core.machine.support.invariants import CheckCounter, Invariant
+from tests.core.machine.support.timeline import SECOND
+from tests.core.machine.support.world import World, definition
+from tests.simulation.expiry_checker import ExpiryChecker
+
+
+def test_an_ended_run_is_kept_for_as_long_as_its_job_said_when_it_was_accepted() -> None:
+    world = World({"fib": definition(cap=1, ttl_seconds=60)})
+    world.settle()
+    assert isinstance(world.request(Trigger((RunRequest(RunId(b"0123456789"), "fib"),), internal=True)), RunsAccepted)
+    world.definitions["fib"] = definition(cap=1, ttl_seconds=0)
+    world.crash()
+    for _ in range(7):
+        world.settle()
+        world.pass_time(10 * SECOND)
+    world.settle()
+    checked = CheckCounter()
+    shelf = ExpiryChecker(checked, most=1000)
+    for entry in world.disk.history.values():
+        if entry.kind is EntryKind.RECORD:
+            shelf.read(decode_record(entry.payload))
+    assert checked.counts[Invariant.KEPT] == 1
+    assert not list(shelf.overdue(world.now.wall_ms))

@@ -190,7 +190,7 @@ class Server:
             return False
         self._refusals[MEMORY] += 1
         client.buffer.clear()
-        if self._refusing < REFUSALS_AT_ONCE:  # a response takes memory too
+        if self._refusing < MAX_CONCURRENT_REFUSALS:  # a response takes memory too
             self._refusing += 1
             await self._refuse(client, REQUEST_REFUSED)
         client.abort()

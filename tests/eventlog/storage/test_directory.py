@@ -127,7 +127,7 @@ def test_where_no_file_may_grow_there_is_no_room_and_nothing_breaks(tmp_path: Pa
     program = f"""
 import resource
 from pathlib import Path
-from slimjobs.eventlog.storage.errors import NoRoom
+from slimjobs.eventlog.storage.errors import OutOfSpace
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.requests import SnapshotRefused
 from tests.eventlog.storage.support.entries import *
@@ -137,7 +137,7 @@ append(storage, entries(1, 100))
 resource.setrlimit(resource.RLIMIT_FSIZE, (50_000, resource.RLIM_INFINITY))
 try:
     storage.preallocate()
-except NoRoom as error:
+except OutOfSpace as error:
     print(error)
 writer = storage.snapshot_writer(header(3))
 writer.write(bytes(60_000))

@@ -355,4 +355,4 @@ def test_room_is_surely_there_in_whatever_portions_it_is_taken(seed: int) -> Non
         room -= footprint_of(portion)
         if room < 0:
             break
-        storage.append(None, portion)  # never NoRoom
+        storage.append(None, portion)  # never OutOfSpace

@@ -20,13 +20,13 @@ from tests.eventlog.transport.support.nodes import TransportNode, new_listener, 
 PEER: Final = """
 import sys, trio
 from slimjobs.eventlog.transport.sockets import PeerAddress
-from tests.eventlog.transport.support.nodes import Talker, place
+from tests.eventlog.transport.support.nodes import TransportNode, new_listener
 
 async def main():
-    here = await place("b")
+    here = await new_listener("b")
     print(here.address.port, flush=True)
-    talker = Talker("b", 2, [PeerAddress("a", "127.0.0.1", int(sys.argv[1]))])
-    await talker.transport.run(here.listeners)
+    node = TransportNode("b", 2, [PeerAddress("a", "127.0.0.1", int(sys.argv[1]))])
+    await node.transport.run(here.listeners)
 
 trio.run(main)
 """

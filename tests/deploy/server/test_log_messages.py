@@ -33,7 +33,7 @@ def test_what_callers_say_is_no_command_to_the_terminal_that_shows_it(form: str)
 
 
 def test_a_node_whose_messages_nobody_reads_is_not_stopped_by_having_something_to_say() -> None:
-    talk = "from slimjobs.deploy.streams import tell\nfor _ in range(1000): tell('x' * 5000)"
+    talk = "from slimjobs.deploy.streams import print_stderr\nfor _ in range(1000): print_stderr('x' * 5000)"
     with subprocess.Popen([sys.executable, "-c", talk], stderr=subprocess.PIPE) as talker:
         try:
             assert talker.wait(30) == 0

@@ -32,7 +32,7 @@ def resolve_in_pod(host, *arguments, **named):
 
 socket.getaddrinfo = resolve_in_pod
 from slimjobs.deploy.cli.options import settings_of
-from slimjobs.deploy.exits import Ended
+from slimjobs.deploy.exits import CommandError
 from slimjobs.deploy.cli.nodes import import_structlog
 from slimjobs.http.lean_imports import import_web_framework
 import_structlog()
@@ -40,9 +40,9 @@ import_web_framework()
 from slimjobs.deploy.server.serve import serve_until_stopped
 try:
     serve_until_stopped(settings_of({}), Path(sys.argv[1]))
-except Ended as ended:
-    sys.stderr.write(f"{ended}\\n")
-    sys.exit(ended.code)
+except CommandError as error:
+    sys.stderr.write(f"{error}\\n")
+    sys.exit(error.code)
 """
 
 

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 import pytest
 
-from slimjobs.projections.runs.tables import SHOWN_SECONDS
+from slimjobs.projections.runs.tables import MIN_LISTED_SECONDS
 from tests.cluster.api import Api, by_kubeconfig
 from tests.core.orchestrators.kubernetes.test_cron_jobs import FIBONACCI
 from tests.deploy.support.nodes import Node, node, slimjobs, until
@@ -128,7 +128,10 @@ def test_what_the_api_server_answered_is_in_the_metrics(namespace: Namespace, tm
 
 
 def test_a_run_takes_three_writes_until_nothing_is_left_of_it(namespace: Namespace, tmp_path: Path) -> None:
-    brief = {**BATCH, "TtlSecondsAfterFinished": SHOWN_SECONDS}  # the run and its Job are due together, as by default
+    brief = {
+        **BATCH,
+        "TtlSecondsAfterFinished": MIN_LISTED_SECONDS,
+    }  # the run and its Job are due together, as by default
     with serving(namespace, tmp_path / "data", {"fibonacci": brief}) as running:
         runs = [running.trigger("fibonacci", "3") for _ in range(10)]
         running.until_status("fibonacci", runs[-1], "Succeeded")

@@ -42,7 +42,7 @@ def objects():
 
 @pytest.fixture
 async def node(tmp_path, objects, monkeypatch):
-    monkeypatch.setattr(tables, "SHOWN_SECONDS", 0)  # a TTL of 0 then takes effect at once
+    monkeypatch.setattr(tables, "MIN_LISTED_SECONDS", 0)  # a TTL of 0 then takes effect at once
     async with node_with_history(tmp_path / "data", DEFINITIONS, objects) as started:
         yield started
 

@@ -21,7 +21,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/decide/runs/trigger.py",
         "if internal or is_public(state, job):",
         "if True:",
-        ("core/decide/test_deletion.py::test_outsiders_may_not_delete_what_is_private_known_or_not",),
+        ("core/decide/runs/test_deletion.py::test_external_caller_cannot_delete_private_run",),
     ),
     Mutant(
         "client-says-for-whom-its-proxy-asks",

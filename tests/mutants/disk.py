@@ -138,13 +138,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "projections/snapshot.py",
         "        state.chain,",
         '        b"",',
-        ("projections/test_fold.py::test_a_restored_snapshot_is_the_fold_and_goes_on_like_it",),
+        ("projections/test_fold.py::test_restored_snapshot_continues_like_the_fold",),
     ),
     Mutant(
         "keys-are-forgotten-with-the-node",
         "projections/snapshot.py",
-        "    yield from _cut(_Table.KEY, state.keys.level_1_rows())\n"
-        "    yield from _cut(_Table.KEY_CHUNK, state.keys.chunk_rows(), 1)",
+        "    yield from _blocks_of(_Table.KEY, state.keys.level_1_rows())\n"
+        "    yield from _blocks_of(_Table.KEY_CHUNK, state.keys.chunk_rows(), 1)",
         "    yield from ()",
         ("core/machine/test_crashes.py::test_whatever_happens_in_whatever_order_promises_are_kept[0]",),
     ),

@@ -7,10 +7,10 @@ from typing import Final
 
 from tests.mutants.mutant import Mutant
 
-FIRING: Final = "core/decide/test_firing.py"
-INSTANTS: Final = "core/configuration/test_instants.py"
+FIRING: Final = "core/decide/schedules/test_firing.py"
+INSTANTS: Final = "core/configuration/cron/test_instants.py"
 FOLDER: Final = "core/backups/test_folder.py"
-RESTORING: Final = "core/decide/test_restore.py"
+RESTORING: Final = "core/decide/schedules/test_restore.py"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
@@ -18,7 +18,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "projections/schedules/tables.py",
         "    schedule.last_fired, schedule.next_due = event.instant, event.next_due",
         "    schedule.last_fired = event.instant",
-        ("projections/test_schedules.py::test_the_earliest_is_due_first_and_each_event_says_when_next",),
+        ("projections/schedules/test_tables.py::test_earliest_schedule_is_due_first",),
     ),
     Mutant(
         "run-of-an-instant-has-an-id-of-chance",
@@ -37,7 +37,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "deadline-is-not-looked-at",
         "core/decide/schedules/firing.py",
-        "    return now.at - instant > 1000 * schedule.plan.starting_deadline_seconds",
+        "    return context.at - instant > 1000 * schedule.plan.starting_deadline_seconds",
         "    return False",
         (f"{FIRING}::test_what_is_seen_later_than_its_deadline_is_skipped",),
     ),
@@ -58,7 +58,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "replace-deletes-before-it-knows-whether-it-may-fire",
         "core/decide/schedules/firing.py",
-        " or not isinstance(ask(_requested(schedule, latest, now)), Decision)",
+        " or not isinstance(decide_run(_run_request(schedule, latest, context)), Decision)",
         "",
         (f"{FIRING}::test_nothing_is_deleted_for_a_run_that_would_be_refused",),
     ),
@@ -74,7 +74,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "projections/schedules/tables.py",
         "        return self.paused_since != NEVER",
         "        return False",
-        ("projections/test_schedules.py::test_a_paused_one_is_never_due_until_it_is_resumed",),
+        ("projections/schedules/test_tables.py::test_paused_schedule_is_not_due",),
     ),
     Mutant(
         "ended-runs-count-as-going-on",
@@ -86,16 +86,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "identical-schedules-are-one",
         "core/decide/schedules/management.py",
-        "            seen[said] += 1",
+        "            seen[encoded] += 1",
         "            pass",
         (f"{FIRING}::test_declared_schedules_keep_their_ids_and_identical_ones_have_their_own",),
     ),
     Mutant(
         "restored-marks-are-lost",
         "projections/snapshot.py",
-        "    yield from _cut(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)",
+        "    yield from _blocks_of(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)",
         "    yield from ()",
-        ("projections/test_schedules.py::test_a_restored_snapshot_has_all_of_it",),
+        ("projections/schedules/test_tables.py::test_snapshot_restores_schedules",),
     ),
     Mutant(
         "fixed-hour-fires-twice-in-autumn",
@@ -107,7 +107,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "what-clocks-jump-over-is-never-due",
         "core/configuration/cron/instants.py",
-        "            if change + before <= wall < change + shift:",
+        "            if change + before <= wall < change + offset:",
         "            if False:",
         (f"{INSTANTS}::test_what_a_change_of_the_clocks_does",),
     ),
@@ -130,20 +130,20 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/backups/document.py",
         "    if checksum(head.schedules) != head.sha256 and not edited:",
         "    if False:",
-        ("core/backups/test_document.py::test_an_edited_one_is_refused_unless_somebody_means_it",),
+        ("core/backups/test_document.py::test_edited_backup_needs_the_edited_flag",),
     ),
     Mutant(
         "restore-fires-what-may-have-fired",
         "core/decide/schedules/restore.py",
-        "    if due != NEVER and due <= at and backed.paused_since == NEVER:",
+        "    if due != NEVER and due <= at and saved.paused_since == NEVER:",
         "    if False:",
         (f"{RESTORING}::test_what_was_due_before_the_restore_never_fires_and_is_accounted_for",),
     ),
     Mutant(
         "restore-without-marks",
         "core/decide/schedules/restore.py",
-        "    marks = backed.last_fired, backed.paused_since",
-        "    marks = NEVER, NEVER",
+        "    progress = saved.last_fired, saved.paused_since",
+        "    progress = NEVER, NEVER",
         (f"{RESTORING}::test_a_schedule_comes_back_with_its_marks",),
     ),
     Mutant(
@@ -172,6 +172,6 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/decide/schedules/management.py",
         "if of_definition >= limits.schedules_per_job:",
         "if False:",
-        ("core/decide/test_firing.py::test_one_definition_cannot_have_all_schedules_under_whatever_names",),
+        ("core/decide/schedules/test_firing.py::test_definition_limit_covers_all_its_names",),
     ),
 )

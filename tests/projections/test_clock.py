@@ -12,9 +12,9 @@ from slimjobs.projections.fold import apply
 from slimjobs.projections.runs.listing import departure_of
 from slimjobs.projections.snapshot import restore, snapshot_frames
 from slimjobs.projections.state import queued_numbers, unpack_finished
+from tests.core.decide.schedules.test_firing import HOUR, NOON, Clock
 from tests.core.decide.support.log_builder import FIB, LogBuilder
-from tests.core.decide.test_any_history import indexes_are_right
-from tests.core.decide.test_firing import HOUR, NOON, Clock
+from tests.core.decide.test_random_histories import check_indexes
 from tests.projections.test_fold import STEPS, history_of, image
 
 YEAR = 365 * 86_400_000
@@ -39,7 +39,7 @@ def times(state):
 
 @settings(max_examples=25, deadline=None)
 @given(STEPS, STEPS, st.booleans())
-def test_reset_clamps_every_time_and_survives_a_snapshot(before, ahead, is_far):
+def test_reset_clamps_times_and_survives_snapshot(before, ahead, is_far):
     log = history_of(before)
     log.append((LevelRaised(2),))
     present = log.now + 1
@@ -53,10 +53,10 @@ def test_reset_clamps_every_time_and_survives_a_snapshot(before, ahead, is_far):
     assert times(state) == expected
     assert image(restored) == image(state)
     assert sorted(state.expiries) == sorted(restore(snapshot_frames(state)).expiries)
-    indexes_are_right(state)
+    check_indexes(state)
 
 
-def test_image_deadline_and_durations_count_from_the_reset():
+def test_deadlines_and_durations_count_from_reset():
     log = LogBuilder()
     log.configure({"fib": FIB})
     present = log.now
@@ -67,14 +67,14 @@ def test_image_deadline_and_durations_count_from_the_reset():
     assert next_pull_deadline(log.state) == present + 1000 * FIB.image_pull_deadline_seconds
     log.now = present + 700
     log.observe_gone(first)
-    tally = log.state.queues["fib"].counters
-    assert (tally.ran.total, tally.waited.total) == (700, 700)
+    counters = log.state.queues["fib"].counters
+    assert (counters.ran.total, counters.waited.total) == (700, 700)
 
 
-def test_refusal_of_a_future_instant_is_void_after_the_reset():
+def test_reset_voids_refusal_of_future_instant():
     clock = Clock()
     clock.add()
-    clock.asks = lambda _: DiskFull()
+    clock.decide_run = lambda _: DiskFull()
     clock.at(5 * HOUR).fire()
     assert clock.schedule.refused_at == NOON + 5 * HOUR
     reset(clock.log.state, NOON)

@@ -21,59 +21,59 @@ def needs(state: State) -> set[str]:
     return set(state.needed)
 
 
-def test_a_run_needs_what_it_depends_on_from_its_trigger_to_its_end() -> None:
-    chronicle = LogBuilder()
-    chronicle.configure({"fib": FIB})
-    assert needs(chronicle.state) == set()
-    run = chronicle.enqueue("fib", ON_DB)
-    assert needs(chronicle.state) == {"db"}, "it waits"
-    chronicle.depend("db", ready=True)
-    assert run in chronicle.state.active
-    assert needs(chronicle.state) == {"db"}, "it is under way"
-    chronicle.observe(run, Phase.SUSPENDED)
-    assert needs(chronicle.state) == {"db"}
-    chronicle.observe(run, Phase.SUCCEEDED)
-    assert needs(chronicle.state) == set(), "it has ended"
+def test_dependency_is_needed_until_run_ends() -> None:
+    builder = LogBuilder()
+    builder.configure({"fib": FIB})
+    assert needs(builder.state) == set()
+    run = builder.enqueue("fib", ON_DB)
+    assert needs(builder.state) == {"db"}, "it waits"
+    builder.depend("db", ready=True)
+    assert run in builder.state.active
+    assert needs(builder.state) == {"db"}, "it is under way"
+    builder.observe(run, Phase.SUSPENDED)
+    assert needs(builder.state) == {"db"}
+    builder.observe(run, Phase.SUCCEEDED)
+    assert needs(builder.state) == set(), "it has ended"
 
 
-def test_each_of_several_runs_needs_it_and_the_last_to_end_needs_it_longest() -> None:
-    chronicle = LogBuilder()
-    chronicle.configure({"fib": FIB})
-    runs = [chronicle.enqueue("fib", ON_DB) for _ in range(2)]
-    chronicle.depend("db", ready=True)
+def test_dependency_is_needed_until_last_run_ends() -> None:
+    builder = LogBuilder()
+    builder.configure({"fib": FIB})
+    runs = [builder.enqueue("fib", ON_DB) for _ in range(2)]
+    builder.depend("db", ready=True)
     for run in runs:
-        assert needs(chronicle.state) == {"db"}
-        chronicle.observe(run, Phase.SUSPENDED)
-        chronicle.observe(run, Phase.SUCCEEDED)
-    assert needs(chronicle.state) == set()
+        assert needs(builder.state) == {"db"}
+        builder.observe(run, Phase.SUSPENDED)
+        builder.observe(run, Phase.SUCCEEDED)
+    assert needs(builder.state) == set()
 
 
-def test_what_a_definition_names_is_named_and_needed_only_by_its_runs() -> None:
-    chronicle = LogBuilder()
-    chronicle.configure({"fib": msgspec.structs.replace(FIB, depends_on=("db",))})
-    assert (needs(chronicle.state), set(chronicle.state.named)) == (set(), {"db"})
-    chronicle.enqueue("fib", Overrides(depends_on=()))
-    assert needs(chronicle.state) == set(), "this run depends on nothing"
-    chronicle.enqueue("fib")
-    assert needs(chronicle.state) == {"db"}
-    chronicle.configure({"fib": FIB})
-    assert (needs(chronicle.state), set(chronicle.state.named)) == ({"db"}, set()), "a run keeps its version"
+def test_named_dependency_is_needed_only_by_runs() -> None:
+    builder = LogBuilder()
+    builder.configure({"fib": msgspec.structs.replace(FIB, depends_on=("db",))})
+    assert (needs(builder.state), set(builder.state.named)) == (set(), {"db"})
+    builder.enqueue("fib", Overrides(depends_on=()))
+    assert needs(builder.state) == set(), "this run depends on nothing"
+    builder.enqueue("fib")
+    assert needs(builder.state) == {"db"}
+    builder.configure({"fib": FIB})
+    assert (needs(builder.state), set(builder.state.named)) == ({"db"}, set()), "a run keeps its version"
 
 
-def test_a_restored_state_forgets_what_nobody_names_as_the_others_do() -> None:
-    chronicle = LogBuilder()
-    chronicle.configure({"fib": FIB})
+def test_restored_state_drops_same_unused_names() -> None:
+    builder = LogBuilder()
+    builder.configure({"fib": FIB})
 
     def come_and_go(first: int, last: int) -> None:
         for number in range(first, last):
-            run = chronicle.enqueue("fib", Overrides(depends_on=(f"service-{number}",)))
-            chronicle.depend(f"service-{number}", ready=True)
-            chronicle.delete("fib", run)
+            run = builder.enqueue("fib", Overrides(depends_on=(f"service-{number}",)))
+            builder.depend(f"service-{number}", ready=True)
+            builder.delete("fib", run)
 
     come_and_go(0, 60)
-    restored, known = restore(list(snapshot_frames(chronicle.state))), len(chronicle.log)
+    restored, known = restore(list(snapshot_frames(builder.state))), len(builder.log)
     come_and_go(60, 300)
-    for written in chronicle.log[known:]:
+    for written in builder.log[known:]:
         apply(restored, written.index, written.payload, written.record)
-    assert len(chronicle.state.dependencies) < 100
-    assert state_hash(restored) == state_hash(chronicle.state)
+    assert len(builder.state.dependencies) < 100
+    assert state_hash(restored) == state_hash(builder.state)

@@ -38,8 +38,8 @@ def apply_clock_reset(state: State, event: ClockReset) -> None:
     _rebase_runs(state, at)
     for name, dependency in state.dependencies.items():
         state.dependencies[name] = msgspec.structs.replace(dependency, since=min(dependency.since, at))
-    for name, trouble in state.conditions.items():
-        state.conditions[name] = msgspec.structs.replace(trouble, since=min(trouble.since, at))
+    for name, condition in state.conditions.items():
+        state.conditions[name] = msgspec.structs.replace(condition, since=min(condition.since, at))
 
 
 def apply_backup_restored(state: State, event: BackupRestored) -> None:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
+from slimjobs.eventlog.events import runs
 from slimjobs.eventlog.events.cluster import (
     Checkpoint,
     CheckpointAgreed,
@@ -124,8 +125,8 @@ def end_record(state: State, payload: bytes) -> None:
     state.chain = extend_chain(state.chain, payload)
 
 
-def _broken(state: State, event: Event, why: str) -> BrokenLog:
-    return BrokenLog(f"{type(event).__name__} at index {state.index} {why}: {event}")
+def _broken(state: State, event: Event, reason: str) -> BrokenLog:
+    return BrokenLog(f"{type(event).__name__} at index {state.index} {reason}: {event}")
 
 
 # The service itself -------------------------------------------------------------------------------------------------
@@ -154,15 +155,15 @@ def _history_only(state: State, event: Event) -> None:
 def _named(state: State, event: MemberNamed) -> None:
     state.members = {name: node for name, node in state.members.items() if node != event.node}
     if event.name in state.members:
-        _leave(state, event.name)
+        _retire_member(state, event.name)
     state.members[event.name] = event.node
 
 
 def _dropped(state: State, event: MemberDropped) -> None:
-    _leave(state, event.name)
+    _retire_member(state, event.name)
 
 
-def _leave(state: State, name: str) -> None:
+def _retire_member(state: State, name: str) -> None:
     state.former_members[state.members.pop(name)] = None
     state.history_dropped.pop(name, None)
     if len(state.former_members) > FORMER_MEMBERS_KEPT:
@@ -193,14 +194,14 @@ def _declared(state: State, event: DefinitionDeclared) -> None:
         queue = state.queues[event.name] = Queue(event.name, state.counters.of(event.name))
     queue.slots = event.definition.number_parallel_job
     queue.limit = event.definition.max_queued_jobs
-    _show_or_hide(state, queue, is_public=event.definition.visibility is Visibility.PUBLIC)
+    _set_visibility(state, queue, is_public=event.definition.visibility is Visibility.PUBLIC)
     count_names(state.named, event.definition.depends_on, 1)
     if previous is not None:
         count_names(state.named, state.versions[previous].definition.depends_on, -1)
         drop_version_if_unused(state, previous)
 
 
-def _show_or_hide(state: State, queue: Queue, *, is_public: bool) -> None:
+def _set_visibility(state: State, queue: Queue, *, is_public: bool) -> None:
     if is_public and not queue.is_public:
         state.counters.show(queue.name)
     elif queue.is_public and not is_public:
@@ -213,7 +214,7 @@ def _removed(state: State, event: DefinitionRemoved) -> None:
     definition = state.versions[number].definition
     count_names(state.named, definition.depends_on, -1)
     state.schedules.hide(event.name, definition.visibility is Visibility.PRIVATE)
-    _show_or_hide(state, state.queues[event.name], is_public=False)
+    _set_visibility(state, state.queues[event.name], is_public=False)
     drop_version_if_unused(state, number)
 
 
@@ -287,39 +288,39 @@ def _admitted(state: State, event: RunAdmitted) -> None:
 # While it holds its slot --------------------------------------------------------------------------------------------
 
 
-def _active(state: State, event: Any) -> Run:
+def _record_active_event(state: State, event: Any) -> Run:
     run = state.active.get(event.run)
     if run is None or type(event) not in RUN_STATES[RunState.BOUND if run.uid else RunState.ADMITTED]:
         raise _broken(state, event, f"is of a run that is {state.run_state(event.run)}")
-    _remember(run, HistoryEvent(state.index, state.at, event))
+    _append_history(run, HistoryEvent(state.index, state.at, event))
     return run
 
 
 # A run may have very many attempts. Its history then has a gap, but always has the first and the latest events.
-def _remember(run: Run, event: HistoryEvent) -> None:
+def _append_history(run: Run, event: HistoryEvent) -> None:
     run.history.append(event)
     if len(run.history) > HISTORY_HEAD + HISTORY_TAIL:
         del run.history[HISTORY_HEAD]
 
 
 def _bound(state: State, event: RunBound) -> None:
-    _active(state, event).uid = event.uid
+    _record_active_event(state, event).uid = event.uid
 
 
 def _attempt_started(state: State, event: AttemptStarted) -> None:
-    run = _active(state, event)
+    run = _record_active_event(state, event)
     run.attempt, run.attempt_ended = event.attempt, False
     run.status, run.reason = RunStatus.RUNNING, ""
 
 
 def _attempt_ended(state: State, event: AttemptEnded) -> None:
-    run = _active(state, event)
+    run = _record_active_event(state, event)
     run.attempt, run.attempt_ended = event.attempt, True
     run.status, run.reason = RunStatus.PENDING, event.reason
 
 
 def _image_not_pulled(state: State, event: ImageNotPulled) -> None:
-    run = _active(state, event)
+    run = _record_active_event(state, event)
     run.status, run.reason, run.detail = RunStatus.IMAGE_PULL_BACK_OFF, "ImagePullBackOff", event.detail
     run.without_image_since = state.at
     if not run.given_up:
@@ -327,28 +328,28 @@ def _image_not_pulled(state: State, event: ImageNotPulled) -> None:
 
 
 def _image_wait_ended(state: State, event: ImageWaitEnded) -> None:
-    run = _active(state, event)
-    runs = run.attempt > 0 and not run.attempt_ended  # another container may lack its image
-    run.status, run.reason, run.detail = RunStatus.RUNNING if runs else RunStatus.PENDING, "", ""
+    run = _record_active_event(state, event)
+    is_running = run.attempt > 0 and not run.attempt_ended  # another container may lack its image
+    run.status, run.reason, run.detail = RunStatus.RUNNING if is_running else RunStatus.PENDING, "", ""
     run.without_image_since = -1
     state.without_image.pop(event.run, None)
 
 
 def _image_given_up(state: State, event: ImageGivenUp) -> None:
-    _active(state, event).given_up = True
+    _record_active_event(state, event).given_up = True
     state.without_image.pop(event.run, None)
 
 
 def _succeeded(state: State, event: RunSucceeded) -> None:
-    _end(state, _active(state, event), RunStatus.SUCCEEDED, "", "")
+    _end(state, _record_active_event(state, event), RunStatus.SUCCEEDED, "", "")
 
 
 def _failed(state: State, event: RunFailed) -> None:
-    _end(state, _active(state, event), RunStatus.FAILED, event.reason, event.detail)
+    _end(state, _record_active_event(state, event), RunStatus.FAILED, event.reason, event.detail)
 
 
-def _count(counts: dict[str, int], word: str, more: int = 1) -> None:
-    counts[word] = counts.get(word, 0) + more
+def _count(counts: dict[str, int], key: str, amount: int = 1) -> None:
+    counts[key] = counts.get(key, 0) + amount
 
 
 def _outcome(status: RunStatus, reason: str) -> str:
@@ -468,3 +469,16 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     ScheduleSkipped: _skipped,
     BackupRestored: apply_backup_restored,
 }
+
+
+def apply_without_runs(state: State, index: Index, record: Record) -> None:
+    """Folds a record. Afterwards, only the schedules, the cluster, the index and the time are those of the full fold.
+
+    Raises `BrokenLog`.
+    """
+    begin_record(state, index, record.at)
+    for event in record.events:
+        if isinstance(event, runs.RunSucceeded | runs.RunFailed | runs.RunDeleted):
+            state.schedules.finished(event.run)
+        elif type(event).__module__ != runs.__name__:
+            apply_events(state, (event,))

@@ -76,8 +76,8 @@ class _Table(enum.IntEnum):
     DEPARTURE = 8
     KEY = 9
     REFUSED = 10
-    TROUBLE = 11
-    TALLY = 12
+    CONDITION = 11
+    DEFINITION_COUNTERS = 12
     SCHEDULE = 20
     FOREIGN_CLUSTER = 75
     HELD_SLOTS = 76
@@ -87,7 +87,7 @@ class _Table(enum.IntEnum):
 
 
 @added(2, "checks_peer_addresses")
-class _Counters(msgspec.Struct, array_like=True):
+class _Header(msgspec.Struct, array_like=True):
     index: int
     at: int
     chain: bytes
@@ -180,52 +180,52 @@ def state_hash(state: State) -> bytes:
 
 
 def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
-    yield _Table.COUNTERS, (_counters_of(state),)
+    yield _Table.COUNTERS, (_header_of(state),)
     for table, rows in (
         (_Table.VERSION, _version_rows(state)),
         (_Table.DEPENDENCY, (_DependencyRow(name, state.dependencies[name]) for name in sorted(state.dependencies))),
-        (_Table.TALLY, state.counters.by_name.items()),
+        (_Table.DEFINITION_COUNTERS, state.counters.by_name.items()),
         (_Table.QUEUE, _queue_rows(state)),
     ):
-        yield from _cut(table, rows)
+        yield from _blocks_of(table, rows)
     yield from _queued_blocks(state)
-    yield from _cut(_Table.ACTIVE, state.active.values(), 1)
-    yield from _cut(_Table.FINISHED, map(encoded_finished, state.finished.values()), 1)
-    yield from _cut(_Table.DELETED, state.deleted.values())
-    yield from _cut(_Table.DEPARTURE, state.departures.rows())
-    yield from _cut(_Table.KEY, state.keys.level_1_rows())
-    yield from _cut(_Table.KEY_CHUNK, state.keys.chunk_rows(), 1)
+    yield from _blocks_of(_Table.ACTIVE, state.active.values(), 1)
+    yield from _blocks_of(_Table.FINISHED, map(encoded_finished, state.finished.values()), 1)
+    yield from _blocks_of(_Table.DELETED, state.deleted.values())
+    yield from _blocks_of(_Table.DEPARTURE, state.departures.rows())
+    yield from _blocks_of(_Table.KEY, state.keys.level_1_rows())
+    yield from _blocks_of(_Table.KEY_CHUNK, state.keys.chunk_rows(), 1)
     if state.clock != ClockState():
         yield _Table.CLOCK, (state.clock,)
-    yield from _cut(_Table.REFUSED, sorted(state.refused.items()))
-    yield from _cut(_Table.TROUBLE, sorted(state.conditions.items()))
-    yield from _cut(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)
-    yield from _cut(_Table.FOREIGN_CLUSTER, state.foreign_clusters)
-    yield from _cut(_Table.HELD_SLOTS, sorted(state.held_slots().items()))
-    yield from _cut(_Table.HISTORY_DROPPED, sorted(state.history_dropped.items()))
+    yield from _blocks_of(_Table.REFUSED, sorted(state.refused.items()))
+    yield from _blocks_of(_Table.CONDITION, sorted(state.conditions.items()))
+    yield from _blocks_of(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)
+    yield from _blocks_of(_Table.FOREIGN_CLUSTER, state.foreign_clusters)
+    yield from _blocks_of(_Table.HELD_SLOTS, sorted(state.held_slots().items()))
+    yield from _blocks_of(_Table.HISTORY_DROPPED, sorted(state.history_dropped.items()))
 
 
 # The table's own order is the log's, and so also that of each queue. Looking runs up queue by queue misses the cache.
 def _queued_blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
     rows = state.queued.rows()
-    while some := list(islice(rows, _BLOCK_ROWS)):
-        if sum(map(len, map(itemgetter(1), some))) <= FRAME_BYTES:
-            yield _Table.QUEUED, some
+    while block := list(islice(rows, _BLOCK_ROWS)):
+        if sum(map(len, map(itemgetter(1), block))) <= FRAME_BYTES:
+            yield _Table.QUEUED, block
         else:
-            yield from _cut(_Table.QUEUED, some, 1)
+            yield from _blocks_of(_Table.QUEUED, block, 1)
 
 
 # A block is in memory whole, and more than once. A caller may give 256 KiB to a run, so what may be long stands alone.
-def _cut(
-    table: _Table, rows: Iterable[object], at_once: int = _BLOCK_ROWS
+def _blocks_of(
+    table: _Table, rows: Iterable[object], block_rows: int = _BLOCK_ROWS
 ) -> Iterator[tuple[_Table, Sequence[object]]]:
     remaining = iter(rows)
-    while some := list(islice(remaining, at_once)):
-        yield table, some
+    while block := list(islice(remaining, block_rows)):
+        yield table, block
 
 
-def _counters_of(state: State) -> _Counters:
-    return _Counters(
+def _header_of(state: State) -> _Header:
+    return _Header(
         state.index,
         state.at,
         state.chain,
@@ -257,7 +257,7 @@ def _queue_rows(state: State) -> Iterator[_QueueRow]:
         yield _QueueRow(name, queue.slots, queue.limit, first, order.next_ordinal, queue.is_public)
 
 
-_OF_RUNS: Final = frozenset(
+_RUN_TABLES: Final = frozenset(
     {_Table.QUEUED, _Table.ACTIVE, _Table.FINISHED, _Table.DELETED, _Table.DEPARTURE, _Table.KEY, _Table.KEY_CHUNK}
 )
 
@@ -267,7 +267,7 @@ def restore(frames: Iterable[bytes], *, with_runs: bool = True) -> State:
     state, hashed = State(), HashedFrames(frames)
     try:
         for table, encoded in _split(hashed):
-            if not with_runs and table in _OF_RUNS:
+            if not with_runs and table in _RUN_TABLES:
                 continue
             restored = _RESTORES[table]
             for row in restored.decoder.decode(encoded):
@@ -322,17 +322,17 @@ def _split(frames: Iterable[bytes]) -> Iterator[tuple[int, bytes]]:
         raise ValueError(f"the last block is cut: {len(pending)} bytes are left over")
 
 
-def _counters(state: State, counters: _Counters) -> None:
-    state.index = Index(counters.index)
-    state.at, state.chain, state.cluster = counters.at, counters.chain, counters.cluster
-    state.configured = counters.configured
-    state.next_version, state.next_admission = counters.next_version, counters.next_admission
-    state.level, state.members = counters.level, dict(counters.members)
-    state.former_members = dict.fromkeys(counters.former_members)
-    state.schedules.expected, state.schedules.restored = counters.expected, counters.restored
-    state.schedules.removed_at = state.schedules.snapshot_at = counters.at
-    state.counters.balance = counters.balance
-    state.checks_peer_addresses = counters.checks_peer_addresses
+def _header(state: State, header: _Header) -> None:
+    state.index = Index(header.index)
+    state.at, state.chain, state.cluster = header.at, header.chain, header.cluster
+    state.configured = header.configured
+    state.next_version, state.next_admission = header.next_version, header.next_admission
+    state.level, state.members = header.level, dict(header.members)
+    state.former_members = dict.fromkeys(header.former_members)
+    state.schedules.expected, state.schedules.restored = header.expected, header.restored
+    state.schedules.removed_at = state.schedules.snapshot_at = header.at
+    state.counters.balance = header.balance
+    state.checks_peer_addresses = header.checks_peer_addresses
 
 
 def _version(state: State, version: _VersionRow) -> None:
@@ -346,7 +346,7 @@ def _dependency(state: State, dependency: _DependencyRow) -> None:
     state.dependencies[dependency.name] = dependency.dependency
 
 
-def _tally(state: State, row: tuple[str, DefinitionCounters]) -> None:
+def _definition_counters(state: State, row: tuple[str, DefinitionCounters]) -> None:
     state.counters.by_name[row[0]] = row[1]
 
 
@@ -396,7 +396,7 @@ def _refused(state: State, row: tuple[str, tuple[str, ...]]) -> None:
     state.refused[row[0]] = row[1]
 
 
-def _trouble(state: State, row: tuple[str, Condition]) -> None:
+def _condition(state: State, row: tuple[str, Condition]) -> None:
     state.conditions[row[0]] = row[1]
 
 
@@ -429,10 +429,10 @@ def _rows_of(row: type[_Row], enter: Callable[[State, _Row], None]) -> _Restore:
 
 
 _RESTORES: Final[Mapping[int, _Restore]] = {
-    _Table.COUNTERS: _rows_of(_Counters, _counters),
+    _Table.COUNTERS: _rows_of(_Header, _header),
     _Table.VERSION: _rows_of(_VersionRow, _version),
     _Table.DEPENDENCY: _rows_of(_DependencyRow, _dependency),
-    _Table.TALLY: _rows_of(tuple[str, DefinitionCounters], _tally),
+    _Table.DEFINITION_COUNTERS: _rows_of(tuple[str, DefinitionCounters], _definition_counters),
     _Table.QUEUE: _rows_of(_QueueRow, _queue),
     _Table.QUEUED: _rows_of(tuple[bytes, bytes], _queued),
     _Table.ACTIVE: _rows_of(Run, _active),
@@ -444,7 +444,7 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.CLOCK: _rows_of(ClockState, _clock),
     _Table.HISTORY_DROPPED: _rows_of(tuple[str, int], _history_dropped),
     _Table.REFUSED: _rows_of(tuple[str, tuple[str, ...]], _refused),
-    _Table.TROUBLE: _rows_of(tuple[str, Condition], _trouble),
+    _Table.CONDITION: _rows_of(tuple[str, Condition], _condition),
     _Table.SCHEDULE: _rows_of(Schedule, _schedule),
     _Table.FOREIGN_CLUSTER: _rows_of(ForeignCluster, _foreign_cluster),
     _Table.HELD_SLOTS: _rows_of(tuple[str, int], _held_slots),

@@ -64,8 +64,8 @@ _NO_OVERRIDES: Final = Overrides()
 
 def caller_bytes(overrides: Overrides, path: str) -> int:
     """The number of bytes in a queued run that its caller chose."""
-    chosen = len(encode(overrides)) if overrides != _NO_OVERRIDES else 0
-    return chosen + len(path.encode()) if path else chosen
+    size = len(encode(overrides)) if overrides != _NO_OVERRIDES else 0
+    return size + len(path.encode()) if path else size
 
 
 _decode_queued = msgspec.msgpack.Decoder(QueuedRun).decode
@@ -140,8 +140,8 @@ MEMORY_LEVEL: Final = 2
 
 def pack_finished(run: Run) -> bytes:
     """Packs an ended run as the state keeps it."""
-    packing = zlib.compressobj(zlib.Z_BEST_SPEED, zlib.DEFLATED, WINDOW_BITS, MEMORY_LEVEL)
-    return packing.compress(encode_run(run)) + packing.flush()
+    compressor = zlib.compressobj(zlib.Z_BEST_SPEED, zlib.DEFLATED, WINDOW_BITS, MEMORY_LEVEL)
+    return compressor.compress(encode_run(run)) + compressor.flush()
 
 
 def encoded_finished(packed: bytes) -> bytes:
@@ -207,7 +207,7 @@ class Queue:
     """The queue of one definition: its order, its slots, and the runs that hold them.
 
     `lanes` groups the queued runs by their dependencies, so that a run whose dependency is not ready holds back no
-    others. `tally` counts what happens to them. `is_public` is the definition's last visibility.
+    others. `counters` counts what happens to them. `is_public` is the definition's last visibility.
     `predecessors` is the number of slots that running Jobs of earlier clusters of this installation hold.
     """
 
@@ -225,7 +225,7 @@ class Queue:
         "slots",
     )
 
-    def __init__(self, name: str, tally: DefinitionCounters, first_ordinal: int = 0) -> None:
+    def __init__(self, name: str, counters: DefinitionCounters, first_ordinal: int = 0) -> None:
         self.name = name
         self.slots = 1
         self.predecessors = 0
@@ -236,7 +236,7 @@ class Queue:
         self.finished: dict[RunId, None] = {}
         self.finished_bytes = 0
         self.is_public = False
-        self.counters = tally
+        self.counters = counters
 
     @property
     def taken(self) -> int:

@@ -365,10 +365,10 @@ VIEWS = {
         definitions=(
             DefinitionGauges(
                 definition="fib",
-                tally=TALLY,
+                counters=TALLY,
                 queued=9,
                 waiting_for_dependencies=2,
-                waiting_for_nothing=1,
+                startable=1,
                 first_queued_at=AT,
                 slots=3,
                 holders={"Running": 3},

@@ -53,26 +53,26 @@ def lines_of(head: BackupHead) -> list[str]:
     return document(head).decode().splitlines()
 
 
-def test_it_gives_back_what_went_in() -> None:
+def test_backup_round_trips() -> None:
     assert read(read_head(document(head_of(BACKUP)))) == BACKUP
     assert read(read_head(b"\xef\xbb\xbf" + document(head_of(BACKUP)))) == BACKUP  # as editors of Windows save it
 
 
-def test_overrides_of_any_kind_come_back() -> None:
-    chance = random.Random(1)
+def test_all_overrides_round_trip() -> None:
+    rng = random.Random(1)
     fields = EVERYTHING.__struct_fields__
     for _ in range(200):
-        kept = {field: getattr(EVERYTHING, field) for field in fields if chance.random() < 0.5}
+        kept = {field: getattr(EVERYTHING, field) for field in fields if rng.random() < 0.5}
         plan = msgspec.structs.replace(FULL.plan, overrides=Overrides(**kept))
         backup = Backup("c1", 1, 2, (msgspec.structs.replace(FULL, plan=plan),))
         assert read(read_head(document(head_of(backup)))) == backup
 
 
-def test_it_is_json_in_the_words_of_the_configuration_with_one_schedule_a_line() -> None:
+def test_document_has_one_schedule_per_line() -> None:
     head = head_of(BACKUP)
-    said = json.loads(document(head))
-    assert list(said) == ["Format", "Cluster", "Index", "Time", "Sha256", "Schedules"]
-    assert said["Schedules"][1] == {
+    message = json.loads(document(head))
+    assert list(message) == ["Format", "Cluster", "Index", "Time", "Sha256", "Schedules"]
+    assert message["Schedules"][1] == {
         "Id": schedule_id_text(PLAIN.schedule),
         "Job": "web",
         "Schedule": "@daily",
@@ -84,13 +84,13 @@ def test_it_is_json_in_the_words_of_the_configuration_with_one_schedule_a_line()
     assert sum(line.startswith('{"Id"') for line in lines_of(head)) == 2
 
 
-def test_an_empty_one_is_whole_too() -> None:
+def test_empty_backup_is_valid() -> None:
     nothing = Backup("c1", 3, 4, ())
     assert read(read_head(document(head_of(nothing)))) == nothing
 
 
 @pytest.mark.parametrize("at", range(0, 1200, 37))
-def test_a_changed_byte_is_noticed(at: int) -> None:
+def test_changed_byte_is_detected(at: int) -> None:
     content = bytearray(document(head_of(BACKUP)))
     at %= len(content)
     content[at] ^= 1
@@ -103,7 +103,7 @@ def test_a_changed_byte_is_noticed(at: int) -> None:
 
 
 @pytest.mark.parametrize("length", [0, 1, 50, 400, -2])
-def test_one_that_is_cut_is_refused(length: int) -> None:
+def test_truncated_backup_is_refused(length: int) -> None:
     with pytest.raises(UnusableBackup, match="not a backup of schedules"):
         read_head(document(head_of(BACKUP))[:length])
 
@@ -111,13 +111,13 @@ def test_one_that_is_cut_is_refused(length: int) -> None:
 @pytest.mark.parametrize(
     "content", [b"[]", b"null", b'{"ScheduleJob:fib": {"id": 1}}', b"\xff\xfe", b"{" * 10_000, b'{"Format": "one"}']
 )
-def test_what_is_none_is_refused(content: bytes) -> None:
+def test_other_content_is_refused(content: bytes) -> None:
     with pytest.raises(UnusableBackup, match="not a backup of schedules"):
         read_head(content)
 
 
 @pytest.mark.parametrize("changes", [{}, {"NewKey": 1}, {"Schedules": {"another": "shape"}}])
-def test_a_newer_format_is_refused(changes: dict[str, object]) -> None:
+def test_newer_format_is_refused(changes: dict[str, object]) -> None:
     newer = {**json.loads(document(head_of(BACKUP))), "Format": FORMAT + 1, **changes}
     expected = f"its format is {FORMAT + 1}, but this version reads only up to {FORMAT}: use a later version"
     with pytest.raises(UnusableBackup, match=expected):
@@ -129,26 +129,26 @@ def test_deep_nesting_is_refused() -> None:
         read_head(b'{"Format": 1, "Unknown": ' + b"[" * 200_000)
 
 
-def test_an_older_format_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_older_format_is_read(monkeypatch: pytest.MonkeyPatch) -> None:
     older = document(head_of(BACKUP))
     monkeypatch.setattr("slimjobs.core.backups.document.FORMAT", FORMAT + 1)
     assert read(read_head(older)) == BACKUP
 
 
 @pytest.mark.parametrize("number", [0, -1])
-def test_a_format_below_one_is_refused(number: int) -> None:
+def test_format_below_one_is_refused(number: int) -> None:
     with pytest.raises(UnusableBackup, match=r"not a backup of schedules: .*>= 1.*Format"):
         read_head(document(msgspec.structs.replace(head_of(BACKUP), format=number)))
 
 
-def test_an_edited_one_is_refused_unless_somebody_means_it() -> None:
+def test_edited_backup_needs_the_edited_flag() -> None:
     content = document(head_of(BACKUP)).replace(b'"Job":"web"', b'"Job":"www"')
     with pytest.raises(UnusableBackup, match="damaged or was edited"):
         read_head(content)
     assert [each.job for each in read(read_head(content, edited=True)).schedules] == ["fib", "www"]
 
 
-def test_everything_that_is_wrong_with_its_schedules_is_told() -> None:
+def test_all_schedule_errors_are_reported() -> None:
     schedules = [
         b'{"Id":"short","Job":"web","Schedule":"@daily","TimeZone":"UTC"}',
         b'{"Id":"aaaaaaaaaaaaaaaa","Job":"No Name","Schedule":"61 * * * *","NextDue":"soon"}',
@@ -158,11 +158,11 @@ def test_everything_that_is_wrong_with_its_schedules_is_told() -> None:
     raw = [msgspec.Raw(each) for each in schedules]
     with pytest.raises(UnusableBackup) as refused:
         read(BackupHead(1, "c1", 1, 1, checksum(raw), raw))
-    said = str(refused.value)
+    message = str(refused.value)
     for problem in ("$.Schedules[0].Id: expected an id", "$.Schedules[1].Job", "$.Schedules[1].Schedule", "NextDue"):
-        assert problem in said
-    assert "$.Schedules[3]: the id aaaaaaaaaaaaaaaa is given twice" in said
-    assert "$.Schedules[3].Image" in said
+        assert problem in message
+    assert "$.Schedules[3]: the id aaaaaaaaaaaaaaaa is given twice" in message
+    assert "$.Schedules[3].Image" in message
 
 
 def test_duplicate_key_names_its_schedule():

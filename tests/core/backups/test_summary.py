@@ -32,7 +32,7 @@ def outcome(read, content):
 
 
 @pytest.mark.parametrize("count", [0, 1, 3])
-def test_summary_agrees_with_reading_the_whole_file_after_any_damage(count):
+def test_summary_matches_full_read_after_damage(count):
     intact = document(head_of(backup(count)))
     variants = [intact, intact + b"x", intact.replace(b"\n", b"\r\n"), json.dumps(json.loads(intact)).encode()]
     for at in range(len(intact)):
@@ -42,7 +42,7 @@ def test_summary_agrees_with_reading_the_whole_file_after_any_damage(count):
         assert outcome(read_summary, io.BytesIO(content)) == outcome(summary_of_whole, content)
 
 
-def test_replacing_a_large_backup_takes_little_memory(tmp_path):
+def test_large_backup_is_saved_in_little_memory(tmp_path):
     folder = BackupFolder(tmp_path)
     old, new = backup(500, "x" * 8000), backup(500, "y" * 8000, index=8)
     folder.save(head_of(old), None)

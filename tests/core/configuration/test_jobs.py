@@ -29,29 +29,29 @@ FOUR_HUNDRED = {"cpu": "400m", "memory": "400Mi"}
 
 
 def read(text: str | bytes) -> Configuration:
-    reading = read_configuration(text)
-    assert reading.problems == ()
-    assert reading.configuration is not None
-    return reading.configuration
+    result = read_configuration(text)
+    assert result.problems == ()
+    assert result.configuration is not None
+    return result.configuration
 
 
 def definition(text: str, name: str = "job") -> Definition:
     return read(f'{{"Configurations": {{"{name}": {text}}}}}').definitions[name.lower()]
 
 
-def complaints(text: str | bytes) -> list[tuple[str, int, int, str]]:
-    reading = read_configuration(text)
-    assert reading.configuration is None
-    return [(problem.path, problem.line, problem.column, problem.text) for problem in reading.problems]
+def errors_of(text: str | bytes) -> list[tuple[str, int, int, str]]:
+    result = read_configuration(text)
+    assert result.configuration is None
+    return [(problem.path, problem.line, problem.column, problem.text) for problem in result.problems]
 
 
-def complaint_about(body: str, name: str = "job") -> tuple[str, str]:
+def definition_error(body: str, name: str = "job") -> tuple[str, str]:
     """The path within the definition and the text of its only problem."""
-    (found,) = complaints(f'{{"Configurations": {{"{name}": {body}}}}}')
+    (found,) = errors_of(f'{{"Configurations": {{"{name}": {body}}}}}')
     return found[0].removeprefix(f"$.Configurations.{name}"), found[3]
 
 
-def test_the_configmap_that_slimfaas_documents_loads_as_printed() -> None:
+def test_slimfaas_configmap_example_loads() -> None:
     configuration = read((EXAMPLES / "configmap.txt").read_text())
     assert configuration.definitions["fibonacci"] == Definition(
         image="axaguildev/fibonacci-batch:latest",
@@ -67,20 +67,20 @@ def test_the_configmap_that_slimfaas_documents_loads_as_printed() -> None:
     assert weekly.overrides == Overrides(args=("42",), depends_on=("fibonacci2",))
 
 
-def test_the_example_that_slimfaas_explains_loads_as_printed() -> None:
+def test_slimfaas_explained_example_loads() -> None:
     configuration = read((EXAMPLES / "explained.txt").read_bytes())
     assert configuration.definitions["fibonacci"].images_whitelist == ("axaguildev/fibonacci-batch:*",)
     assert [schedule.overrides.args for schedule in configuration.schedules["fibonacci"]] == [("43",), ("43",)]
 
 
-def test_the_schedules_example_needs_no_definition() -> None:
+def test_schedules_example_needs_no_definition() -> None:
     configuration = read((EXAMPLES / "schedules.txt").read_text())
     assert set(configuration.definitions) == {"default"}
     assert len(configuration.schedules["fibonacci"]) == 2
 
 
 @pytest.mark.parametrize("text", ["{}", '{"Configurations": {}}', '{"Schedules": null}', b"{}"])
-def test_an_empty_configuration_has_the_built_in_default(text: str | bytes) -> None:
+def test_empty_configuration_has_built_in_default(text: str | bytes) -> None:
     assert read(text) == EMPTY
     assert EMPTY.definitions == {"default": BUILT_IN_DEFAULT}
     assert EMPTY.source_of("default") is Source.BUILT_IN
@@ -88,7 +88,7 @@ def test_an_empty_configuration_has_the_built_in_default(text: str | bytes) -> N
 
 
 @pytest.mark.parametrize("name", ["Default", "default", "DEFAULT"])
-def test_the_default_can_be_customised_and_keeps_what_is_not_given(name: str) -> None:
+def test_custom_default_inherits_built_in_values(name: str) -> None:
     configuration = read(f'{{"Configurations": {{"{name}": {{"Image": "busybox", "NumberParallelJob": 5}}}}}}')
     default = configuration.definitions["default"]
     assert (default.image, default.number_parallel_job) == ("busybox", 5)
@@ -96,7 +96,7 @@ def test_the_default_can_be_customised_and_keeps_what_is_not_given(name: str) ->
     assert configuration.source_of("default") is Source.CONFIGURATION
 
 
-def test_keys_that_are_absent_have_their_defaults() -> None:
+def test_absent_keys_have_defaults() -> None:
     made = definition("{}")
     assert made == Definition()
     assert (made.backoff_limit, made.number_parallel_job, made.ttl_seconds_after_finished) == (1, 1, 60)
@@ -104,7 +104,7 @@ def test_keys_that_are_absent_have_their_defaults() -> None:
     assert made.image_pull_deadline_seconds == 300
 
 
-def test_every_key_of_a_definition_is_read_whatever_its_case() -> None:
+def test_definition_keys_are_case_insensitive() -> None:
     body = """{
       "IMAGE": "a/b:1", "imageswhitelist": ["a/*"], "resources": {"requests": {"CPU": 1, "memory": "1024Mi"}},
       "dependson": ["db", "web.internal"], "environments": [{"name": "A", "value": "1"}], "backofflimit": 0,
@@ -141,7 +141,7 @@ def test_names_are_lower_cased() -> None:
     assert "my-job" in read('{"Configurations": {"My-Job": {}}}').definitions
 
 
-def test_environments_take_values_and_references_in_either_spelling() -> None:
+def test_environments_accept_values_and_references() -> None:
     made = definition("""{"Environments": [
       {"name": "A", "value": "1"}, {"Name": "B", "Value": ""}, {"Name": "C"},
       {"name": "D", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k", "optional": true}}},
@@ -160,7 +160,7 @@ def test_environments_take_values_and_references_in_either_spelling() -> None:
     )
 
 
-def test_a_schedule_takes_all_that_a_trigger_can_override() -> None:
+def test_schedule_accepts_all_overrides() -> None:
     (schedule,) = read("""{"Schedules": {"Job": [{
       "schedule": "@daily", "TimeZone": "Europe/Paris", "ConcurrencyPolicy": "Forbid", "StartingDeadlineSeconds": 10,
       "Args": [], "Image": "i", "DependsOn": [], "Resources": {"Limits": {"cpu": "0.1"}}, "BackoffLimit": 2,
@@ -182,13 +182,13 @@ def test_a_schedule_takes_all_that_a_trigger_can_override() -> None:
     )
 
 
-def test_a_schedule_alone_takes_the_default_policy_and_deadline() -> None:
+def test_schedule_has_default_policy_and_deadline() -> None:
     (schedule,) = read('{"Schedules": {"job": [{"Schedule": "0 0 * * *"}]}}').schedules["job"]
     assert (schedule.time_zone, schedule.concurrency_policy) == (None, ConcurrencyPolicy.ALLOW)
     assert schedule.starting_deadline_seconds == 200
 
 
-def test_services_wake_and_sleep_as_they_are_declared() -> None:
+def test_services_are_read() -> None:
     services = read("""{"Dependencies": {
       "fibonacci1": {"Command": ["serve"], "ReadyPort": 8081, "ReplicasAtStart": 2,
                      "TimeoutSecondBeforeSetReplicasMin": 9},
@@ -263,16 +263,16 @@ def test_services_wake_and_sleep_as_they_are_declared() -> None:
         ("null", "", "expected an object, found null"),
     ],
 )
-def test_what_is_wrong_with_a_definition_is_named_with_its_path(body: str, path: str, words: str) -> None:
-    at, text = complaint_about(body)
+def test_definition_error_has_its_path(body: str, path: str, words: str) -> None:
+    at, text = definition_error(body)
     assert at == path
     assert words in text
 
 
 @pytest.mark.parametrize("name", ["ab", "a" * 31, "my_job", "-job", "job-", "jöb", "a.b", "job ", "\\u0130job"])
-def test_a_name_that_cannot_name_a_job_is_refused(name: str) -> None:
+def test_invalid_job_name_is_refused(name: str) -> None:
     for section, value in (("Configurations", "{}"), ("Schedules", "[]")):
-        ((_, line, column, text),) = complaints(f'{{"{section}": {{"{name}": {value}}}}}')
+        ((_, line, column, text),) = errors_of(f'{{"{section}": {{"{name}": {value}}}}}')
         assert (line, column) == (1, len(section) + 7)
         assert "3 to 30 characters of a-z, 0-9 and '-'" in text
 
@@ -323,13 +323,13 @@ def test_a_name_that_cannot_name_a_job_is_refused(name: str) -> None:
         ),
     ],
 )
-def test_what_is_wrong_elsewhere_is_named_too(text: str, path: str, words: str) -> None:
-    ((at, _, _, said),) = complaints(text)
+def test_errors_outside_definitions_are_reported(text: str, path: str, words: str) -> None:
+    ((at, _, _, messages),) = errors_of(text)
     assert at == path
-    assert words in said
+    assert words in messages
 
 
-def test_every_problem_is_listed_in_the_order_of_the_text() -> None:
+def test_problems_are_listed_in_text_order() -> None:
     text = """{
   "Configurations": {
     "fib": {
@@ -343,7 +343,7 @@ def test_every_problem_is_listed_in_the_order_of_the_text() -> None:
   },
   "Schedules": {"fib": [{"Schedule": "0 0 L * *"}, {"Schedule": "61 * * * *"}]}
 }"""
-    assert [(path, line, column) for path, line, column, _ in complaints(text)] == [
+    assert [(path, line, column) for path, line, column, _ in errors_of(text)] == [
         ("$.Configurations.fib.Visibilty", 4, 7),
         ("$.Configurations.fib.BackoffLimit", 5, 23),
         ("$.Configurations.fib.Resources.Requests.cpu", 6, 41),
@@ -355,32 +355,30 @@ def test_every_problem_is_listed_in_the_order_of_the_text() -> None:
     ]
 
 
-def test_a_hundred_problems_are_listed_and_the_rest_is_counted() -> None:
+def test_problems_beyond_100_are_counted() -> None:
     keys = ", ".join(f'"Imag{number}": 1' for number in range(50_000))
-    found = complaints(f'{{"Configurations": {{"job": {{{keys}}}}}}}')
+    found = errors_of(f'{{"Configurations": {{"job": {{{keys}}}}}}}')
     assert len(found) == 101
     assert found[-1][3] == "and 49900 more problems"
 
 
-def test_a_problem_is_one_line_for_people() -> None:
+def test_problem_formats_as_one_line() -> None:
     (problem,) = read_configuration('{"Configurations": {"my-job": {"Image": 5}}}').problems
     assert str(problem) == ("$.Configurations['my-job'].Image (line 1, column 41): expected a text, found the number 5")
 
 
-def test_the_order_of_keys_makes_no_other_definition() -> None:
+def test_key_order_does_not_change_definition() -> None:
     one = '{"Resources": {"Limits": {"cpu": "1", "memory": "1Gi"}}, "PodTemplate": {"a": 1, "b": 2}}'
     other = '{"PodTemplate": {"b": 2, "a": 1}, "Resources": {"Limits": {"memory": "1024Mi", "cpu": "1000m"}}}'
     assert definition(one) == definition(other)
     assert list(definition(one).resources.limits) == list(definition(other).resources.limits)
 
 
-@pytest.mark.parametrize(("args", "said"), [(None, ("old",)), (["new"], ("new",)), ([], ())])
-def test_the_arguments_of_a_template_are_the_definitions_where_triggers_can_replace_and_clear_them(
-    args: list[str] | None, said: tuple[str, ...]
-) -> None:
+@pytest.mark.parametrize(("args", "messages"), [(None, ("old",)), (["new"], ("new",)), ([], ())])
+def test_template_args_move_to_definition(args: list[str] | None, messages: tuple[str, ...]) -> None:
     template = {"spec": {"containers": [{"name": "main", "args": ["old"]}, {"name": "beside", "args": ["its own"]}]}}
     read = definition(json.dumps({"PodTemplate": template, "Args": args}))
-    assert read.args == said
+    assert read.args == messages
     assert read.pod_template is not None
     left = json.loads(read.pod_template)["spec"]["containers"]
     assert left == [{"name": "main"}, {"name": "beside", "args": ["its own"]}]
@@ -389,7 +387,7 @@ def test_the_arguments_of_a_template_are_the_definitions_where_triggers_can_repl
 @pytest.mark.parametrize(
     "spec", [None, [], {"containers": {}}, {"containers": ["text"]}, {"containers": [{"args": "text"}]}]
 )
-def test_what_is_no_list_of_arguments_is_left_to_kubernetes(spec: object) -> None:
+def test_invalid_template_args_stay_in_template(spec: object) -> None:
     read = definition(json.dumps({"PodTemplate": {"spec": spec}}))
     assert (read.args, json.loads(read.pod_template or b"")) == ((), {"spec": spec})
 
@@ -404,6 +402,6 @@ trees = st.recursive(
 
 
 @given(st.dictionaries(st.sampled_from(["Configurations", "schedules", "Dependencies"]), trees) | trees)
-def test_any_json_is_a_configuration_or_a_list_of_problems(tree: object) -> None:
-    reading = read_configuration(json.dumps(tree))
-    assert (reading.configuration is None) == bool(reading.problems)
+def test_any_json_gives_configuration_or_problems(tree: object) -> None:
+    result = read_configuration(json.dumps(tree))
+    assert (result.configuration is None) == bool(result.problems)

@@ -66,7 +66,7 @@ LARGEST = 2**63 - 1
         ("1e+2", Fraction(100), "100"),
     ],
 )
-def test_a_quantity_is_exact_and_has_one_canonical_text(text: str, amount: Fraction, canonical: str) -> None:
+def test_quantity_is_exact_and_canonical(text: str, amount: Fraction, canonical: str) -> None:
     quantity = parse_quantity(text)
     assert quantity.amount == amount
     assert str(quantity) == canonical
@@ -85,7 +85,7 @@ def test_a_quantity_is_exact_and_has_one_canonical_text(text: str, amount: Fract
         ("0.0000000001Ki", Fraction(103, NANO)),
     ],
 )
-def test_what_is_too_fine_is_rounded_up_and_what_is_too_large_a_binary_is_capped(text: str, amount: Fraction) -> None:
+def test_quantity_is_rounded_up_and_capped(text: str, amount: Fraction) -> None:
     assert parse_quantity(text).amount == amount
 
 
@@ -96,17 +96,17 @@ NOT_QUANTITIES = (
 
 
 @pytest.mark.parametrize("text", [*NOT_QUANTITIES.split("|"), "1" * 65, "1\n"])
-def test_anything_else_is_refused(text: str) -> None:
+def test_invalid_quantity_is_refused(text: str) -> None:
     with pytest.raises(QuantityError):
         parse_quantity(text)
 
 
-def test_a_refusal_shows_what_a_quantity_looks_like() -> None:
+def test_error_shows_example_quantities() -> None:
     with pytest.raises(QuantityError, match=r"such as 100m, 0\.5, 400Mi or 2G"):
         parse_quantity("much")
 
 
-def test_quantities_are_compared_by_amount_not_by_notation() -> None:
+def test_quantities_compare_by_amount() -> None:
     assert parse_quantity("1Gi") == parse_quantity("1024Mi") == parse_quantity("1073741824")
     assert parse_quantity("1G") < parse_quantity("1Gi")
     assert parse_quantity("0.4") <= parse_quantity("400m")
@@ -115,7 +115,7 @@ def test_quantities_are_compared_by_amount_not_by_notation() -> None:
 
 
 @given(st.integers(-(10**30), 10**30), st.sampled_from(Notation))
-def test_the_canonical_text_reads_back_as_the_same_amount(nanos: int, notation: Notation) -> None:
+def test_canonical_text_round_trips(nanos: int, notation: Notation) -> None:
     quantity = Quantity(nanos, notation)
     again = parse_quantity(str(quantity))
     capped = max(-LARGEST * NANO, min(nanos, LARGEST * NANO))
@@ -126,7 +126,7 @@ def test_the_canonical_text_reads_back_as_the_same_amount(nanos: int, notation: 
 
 
 @given(st.integers(0, 10**12), st.integers(0, 10**6), st.sampled_from([*DECIMAL_SUFFIXES, *BINARY_SUFFIXES]))
-def test_a_number_and_a_suffix_mean_their_product(whole: int, millionths: int, suffix: str) -> None:
+def test_suffix_scales_number(whole: int, millionths: int, suffix: str) -> None:
     factor = (
         Fraction(2 ** BINARY_SUFFIXES[suffix])
         if suffix in BINARY_SUFFIXES

@@ -22,7 +22,7 @@ def read(text: str | bytes) -> Any:  # Any: whatever JSON holds, compared with l
     return to_builtins(document.root.value)
 
 
-def complaints(text: str | bytes) -> list[tuple[str, int, int, str]]:
+def errors_of(text: str | bytes) -> list[tuple[str, int, int, str]]:
     return [(problem.path, problem.line, problem.column, problem.text) for problem in RelaxedDocument(text).problems]
 
 
@@ -43,7 +43,7 @@ def complaints(text: str | bytes) -> list[tuple[str, int, int, str]]:
         ("9223372036854775807", 2**63 - 1),
     ],
 )
-def test_comments_and_trailing_commas_are_read_over(text: str, value: object) -> None:
+def test_comments_and_trailing_commas_are_accepted(text: str, value: object) -> None:
     assert read(text) == value
     assert read(text.encode()) == value
 
@@ -94,15 +94,15 @@ def test_comments_and_trailing_commas_are_read_over(text: str, value: object) ->
         ('{"my key": [{"x": oops}]}', "$['my key'][0].x", 1, 19, "found 'oops'"),
     ],
 )
-def test_what_is_wrong_is_named_with_its_place(text: str, path: str, line: int, column: int, words: str) -> None:
-    first = complaints(text)[0]
+def test_syntax_error_has_position(text: str, path: str, line: int, column: int, words: str) -> None:
+    first = errors_of(text)[0]
     assert first[:3] == (path, line, column)
     assert words in first[3]
 
 
-def test_all_mistakes_are_found_in_one_reading() -> None:
+def test_all_errors_are_found_in_one_pass() -> None:
     text = '{\n  "a": True,\n  b: 2,\n  "c" 3,\n  "d": [1 2],\n  "e": "\\q",\n  "a": 4\n}'
-    assert [(line, column) for _, line, column, _ in complaints(text)] == [
+    assert [(line, column) for _, line, column, _ in errors_of(text)] == [
         (2, 8),
         (3, 3),
         (4, 7),
@@ -112,13 +112,13 @@ def test_all_mistakes_are_found_in_one_reading() -> None:
     ]
 
 
-def test_what_could_be_read_is_in_the_tree_beside_what_could_not() -> None:
+def test_tree_keeps_values_beside_errors() -> None:
     document = RelaxedDocument('{"good": 1, "bad": oops, "also good": [2]}')
     assert not isinstance(document.root.value, UnreadableJson)
     assert to_builtins(document.root.value) == {"good": 1, "bad": None, "also good": [2]}
 
 
-def test_every_value_and_every_key_knows_its_place() -> None:
+def test_values_and_keys_have_positions() -> None:
     document = RelaxedDocument('{\n  "é": [10,\n    "x"]\n}')
     [(_, member)] = document.root.members()
     ten, x = read_array(member, lambda item: item)
@@ -129,23 +129,23 @@ def test_every_value_and_every_key_knows_its_place() -> None:
     assert (type(ten.value), ten.value) == (JsonNumber, "10")
 
 
-def test_bytes_that_are_no_utf_8_are_refused_where_they_stand() -> None:
-    assert complaints(b'{"a":\n "\xff"}') == [("$", 2, 3, "the text is not valid UTF-8 here; save it as UTF-8")]
-    assert complaints(b'["\xed\xa0\x80"]')[0][1:3] == (1, 3)
+def test_invalid_utf8_has_position() -> None:
+    assert errors_of(b'{"a":\n "\xff"}') == [("$", 2, 3, "the text is not valid UTF-8 here; save it as UTF-8")]
+    assert errors_of(b'["\xed\xa0\x80"]')[0][1:3] == (1, 3)
 
 
 def test_depth_is_bounded() -> None:
     assert read("[" * MAX_DEPTH + "]" * MAX_DEPTH)
-    assert complaints("[" * 100_000)[0][1:] == (1, MAX_DEPTH + 1, f"nested deeper than {MAX_DEPTH}")
-    assert "nested deeper" in complaints('{"a":' * 100_000)[0][3]
+    assert errors_of("[" * 100_000)[0][1:] == (1, MAX_DEPTH + 1, f"nested deeper than {MAX_DEPTH}")
+    assert "nested deeper" in errors_of('{"a":' * 100_000)[0][3]
 
 
 def test_size_and_problems_are_bounded() -> None:
-    assert "the limit is" in complaints(" " * (MAX_CHARACTERS + 1))[0][3]
-    assert len(complaints("[" + "oops," * 1000 + "]")) == MAX_PROBLEMS
+    assert "the limit is" in errors_of(" " * (MAX_CHARACTERS + 1))[0][3]
+    assert len(errors_of("[" + "oops," * 1000 + "]")) == MAX_PROBLEMS
 
 
-def test_a_mebibyte_is_read_in_a_second_or_so() -> None:
+def test_one_mebibyte_parses_quickly() -> None:
     entry = {"Image": "registry/image:latest", "Args": ["42", "x"], "BackoffLimit": 1, "Limits": {"cpu": "1"}}
     text = json.dumps({f"job-{number}": entry for number in range(9000)}, indent=1)
     assert len(text) > 1024 * 1024
@@ -168,12 +168,12 @@ spaces = st.sampled_from(["", " ", "\n", "\t", "# c\n", "// c }\n", "/* ] */", "
 
 
 @given(json_values, st.booleans(), st.sampled_from([None, 0, 2]))
-def test_all_strict_json_is_read_as_it_was_written(value: object, ascii_only: bool, indent: int | None) -> None:
+def test_strict_json_round_trips(value: object, ascii_only: bool, indent: int | None) -> None:
     assert read(json.dumps(value, ensure_ascii=ascii_only, indent=indent)) == value
 
 
 @given(json_values, st.data())
-def test_comments_between_any_two_tokens_change_nothing(value: object, drawn: st.DataObject) -> None:
+def test_comments_between_tokens_are_ignored(value: object, drawn: st.DataObject) -> None:
     def write(part: object) -> str:
         space = drawn.draw(spaces)
         comma = drawn.draw(st.sampled_from(["", ","]))
@@ -189,13 +189,13 @@ def test_comments_between_any_two_tokens_change_nothing(value: object, drawn: st
 
 
 @given(st.text() | st.text(alphabet='{}[]",:\\/*#1e.-tn \n') | st.binary())
-def test_any_text_is_answered_with_a_tree_or_with_problems(text: str | bytes) -> None:
+def test_any_text_gives_tree_or_problems(text: str | bytes) -> None:
     document = RelaxedDocument(text)
     assert not isinstance(document.root.value, UnreadableJson) or document.problems
 
 
 @given(st.text(alphabet='{}[]",:1tn \n', max_size=60))
-def test_what_strict_json_takes_this_takes_and_what_this_refuses_strict_json_refuses(text: str) -> None:
+def test_parser_accepts_all_strict_json(text: str) -> None:
     try:
         strict = json.loads(text)
     except ValueError:

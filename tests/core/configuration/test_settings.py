@@ -23,24 +23,26 @@ LAPTOP = Environment(host_name="laptop", on_terminal=True)
 POD = Environment(host_name="slimfaas-0", in_pod=True, namespace="slimfaas-demo")
 
 
-def reading(place: Environment = LAPTOP, flags: dict[str, str] | None = None, /, **environment: str) -> SettingsResult:
-    return read_settings(environment, flags or {}, place)
+def read_result(
+    host: Environment = LAPTOP, flags: dict[str, str] | None = None, /, **environment: str
+) -> SettingsResult:
+    return read_settings(environment, flags or {}, host)
 
 
-def settings(place: Environment = LAPTOP, flags: dict[str, str] | None = None, /, **environment: str) -> Settings:
-    read = reading(place, flags, **environment)
+def settings(host: Environment = LAPTOP, flags: dict[str, str] | None = None, /, **environment: str) -> Settings:
+    read = read_result(host, flags, **environment)
     assert read.problems == ()
     assert read.settings is not None
     return read.settings
 
 
 def problem(**environment: str) -> str:
-    (line,) = reading(**environment).problems
+    (line,) = read_result(**environment).problems
     assert "\n" not in line
     return line
 
 
-def test_defaults_on_a_laptop_run_processes_for_this_machine_alone() -> None:
+def test_defaults_on_a_laptop() -> None:
     assert settings() == Settings(
         jobs_configuration="",
         jobs_configuration_file=None,
@@ -99,7 +101,7 @@ def test_defaults_on_a_laptop_run_processes_for_this_machine_alone() -> None:
     )
 
 
-def test_defaults_in_a_pod_are_kubernetes_on_all_addresses_and_trust_no_network() -> None:
+def test_defaults_in_a_pod() -> None:
     inside = settings(POD)
     assert inside.orchestrator is OrchestratorKind.KUBERNETES
     assert (inside.namespace, inside.node_name) == ("slimfaas-demo", "slimfaas-0")
@@ -108,32 +110,32 @@ def test_defaults_in_a_pod_are_kubernetes_on_all_addresses_and_trust_no_network(
     assert inside.log_format is LogFormat.JSON
 
 
-def test_a_given_kubeconfig_means_kubernetes() -> None:
+def test_kubeconfig_selects_kubernetes() -> None:
     assert settings(Environment("laptop", kubeconfig_given=True)).orchestrator is OrchestratorKind.KUBERNETES
 
 
-def test_defaults_follow_the_orchestrator_that_was_asked_for() -> None:
+def test_defaults_follow_chosen_orchestrator() -> None:
     inside = settings(POD, SlimFaas__Orchestrator="process")
     assert inside.http_host == "127.0.0.1"
     assert inside.trusted_networks != ()
 
 
-def test_keys_are_matched_without_regard_to_case_and_flags_win() -> None:
+def test_keys_ignore_case_and_flags_win() -> None:
     read = settings(LAPTOP, {"--directory": "/b"}, SLIMFAAS__HTTPPORT="8080", slimdata__directory="/a")
     assert read.http_port == 8080
     assert read.directory == Path("/b")
 
 
-def test_a_value_is_refused_by_the_name_that_it_was_given_by() -> None:
-    (line,) = reading(LAPTOP, {"--http-port": "80a"}, SlimFaas__HttpPort="80b").problems
+def test_error_names_key_or_flag_as_given() -> None:
+    (line,) = read_result(LAPTOP, {"--http-port": "80a"}, SlimFaas__HttpPort="80b").problems
     assert line.startswith("--http-port: '80a' is not valid; must be ")
 
 
-def test_an_empty_value_is_an_absent_one() -> None:
+def test_empty_value_counts_as_absent() -> None:
     assert settings(SlimFaas__HttpPort="", SlimData__BackupDirectory="").http_port == 5000
 
 
-def test_one_key_in_two_spellings_with_two_values_is_a_problem() -> None:
+def test_conflicting_spellings_are_refused() -> None:
     assert "also set as" in problem(SlimFaas__HttpPort="1", SLIMFAAS__HTTPPORT="2")
     assert settings(SlimFaas__HttpPort="1", SLIMFAAS__HTTPPORT="1").http_port == 1
 
@@ -163,18 +165,18 @@ def test_one_key_in_two_spellings_with_two_values_is_a_problem() -> None:
         ("SlimData__BackupDirectory", "/backup", Path("/backup")),
     ],
 )
-def test_a_value_is_read_into_its_type(key: str, text: str, value: object) -> None:
+def test_value_is_parsed_to_its_type(key: str, text: str, value: object) -> None:
     (line,) = (each for each in SETTINGS if each.key == key)
     assert getattr(settings(**{key: text}), line.field) == value
 
 
-def test_peers_name_the_nodes_of_a_cluster() -> None:
+def test_peers_are_parsed() -> None:
     read = settings(SlimData__Peers="a=host-a:3262, b=[fd00::2]:1", SlimData__Name="b", SlimFaas__Runner="unix:r")
     assert read.peers == (Peer("a", "host-a", 3262), Peer("b", "fd00::2", 1))
 
 
 @pytest.mark.parametrize(
-    ("key", "text", "takes"),
+    ("key", "text", "description"),
     [
         ("SlimFaas__HttpPort", "http", "a port, 0 to 65535"),
         ("SlimFaas__HttpPort", "65536", "a port"),
@@ -212,14 +214,14 @@ def test_peers_name_the_nodes_of_a_cluster() -> None:
         ("SlimData__Directory", "a\0b", "a path"),
     ],
 )
-def test_a_value_that_cannot_be_read_is_named_with_its_key_and_what_it_takes(key: str, text: str, takes: str) -> None:
+def test_invalid_value_names_key_and_type(key: str, text: str, description: str) -> None:
     line = problem(**{key: text})
     assert line.startswith(f"{key}: {text!r} is not valid; must be ")
-    assert takes in line
+    assert description in line
 
 
 def test_every_problem_is_listed() -> None:
-    assert len(reading(SlimFaas__HttpPort="x", SlimData__Port="y", SlimFaas__LogLevel="z").problems) == 3
+    assert len(read_result(SlimFaas__HttpPort="x", SlimData__Port="y", SlimFaas__LogLevel="z").problems) == 3
 
 
 @pytest.mark.parametrize(
@@ -234,12 +236,12 @@ def test_every_problem_is_listed() -> None:
         ({"SlimData__Peers": "a=h:1,b=h:2", "SlimData__Name": "a"}, "SlimFaas__Runner: several nodes with Process"),
     ],
 )
-def test_settings_that_contradict_each_other_are_a_problem(environment: dict[str, str], words: str) -> None:
+def test_conflicting_settings_are_refused(environment: dict[str, str], words: str) -> None:
     assert words in problem(**environment)
 
 
-def test_an_unknown_key_is_a_warning_with_the_nearest_known_one() -> None:
-    read = reading(SlimFaas__HtpPort="1", SlimData__Whatever="1", HOME="/", SLIMFAAS_PORT="tcp://10.0.0.1:5000")
+def test_unknown_key_warns_with_suggestion() -> None:
+    read = read_result(SlimFaas__HtpPort="1", SlimData__Whatever="1", HOME="/", SLIMFAAS_PORT="tcp://10.0.0.1:5000")
     assert read.settings is not None
     assert read.warnings == (
         "SlimFaas__HtpPort: unknown setting, ignored; did you mean 'SlimFaas__HttpPort'?",
@@ -247,7 +249,7 @@ def test_an_unknown_key_is_a_warning_with_the_nearest_known_one() -> None:
     )
 
 
-def test_every_setting_has_a_flag_a_default_and_a_meaning() -> None:
+def test_every_setting_has_flag_default_and_meaning() -> None:
     assert len({each.flag for each in SETTINGS}) == len(SETTINGS)
     for each in SETTINGS:
         assert each.flag.startswith("--")
@@ -256,7 +258,7 @@ def test_every_setting_has_a_flag_a_default_and_a_meaning() -> None:
         assert each.kind.description
 
 
-def test_a_place_is_found_by_looking_around(tmp_path: Path) -> None:
+def test_environment_is_detected(tmp_path: Path) -> None:
     outside = detect_environment({}, tmp_path)
     assert outside.host_name
     assert (outside.in_pod, outside.kubeconfig_given, outside.namespace) == (False, False, None)

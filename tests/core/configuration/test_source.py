@@ -18,20 +18,20 @@ def names(source: ConfigurationSource) -> set[str]:
     return set(source.configuration.definitions) - {"default"}
 
 
-def test_a_variable_is_read_once_and_never_changes() -> None:
+def test_variable_is_read_once() -> None:
     source = ConfigurationSource(ONE)
     assert source.reload()
     assert names(source) == {"one"}
     assert not source.reload()
 
 
-def test_nothing_given_is_the_empty_configuration() -> None:
+def test_absent_source_is_empty_configuration() -> None:
     source = ConfigurationSource("")
     assert source.reload()
     assert source.configuration == EMPTY
 
 
-def test_the_settings_say_which_of_both_it_is(tmp_path: Path) -> None:
+def test_settings_select_variable_or_file(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     file.write_text(ONE)
     settings = read_settings({"SlimFaas__JobsConfigurationFile": str(file)}, {}, Environment("host")).settings
@@ -41,7 +41,7 @@ def test_the_settings_say_which_of_both_it_is(tmp_path: Path) -> None:
     assert names(source) == {"one"}
 
 
-def test_a_changed_file_is_read_again_and_an_equal_one_is_not(tmp_path: Path) -> None:
+def test_file_reloads_only_when_changed(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     file.write_text(ONE)
     source = ConfigurationSource("", file)
@@ -53,7 +53,7 @@ def test_a_changed_file_is_read_again_and_an_equal_one_is_not(tmp_path: Path) ->
     assert names(source) == {"two"}
 
 
-def test_a_configmap_that_is_swapped_by_its_link_is_seen(tmp_path: Path) -> None:
+def test_configmap_symlink_swap_is_detected(tmp_path: Path) -> None:
     for version, text in (("v1", ONE), ("v2", TWO)):
         (tmp_path / version).mkdir()
         (tmp_path / version / "jobs.json").write_text(text)
@@ -66,7 +66,7 @@ def test_a_configmap_that_is_swapped_by_its_link_is_seen(tmp_path: Path) -> None
     assert names(source) == {"two"}
 
 
-def test_a_reload_that_fails_keeps_the_old_one_and_says_why_once(tmp_path: Path) -> None:
+def test_failed_reload_keeps_previous_configuration(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     file.write_text(ONE)
     source = ConfigurationSource("", file)
@@ -83,7 +83,7 @@ def test_a_reload_that_fails_keeps_the_old_one_and_says_why_once(tmp_path: Path)
     assert source.problems == ()
 
 
-def test_a_file_that_is_being_written_takes_no_job_away(tmp_path: Path) -> None:
+def test_half_written_file_removes_no_job(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     file.write_text(ONE)
     source = ConfigurationSource("", file)
@@ -94,7 +94,7 @@ def test_a_file_that_is_being_written_takes_no_job_away(tmp_path: Path) -> None:
     assert str(source.problems[0]) == "the configuration is empty; to configure no jobs, use {}"
 
 
-def test_a_file_that_vanishes_keeps_the_old_one_and_its_return_mends_it(tmp_path: Path) -> None:
+def test_missing_file_keeps_previous_configuration(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     file.write_text(ONE)
     source = ConfigurationSource("", file)
@@ -109,7 +109,7 @@ def test_a_file_that_vanishes_keeps_the_old_one_and_its_return_mends_it(tmp_path
     assert source.problems == ()
 
 
-def test_a_start_without_a_readable_file_has_problems_and_no_configuration(tmp_path: Path) -> None:
+def test_unreadable_file_at_start_is_reported(tmp_path: Path) -> None:
     for file in (tmp_path / "missing.json", tmp_path):
         source = ConfigurationSource("", file)
         assert source.reload()
@@ -117,7 +117,7 @@ def test_a_start_without_a_readable_file_has_problems_and_no_configuration(tmp_p
         assert str(source.problems[0]).startswith(f"the file {file} cannot be read: ")  # without a position in the file
 
 
-def test_a_file_without_end_is_not_read_to_its_end(tmp_path: Path) -> None:
+def test_endless_file_is_read_up_to_limit(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     with file.open("wb") as opened:
         opened.truncate(MAX_BYTES * 1000)

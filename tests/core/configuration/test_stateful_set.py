@@ -23,7 +23,7 @@ def names(stateful_set: StatefulSet, ordinal: int) -> list[str]:
         ("slimjobs-24567", ("slimjobs", 24567)),
     ],
 )
-def test_a_pod_is_named_after_its_stateful_set_and_its_ordinal(pod: str, of: tuple[str, int]) -> None:
+def test_pod_name_gives_set_and_ordinal(pod: str, of: tuple[str, int]) -> None:
     assert parse_pod_name(pod) == of
 
 
@@ -41,11 +41,11 @@ def test_a_pod_is_named_after_its_stateful_set_and_its_ordinal(pod: str, of: tup
         "slimjobs-x2kqz",
     ],
 )
-def test_a_pod_of_another_name_is_of_no_stateful_set(pod: str) -> None:
+def test_other_pod_names_have_no_stateful_set(pod: str) -> None:
     assert parse_pod_name(pod) is None
 
 
-def test_the_peers_are_all_pods_at_the_names_that_the_headless_service_gives_them() -> None:
+def test_peers_use_headless_service_names() -> None:
     assert peers_of(THREE, 1, 4000) == (
         Peer("slimjobs-0", "slimjobs-0.nodes.demo.svc", 4000),
         Peer("slimjobs-1", "slimjobs-1.nodes.demo.svc", 4000),
@@ -53,36 +53,36 @@ def test_the_peers_are_all_pods_at_the_names_that_the_headless_service_gives_the
     )
 
 
-def test_they_are_what_the_setting_would_take() -> None:
+def test_peers_are_valid_for_the_setting() -> None:
     peers = peers_of(THREE, 0, 3262)
     assert PEERS.read(",".join(f"{peer.name}={peer.host}:{peer.port}" for peer in peers)) == peers
 
 
-def test_one_replica_is_alone() -> None:
+def test_single_replica_has_one_peer() -> None:
     assert names(StatefulSet("slimjobs", "demo", "nodes", 1), 0) == ["slimjobs-0"]
 
 
-def test_ordinals_may_begin_elsewhere() -> None:
+def test_ordinals_may_start_above_zero() -> None:
     assert names(StatefulSet("slimjobs", "demo", "nodes", 2, first=5), 6) == ["slimjobs-5", "slimjobs-6"]
 
 
-def test_a_pod_that_is_being_removed_counts_as_it_did_before() -> None:
+def test_removed_pod_counts_all_lower_pods() -> None:
     assert names(THREE, 4) == [f"slimjobs-{ordinal}" for ordinal in range(5)]
     moved = StatefulSet("slimjobs", "demo", "nodes", 2, first=3)
     assert names(moved, 1) == ["slimjobs-1", "slimjobs-2", "slimjobs-3", "slimjobs-4"]
 
 
 @pytest.mark.parametrize("ordinal", range(3))
-def test_the_pods_that_stay_do_not_count_those_that_go(ordinal: int) -> None:
+def test_remaining_pods_exclude_removed_ones(ordinal: int) -> None:
     assert names(THREE, ordinal) == ["slimjobs-0", "slimjobs-1", "slimjobs-2"]
 
 
-def test_without_a_service_or_a_replica_there_is_nobody_to_name() -> None:
+def test_peers_need_service_and_replicas() -> None:
     assert why_no_peers(THREE) == ""
     assert "has no serviceName" in why_no_peers(StatefulSet("slimjobs", "demo", "", 3))
     assert "has 0 replicas" in why_no_peers(StatefulSet("slimjobs", "demo", "nodes", 0))
 
 
 @pytest.mark.parametrize(("ordinal", "replicas", "away"), [(4, 3, False), (5, 3, True), (1, 3, True), (5, 0, False)])
-def test_a_pod_is_scaled_away_if_there_are_to_be_others_and_not_it(ordinal: int, replicas: int, away: bool) -> None:
+def test_pod_outside_replicas_is_scaled_away(ordinal: int, replicas: int, away: bool) -> None:
     assert is_scaled_away(StatefulSet("slimjobs", "demo", "nodes", replicas, first=2), ordinal) is away

@@ -52,7 +52,7 @@ def cluster() -> Cluster:
     return Cluster()
 
 
-def well(name: str, definition: Definition = ONE, *schedules: DeclaredSchedule) -> FoundDefinition:
+def valid(name: str, definition: Definition = ONE, *schedules: DeclaredSchedule) -> FoundDefinition:
     return FoundDefinition(name, definition, schedules)
 
 
@@ -64,38 +64,38 @@ def daily(*args: str) -> DeclaredSchedule:
     return DeclaredSchedule(parse_cron("@daily"), Overrides(args=args))
 
 
-def test_what_is_found_comes_into_force_changes_and_goes(cluster: Cluster) -> None:
-    assert [type(event) for event in cluster.find(well("cron"))] == [DefinitionDeclared]
+def test_cron_job_is_added_changed_and_removed(cluster: Cluster) -> None:
+    assert [type(event) for event in cluster.find(valid("cron"))] == [DefinitionDeclared]
     assert cluster.in_force("cron") == (Source.ANNOTATION, ONE)
-    assert cluster.find(well("cron")) == ()
-    cluster.find(well("cron", TWO))
+    assert cluster.find(valid("cron")) == ()
+    cluster.find(valid("cron", TWO))
     assert cluster.in_force("cron") == (Source.ANNOTATION, TWO)
     assert cluster.find() == (DefinitionRemoved("cron"),)
     assert cluster.in_force("cron") is None
 
 
-def test_the_configuration_wins_and_gives_way_again(cluster: Cluster) -> None:
+def test_configuration_overrides_cron_job(cluster: Cluster) -> None:
     cluster.configure(cron=TWO)
-    assert cluster.find(well("cron")) == ()
+    assert cluster.find(valid("cron")) == ()
     cluster.configure()
     assert cluster.in_force("cron") is None
-    cluster.find(well("cron"))
+    cluster.find(valid("cron"))
     assert cluster.in_force("cron") == (Source.ANNOTATION, ONE)
     cluster.configure(cron=TWO)
     assert cluster.in_force("cron") == (Source.CONFIGURATION, TWO)
     assert cluster.find() == ()
 
 
-def test_a_proposal_of_the_configuration_leaves_alone_what_was_found(cluster: Cluster) -> None:
-    cluster.find(well("cron"))
+def test_configure_keeps_discovered_definitions(cluster: Cluster) -> None:
+    cluster.find(valid("cron"))
     cluster.configure(other=TWO)
     cluster.configure()
     assert cluster.in_force("cron") == (Source.ANNOTATION, ONE)
     assert cluster.in_force("other") is None
 
 
-def test_a_cron_job_may_be_the_default_until_it_goes(cluster: Cluster) -> None:
-    cluster.find(well("default", TWO))
+def test_cron_job_can_define_default(cluster: Cluster) -> None:
+    cluster.find(valid("default", TWO))
     assert cluster.in_force("default") == (Source.ANNOTATION, TWO)
     cluster.configure()
     assert cluster.in_force("default") == (Source.ANNOTATION, TWO)
@@ -103,58 +103,58 @@ def test_a_cron_job_may_be_the_default_until_it_goes(cluster: Cluster) -> None:
     assert cluster.in_force("default") == (Source.BUILT_IN, BUILT_IN_DEFAULT)
 
 
-def test_a_broken_one_keeps_what_was_good_and_says_so_until_it_is_mended(cluster: Cluster) -> None:
-    cluster.find(well("cron"))
+def test_broken_cron_job_keeps_last_valid_version(cluster: Cluster) -> None:
+    cluster.find(valid("cron"))
     refused = DiscoveryRefused("cron", ("spec.suspend: expected true",))
     assert cluster.find(broken("cron")) == (refused,)
     assert cluster.in_force("cron") == (Source.ANNOTATION, ONE)
     assert cluster.find(broken("cron")) == ()
     assert cluster.log.state.refused == {"cron": refused.problems}
-    assert cluster.find(well("cron")) == (DiscoveryRefused("cron", ()),)
+    assert cluster.find(valid("cron")) == (DiscoveryRefused("cron", ()),)
     assert cluster.log.state.refused == {}
 
 
-def test_one_that_was_never_good_is_told_of_and_defines_nothing(cluster: Cluster) -> None:
+def test_never_valid_cron_job_is_only_reported(cluster: Cluster) -> None:
     assert cluster.find(broken("No Name")) == (DiscoveryRefused("No Name", ("spec.suspend: expected true",)),)
     assert cluster.in_force("No Name") is None
     assert cluster.find() == (DiscoveryRefused("No Name", ()),)
 
 
-def test_of_a_hidden_one_nothing_is_told(cluster: Cluster) -> None:
+def test_overridden_cron_job_is_not_reported(cluster: Cluster) -> None:
     cluster.find(broken("cron"))
     cluster.configure(cron=TWO)
     assert cluster.find(broken("cron")) == (DiscoveryRefused("cron", ()),)
 
 
-def test_what_is_told_is_bounded(cluster: Cluster) -> None:
+def test_reported_problems_are_bounded(cluster: Cluster) -> None:
     cluster.find(broken("cron", *("x" * 10_000 for _ in range(100))))
     [problems] = cluster.log.state.refused.values()
     assert (len(problems), len(problems[0])) == (MAX_PROBLEMS, MAX_PROBLEM_LENGTH)
 
 
-def test_a_raised_cap_admits(cluster: Cluster) -> None:
-    cluster.find(well("cron", ONE))
+def test_raised_cap_admits(cluster: Cluster) -> None:
+    cluster.find(valid("cron", ONE))
     cluster.log.enqueue("cron")
     waiting = cluster.log.enqueue("cron")
-    assert RunAdmitted(waiting) in cluster.find(well("cron", msgspec.structs.replace(ONE, number_parallel_job=2)))
+    assert RunAdmitted(waiting) in cluster.find(valid("cron", msgspec.structs.replace(ONE, number_parallel_job=2)))
 
 
-def test_schedules_come_and_go_with_their_cron_job_and_stay_while_it_is_broken(cluster: Cluster) -> None:
-    cluster.find(well("cron", ONE, daily("1"), daily("2")))
+def test_schedules_follow_their_cron_job(cluster: Cluster) -> None:
+    cluster.find(valid("cron", ONE, daily("1"), daily("2")))
     schedules = cluster.log.state.schedules
     assert [(each.job, each.source) for each in schedules.of("cron")] == [("cron", Source.ANNOTATION)] * 2
     kept = set(schedules.by_id)
     cluster.find(broken("cron"))
     assert set(schedules.by_id) == kept
-    cluster.find(well("cron", ONE, daily("2")))
+    cluster.find(valid("cron", ONE, daily("2")))
     assert len(schedules.by_id) == 1
     assert set(schedules.by_id) < kept
     cluster.find()
     assert schedules.by_id == {}
 
 
-def test_a_restored_snapshot_knows_what_is_broken(cluster: Cluster) -> None:
-    cluster.find(broken("cron"), well("good"))
+def test_snapshot_keeps_cron_job_problems(cluster: Cluster) -> None:
+    cluster.find(broken("cron"), valid("good"))
     restored = restore(snapshot_frames(cluster.log.state))
     assert restored.refused == cluster.log.state.refused
     assert b"".join(snapshot_frames(restored)) == b"".join(snapshot_frames(cluster.log.state))

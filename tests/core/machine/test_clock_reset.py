@@ -28,7 +28,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleFired, ScheduleId, ScheduleSkipped
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 from slimjobs.projections.schedules.tables import Schedules
-from tests.core.decide.test_firing import NOON, WITH_ARGUMENTS, Clock
+from tests.core.decide.schedules.test_firing import NOON, WITH_ARGUMENTS, Clock
 from tests.core.machine.support.invariants import CheckCounter
 from tests.core.machine.support.schedule_checker import ScheduleChecker
 from tests.core.machine.support.timeline import MILLISECOND
@@ -71,7 +71,7 @@ def audit(world):
     for record in records_of(world.disk.history.values()):
         audit.read(record)
         checker.read(record)
-    return [((x.instant - MIDNIGHT) / HOUR, x.count, x.verdict) for x in audit.lines(0, 1 << 50, TimetableCache())]
+    return [((x.instant - MIDNIGHT) / HOUR, x.count, x.outcome) for x in audit.lines(0, 1 << 50, TimetableCache())]
 
 
 @pytest.fixture

@@ -31,7 +31,7 @@ from slimjobs.core.supervisor.supervisor import FAILURES_TO_REPORT
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId, job_object_name, run_id_text
 from slimjobs.projections.runs.states import RunState
-from slimjobs.projections.runs.tables import SHOWN_SECONDS
+from slimjobs.projections.runs.tables import MIN_LISTED_SECONDS
 from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.views import RunDetail, RunPage, RunStatus, Status, WhyKind
 from tests.core.machine.support.world import InFlight, World, definition
@@ -687,7 +687,7 @@ def test_an_ended_run_leaves_the_lists_when_its_time_is_over_and_not_before_it_c
     world.request(trigger(1))
     world.settle()
     ended = world.now.monotonic_ns
-    while world.now.monotonic_ns < ended + SHOWN_SECONDS * SECOND:
+    while world.now.monotonic_ns < ended + MIN_LISTED_SECONDS * SECOND:
         assert isinstance(world.request(show(1)), RunDetail)
         assert world.wake_at is not None
         assert world.wake_at - world.now.monotonic_ns <= SECOND, "the wall clock is looked at every second"

@@ -7,17 +7,18 @@ only the begin and end of each schedule are used.
 from __future__ import annotations
 
 import enum
+from array import array
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterator
 from typing import Final
 
 import msgspec
 
-from slimjobs.core.audit.fires import FireTable
 from slimjobs.core.configuration.cron import Timetable
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import RunEnqueued, RunId
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunEnqueued, RunId
 from slimjobs.eventlog.events.schedules import (
     Plan,
     ScheduleAdded,
@@ -29,6 +30,33 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleSkipped,
 )
 from slimjobs.projections.schedules.tables import LATE_MS, NEVER, Schedules
+
+
+class FireTable:
+    """Rows of an instant, the time of its record and its run, sorted by instant and then in the order of the log."""
+
+    __slots__ = ("_instants", "_runs", "_times")
+
+    def __init__(self) -> None:
+        self._instants, self._times, self._runs = array("q"), array("q"), bytearray()
+
+    def add(self, instant: int, at: int, run: RunId) -> None:
+        row = bisect_right(self._instants, instant)
+        self._instants.insert(row, instant)
+        self._times.insert(row, at)
+        self._runs[row * RUN_ID_BYTES : row * RUN_ID_BYTES] = run
+
+    def of(self, instant: int) -> list[tuple[int, RunId]]:
+        """The time and the run of each fire for this instant."""
+        rows = range(bisect_left(self._instants, instant), bisect_right(self._instants, instant))
+        return [
+            (self._times[row], RunId(bytes(self._runs[row * RUN_ID_BYTES : (row + 1) * RUN_ID_BYTES]))) for row in rows
+        ]
+
+    def drop_after(self, instant: int) -> None:
+        row = bisect_right(self._instants, instant)
+        del self._instants[row:], self._times[row:], self._runs[row * RUN_ID_BYTES :]
+
 
 MAX_FIRES_PER_PASS: Final = 100_000
 """How many fires are kept from one reading of the log: 2.6 MB."""
@@ -60,7 +88,7 @@ class AuditLine(msgspec.Struct, frozen=True):
     instant: int
     until: int
     count: int
-    verdict: InstantOutcome
+    outcome: InstantOutcome
     late_ms: int = 0
     reason: str = ""
     detail: str = ""
@@ -102,48 +130,50 @@ class _Lifetime(msgspec.Struct):
 
 
 class ScheduleAudit:
-    """Reads records in order, then gives the result. `begun`: the schedules in force where the log begins.
+    """Reads records in order, then gives the result. `initial`: the schedules in force where the log begins.
 
     The result is ordered by schedule and the log by time, so a long log must be read several times to keep memory
     bounded. The first audit then has only `parts`, and an audit of the same records with each `part` has its lines.
     """
 
-    def __init__(self, begun: Schedules, part: Collection[int] | None = None, limit: int = MAX_FIRES_PER_PASS) -> None:
-        self.at = max(begun.snapshot_at, 0)
+    def __init__(
+        self, initial: Schedules, part: Collection[int] | None = None, limit: int = MAX_FIRES_PER_PASS
+    ) -> None:
+        self.at = max(initial.snapshot_at, 0)
         self._part, self._limit, self._weight = part, limit, 0
-        self._lives: dict[ScheduleId, _Lifetime] = {}
-        self._over: list[_Lifetime] = []
-        for each in begun.by_id.values():
+        self._current: dict[ScheduleId, _Lifetime] = {}
+        self._ended: list[_Lifetime] = []
+        for each in initial.by_id.values():
             began = each.next_due if each.next_due != NEVER else max(each.added_at, self.at)
             self._begin(each.schedule, each.job, each.plan, began - 1, each.paused_since)
 
     def _begin(self, schedule: ScheduleId, job: str, plan: Plan, begin: int, paused_since: int) -> None:
-        number, plan = len(self._over) + len(self._lives), msgspec.structs.replace(plan, overrides=_NO_OVERRIDES)
+        number, plan = len(self._ended) + len(self._current), msgspec.structs.replace(plan, overrides=_NO_OVERRIDES)
         fired = FireTable() if self._part is None or number in self._part else None
-        self._lives[schedule] = _Lifetime(number, schedule, job, plan, begin, paused_since=paused_since, fired=fired)
+        self._current[schedule] = _Lifetime(number, schedule, job, plan, begin, paused_since=paused_since, fired=fired)
 
     def _count(self, schedule: ScheduleId, weight: int) -> _Lifetime:
         """Count a fire or a skip. Above the limit, the first audit forgets them all."""
-        life = self._lives[schedule]
-        life.weight += weight
+        lifetime = self._current[schedule]
+        lifetime.weight += weight
         self._weight += weight
         if self._part is None and self._weight > self._limit:
             self._part = ()
-            for each in (*self._over, *self._lives.values()):
+            for each in (*self._ended, *self._current.values()):
                 each.fired, each.skipped = None, []
-        return life
+        return lifetime
 
     def parts(self, job: str | None) -> list[set[int]]:
         """The parts for further readings, in the order of their lines; none if this audit has all lines itself."""
         parts: list[set[int]] = []
         weight = 0
-        for life in (*self._over, *self._lives.values()):
-            if life.fired is None and job in (None, life.job):
-                if not parts or weight + life.weight > self._limit:
+        for lifetime in (*self._ended, *self._current.values()):
+            if lifetime.fired is None and job in (None, lifetime.job):
+                if not parts or weight + lifetime.weight > self._limit:
                     parts.append(set())
                     weight = 0
-                parts[-1].add(life.number)
-                weight += life.weight
+                parts[-1].add(lifetime.number)
+                weight += lifetime.weight
         return parts
 
     def read(self, record: Record) -> None:
@@ -159,41 +189,47 @@ class ScheduleAudit:
                 case ScheduleRemoved(schedule):
                     self._end(schedule, record.at)
                 case SchedulePaused(schedule):
-                    self._lives[schedule].paused_since = record.at
+                    self._current[schedule].paused_since = record.at
                 case ScheduleResumed(schedule):
-                    self._lives[schedule].paused_since = NEVER
+                    self._current[schedule].paused_since = NEVER
                 case ScheduleFired(schedule, instant, run):
                     if (fired := self._count(schedule, 1).fired) is not None:
                         fired.add(instant, record.at, run)
                 case ScheduleSkipped(schedule, first, last, _, reason, _, detail):
-                    if (life := self._count(schedule, _SPAN_WEIGHT)).fired is not None:
-                        life.skipped.append(_Span(first, last, str(reason), detail))
+                    if (lifetime := self._count(schedule, _SPAN_WEIGHT)).fired is not None:
+                        lifetime.skipped.append(_Span(first, last, str(reason), detail))
                 case ClockReset(to_ms=at):
-                    for life in (*self._over, *self._lives.values()):
-                        life.rebase(at)
+                    for lifetime in (*self._ended, *self._current.values()):
+                        lifetime.rebase(at)
 
     def _end(self, schedule: ScheduleId, at: int) -> None:
-        if (life := self._lives.pop(schedule, None)) is not None:
-            life.end = at
-            self._over.append(life)
+        if (lifetime := self._current.pop(schedule, None)) is not None:
+            lifetime.end = at
+            self._ended.append(lifetime)
 
     def time_zones(self) -> set[str]:
         """The time zones that are needed to compute the instants."""
-        return {life.plan.time_zone for life in (*self._over, *self._lives.values())}
+        return {lifetime.plan.time_zone for lifetime in (*self._ended, *self._current.values())}
 
     def lines(self, from_ms: int, to_ms: int, calendar: Callable[[Plan], Timetable]) -> Iterator[AuditLine]:
         """What happened to every instant of this period, schedule by schedule, up to the end of the log."""
-        for life in (*self._over, *self._lives.values()):
-            if life.fired is not None:
-                first, last = max(from_ms, life.begin + 1), min(to_ms, self.at)
-                yield from _lines(life, life.fired, first, last, calendar(life.plan))
+        for lifetime in (*self._ended, *self._current.values()):
+            if lifetime.fired is not None:
+                first, last = max(from_ms, lifetime.begin + 1), min(to_ms, self.at)
+                yield from _lines(lifetime, lifetime.fired, first, last, calendar(lifetime.plan))
 
     def first_due_after_log(
         self, from_ms: int, to_ms: int, job: str | None, calendar: Callable[[Plan], Timetable]
     ) -> int | None:
         """The first instant of this period after the last record, which so has no outcome; None if there is none."""
-        lives = (life for life in self._lives.values() if life.paused_since == NEVER and job in (None, life.job))
-        firsts = (next(iter(calendar(life.plan).upto(max(from_ms - 1, self.at), to_ms)), None) for life in lives)
+        lifetimes = (
+            lifetime
+            for lifetime in self._current.values()
+            if lifetime.paused_since == NEVER and job in (None, lifetime.job)
+        )
+        firsts = (
+            next(iter(calendar(lifetime.plan).upto(max(from_ms - 1, self.at), to_ms)), None) for lifetime in lifetimes
+        )
         return min((first for first in firsts if first is not None), default=None)
 
 
@@ -203,9 +239,9 @@ def partial_lines(record: Record) -> Iterator[AuditLine]:
     for event in record.events:
         if isinstance(event, ScheduleFired):
             late_ms = max(record.at - event.instant, 0)
-            verdict = InstantOutcome.LATE if late_ms > LATE_MS else InstantOutcome.FIRED
+            outcome = InstantOutcome.LATE if late_ms > LATE_MS else InstantOutcome.FIRED
             job, span = jobs.get(event.run, ""), (event.instant, event.instant, 1)
-            yield AuditLine(event.schedule, job, *span, verdict, late_ms, run=event.run, partial=True)
+            yield AuditLine(event.schedule, job, *span, outcome, late_ms, run=event.run, partial=True)
         elif isinstance(event, ScheduleSkipped):
             span = event.first, event.last, event.count
             yield AuditLine(
@@ -220,14 +256,16 @@ def partial_lines(record: Record) -> Iterator[AuditLine]:
             )
 
 
-def _lines(life: _Lifetime, fired: FireTable, from_ms: int, to_ms: int, timetable: Timetable) -> Iterator[AuditLine]:
+def _lines(
+    lifetime: _Lifetime, fired: FireTable, from_ms: int, to_ms: int, timetable: Timetable
+) -> Iterator[AuditLine]:
     # The record that ends a schedule takes a moment to be written. An instant in that moment may or may not be
     # accounted for.
-    last_sure = to_ms if life.end == NEVER else min(to_ms, life.end - LATE_MS)
-    spans = iter(life.skipped)
+    last_required = to_ms if lifetime.end == NEVER else min(to_ms, lifetime.end - LATE_MS)
+    spans = iter(lifetime.skipped)
     span = next(spans, None)
     skipped: AuditLine | None = None
-    for instant in timetable.upto(from_ms - 1, to_ms if life.end == NEVER else min(to_ms, life.end)):
+    for instant in timetable.upto(from_ms - 1, to_ms if lifetime.end == NEVER else min(to_ms, lifetime.end)):
         fires = fired.of(instant)
         if skipped is not None and span is not None and (fires or span.last < instant):
             yield skipped
@@ -238,22 +276,32 @@ def _lines(life: _Lifetime, fired: FireTable, from_ms: int, to_ms: int, timetabl
             skipped = msgspec.structs.replace(skipped, until=instant, count=skipped.count + 1)
         elif span is not None and span.first <= instant and not fires:
             skipped = AuditLine(
-                life.schedule, life.job, instant, instant, 1, InstantOutcome.SKIPPED, 0, span.reason, span.detail
+                lifetime.schedule,
+                lifetime.job,
+                instant,
+                instant,
+                1,
+                InstantOutcome.SKIPPED,
+                0,
+                span.reason,
+                span.detail,
             )
-        elif (line := _judged(life, instant, fires)).verdict is not InstantOutcome.UNACCOUNTED or instant <= last_sure:
+        elif (
+            line := _instant_line(lifetime, instant, fires)
+        ).outcome is not InstantOutcome.UNACCOUNTED or instant <= last_required:
             yield line
     if skipped is not None:
         yield skipped
 
 
-def _judged(life: _Lifetime, instant: int, fires: list[tuple[int, RunId]]) -> AuditLine:
-    if not fires and life.paused_since != NEVER and instant >= life.paused_since:
-        return AuditLine(life.schedule, life.job, instant, instant, 1, InstantOutcome.SKIPPED, reason="Paused")
+def _instant_line(lifetime: _Lifetime, instant: int, fires: list[tuple[int, RunId]]) -> AuditLine:
+    if not fires and lifetime.paused_since != NEVER and instant >= lifetime.paused_since:
+        return AuditLine(lifetime.schedule, lifetime.job, instant, instant, 1, InstantOutcome.SKIPPED, reason="Paused")
     if not fires:
-        return AuditLine(life.schedule, life.job, instant, instant, 1, InstantOutcome.UNACCOUNTED)
+        return AuditLine(lifetime.schedule, lifetime.job, instant, instant, 1, InstantOutcome.UNACCOUNTED)
     at, run = fires[0]
     late_ms = max(at - instant, 0)
-    verdict = InstantOutcome.LATE if late_ms > LATE_MS else InstantOutcome.FIRED
+    outcome = InstantOutcome.LATE if late_ms > LATE_MS else InstantOutcome.FIRED
     if len(fires) > 1:
-        verdict = InstantOutcome.TWICE
-    return AuditLine(life.schedule, life.job, instant, instant, 1, verdict, late_ms, run=run)
+        outcome = InstantOutcome.TWICE
+    return AuditLine(lifetime.schedule, lifetime.job, instant, instant, 1, outcome, late_ms, run=run)

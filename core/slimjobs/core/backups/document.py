@@ -35,7 +35,7 @@ FORMAT: Final = 2
 """The newest format, with the additions of event level 2. The oldest format that can hold a backup is written."""
 
 NEVER: Final = -1
-LATEST_MS: Final = 2**53 - 1
+MAX_TIME_MS: Final = 2**53 - 1
 
 _TIME_KEYS: Final = ("NextDue", "LastFired", "PausedSince")
 PART_BYTES: Final = 64 * 1024
@@ -163,18 +163,18 @@ def read(head: BackupHead, *, check_only: bool = False) -> Backup:
     return Backup(head.cluster, head.index, head.time, tuple(filter(None, schedules.values())))
 
 
-def _render_schedule(backed: BackupSchedule) -> dict[str, object]:
-    plan, times = backed.plan, (backed.next_due, backed.last_fired, backed.paused_since)
+def _render_schedule(saved: BackupSchedule) -> dict[str, object]:
+    plan, times = saved.plan, (saved.next_due, saved.last_fired, saved.paused_since)
     return {
-        "Id": schedule_id_text(backed.schedule),
-        "Job": backed.job,
+        "Id": schedule_id_text(saved.schedule),
+        "Job": saved.job,
         "Schedule": plan.expression,
         "TimeZone": plan.time_zone,
         "ConcurrencyPolicy": plan.concurrency,
         "StartingDeadlineSeconds": plan.starting_deadline_seconds,
         **{key: time for key, time in zip(_TIME_KEYS, times, strict=True) if time != NEVER},
         **render_overrides(plan.overrides, internal=True),
-        **({} if backed.author is None else {"Author": backed.author}),
+        **({} if saved.author is None else {"Author": saved.author}),
     }
 
 
@@ -183,7 +183,7 @@ def _read_schedule(location: JsonLocation) -> BackupSchedule | None:
     schedule, job = fields.require("Id", _read_id), fields.require("Job", checked_string(job_name_error))
     declared = read_schedule(fields)
     next_due, last_fired, paused_since = (
-        fields.get_or(key, IntegerReader(NEVER, LATEST_MS), NEVER) for key in _TIME_KEYS
+        fields.get_or(key, IntegerReader(NEVER, MAX_TIME_MS), NEVER) for key in _TIME_KEYS
     )
     author = fields.get("Author", one_of(Author))
     if schedule is None or job is None or declared is None:

@@ -54,28 +54,28 @@ class BackupFolder:
         unusable = ""
         try:
             found = self.summary()
-            is_there = found is not None
+            exists = found is not None
         except UnusableBackup as error:
-            found, is_there, unusable = None, True, str(error)
-        step = next_action(own, restored, found, is_there=is_there)
-        if step is BackupAction.REFUSE:
-            return f"{self.file} is not overwritten: {unusable or _whose(found)}"
+            found, exists, unusable = None, True, str(error)
+        action = next_action(own, restored, found, exists=exists)
+        if action is BackupAction.REFUSE:
+            return f"{self.file} is not overwritten: {unusable or _foreign_reason(found)}"
         try:
-            if step is BackupAction.SET_ASIDE:
-                self._set_aside(unusable or _whose(found))
-            if step is not BackupAction.LEAVE:
+            if action is BackupAction.SET_ASIDE:
+                self._set_aside(unusable or _foreign_reason(found))
+            if action is not BackupAction.LEAVE:
                 write_atomically(self.file, document_parts(own))
                 _log.info("schedules backed up", schedules=len(own.schedules), index=own.index)
         except OSError as error:
             return f"cannot back up the schedules in {self._directory}: {error.strerror}; retrying"
         return ""
 
-    def _set_aside(self, why: str) -> None:
+    def _set_aside(self, cause: str) -> None:
         content = self.file.read_bytes()
         kept = self.file.with_name(f"{NAME}.kept-{hashlib.sha256(content).hexdigest()[:16]}")
         write_atomically(kept, content)  # a copy: the file in the way stays until the new one replaces it
-        _log.warning("renamed a backup of another cluster", file=str(kept), cause=why)
+        _log.warning("renamed a backup of another cluster", file=str(kept), cause=cause)
 
 
-def _whose(found: BackupSummary | None) -> str:
+def _foreign_reason(found: BackupSummary | None) -> str:
     return "" if found is None else f"it belongs to the cluster {found.cluster}, from which this one was not restored"

@@ -29,10 +29,10 @@ class BackupAction(enum.Enum):
 
 
 def next_action(
-    own: BackupHead, restored: BackupRestored | None, found: BackupHead | BackupSummary | None, *, is_there: bool
+    own: BackupHead, restored: BackupRestored | None, found: BackupHead | BackupSummary | None, *, exists: bool
 ) -> BackupAction:
     """The step for the log's `own` schedules. `found` is the backup in the folder; None if it cannot be read."""
-    if not is_there:
+    if not exists:
         return BackupAction.WRITE if own.schedules else BackupAction.LEAVE
     if found is None or not (found.cluster == own.cluster or _is_continued(found, restored)):
         return BackupAction.SET_ASIDE if own.schedules else BackupAction.REFUSE

@@ -374,6 +374,6 @@ def _number_error(word: str) -> str | None:
     return "the number is too large" if math.isinf(float(word)) else None
 
 
-def shortened(text: str, most: int = 40) -> str:
+def shortened(text: str, limit: int = 40) -> str:
     """The text, or the beginning of a long one, for a message of one line."""
-    return text if len(text) <= most else text[: most - 1] + "…"
+    return text if len(text) <= limit else text[: limit - 1] + "…"

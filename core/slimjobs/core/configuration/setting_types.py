@@ -55,16 +55,16 @@ class LoopbackAddress(msgspec.Struct, frozen=True):
 RunnerAddress = UnixAddress | LoopbackAddress
 
 
-def integer(least: int = 0, most: int = MAX_INTEGER, unit: str = "") -> SettingType[int]:
+def integer(minimum: int = 0, maximum: int = MAX_INTEGER, unit: str = "") -> SettingType[int]:
     """A whole number within bounds."""
 
     def read(text: str) -> int:
-        if re.fullmatch(r"[0-9]{1,16}", text) is None or not least <= int(text) <= most:
+        if re.fullmatch(r"[0-9]{1,16}", text) is None or not minimum <= int(text) <= maximum:
             raise ValueError
         return int(text)
 
-    up = "" if most == MAX_INTEGER else f" to {most}"
-    return SettingType(f"a whole number{unit and f' of {unit}'}, {least}{up or ' or more'}", read)
+    up = "" if maximum == MAX_INTEGER else f" to {maximum}"
+    return SettingType(f"a whole number{unit and f' of {unit}'}, {minimum}{up or ' or more'}", read)
 
 
 def number(unit: str, above_zero: bool = False) -> SettingType[float]:
@@ -78,23 +78,23 @@ def number(unit: str, above_zero: bool = False) -> SettingType[float]:
     return SettingType(f"a number of {unit}, {'above 0' if above_zero else '0 or more'}", read)
 
 
-def byte_size(least: int, most: int = MAX_INTEGER) -> SettingType[int]:
+def byte_size(minimum: int, maximum: int = MAX_INTEGER) -> SettingType[int]:
     """A size in bytes: a whole number, alone or with a suffix (`256Ki`, `8Mi`, `8 MiB`, `1GB`)."""
 
     def read(text: str) -> int:
         amount = parse_quantity(text.removesuffix("B").replace(" ", ""))
         size, rest = divmod(amount.nanos, NANO)
-        if rest or not least <= size <= most:
+        if rest or not minimum <= size <= maximum:
             raise ValueError
         return size
 
-    bounds = f"at least {least} bytes" if most == MAX_INTEGER else f"{least} to {most} bytes"
+    bounds = f"at least {minimum} bytes" if maximum == MAX_INTEGER else f"{minimum} to {maximum} bytes"
     return SettingType(f"a size of {bounds} such as 262144, 256Ki or 2 MiB", read)
 
 
-def port(least: int = 0) -> SettingType[int]:
+def port(minimum: int = 0) -> SettingType[int]:
     """A TCP port. 0, where it is accepted, means any free one."""
-    return SettingType(f"a port, {least} to 65535", integer(least, 65535).read)
+    return SettingType(f"a port, {minimum} to 65535", integer(minimum, 65535).read)
 
 
 def one_of(words: type[E]) -> SettingType[E]:
@@ -109,7 +109,7 @@ def one_of(words: type[E]) -> SettingType[E]:
     return SettingType(" or ".join(word.value for word in words), read)
 
 
-def matching(pattern: str, takes: str) -> SettingType[str]:
+def matching(pattern: str, description: str) -> SettingType[str]:
     """A text that matches the pattern."""
     compiled = re.compile(pattern)
 
@@ -118,7 +118,7 @@ def matching(pattern: str, takes: str) -> SettingType[str]:
             raise ValueError
         return text
 
-    return SettingType(takes, read)
+    return SettingType(description, read)
 
 
 def optional(kind: SettingType[T]) -> SettingType[T | None]:

@@ -73,9 +73,9 @@ class Setting:
         """The default as the documentation shows it."""
         return self.default.description if isinstance(self.default, EnvironmentDefault) else self.default or "empty"
 
-    def default_at(self, place: Environment, orchestrator: OrchestratorKind) -> str:
+    def default_at(self, host: Environment, orchestrator: OrchestratorKind) -> str:
         """The default at this place, as a text to be read."""
-        return self.default.of(place, orchestrator) if isinstance(self.default, EnvironmentDefault) else self.default
+        return self.default.of(host, orchestrator) if isinstance(self.default, EnvironmentDefault) else self.default
 
 
 def setting(key: str, kind: SettingType[T], default: str | EnvironmentDefault, meaning: str) -> T:
@@ -84,8 +84,8 @@ def setting(key: str, kind: SettingType[T], default: str | EnvironmentDefault, m
     return field
 
 
-def _orchestrator(place: Environment, _: OrchestratorKind) -> str:
-    return OrchestratorKind.KUBERNETES if place.in_pod or place.kubeconfig_given else OrchestratorKind.PROCESS
+def _orchestrator(host: Environment, _: OrchestratorKind) -> str:
+    return OrchestratorKind.KUBERNETES if host.in_pod or host.kubeconfig_given else OrchestratorKind.PROCESS
 
 
 def _for_process(process: str, kubernetes: str) -> Callable[[Environment, OrchestratorKind], str]:
@@ -108,7 +108,7 @@ class Settings:
     namespace: str = setting(
         "SlimFaas__Namespace",
         kinds.NAMESPACE,
-        EnvironmentDefault("the service account's, else default", lambda place, _: place.namespace or "default"),
+        EnvironmentDefault("the service account's, else default", lambda host, _: host.namespace or "default"),
         "namespace in which jobs run",
     )
     installation: str | None = setting(
@@ -150,7 +150,7 @@ class Settings:
         "SlimFaas__LogFormat",
         kinds.one_of(LogFormat),
         EnvironmentDefault(
-            "console on a terminal, else json", lambda place, _: "console" if place.on_terminal else "json"
+            "console on a terminal, else json", lambda host, _: "console" if host.on_terminal else "json"
         ),
         "format of log messages on stderr",
     )
@@ -286,7 +286,7 @@ class Settings:
     node_name: str = setting(
         "SlimData__Name",
         kinds.NAME,
-        EnvironmentDefault("the host name", lambda place, _: place.host_name),
+        EnvironmentDefault("the host name", lambda host, _: host.host_name),
         "this node's name among the peers",
     )
     raft_port: int | None = setting(
@@ -389,7 +389,7 @@ class SettingsResult:
     warnings: tuple[str, ...]
 
 
-def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], place: Environment) -> SettingsResult:
+def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], host: Environment) -> SettingsResult:
     """The settings from the environment, overridden by flags.
 
     The environment is by key (`SlimFaas__HttpPort`, in any case), flags by name (`--http-port`). An empty value counts
@@ -399,7 +399,7 @@ def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], plac
     by_flag = {each.key.casefold(): (each.flag, flags[each.flag]) for each in SETTINGS if flags.get(each.flag)}
     given = _given(environment, problems) | by_flag
     warnings = tuple(_warnings(environment))
-    values = _values(given, place, problems)
+    values = _values(given, host, problems)
     if problems:
         return SettingsResult(None, tuple(problems), warnings)
     settings = Settings(**values)
@@ -425,31 +425,31 @@ def _warnings(environment: Mapping[str, str]) -> Iterator[str]:
         folded = key.casefold()
         if folded.startswith(PREFIXES) and folded not in BY_KEY:
             # All keys begin alike, so only the part after the section is compared.
-            meant = nearest(key[len(PREFIXES[0]) :], _NAMES)
-            suggestion = f"; did you mean '{_NAMES[meant]}'?" if meant else ""
+            similar = nearest(key[len(PREFIXES[0]) :], _NAMES)
+            suggestion = f"; did you mean '{_NAMES[similar]}'?" if similar else ""
             yield f"{shortened(key, 80)}: unknown setting, ignored{suggestion}"
 
 
-def _values(given: Mapping[str, tuple[str, str]], place: Environment, problems: list[str]) -> dict[str, Any]:
+def _values(given: Mapping[str, tuple[str, str]], host: Environment, problems: list[str]) -> dict[str, Any]:
     """The value of each field. Any, because each has the type that its own kind reads."""
-    who = BY_KEY["slimfaas__orchestrator"]
-    orchestrator = _read(who, given, place, OrchestratorKind.PROCESS, [])
+    row = BY_KEY["slimfaas__orchestrator"]
+    orchestrator = _read(row, given, host, OrchestratorKind.PROCESS, [])
     default_orchestrator = orchestrator if isinstance(orchestrator, OrchestratorKind) else OrchestratorKind.PROCESS
-    return {each.field: _read(each, given, place, default_orchestrator, problems) for each in SETTINGS}
+    return {each.field: _read(each, given, host, default_orchestrator, problems) for each in SETTINGS}
 
 
 def _read(
-    line: Setting,
+    row: Setting,
     given: Mapping[str, tuple[str, str]],
-    place: Environment,
+    host: Environment,
     orchestrator: OrchestratorKind,
     problems: list[str],
 ) -> object:
-    key, text = given.get(line.key.casefold(), (line.key, line.default_at(place, orchestrator)))
+    key, text = given.get(row.key.casefold(), (row.key, row.default_at(host, orchestrator)))
     try:
-        value: object = line.kind.read(text if line.kind is kinds.ANY_TEXT else text.strip())
+        value: object = row.kind.read(text if row.kind is kinds.ANY_TEXT else text.strip())
     except ValueError:
-        problems.append(f"{key}: {shortened(text)!r} is not valid; must be {line.kind.description}")
+        problems.append(f"{key}: {shortened(text)!r} is not valid; must be {row.kind.description}")
         return None
     return value
 

@@ -28,7 +28,7 @@ class ConfigurationSource:
         self.problems: tuple[ConfigurationProblem, ...] = ()
         self.file = file
         self._text = text
-        self._seen: bytes | str | ConfigurationProblem | None = None
+        self._last_content: bytes | str | ConfigurationProblem | None = None
 
     @classmethod
     def of(cls, settings: Settings) -> ConfigurationSource:
@@ -52,18 +52,20 @@ class ConfigurationSource:
 
         Blocks on the disk: call it in a thread.
         """
-        found = self._text if self.file is None else _content(self.file)
-        if found == self._seen:
+        content = self._text if self.file is None else _content(self.file)
+        if content == self._last_content:
             return False
-        self._seen = found
-        reading = ConfigurationResult(None, (found,)) if isinstance(found, ConfigurationProblem) else self._read(found)
-        self.problems = reading.problems
-        if reading.configuration is not None:
-            self.configuration = reading.configuration
+        self._last_content = content
+        result = (
+            ConfigurationResult(None, (content,)) if isinstance(content, ConfigurationProblem) else self._read(content)
+        )
+        self.problems = result.problems
+        if result.configuration is not None:
+            self.configuration = result.configuration
         return True
 
-    def _read(self, found: bytes | str) -> ConfigurationResult:
-        return ConfigurationResult(EMPTY) if self.is_absent else read_configuration(found)
+    def _read(self, content: bytes | str) -> ConfigurationResult:
+        return ConfigurationResult(EMPTY) if self.is_absent else read_configuration(content)
 
 
 def _content(file: Path) -> bytes | ConfigurationProblem:

@@ -14,9 +14,9 @@ import msgspec
 from slimjobs.core.configuration.setting_types import Peer
 
 # Kubernetes draws the random parts of names from these characters: no vowels, and no digits that look like one.
-_DRAWN: Final = "[bcdfghjklmnpqrstvwxz2456789]"
-_OF_DEPLOYMENT: Final = re.compile(rf".+-{_DRAWN}{{1,10}}-{_DRAWN}{{5}}")
-_NUMBERED: Final = re.compile(r"(?P<of>.+)-(?P<ordinal>0|[1-9][0-9]{0,8})")
+_RANDOM_CHARACTER: Final = "[bcdfghjklmnpqrstvwxz2456789]"
+_DEPLOYMENT_POD: Final = re.compile(rf".+-{_RANDOM_CHARACTER}{{1,10}}-{_RANDOM_CHARACTER}{{5}}")
+_STATEFUL_SET_POD: Final = re.compile(r"(?P<of>.+)-(?P<ordinal>0|[1-9][0-9]{0,8})")
 
 
 class StatefulSet(msgspec.Struct, frozen=True):
@@ -41,7 +41,7 @@ def parse_pod_name(pod: str) -> PodOrdinal | None:
 
     One in five hundred pods of Deployments has a suffix of five digits. The hash before it identifies them.
     """
-    match = None if _OF_DEPLOYMENT.fullmatch(pod) else _NUMBERED.fullmatch(pod)
+    match = None if _DEPLOYMENT_POD.fullmatch(pod) else _STATEFUL_SET_POD.fullmatch(pod)
     return None if match is None else PodOrdinal(match["of"], int(match["ordinal"]))
 
 

@@ -51,4 +51,4 @@ class Limits(msgspec.Struct, frozen=True):
 def _without_last_tenth(limits: Limits) -> Limits:
     keys = ("idempotency_keys", "idempotency_keys_per_job", "idempotency_keys_at_level_1")
     shared = ("queued_jobs", "queued_bytes", "schedules", *keys)
-    return msgspec.structs.replace(limits, **{each: (most := getattr(limits, each)) - most // 10 for each in shared})
+    return msgspec.structs.replace(limits, **{each: (limit := getattr(limits, each)) - limit // 10 for each in shared})

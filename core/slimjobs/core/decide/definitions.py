@@ -27,7 +27,7 @@ from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
 
 # The configuration does not remove definitions that were discovered in the cluster.
-def _is_found(state: State, name: str) -> bool:
+def _is_discovered(state: State, name: str) -> bool:
     return state.versions[state.current[name]].source is Source.ANNOTATION
 
 
@@ -39,7 +39,7 @@ def decide_configuration(
     if command.only_first and state.configured:
         return Decision(Configured(False))
     events: list[Event] = []
-    number_of_next = state.next_version
+    next_number = state.next_version
     for name in sorted(command.definitions):
         proposed, number = command.definitions[name], state.current.get(name)
         if number is not None:
@@ -48,13 +48,15 @@ def decide_configuration(
                 continue
             if version.source is Source.ANNOTATION and proposed.source is Source.BUILT_IN:
                 continue
-        events.append(DefinitionDeclared(number_of_next, name, proposed.source, proposed.definition))
-        number_of_next += 1
+        events.append(DefinitionDeclared(next_number, name, proposed.source, proposed.definition))
+        next_number += 1
         queue = state.queues.get(name)
         if queue is not None:
             free = proposed.definition.number_parallel_job - queue.taken
             events += admit_next(state, queue, observed, free)
-    removed = sorted(name for name in state.current.keys() - command.definitions.keys() if not _is_found(state, name))
+    removed = sorted(
+        name for name in state.current.keys() - command.definitions.keys() if not _is_discovered(state, name)
+    )
     events += (DefinitionRemoved(name) for name in removed)
     events += decide_declared(state, Source.CONFIGURATION, command.schedules, calendar, wall_ms)
     return Decision(Configured(bool(events)), tuple(events))
@@ -73,15 +75,15 @@ def decide_discovery(
     wall_ms: int,
 ) -> tuple[Event, ...]:
     """The events that follow from all that was found; none if nothing changed."""
-    counted = {
+    discovered = {
         each.name: _within_level(each, state.level, time_zone)
         for each in found
         if _source(state, each.name) is not Source.CONFIGURATION
     }
-    wanted = {name: each.definition for name, each in counted.items() if each.definition is not None}
-    events: list[Event] = [*_definitions(state, wanted, counted.keys(), observed)]
-    events += _refusals(state, counted)
-    events += decide_declared(state, Source.ANNOTATION, _plans(state, counted, time_zone), calendar, wall_ms)
+    valid = {name: each.definition for name, each in discovered.items() if each.definition is not None}
+    events: list[Event] = [*_definitions(state, valid, discovered.keys(), observed)]
+    events += _refusals(state, discovered)
+    events += decide_declared(state, Source.ANNOTATION, _plans(state, discovered, time_zone), calendar, wall_ms)
     return tuple(events)
 
 
@@ -100,15 +102,15 @@ def _source(state: State, name: str) -> Source | None:
 
 
 def _definitions(
-    state: State, wanted: Mapping[str, Definition], found: Collection[str], observed: Collection[str]
+    state: State, valid: Mapping[str, Definition], found: Collection[str], observed: Collection[str]
 ) -> Iterator[Event]:
     number = state.next_version
-    for name in sorted({*wanted, *(each for each in state.current if _source(state, each) is Source.ANNOTATION)}):
+    for name in sorted({*valid, *(each for each in state.current if _source(state, each) is Source.ANNOTATION)}):
         if name not in found and name != DEFAULT_DEFINITION:
             yield DefinitionRemoved(name)
             continue
         source = Source.ANNOTATION if name in found else Source.BUILT_IN
-        definition = wanted.get(name) if name in found else BUILT_IN_DEFAULT
+        definition = valid.get(name) if name in found else BUILT_IN_DEFAULT
         if definition is None or _is_in_force(state, name, source, definition):
             continue
         yield DefinitionDeclared(number, name, source, definition)
@@ -125,19 +127,19 @@ def _is_in_force(state: State, name: str, source: Source, definition: Definition
     return (version.source, version.definition) == (source, definition)
 
 
-def _refusals(state: State, counted: Mapping[str, FoundDefinition]) -> Iterator[DiscoveryRefused]:
-    for name in sorted({*counted, *state.refused}):
-        found = counted.get(name)
+def _refusals(state: State, discovered: Mapping[str, FoundDefinition]) -> Iterator[DiscoveryRefused]:
+    for name in sorted({*discovered, *state.refused}):
+        found = discovered.get(name)
         problems = () if found is None else tuple(each[:MAX_PROBLEM_LENGTH] for each in found.problems[:MAX_PROBLEMS])
         if problems != state.refused.get(name, ()):
             yield DiscoveryRefused(name, problems)
 
 
-def _plans(state: State, counted: Mapping[str, FoundDefinition], time_zone: str) -> dict[str, tuple[Plan, ...]]:
+def _plans(state: State, discovered: Mapping[str, FoundDefinition], time_zone: str) -> dict[str, tuple[Plan, ...]]:
     """The declared schedules. A broken CronJob keeps its last ones."""
     return {
         name: tuple(schedule.plan(time_zone) for schedule in each.schedules)
         if each.definition is not None
         else tuple(known.plan for known in state.schedules.of(name) if known.source is Source.ANNOTATION)
-        for name, each in counted.items()
+        for name, each in discovered.items()
     }

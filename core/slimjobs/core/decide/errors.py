@@ -47,8 +47,8 @@ class UnknownRun(msgspec.Struct, frozen=True, tag="UnknownRun"):
 
     @property
     def detail(self) -> str:
-        said = f"No run {run_id_text(self.run)} of job '{self.job}' exists."
-        return f"{said} {self.history}" if self.history else said
+        message = f"No run {run_id_text(self.run)} of job '{self.job}' exists."
+        return f"{message} {self.history}" if self.history else message
 
 
 class UnknownSchedule(msgspec.Struct, frozen=True, tag="UnknownSchedule"):
@@ -72,8 +72,8 @@ class DeclaredElsewhere(msgspec.Struct, frozen=True, tag="DeclaredElsewhere"):
     @property
     def detail(self) -> str:
         where = "the CronJob of that name" if self.source is Source.ANNOTATION else "the configuration"
-        said = f"The schedule {schedule_id_text(self.schedule)} of job '{self.job}' is declared by {where}"
-        return f"{said}; remove it there, or pause it."
+        message = f"The schedule {schedule_id_text(self.schedule)} of job '{self.job}' is declared by {where}"
+        return f"{message}; remove it there, or pause it."
 
 
 class QueueLimit(enum.StrEnum):

@@ -38,7 +38,7 @@ def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: b
     def show(lines: Iterable[AuditLine]) -> None:
         for line in lines:
             if job in (None, line.job) and from_ms <= line.until and line.instant <= to_ms:
-                counts[line.verdict] += line.count
+                counts[line.outcome] += line.count
                 print_line(_json(line) if as_json else _text(line))
 
     try:
@@ -99,7 +99,7 @@ def _json(line: AuditLine) -> str:
         "Instant": line.instant,
         "Until": line.until,
         "Count": line.count,
-        "Verdict": line.verdict,
+        "Verdict": line.outcome,
         "LateMilliseconds": line.late_ms,
         "Reason": line.reason,
         "Detail": line.detail,
@@ -115,7 +115,7 @@ def _text(line: AuditLine) -> str:
     more = f" run {run_id_text(line.run)}, {line.late_ms} ms late" if line.run else ""
     more = f", {line.detail}" if line.detail else more
     more += " (partial)" if line.partial else ""
-    return f"{when} {name} {line.verdict}{f': {line.reason}' if line.reason else ''}{more}"
+    return f"{when} {name} {line.outcome}{f': {line.reason}' if line.reason else ''}{more}"
 
 
 def _time(milliseconds: int) -> str:

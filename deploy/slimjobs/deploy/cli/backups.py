@@ -101,7 +101,7 @@ def _refuse_to_replace(file: Path, own: BackupHead, restored: BackupRestored | N
         raise CommandError(
             ExitCode.FAILED, f"{said}; it was not changed: back up that node's log, or write to another file"
         )
-    if found is not None and next_action(own, restored, found, is_there=True) in (
+    if found is not None and next_action(own, restored, found, exists=True) in (
         BackupAction.REFUSE,
         BackupAction.SET_ASIDE,
     ):

@@ -27,10 +27,9 @@ from slimjobs.eventlog.storage.errors import Damage, StorageError
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.log_reader import READ_ATTEMPTS, LogReader, LogStat, read_log
 from slimjobs.eventlog.storage.snapshots import SnapshotReader
-from slimjobs.projections.fold import BrokenLog, apply
+from slimjobs.projections.fold import BrokenLog, apply, apply_without_runs
 from slimjobs.projections.snapshot import UnreadableSnapshot, restore, state_hash
 from slimjobs.projections.state import State
-from slimjobs.projections.without_runs import apply_without_runs
 
 UNUSABLE: Final = (StorageError, UnreadableRecord, UnreadableSnapshot, BrokenLog)
 

@@ -54,7 +54,7 @@ def log_samples(measures: Gauges, now_ms: int) -> Iterator[Sample]:
 # Prometheus counts from the first value that it sees. If a series began with its first event, that event would not
 # count. So every outcome is present from the start, with 0.
 def _of_definition(row: DefinitionGauges, now_ms: int) -> Iterator[Sample]:
-    own, tally = (row.definition,), row.tally
+    own, tally = (row.definition,), row.counters
     yield Sample("accepted_total", own, tally.accepted)
     for outcome in OUTCOMES:
         yield Sample("outcomes_total", (row.definition, outcome), tally.outcomes.get(outcome, 0))
@@ -62,7 +62,7 @@ def _of_definition(row: DefinitionGauges, now_ms: int) -> Iterator[Sample]:
     yield _durations("run_seconds", own, tally.ran, MS)
     yield Sample("queued_runs", own, row.queued)
     yield Sample("runs_waiting_for_dependencies", own, row.waiting_for_dependencies)
-    yield Sample("runs_waiting_for_nothing", own, row.waiting_for_nothing)
+    yield Sample("runs_waiting_for_nothing", own, row.startable)
     waited_ms = 0 if row.first_queued_at < 0 else max(0, now_ms - row.first_queued_at)
     yield Sample("oldest_queued_seconds", own, waited_ms / MS)
     yield Sample("slots", own, row.slots)

@@ -67,8 +67,8 @@ class DefinitionCounters(msgspec.Struct, array_like=True):
         self.waited.add_all(other.waited, times)
         self.ran.add_all(other.ran, times)
         for own, others in ((self.outcomes, other.outcomes), (self.instants, other.instants)):
-            for word, count in others.items():
-                own[word] = own.get(word, 0) + times * count
+            for key, count in others.items():
+                own[key] = own.get(key, 0) + times * count
 
 
 def new_counters() -> DefinitionCounters:

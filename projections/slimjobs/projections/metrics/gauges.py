@@ -28,16 +28,16 @@ HOLDERS: Final = (RunStatus.PENDING, RunStatus.RUNNING, RunStatus.IMAGE_PULL_BAC
 class DefinitionGauges(msgspec.Struct, array_like=True):
     """Measurements of one definition, or of several together.
 
-    `waiting_for_nothing` counts queued runs that could start: their dependencies are ready and a slot is free.
+    `startable` counts queued runs that could start: their dependencies are ready and a slot is free.
     `first_queued_at` is since when the first run waits (Unix ms; -1: none waits). `holders` counts the runs that hold a
     slot by status.
     """
 
     definition: str
-    tally: DefinitionCounters
+    counters: DefinitionCounters
     queued: int = 0
     waiting_for_dependencies: int = 0
-    waiting_for_nothing: int = 0
+    startable: int = 0
     first_queued_at: int = -1
     slots: int = 0
     holders: dict[str, int] = {}
@@ -69,24 +69,24 @@ class Gauges(msgspec.Struct, frozen=True, tag="Measures"):
 def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
     """Returns the measurements that an internal or external caller may see."""
     by_name = state.counters.by_name
-    shown_as = {
+    row_names = {
         name: name if internal or (name != OTHERS and state.queues[name].is_public) else HIDDEN for name in by_name
     }
-    rows = {shown: DefinitionGauges(shown, new_counters()) for shown in shown_as.values()}
+    rows = {row_name: DefinitionGauges(row_name, new_counters()) for row_name in row_names.values()}
     if not internal:
-        rows[HIDDEN].tally.add(state.counters.balance)
-    for name, tally in by_name.items():
-        rows[shown_as[name]].tally.add(tally)
+        rows[HIDDEN].counters.add(state.counters.balance)
+    for name, counters in by_name.items():
+        rows[row_names[name]].counters.add(counters)
     for name in sorted(state.queues):
-        _add_queue(rows[shown_as[name if name in by_name else OTHERS]], state, state.queues[name])
+        _add_queue(rows[row_names[name if name in by_name else OTHERS]], state, state.queues[name])
     schedules = _schedules(state)
     for name, count in schedules.items():
-        rows[shown_as[name if name in by_name else OTHERS]].schedules += count
+        rows[row_names[name if name in by_name else OTHERS]].schedules += count
     return Gauges(
-        tuple(row for name, row in rows.items() if name != OTHERS or row.slots or row.tally.accepted),
+        tuple(row for name, row in rows.items() if name != OTHERS or row.slots or row.counters.accepted),
         len(state.queued),
         state.queued_bytes,
-        _fullest(state),
+        _fullest_queue(state),
         len(state.keys),
         max((len(queue.finished) for queue in state.queues.values()), default=0),
         len(state.schedules.by_id),
@@ -106,7 +106,7 @@ def _schedules(state: State) -> Counter[str]:
     return counts
 
 
-def _fullest(state: State) -> tuple[int, int]:
+def _fullest_queue(state: State) -> tuple[int, int]:
     limited = ((queue.order.length, queue.limit) for queue in state.queues.values() if queue.limit)
     return max(limited, key=lambda each: each[0] / each[1], default=(0, 0))
 
@@ -115,11 +115,11 @@ def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
     row.queued += queue.order.length
     row.slots += queue.slots
     end = queue.order.next_ordinal
-    held_back = sum(
+    blocked = sum(
         lane.before(end) for names, lane in queue.lanes.items() if not_ready(state, names, state.dependencies)
     )
-    row.waiting_for_dependencies += held_back
-    row.waiting_for_nothing += queue.order.length - held_back if queue.free > 0 else 0
+    row.waiting_for_dependencies += blocked
+    row.startable += queue.order.length - blocked if queue.free > 0 else 0
     for first in islice(queue.order.after(-1), 1):
         at = queued_numbers(state.queued[queue.order.run_at(first)]).at
         row.first_queued_at = at if row.first_queued_at < 0 else min(at, row.first_queued_at)

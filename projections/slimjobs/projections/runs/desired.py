@@ -43,7 +43,7 @@ class DesiredRun(msgspec.Struct, frozen=True, gc=False):
 
 
 # Most records only queue a run. This lookup takes a tenth of the time of a `match` without a matching case.
-_SAYS_WHAT_IS_WANTED: Final = frozenset(
+_RELEVANT_EVENTS: Final = frozenset(
     {RunAdmitted, RunBound, ImageGivenUp, RunSucceeded, RunFailed, RunDeleted, RunGone, RunsExpired, ClusterFounded}
 )
 
@@ -58,9 +58,9 @@ class Desired:
 
     def commit(self, record: Record) -> list[RunId]:
         """Folds a committed record. Returns the runs for which something else is wanted now."""
-        touched: list[RunId] = []
+        changed: list[RunId] = []
         for event in record.events:
-            if type(event) not in _SAYS_WHAT_IS_WANTED:
+            if type(event) not in _RELEVANT_EVENTS:
                 continue
             match event:
                 case RunAdmitted(run):
@@ -68,31 +68,31 @@ class Desired:
                 case RunBound(run, uid):
                     self.runs[run] = DesiredRun(DesiredPhase.RELEASED, uid)
                 case ImageGivenUp(run):
-                    self._bound_or_drop(run, DesiredPhase.GIVEN_UP)
+                    self._set_phase(run, DesiredPhase.GIVEN_UP)
                 case RunSucceeded(run) | RunFailed(run):
-                    self._bound_or_drop(run, DesiredPhase.EXPIRES)
+                    self._set_phase(run, DesiredPhase.EXPIRES)
                 case RunDeleted(run):
-                    self._bound_or_drop(run, DesiredPhase.GONE)
+                    self._set_phase(run, DesiredPhase.GONE)
                 case RunGone(run):
                     self.runs.pop(run, None)
                 case RunsExpired(runs):
                     for each in runs:
                         self.runs.pop(each, None)
-                    touched.extend(runs)
+                    changed.extend(runs)
                     continue
                 case ClusterFounded():
-                    touched.extend(self.runs)
+                    changed.extend(self.runs)
                     self.runs.clear()
                     continue
                 case _:
                     continue
-            touched.append(run)
-        return touched
+            changed.append(run)
+        return changed
 
-    def _bound_or_drop(self, run: RunId, wanted: DesiredPhase) -> None:
+    def _set_phase(self, run: RunId, phase: DesiredPhase) -> None:
         before = self.runs.get(run)
         if before is not None and before.uid:
-            self.runs[run] = DesiredRun(wanted, before.uid)
+            self.runs[run] = DesiredRun(phase, before.uid)
         else:
             self.runs.pop(run, None)
 

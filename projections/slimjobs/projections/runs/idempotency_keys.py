@@ -68,7 +68,7 @@ class _Chunk:
         self.number, self.ordinal, self.at, self.lifetime_ms = number, ordinal, at, lifetime_ms
         self.delays, self.starts, self.data = array("I"), array("H"), bytearray()
 
-    def has_room(self, at: int) -> bool:
+    def has_capacity(self, at: int) -> bool:
         return len(self.starts) < _CHUNK_ROWS and len(self.data) <= _MAX_START and at - self.at <= _MAX_DELAY
 
     def trim(self) -> None:
@@ -180,12 +180,12 @@ class Keys:
     def add(self, used: KeyUsed, at: int) -> None:
         """Remember a key. `at` is not earlier than the time of any other."""
         group = self._group(used.definition, used.lifetime_ms)
-        chunk = group.chunks[-1] if group.chunks and group.chunks[-1].has_room(at) else self._new_chunk(group, at)
+        chunk = group.chunks[-1] if group.chunks and group.chunks[-1].has_capacity(at) else self._new_chunk(group, at)
         chunk.delays.append(at - chunk.at)
         chunk.starts.append(len(chunk.data))
         chunk.data += used.key + used.body + used.runs
         group.end += 1
-        self._enter(chunk, len(chunk.starts) - 1)
+        self._index_row(chunk, len(chunk.starts) - 1)
         self.next_expiry = min(self.next_expiry, at + used.lifetime_ms)
 
     def expire(self, at: int) -> None:
@@ -193,7 +193,7 @@ class Keys:
         for name, group in [each for each in self._groups.items() if each[1].next_expiry <= at]:
             first = group.end - group.count(at)
             for chunk, row in group.rows(first):
-                self._leave(chunk, row)
+                self._unindex_row(chunk, row)
             group.first = first
             while group.chunks and group.chunks[0].ordinal + len(group.chunks[0].starts) <= first:
                 self._free_numbers.append(self._chunks.pop(group.chunks.pop(0).number).number)
@@ -225,12 +225,12 @@ class Keys:
         group.chunks.append(chunk)
         return chunk
 
-    def _enter(self, chunk: _Chunk, row: int) -> None:
+    def _index_row(self, chunk: _Chunk, row: int) -> None:
         checksum = zlib.crc32(chunk.key(row))
         self._index[checksum % _BUCKETS] += _ENTRY.pack(checksum >> 16, chunk.number * _CHUNK_ROWS + row)
         self._length += 1
 
-    def _leave(self, chunk: _Chunk, row: int) -> None:
+    def _unindex_row(self, chunk: _Chunk, row: int) -> None:
         checksum = zlib.crc32(chunk.key(row))
         bucket = self._index[checksum % _BUCKETS]
         offset = next(_entries(bucket, _ENTRY.pack(checksum >> 16, chunk.number * _CHUNK_ROWS + row)))
@@ -268,7 +268,7 @@ class Keys:
         group.first += saved.expired
         group.end += len(saved.starts)
         for row in range(saved.expired, len(saved.starts)):
-            self._enter(chunk, row)
+            self._index_row(chunk, row)
         self.next_expiry = min(self.next_expiry, group.next_expiry)
 
 

@@ -46,17 +46,18 @@ from slimjobs.projections.state import (
 )
 from slimjobs.projections.views import DefinitionStatus, RunDetail, RunEvent, RunPage, RunRow, RunStatus
 
-ROWS_IN_STATUS = 100
+MAX_STATUS_ROWS = 100
 
 
 class ListCursor(msgspec.Struct, frozen=True):
     """How far a reader of a list has come: the last queued row shown, then the last admission number.
 
-    `began` was the next admission number when the first page was made, and `new_admissions` when this page was made. A
-    run admitted between the two was queued at first. Either it was shown there, or the next page shows it as news.
+    `first_admission` was the next admission number when the first page was made, and `new_admissions` when this page
+    was made. A run admitted between the two was queued at first. Either it was shown there, or the next page shows it
+    as news.
     """
 
-    began: int = 0
+    first_admission: int = 0
     new_admissions: int = 0
     queue: str = ""
     ordinal: int = -1
@@ -80,12 +81,14 @@ def parse_cursor(text: str) -> ListCursor:
     matched = _CURSOR.fullmatch(text)
     if matched is None:
         raise BadCursor(text)
-    began, news, admission, ordinals, queue = matched.groups()
-    return ListCursor(int(began), int(news), queue, int(ordinals) - 1, int(admission) or None)
+    first_admission, new_admissions, admission, ordinals, queue = matched.groups()
+    return ListCursor(int(first_admission), int(new_admissions), queue, int(ordinals) - 1, int(admission) or None)
 
 
 def _cursor_text(cursor: ListCursor) -> str:
-    return f"{cursor.began}-{cursor.new_admissions}-{cursor.admission or 0}-{cursor.ordinal + 1}-{cursor.queue}"
+    return (
+        f"{cursor.first_admission}-{cursor.new_admissions}-{cursor.admission or 0}-{cursor.ordinal + 1}-{cursor.queue}"
+    )
 
 
 def page_of_runs(state: State, job: str, status: RunStatus | None, limit: int, after: ListCursor) -> RunPage:
@@ -102,14 +105,14 @@ def _rows(
     state: State, index: JobIndex, status: RunStatus | None, after: ListCursor
 ) -> Iterator[tuple[ListCursor, RunRow]]:
     if status is None and after.admission is None:
-        yield from _news(state, index, after)
+        yield from _newly_admitted_rows(state, index, after)
     if status in (None, RunStatus.QUEUED) and after.admission is None:
         yield from _queued_rows(state, index, after)
     if status is not RunStatus.QUEUED:
         yield from _admitted_rows(state, index, status, after)
 
 
-def _news(state: State, index: JobIndex, after: ListCursor) -> Iterator[tuple[ListCursor, RunRow]]:
+def _newly_admitted_rows(state: State, index: JobIndex, after: ListCursor) -> Iterator[tuple[ListCursor, RunRow]]:
     """Runs admitted since the previous page whose place in the queue no page had reached."""
     since = takewhile(lambda admission: admission >= after.new_admissions, reversed(index.admitted))
     for admission in reversed(list(since)):
@@ -125,13 +128,16 @@ def _queued_rows(state: State, index: JobIndex, after: ListCursor) -> Iterator[t
             continue
         order = state.queues[name].order
         for ordinal in index.queued[name].after(after.ordinal if name == after.queue else -1):
-            yield ListCursor(after.began, state.next_admission, name, ordinal), queued_row(state, order.run_at(ordinal))
+            yield (
+                ListCursor(after.first_admission, state.next_admission, name, ordinal),
+                queued_row(state, order.run_at(ordinal)),
+            )
 
 
 def _admitted_rows(
     state: State, index: JobIndex, status: RunStatus | None, after: ListCursor
 ) -> Iterator[tuple[ListCursor, RunRow]]:
-    above = after.began if after.admission is None else after.admission
+    above = after.first_admission if after.admission is None else after.admission
     for admission in dropwhile(lambda each: each >= above, reversed(index.admitted)):
         run = state.left_queue(index.admitted[admission])
         if run is not None and status in (None, run.status):
@@ -181,18 +187,18 @@ def detail_of_run(state: State, run: RunId, observed: Collection[str]) -> RunDet
             queued.path,
             "",
             effective(version.definition, queued.overrides),
-            (_shown(HistoryEvent(numbers.index, numbers.at, enqueued)),),
+            (_event_view(HistoryEvent(numbers.index, numbers.at, enqueued)),),
             why_queued(state, run, observed),
         )
     found = state.left_queue(run)
     if found is None:
         return None
     definition = effective(state.versions[found.definition].definition, found.overrides)
-    events = tuple(map(_shown, found.history))
+    events = tuple(map(_event_view, found.history))
     return RunDetail(admitted_row(found), found.job, found.path, found.uid, definition, events, ())
 
 
-def _shown(event: HistoryEvent) -> RunEvent:
+def _event_view(event: HistoryEvent) -> RunEvent:
     return RunEvent(event.index, event.at, type_name(event.event), event_detail(event.event))
 
 
@@ -227,14 +233,16 @@ def oldest_departure(state: State) -> Departure | None:
     return departure_of(state, next(iter(state.departures)))
 
 
-def status_of_definitions(state: State, may_see: Callable[[str], bool]) -> tuple[DefinitionStatus, ...]:
+def status_of_definitions(state: State, is_visible: Callable[[str], bool]) -> tuple[DefinitionStatus, ...]:
     """All definitions with their queues, active runs and schedules, without what the reader may not see.
 
     Each list has the first 100. A removed definition is included as long as it has queued or active runs.
     """
     latest = {version.name: version for version in state.versions.values()}  # sorted by version number
-    shown = (name for name in sorted(latest) if (name in state.current or _is_draining(state, name)) and may_see(name))
-    return tuple(_status_of_definition(state, latest[name], may_see) for name in shown)
+    shown = (
+        name for name in sorted(latest) if (name in state.current or _is_draining(state, name)) and is_visible(name)
+    )
+    return tuple(_status_of_definition(state, latest[name], is_visible) for name in shown)
 
 
 def _is_draining(state: State, name: str) -> bool:
@@ -242,28 +250,28 @@ def _is_draining(state: State, name: str) -> bool:
     return bool(queue.order.length or queue.holders.keys() & state.active.keys())
 
 
-def _status_of_definition(state: State, version: Version, may_see: Callable[[str], bool]) -> DefinitionStatus:
+def _status_of_definition(state: State, version: Version, is_visible: Callable[[str], bool]) -> DefinitionStatus:
     queue = state.queues[version.name]
-    waiting = (queue.order.run_at(ordinal) for ordinal in islice(queue.order.after(-1), ROWS_IN_STATUS))
+    waiting = (queue.order.run_at(ordinal) for ordinal in islice(queue.order.after(-1), MAX_STATUS_ROWS))
     active = (state.active[run] for run in queue.holders if run in state.active)
-    schedules = (schedule for schedule in _schedules_under(state, version.name) if may_see(schedule.job))
+    schedules = (schedule for schedule in _schedules_under(state, version.name) if is_visible(schedule.job))
     return DefinitionStatus(
         version.name,
         version.source,
         version.definition,
         queue.order.length,
         len(queue.holders),
-        tuple(queued_row(state, run) for run in waiting if may_see(unpack_queued(state.queued[run]).job)),
-        tuple(admitted_row(run) for run in islice(active, ROWS_IN_STATUS) if may_see(run.job)),
-        tuple(map(schedule_row, islice(schedules, ROWS_IN_STATUS))),
+        tuple(queued_row(state, run) for run in waiting if is_visible(unpack_queued(state.queued[run]).job)),
+        tuple(admitted_row(run) for run in islice(active, MAX_STATUS_ROWS) if is_visible(run.job)),
+        tuple(map(schedule_row, islice(schedules, MAX_STATUS_ROWS))),
         is_removed=version.name not in state.current,
-        last_ended=_last_ended(state, queue, may_see),
+        last_ended=_last_ended(state, queue, is_visible),
     )
 
 
-def _last_ended(state: State, queue: Queue, may_see: Callable[[str], bool]) -> RunRow | None:
+def _last_ended(state: State, queue: Queue, is_visible: Callable[[str], bool]) -> RunRow | None:
     ended = next((unpack_finished(state.finished[run]) for run in reversed(queue.finished)), None)
-    return admitted_row(ended) if ended is not None and may_see(ended.job) else None
+    return admitted_row(ended) if ended is not None and is_visible(ended.job) else None
 
 
 def _schedules_under(state: State, name: str) -> Iterator[Schedule]:

@@ -38,11 +38,11 @@ class Lane:
     def append(self, ordinal: int) -> None:
         """Adds an ordinal, which must be higher than all before."""
         if ordinal != self._next:
-            self._settle()
+            self._flush()
             self._first = ordinal
         self._next = ordinal + 1
 
-    def _settle(self) -> None:
+    def _flush(self) -> None:
         """Moves the newest ordinals into the masks."""
         while self._first < self._next:
             chunk = self._first >> CHUNK_BITS
@@ -59,7 +59,7 @@ class Lane:
             self._first += 1
             return
         if ordinal > self._first:
-            self._settle()
+            self._flush()
         chunk = ordinal >> CHUNK_BITS
         mask = self._masks[chunk] ^ (1 << (ordinal & _OFFSET))
         if mask:
@@ -70,14 +70,14 @@ class Lane:
 
     def before(self, ordinal: int) -> int:
         """The number of lower ordinals, in one step per chunk."""
-        self._settle()
+        self._flush()
         end = ordinal >> CHUNK_BITS
         whole = sum(mask.bit_count() for chunk, mask in self._masks.items() if chunk < end)
         return whole + (self._masks.get(end, 0) & ((1 << (ordinal & _OFFSET)) - 1)).bit_count()
 
     def after(self, ordinal: int) -> Iterator[int]:
         """The higher ordinals, in order."""
-        self._settle()
+        self._flush()
         start = ordinal >> CHUNK_BITS
         for chunk in self._chunks:
             if chunk < start or chunk not in self._masks:

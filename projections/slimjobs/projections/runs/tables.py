@@ -33,7 +33,7 @@ from slimjobs.projections.state import (
 
 DEPARTURES_KEPT = 10_000
 
-SHOWN_SECONDS = 10
+MIN_LISTED_SECONDS = 10
 """The least time that an ended run stays in the lists, so that clients see how it ended even with a TTL of 0."""
 
 _K = TypeVar("_K")
@@ -87,10 +87,10 @@ def _leave_lane(lanes: dict[_K, Lane], key: _K, ordinal: int) -> bool:
     return True
 
 
-def count_names(counts: dict[str, int], names: Iterable[str], more: int) -> None:
-    """Adds `more` to the count of each name, and removes names whose count becomes zero."""
+def count_names(counts: dict[str, int], names: Iterable[str], delta: int) -> None:
+    """Adds `delta` to the count of each name, and removes names whose count becomes zero."""
     for name in names:
-        count = counts.get(name, 0) + more
+        count = counts.get(name, 0) + delta
         if count:
             counts[name] = count
         else:
@@ -130,7 +130,7 @@ def enter_finished(state: State, run: Run) -> None:
 
 def expiry_of(state: State, run: Run) -> int:
     """When an ended run leaves the lists (Unix ms)."""
-    return run.ended_at + 1000 * max(ttl_seconds(state, run), SHOWN_SECONDS)
+    return run.ended_at + 1000 * max(ttl_seconds(state, run), MIN_LISTED_SECONDS)
 
 
 def keep_finished(state: State, run: Run) -> None:

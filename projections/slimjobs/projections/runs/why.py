@@ -57,9 +57,9 @@ def _ahead_reason(state: State, queue: Queue, ordinal: int, at: int, observed: C
         count, ahead = sum(lane.before(ordinal) for lane in startable), merge(*(lane.after(-1) for lane in startable))
     if not count:
         return []
-    said = "1 run is ahead in the queue." if count == 1 else f"{count} runs are ahead in the queue."
+    detail = "1 run is ahead in the queue." if count == 1 else f"{count} runs are ahead in the queue."
     ids = (run_id_text(queue.order.run_at(each)) for each in islice(ahead, min(count, MAX_IDS)))
-    return [Why(WhyKind.AHEAD, said, at, tuple(ids))]
+    return [Why(WhyKind.AHEAD, detail, at, tuple(ids))]
 
 
 def _cap_reason(state: State, queue: Queue) -> Why:

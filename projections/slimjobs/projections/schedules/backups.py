@@ -46,12 +46,12 @@ class BackupView(msgspec.Struct, frozen=True, tag="BackupView"):
 
 def backup_of(state: State) -> Backup:
     """The backup of this state."""
-    schedules = tuple(_backed(each) for each in state.schedules.by_id.values() if each.source is Source.API)
+    schedules = tuple(_backup_schedule(each) for each in state.schedules.by_id.values() if each.source is Source.API)
     return Backup(state.cluster, state.index, state.at, schedules)
 
 
 # Only an external author restricts a schedule. Leaving out the others keeps most backups readable by release 0.1.0.
-def _backed(schedule: Schedule) -> BackupSchedule:
+def _backup_schedule(schedule: Schedule) -> BackupSchedule:
     progress = schedule.next_due, schedule.last_fired, schedule.paused_since
     author = Author.EXTERNAL if schedule.author is Author.EXTERNAL else None
     return BackupSchedule(schedule.schedule, schedule.job, schedule.plan, *progress, author)

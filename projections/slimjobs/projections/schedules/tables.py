@@ -76,7 +76,7 @@ _LEDGER_BYTES: Final = ROWS_KEPT * _ROW.size
 _LEDGER_OVERHEAD: Final = 48  # the headers of a bytes object and of its allocation
 _WITH_RUN: Final = frozenset({LedgerOutcome.FIRED.value, LedgerOutcome.REPLACED.value})
 _NO_RUN: Final = RunId(bytes(10))
-_MOST: Final = (1 << 32) - 1
+_UINT32_MAX: Final = (1 << 32) - 1
 _NO_OVERRIDES: Final = Overrides()
 
 
@@ -134,7 +134,9 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
 
 
 def _pack_row(first: int, last: int, number: int, outcome: int, run: bytes) -> bytes:
-    return _ROW.pack(first & _MOST, first >> 32, number, outcome, run if outcome in _WITH_RUN else last.to_bytes(10))
+    return _ROW.pack(
+        first & _UINT32_MAX, first >> 32, number, outcome, run if outcome in _WITH_RUN else last.to_bytes(10)
+    )
 
 
 def _unpack_ledger(ledger: bytes) -> list[tuple[int, int, int, int, bytes]]:
@@ -165,7 +167,7 @@ def override_bytes(plan: Plan) -> int:
     return 0 if plan.overrides == _NO_OVERRIDES else len(encode(plan.overrides))
 
 
-def _shared(plan: Plan) -> Plan:
+def _interned(plan: Plan) -> Plan:
     """An equal plan that shares its common parts with other plans, which saves up to 140 bytes."""
     overrides = _NO_OVERRIDES if plan.overrides == _NO_OVERRIDES else plan.overrides
     return msgspec.structs.replace(plan, time_zone=sys.intern(plan.time_zone), overrides=overrides)
@@ -215,25 +217,25 @@ class Schedules:
     def enter(self, schedule: Schedule) -> None:
         """Adds a schedule to all tables."""
         schedule.job = next((sibling.job for sibling in self.of(schedule.job)), schedule.job)  # shares the string
-        schedule.plan = _shared(schedule.plan)
+        schedule.plan = _interned(schedule.plan)
         self.by_id[schedule.schedule] = schedule
         self.override_bytes += override_bytes(schedule.plan)
         self.ledger_growth += _ledger_growth(schedule)
         self.by_job.setdefault(schedule.job, {})[schedule.schedule] = None
         self._unfinished.update(dict.fromkeys(schedule.unfinished, schedule.schedule))
-        self.expect(schedule)
+        self.push_due(schedule)
 
     def leave(self, schedule: ScheduleId) -> None:
         """Removes a schedule from all tables. Raises KeyError if it is unknown."""
-        left = self.by_id.pop(schedule)
+        removed = self.by_id.pop(schedule)
         self.switched_at.pop(schedule, None)
-        self.override_bytes -= override_bytes(left.plan)
-        self.ledger_growth -= _ledger_growth(left)
-        of_job = self.by_job[left.job]
+        self.override_bytes -= override_bytes(removed.plan)
+        self.ledger_growth -= _ledger_growth(removed)
+        of_job = self.by_job[removed.job]
         del of_job[schedule]
         if not of_job:
-            del self.by_job[left.job]
-        for run in left.unfinished:
+            del self.by_job[removed.job]
+        for run in removed.unfinished:
             del self._unfinished[run]
         self._drop_stale()
 
@@ -243,7 +245,7 @@ class Schedules:
         schedule.ledger = rows[-_LEDGER_BYTES:]
         self.ledger_growth += _ledger_growth(schedule)
 
-    def expect(self, schedule: Schedule) -> None:
+    def push_due(self, schedule: Schedule) -> None:
         """Updates when a schedule is due next."""
         if schedule.next_due != NEVER and not schedule.is_paused:
             heapq.heappush(self._due, (schedule.next_due, schedule.schedule))
@@ -261,7 +263,7 @@ class Schedules:
                 schedule.last_fired = next(fired, NEVER)
             if schedule.next_due > at or schedule.next_due == NEVER:
                 schedule.next_due, schedule.needs_retiming = at + 1, True
-            self.expect(schedule)
+            self.push_due(schedule)
 
     def ignore_next_due(self) -> None:
         """Ignores the schedule that is due first, in this process only, until something happens to it."""
@@ -281,7 +283,7 @@ class Schedules:
         known = self.by_id.get(schedule)
         return known is not None and known.next_due == at and not known.is_paused
 
-    def began(self, schedule: Schedule, run: RunId) -> None:
+    def add_unfinished(self, schedule: Schedule, run: RunId) -> None:
         """Remembers an unfinished run of a schedule whose concurrency policy needs that."""
         schedule.unfinished.append(run)
         self._unfinished[run] = schedule.schedule
@@ -311,25 +313,25 @@ def _removed(schedules: Schedules, event: ScheduleRemoved, at: int) -> None:
 
 def _paused(schedules: Schedules, event: SchedulePaused, at: int) -> None:
     schedules.by_id[event.schedule].paused_since = schedules.switched_at[event.schedule] = at
-    schedules.expect(schedules.by_id[event.schedule])
+    schedules.push_due(schedules.by_id[event.schedule])
 
 
 def _resumed(schedules: Schedules, event: ScheduleResumed, at: int) -> None:
     schedules.switched_at[event.schedule] = at
     schedule = schedules.by_id[event.schedule]
     schedule.paused_since, schedule.next_due, schedule.needs_retiming = NEVER, event.next_due, False
-    schedules.expect(schedule)
+    schedules.push_due(schedule)
 
 
 def _retimed(schedules: Schedules, event: ScheduleRetimed, _: int) -> None:
     schedule = schedules.by_id[event.schedule]
     schedule.next_due, schedule.needs_retiming = event.next_due, False
-    schedules.expect(schedule)
+    schedules.push_due(schedule)
 
 
 def _fired(schedules: Schedules, event: ScheduleFired, at: int) -> None:
     schedule = schedules.by_id[event.schedule]
-    late = min(max(at - event.instant, 0), _MOST)
+    late = min(max(at - event.instant, 0), _UINT32_MAX)
     schedule.last_fired, schedule.next_due = event.instant, event.next_due
     ledger = schedule.ledger
     for run in event.replaced:
@@ -337,16 +339,16 @@ def _fired(schedules: Schedules, event: ScheduleFired, at: int) -> None:
     row = _pack_row(event.instant, event.instant, late, LedgerOutcome.FIRED, event.run)
     schedules.set_ledger(schedule, ledger + row)
     if schedule.plan.concurrency is not ConcurrencyPolicy.ALLOW:
-        schedules.began(schedule, event.run)
-    schedules.expect(schedule)
+        schedules.add_unfinished(schedule, event.run)
+    schedules.push_due(schedule)
 
 
 def _skipped(schedules: Schedules, event: ScheduleSkipped, _: int) -> None:
     schedule = schedules.by_id[event.schedule]
     schedule.next_due, schedule.needs_retiming = event.next_due, False
-    row = _pack_row(event.first, event.last, min(event.count, _MOST), SKIPS[event.reason], _NO_RUN)
+    row = _pack_row(event.first, event.last, min(event.count, _UINT32_MAX), SKIPS[event.reason], _NO_RUN)
     schedules.set_ledger(schedule, schedule.ledger + row)
-    schedules.expect(schedule)
+    schedules.push_due(schedule)
 
 
 def _expected(schedules: Schedules, event: BackupExpected, _: int) -> None:

@@ -89,7 +89,7 @@ class LogBuilder:
         self.log.append(written)
         self.log_checker.read(record, self.observed)
 
-    def _take(self, decided: Decision | Refusal) -> Decision | Refusal:
+    def _append_decision(self, decided: Decision | Refusal) -> Decision | Refusal:
         if isinstance(decided, Decision):
             self.append(decided.events)
         return decided
@@ -115,10 +115,10 @@ class LogBuilder:
     ) -> Decision | Refusal:
         """Trigger a run of each of these jobs, as one batch."""
         first = len(self.runs) + 1
-        asked = tuple(RunRequest(run_of(first + i), job, overrides, path, f"/{i}") for i, job in enumerate(jobs))
-        self.runs += [(each.job, each.run) for each in asked]
-        command = Trigger(asked, internal, key)
-        return self._take(decide_trigger(self.state, command, self.limits, self.observed, False, self.now))
+        requests = tuple(RunRequest(run_of(first + i), job, overrides, path, f"/{i}") for i, job in enumerate(jobs))
+        self.runs += [(each.job, each.run) for each in requests]
+        command = Trigger(requests, internal, key)
+        return self._append_decision(decide_trigger(self.state, command, self.limits, self.observed, False, self.now))
 
     def enqueue(self, job: str, overrides: Overrides = NO_OVERRIDES) -> RunId:
         """Trigger one run, which must be accepted. Returns its id."""
@@ -127,7 +127,7 @@ class LogBuilder:
 
     def delete(self, job: str, run: RunId, *, internal: bool = True) -> Decision | Refusal:
         """Delete a run."""
-        return self._take(decide_deletion(self.state, DeleteRun(job, run, internal), self.observed))
+        return self._append_decision(decide_deletion(self.state, DeleteRun(job, run, internal), self.observed))
 
     # What is seen ---------------------------------------------------------------------------------------------------
 
@@ -135,14 +135,14 @@ class LogBuilder:
         """Observe the run's object, until the log has nothing more to learn from it."""
         name = job_object_name(self.state.job_of(run) or "gone", run)
         job = ObservedJob(name, uid or f"uid-{run.hex()}", CLUSTER, run, phase, attempts=attempts)
-        self._learn(run, ObjectState(job, gone))
+        self._record_observation(run, ObjectState(job, gone))
 
     def observe_gone(self, run: RunId) -> None:
         """Observe that the run's object is gone."""
-        self._learn(run, ObjectState(None, gone=True))
+        self._record_observation(run, ObjectState(None, gone=True))
 
-    def _learn(self, run: RunId, seen: ObjectState) -> None:
-        while events := events_for_observation(self.state, run, seen):
+    def _record_observation(self, run: RunId, observed: ObjectState) -> None:
+        while events := events_for_observation(self.state, run, observed):
             self.append(with_consequences(self.state, events, self.observed, self.limits))
 
     def reject(self, run: RunId) -> None:
@@ -173,7 +173,7 @@ class LogBuilder:
     def run_steps(self, steps: Iterable[tuple[int, int, int]]) -> None:
         """Carry out each step: a kind of action, and two numbers that choose its details."""
         for kind, a, b in steps:
-            _DEEDS[kind % len(_DEEDS)](self, a, b)
+            _ACTIONS[kind % len(_ACTIONS)](self, a, b)
 
     def drain(self) -> None:
         """Let every run end: all dependencies become ready, and every object succeeds or is gone."""
@@ -213,71 +213,71 @@ OBSERVATIONS = (
 )
 
 
-def _trigger(chronicle: LogBuilder, a: int, b: int) -> None:
+def _trigger(builder: LogBuilder, a: int, b: int) -> None:
     jobs = (JOBS[a % len(JOBS)],) if b % 3 else (JOBS[a % len(JOBS)], JOBS[b % len(JOBS)])
-    chronicle.trigger(*jobs, overrides=OVERRIDES[b % len(OVERRIDES)])
+    builder.trigger(*jobs, overrides=OVERRIDES[b % len(OVERRIDES)])
 
 
-def _trigger_with_key(chronicle: LogBuilder, a: int, b: int) -> None:
+def _trigger_with_key(builder: LogBuilder, a: int, b: int) -> None:
     key = IdempotencyKey((a % 4).to_bytes(16, "big"), (b % 2).to_bytes(16, "big"))
-    chronicle.trigger(JOBS[b % len(JOBS)], key=key)
+    builder.trigger(JOBS[b % len(JOBS)], key=key)
 
 
-def _see(chronicle: LogBuilder, a: int, b: int) -> None:
-    if runs := list(chronicle.state.active):
+def _observe(builder: LogBuilder, a: int, b: int) -> None:
+    if runs := list(builder.state.active):
         phase, attempts, gone = OBSERVATIONS[b % len(OBSERVATIONS)]
-        chronicle.observe(runs[a % len(runs)], phase, *attempts, gone=gone)
+        builder.observe(runs[a % len(runs)], phase, *attempts, gone=gone)
 
 
-def _see_another(chronicle: LogBuilder, a: int, b: int) -> None:
-    if runs := [*chronicle.state.active, *chronicle.state.deleted]:
-        chronicle.observe(runs[a % len(runs)], Phase.SUSPENDED, uid=f"another-{b}")
+def _observe_replacement(builder: LogBuilder, a: int, b: int) -> None:
+    if runs := [*builder.state.active, *builder.state.deleted]:
+        builder.observe(runs[a % len(runs)], Phase.SUSPENDED, uid=f"another-{b}")
 
 
-def _see_nothing(chronicle: LogBuilder, a: int, _: int) -> None:
-    if runs := list(chronicle.state.deleted):
-        chronicle.observe_gone(runs[a % len(runs)])
+def _observe_gone(builder: LogBuilder, a: int, _: int) -> None:
+    if runs := list(builder.state.deleted):
+        builder.observe_gone(runs[a % len(runs)])
 
 
-def _reject(chronicle: LogBuilder, a: int, _: int) -> None:
-    if runs := [run.run for run in chronicle.state.active.values() if not run.uid]:
-        chronicle.reject(runs[a % len(runs)])
+def _reject(builder: LogBuilder, a: int, _: int) -> None:
+    if runs := [run.run for run in builder.state.active.values() if not run.uid]:
+        builder.reject(runs[a % len(runs)])
 
 
-def _delete(chronicle: LogBuilder, a: int, _: int) -> None:
-    if chronicle.runs:
-        chronicle.delete(*chronicle.runs[a % len(chronicle.runs)])
+def _delete(builder: LogBuilder, a: int, _: int) -> None:
+    if builder.runs:
+        builder.delete(*builder.runs[a % len(builder.runs)])
 
 
-def _configure(chronicle: LogBuilder, a: int, _: int) -> None:
-    chronicle.configure(CONFIGURATIONS[a % len(CONFIGURATIONS)])
+def _configure(builder: LogBuilder, a: int, _: int) -> None:
+    builder.configure(CONFIGURATIONS[a % len(CONFIGURATIONS)])
 
 
-def _depend(chronicle: LogBuilder, a: int, b: int) -> None:
-    chronicle.depend(("db", "web")[a % 2], ready=bool(b % 2))
+def _depend(builder: LogBuilder, a: int, b: int) -> None:
+    builder.depend(("db", "web")[a % 2], ready=bool(b % 2))
 
 
-def _wait(chronicle: LogBuilder, a: int, _: int) -> None:
-    chronicle.wait((0.5, 2, 70, 90_000)[a % 4])
+def _wait(builder: LogBuilder, a: int, _: int) -> None:
+    builder.wait((0.5, 2, 70, 90_000)[a % 4])
 
 
-def _new_leader(chronicle: LogBuilder, _: int, __: int) -> None:
-    chronicle.new_leader()
+def _new_leader(builder: LogBuilder, _: int, __: int) -> None:
+    builder.new_leader()
 
 
-_DEEDS = (
+_ACTIONS = (
     _trigger,
-    _see,
+    _observe,
     _trigger,
-    _see,
+    _observe,
     _delete,
-    _see,
+    _observe,
     _depend,
     _trigger_with_key,
     _wait,
     _configure,
-    _see_nothing,
-    _see_another,
+    _observe_gone,
+    _observe_replacement,
     _reject,
     _new_leader,
 )

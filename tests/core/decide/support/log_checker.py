@@ -26,7 +26,7 @@ from slimjobs.projections.state import State
 
 
 class LogChecker:
-    """What the records alone say, kept as simply as possible. `going`: deleted runs whose object still exists."""
+    """What the records alone say, kept as simply as possible. `deleting`: deleted runs whose object still exists."""
 
     def __init__(self) -> None:
         self.versions: dict[int, tuple[str, Definition]] = {}
@@ -37,14 +37,14 @@ class LogChecker:
         self.holders: dict[str, set[RunId]] = {}
         self.bound: dict[RunId, str] = {}
         self.outcomes: dict[RunId, str] = {}
-        self.going: set[RunId] = set()
+        self.deleting: set[RunId] = set()
 
     def read(self, record: Record, observed: Collection[str]) -> None:
         """Check a record event by event. `observed`: the dependencies that the leader has seen itself."""
         for event in record.events:
-            self._judge(event, observed)
+            self._check_event(event, observed)
 
-    def _judge(self, event: Event, observed: Collection[str]) -> None:
+    def _check_event(self, event: Event, observed: Collection[str]) -> None:
         match event:
             case DefinitionDeclared(number, name, _, definition):
                 self.versions[number] = name, definition
@@ -66,7 +66,7 @@ class LogChecker:
             case RunDeleted(run):
                 self._delete(run)
             case RunGone(run):
-                self.going.remove(run)
+                self.deleting.remove(run)
                 self.holders[self.queue_of(run)].discard(run)
             case RunsExpired(runs):
                 assert all(each in self.outcomes for each in runs), "only ended runs expire"
@@ -95,7 +95,7 @@ class LogChecker:
         if run in queue:
             queue.remove(run)
         elif run in self.bound:
-            self.going.add(run)
+            self.deleting.add(run)
         elif held_slot:
             holders.remove(run)
 
@@ -126,7 +126,7 @@ class LogChecker:
             assert [queue.order.position(each) for each in ordinals if queue] == list(range(1, len(runs) + 1))
             assert (set() if queue is None else set(queue.holders)) == self.holders.get(name, set())
         assert set(state.queued) == {run for runs in self.queues.values() for run in runs}
-        assert set(state.deleted) == self.going
+        assert set(state.deleted) == self.deleting
         for run in state.finished:
             assert self.outcomes[run] in ("RunSucceeded", "RunFailed")
         for run in state.active:

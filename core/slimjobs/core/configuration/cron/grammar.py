@@ -102,7 +102,7 @@ MACROS: Final[Mapping[str, str]] = MappingProxyType(
     }
 )
 
-LONGEST_MONTH: Final = (31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31)
+MAX_DAYS_IN_MONTH: Final = (31, 29, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31)
 
 
 def parse_cron(text: str) -> CronExpression:
@@ -135,8 +135,10 @@ def _macro(text: str, words: list[tuple[str, int]]) -> CronExpression:
         raise CronError(column, f"'{word}' is not known (known: {known}){did_you_mean(word, MACROS)}")
     if len(words) > 1:
         raise CronError(words[1][1], f"unexpected text after {word}")
-    spelled = parse_cron(MACROS[word])
-    return CronExpression(text.strip(), spelled.minutes, spelled.hours, spelled.days, spelled.months, spelled.weekdays)
+    expanded = parse_cron(MACROS[word])
+    return CronExpression(
+        text.strip(), expanded.minutes, expanded.hours, expanded.days, expanded.months, expanded.weekdays
+    )
 
 
 def _field(word: str, column: int, bounds: _Bounds) -> CronField:
@@ -199,15 +201,15 @@ def _number(word: str, column: int, bounds: _Bounds) -> int:
 
 
 def _unexpected(word: str, column: int, bounds: _Bounds) -> CronError:
-    takes = f"{bounds.first}-{bounds.highest}, *, lists, ranges and steps"
+    allowed = f"{bounds.first}-{bounds.highest}, *, lists, ranges and steps"
     names = f", or a name such as {next(iter(bounds.names)).upper()}" if bounds.names else ""
-    meant = did_you_mean(word.upper(), [name.upper() for name in bounds.names])
+    suggestion = did_you_mean(word.upper(), [name.upper() for name in bounds.names])
     what = f"'{word}'" if word else "an empty item"
-    return CronError(column, f"{bounds.name}: {what} is not valid (allowed: {takes}{names}){meant}")
+    return CronError(column, f"{bounds.name}: {what} is not valid (allowed: {allowed}{names}){suggestion}")
 
 
 def _ever_due(expression: CronExpression) -> bool:
     """False for dates such as 31 February. A restricted weekday occurs in every month, whatever the days are."""
     if expression.weekdays.restricted or expression.days.wildcard:
         return True
-    return any(expression.days.values[0] <= LONGEST_MONTH[month - 1] for month in expression.months.values)
+    return any(expression.days.values[0] <= MAX_DAYS_IN_MONTH[month - 1] for month in expression.months.values)

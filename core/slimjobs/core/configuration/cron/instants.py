@@ -23,7 +23,7 @@ from slimjobs.core.configuration.cron.grammar import CronExpression, CronField
 if TYPE_CHECKING:
     from croniter import croniter
 
-LAST: Final = int(datetime(9000, 1, 1, tzinfo=UTC).timestamp())
+LAST_SECOND: Final = int(datetime(9000, 1, 1, tzinfo=UTC).timestamp())
 """Nothing is due after this. Python's calendar ends with the year 9999."""
 
 DAY_SECONDS: Final = 86_400
@@ -38,7 +38,7 @@ class Timetable:
     def __init__(self, expression: CronExpression, zone: str) -> None:
         self._expression = expression
         self._zone = ZoneInfo(zone)
-        self._wall = _wall(expression)
+        self._croniter = _new_croniter(expression)
         self._last_found = 0, 0
         self._repeats = expression.hours.wildcard or expression.hours.stepped
 
@@ -53,21 +53,21 @@ class Timetable:
         return self._last_found[1]
 
     def _find(self, at: int) -> int | None:
-        shift = self._shift(at)
-        wall = self._match_after(at + shift)
+        offset = self._offset(at)
+        wall = self._match_after(at + offset)
         while wall is not None:
-            due = wall - shift
-            change = self._change(at, due)
+            due = wall - offset
+            change = self._next_change(at, due)
             if change is None:
-                if self._counts(due):
+                if self._is_due(due):
                     return due
                 at, wall = due, self._match_after(wall)
                 continue
-            before, shift = shift, self._shift(change)
-            if change + before <= wall < change + shift:
+            before, offset = offset, self._offset(change)
+            if change + before <= wall < change + offset:
                 return change
             # A match at the very moment of a change belongs to the new local time.
-            at, wall = change, self._match_after(change + shift - 1)
+            at, wall = change, self._match_after(change + offset - 1)
         return None
 
     def latest(self, until_ms: int, first_ms: int) -> int:
@@ -75,43 +75,45 @@ class Timetable:
         following = self.next_after(first_ms)
         if following is None or following > until_ms:
             return first_ms
-        end, parts = until_ms // 1000, self._parts(first_ms // 1000, until_ms // 1000)
-        while parts:
-            start, shift = parts.pop()
-            before = parts[-1][1] if parts else shift
-            wall = self._match_upto(end + shift)
-            while wall is not None and wall - shift >= start:
-                if self._counts(wall - shift):
-                    return (wall - shift) * 1000
+        end, periods = until_ms // 1000, self._periods(first_ms // 1000, until_ms // 1000)
+        while periods:
+            start, offset = periods.pop()
+            before = periods[-1][1] if periods else offset
+            wall = self._match_upto(end + offset)
+            while wall is not None and wall - offset >= start:
+                if self._is_due(wall - offset):
+                    return (wall - offset) * 1000
                 wall = self._match_upto(wall - 1)
-            if self._matches(start + before, start + shift):
+            if self._count_matches(start + before, start + offset):
                 return start * 1000
             end = start - 1
         return first_ms
 
-    def _parts(self, begin: int, end: int) -> list[tuple[int, int]]:
+    def _periods(self, begin: int, end: int) -> list[tuple[int, int]]:
         """The periods without a clock change: the start of each, and how far local time is ahead of UTC in it."""
-        parts = [(begin, self._shift(begin))]
-        while (change := self._change(parts[-1][0], end)) is not None:
-            parts.append((change, self._shift(change)))
-        return parts
+        periods = [(begin, self._offset(begin))]
+        while (change := self._next_change(periods[-1][0], end)) is not None:
+            periods.append((change, self._offset(change)))
+        return periods
 
     def count(self, first_ms: int, last_ms: int) -> int:
         """The number of instants from the first to the last, both included. Fast even if they are years apart."""
         if first_ms == last_ms:
             return 1
         at, last = first_ms // 1000 - 1, last_ms // 1000  # the first may be the moment of a clock change
-        found, shift = 0, self._shift(at)
-        while (change := self._change(at, last)) is not None:
-            found += self._matches(at + shift, change + shift)
-            before, shift = shift, self._shift(change)
-            first = change + shift
-            if shift > before and self._matches(change + before, first):
-                found += not self._matches(first, first + 60)  # skipped matches share an instant that may be due anyway
+        found, offset = 0, self._offset(at)
+        while (change := self._next_change(at, last)) is not None:
+            found += self._count_matches(at + offset, change + offset)
+            before, offset = offset, self._offset(change)
+            first = change + offset
+            if offset > before and self._count_matches(change + before, first):
+                found += not self._count_matches(
+                    first, first + 60
+                )  # skipped matches share an instant that may be due anyway
             at = change
-            if shift < before and not self._repeats:
-                found -= self._matches(first, min(change + before, last + shift + 1))
-        return found + self._matches(at + shift, last + shift + 1)
+            if offset < before and not self._repeats:
+                found -= self._count_matches(first, min(change + before, last + offset + 1))
+        return found + self._count_matches(at + offset, last + offset + 1)
 
     def upto(self, after_ms: int, until_ms: int) -> Iterator[int]:
         """The instants after `after_ms` and up to `until_ms`, in order."""
@@ -120,19 +122,19 @@ class Timetable:
             yield due
             due = self.next_after(due)
 
-    def _matches(self, begin: int, end: int) -> int:
+    def _count_matches(self, begin: int, end: int) -> int:
         """The number of matches in the local times from `begin` until before `end`."""
         if begin >= end:
             return 0
         days = range(begin // DAY_SECONDS, (end - 1) // DAY_SECONDS + 1)
-        found = sum(map(self._is_on, days)) * self._before(DAY_SECONDS)
-        if self._is_on(days[0]):
-            found -= self._before(begin - days[0] * DAY_SECONDS)
-        if self._is_on(days[-1]):
-            found -= self._before(DAY_SECONDS) - self._before(end - days[-1] * DAY_SECONDS)
+        found = sum(map(self._matches_day, days)) * self._matches_before(DAY_SECONDS)
+        if self._matches_day(days[0]):
+            found -= self._matches_before(begin - days[0] * DAY_SECONDS)
+        if self._matches_day(days[-1]):
+            found -= self._matches_before(DAY_SECONDS) - self._matches_before(end - days[-1] * DAY_SECONDS)
         return found
 
-    def _before(self, second: int) -> int:
+    def _matches_before(self, second: int) -> int:
         """The number of matches before this second of a day that matches."""
         hours, minutes = self._expression.hours.values, self._expression.minutes.values
         hour, rest = divmod(second, 3600)
@@ -140,77 +142,77 @@ class Timetable:
         is_on = whole < len(hours) and hours[whole] == hour
         return whole * len(minutes) + (bisect_left(minutes, -(-rest // 60)) if is_on else 0)
 
-    def _is_on(self, day: int) -> bool:
+    def _matches_day(self, day: int) -> bool:
         """Whether the expression matches any time of this day, counted from 1 January 1970."""
-        date, of = datetime.fromtimestamp(day * DAY_SECONDS, UTC), self._expression
-        on_day, on_weekday = date.day in of.days.values, date.isoweekday() % 7 in of.weekdays.values
-        on = (on_day or on_weekday) if of.either_day else (on_day and on_weekday)
-        return on and date.month in of.months.values
+        date, expression = datetime.fromtimestamp(day * DAY_SECONDS, UTC), self._expression
+        on_day, on_weekday = date.day in expression.days.values, date.isoweekday() % 7 in expression.weekdays.values
+        on = (on_day or on_weekday) if expression.either_day else (on_day and on_weekday)
+        return on and date.month in expression.months.values
 
-    def _counts(self, due: int) -> bool:
+    def _is_due(self, due: int) -> bool:
         return self._repeats or not self._local(due).fold
 
     def _match_after(self, wall: int) -> int | None:
         """The first match after this local time (in seconds, as if it were UTC)."""
-        if wall >= LAST:
+        if wall >= LAST_SECOND:
             return None
-        self._wall.set_current(wall, force=True)
+        self._croniter.set_current(wall, force=True)
         try:
-            return int(self._wall.get_next(float))
+            return int(self._croniter.get_next(float))
         except ValueError:  # croniter has reached the end of its search
             return None
 
     def _match_upto(self, wall: int) -> int | None:
         """The last match up to and including this local time."""
-        self._wall.set_current(wall + 1, force=True)
+        self._croniter.set_current(wall + 1, force=True)
         try:
-            return int(self._wall.get_prev(float))
+            return int(self._croniter.get_prev(float))
         except ValueError:  # croniter has reached the end of its search
             return None
 
     def _local(self, at: int) -> datetime:
         return datetime.fromtimestamp(at, self._zone)
 
-    def _shift(self, at: int) -> int:
+    def _offset(self, at: int) -> int:
         """How far local time is ahead of UTC at this instant, in seconds."""
-        shift = self._local(at).utcoffset()
-        assert shift is not None
-        return int(shift.total_seconds())
+        offset = self._local(at).utcoffset()
+        assert offset is not None
+        return int(offset.total_seconds())
 
-    def _change(self, after: int, until: int) -> int | None:
+    def _next_change(self, after: int, until: int) -> int | None:
         """The first clock change after `after` and up to `until`."""
-        shift = self._shift(after)
+        offset = self._offset(after)
         while after < until:
             end = min(after + _STEP_SECONDS, until)
-            if self._shift(end) != shift:
-                return self._first_other(after, end, shift)
+            if self._offset(end) != offset:
+                return self._bisect_change(after, end, offset)
             after = end
         return None
 
-    def _first_other(self, same: int, other: int, shift: int) -> int:
+    def _bisect_change(self, same: int, other: int, offset: int) -> int:
         while other - same > 1:
             middle = (same + other) // 2
-            if self._shift(middle) == shift:
+            if self._offset(middle) == offset:
                 same = middle
             else:
                 other = middle
         return other
 
 
-def _wall(expression: CronExpression) -> croniter:
+def _new_croniter(expression: CronExpression) -> croniter:
     from croniter import croniter  # also loads dateutil, which a node without schedules can do without
 
-    return croniter(_numbers(expression), 0)
+    return croniter(_croniter_expression(expression), 0)
 
 
-def _numbers(expression: CronExpression) -> str:
+def _croniter_expression(expression: CronExpression) -> str:
     """The expression as croniter understands it.
 
     croniter takes a full list of days for `*`, and then requires both fields to match. Where either is enough, a full
     list means every day, so both fields become `*`.
     """
     either = expression.either_day and any(
-        len(field.values) == most for field, most in ((expression.days, 31), (expression.weekdays, 7))
+        len(field.values) == size for field, size in ((expression.days, 31), (expression.weekdays, 7))
     )
     days, weekdays = ("*", "*") if either else (_list(expression.days), _list(expression.weekdays))
     return " ".join((_list(expression.minutes), _list(expression.hours), days, _list(expression.months), weekdays))

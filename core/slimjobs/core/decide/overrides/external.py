@@ -19,7 +19,7 @@ from functools import lru_cache
 from typing import Final
 
 from slimjobs.core.configuration.job_fields import ALL_VARIABLES, OVERRIDE_FIELDS, VARIABLE_PREFIX
-from slimjobs.core.decide.overrides.images import pattern_pieces, pieces_match
+from slimjobs.core.decide.overrides.images import segments_match, split_pattern
 from slimjobs.core.decide.overrides.references import (
     DefinedVariables,
     defined_variables,
@@ -67,8 +67,8 @@ def _selector(allowed: tuple[str, ...]) -> Callable[[str], bool]:
     entries = [each.removeprefix(VARIABLE_PREFIX) for each in allowed if each.startswith(VARIABLE_PREFIX)]
     names = {each for each in entries if "*" not in each}
     prefixes = tuple(each[:-1] for each in entries if each.endswith("*") and "*" not in each[:-1])
-    others = [pattern_pieces(each) for each in entries if "*" in each[:-1]]
-    return lambda name: name in names or name.startswith(prefixes) or any(pieces_match(each, name) for each in others)
+    others = [split_pattern(each) for each in entries if "*" in each[:-1]]
+    return lambda name: name in names or name.startswith(prefixes) or any(segments_match(each, name) for each in others)
 
 
 def _is_trace_context(variable: EnvironmentVariable) -> bool:

@@ -10,7 +10,7 @@ from slimjobs.eventlog.events.definitions import Definition
 def image_allowed(definition: Definition, image: str) -> bool:
     """Whether a run may use this image. With an empty whitelist, only the definition's own is allowed."""
     return image == definition.image or any(
-        pieces_match(pieces, image) for pieces in _compiled(definition.images_whitelist)
+        segments_match(segments, image) for segments in _compiled(definition.images_whitelist)
     )
 
 
@@ -21,10 +21,10 @@ def allowed_images(definition: Definition) -> tuple[str, ...]:
 
 @lru_cache(maxsize=1024)
 def _compiled(whitelist: tuple[str, ...]) -> tuple[tuple[str, ...], ...]:
-    return tuple(pattern_pieces(pattern) for pattern in whitelist)
+    return tuple(split_pattern(pattern) for pattern in whitelist)
 
 
-def pattern_pieces(pattern: str) -> tuple[str, ...]:
+def split_pattern(pattern: str) -> tuple[str, ...]:
     """The texts between the stars of a pattern. Several stars in a row mean the same as one."""
     first, *rest = pattern.split("*")
     return (first, *filter(None, rest[:-1]), *rest[-1:])
@@ -33,18 +33,18 @@ def pattern_pieces(pattern: str) -> tuple[str, ...]:
 # Not a regular expression: patterns such as `*a*a*a*a*b` would make it backtrack over input from strangers. One pass
 # from left to right is enough: the leftmost match of each piece is always good, since the next star takes whatever
 # follows.
-def pieces_match(pieces: tuple[str, ...], text: str) -> bool:
+def segments_match(segments: tuple[str, ...], text: str) -> bool:
     """Whether the whole text consists of the pieces, in order, with anything or nothing between them."""
-    first, last = pieces[0], pieces[-1]
-    if len(pieces) == 1:
+    first, last = segments[0], segments[-1]
+    if len(segments) == 1:
         return text == first
     end = len(text) - len(last)
     if end < len(first) or not text.startswith(first) or not text.endswith(last):
         return False
     at = len(first)
-    for piece in pieces[1:-1]:
-        found = text.find(piece, at, end)
+    for segment in segments[1:-1]:
+        found = text.find(segment, at, end)
         if found < 0:
             return False
-        at = found + len(piece)
+        at = found + len(segment)
     return True

@@ -68,44 +68,44 @@ def with_consequences(
         queue_freed = state.queues[name]
         events += admit_next(state, queue_freed, observed, queue_freed.free + count)
     surplus = [each for name, count in ended.items() for each in _surplus(state.queues[name], limits, count)]
-    return events + _expired(surplus + _too_heavy(state, limits, surplus) if ended else surplus)
+    return events + _expired(surplus + _over_byte_limit(state, limits, surplus) if ended else surplus)
 
 
 def expire_surplus(state: State, limits: Limits) -> tuple[RunsExpired, ...]:
     """Remove the oldest ended runs from lists that are above their limit: for a new leader."""
     surplus = [each for queue in state.queues.values() for each in _surplus(queue, limits)]
-    return _expired(surplus + _too_heavy(state, limits, surplus))
+    return _expired(surplus + _over_byte_limit(state, limits, surplus))
 
 
 def _expired(runs: Sequence[RunId]) -> tuple[RunsExpired, ...]:
     return (RunsExpired(tuple(runs)),) if runs else ()
 
 
-def _surplus(queue: Queue, limits: Limits, more: int = 0) -> Iterator[RunId]:
-    """The ended runs of a definition above its limit, oldest first, once `more` runs have ended."""
-    return islice(queue.finished, max(0, len(queue.finished) + more - limits.finished_jobs))
+def _surplus(queue: Queue, limits: Limits, ending: int = 0) -> Iterator[RunId]:
+    """The ended runs of a definition above its limit, oldest first, once `ending` runs have ended."""
+    return islice(queue.finished, max(0, len(queue.finished) + ending - limits.finished_jobs))
 
 
 # An ended run keeps its overrides, which may be long. Only the definitions that take most lose runs, so long arguments
 # of one job do not push out the outcomes of others. A run that ends now is counted when the next one ends.
-def _too_heavy(state: State, limits: Limits, leaving: Sequence[RunId]) -> list[RunId]:
+def _over_byte_limit(state: State, limits: Limits, leaving: Sequence[RunId]) -> list[RunId]:
     """The ended runs that must leave, besides `leaving`, until the rest fits into `finished_bytes`."""
     kept = {name: queue.finished_bytes for name, queue in state.queues.items()}
-    too_much = sum(kept.values()) - limits.finished_bytes
-    if too_much <= 0:
+    excess = sum(kept.values()) - limits.finished_bytes
+    if excess <= 0:
         return []
-    too_much -= sum(len(state.finished[run]) for run in leaving)
-    gone, heavy = set(leaving), list[RunId]()
+    excess -= sum(len(state.finished[run]) for run in leaving)
+    already_leaving, evicted = set(leaving), list[RunId]()
     oldest = {name: iter(queue.finished) for name, queue in state.queues.items()}
-    while too_much > 0:
+    while excess > 0:
         name = max(kept, key=kept.__getitem__)
         run = next(oldest[name])
         size = len(state.finished[run])
         kept[name] -= size
-        if run not in gone:
-            heavy.append(run)
-            too_much -= size
-    return heavy
+        if run not in already_leaving:
+            evicted.append(run)
+            excess -= size
+    return evicted
 
 
 def record_readiness(state: State, name: str, ready: bool, reason: str) -> tuple[Event, ...]:

@@ -18,8 +18,8 @@ from slimjobs.projections.state import State
 
 def decide_deletion(state: State, command: DeleteRun, observed: Collection[str]) -> Decision | Refusal:
     """Delete a run. `promised` is false while its bound object has yet to be deleted by the orchestrator."""
-    if (hidden := forbid_if_private(state, command.job, command.internal)) is not None:
-        return hidden
+    if (forbidden := forbid_if_private(state, command.job, command.internal)) is not None:
+        return forbidden
     if state.job_of(command.run) != command.job:
         if command.repeated and _was_deleted(state, command):
             return Decision(Deleted(promised=command.run not in state.deleted))
@@ -29,8 +29,8 @@ def decide_deletion(state: State, command: DeleteRun, observed: Collection[str])
     if active is not None and not active.uid:
         queue = state.queue_of(active.definition)
         events += admit_next(state, queue, observed, queue.free + 1)
-    left = state.left_queue(command.run)
-    return Decision(Deleted(promised=left is None or not left.uid), events)
+    admitted = state.left_queue(command.run)
+    return Decision(Deleted(promised=admitted is None or not admitted.uid), events)
 
 
 # The command may be a repetition of one whose answer was lost.
@@ -47,5 +47,5 @@ def unknown_run(state: State, job: str, run: RunId) -> UnknownRun:
     when = datetime.fromtimestamp(departure.at / 1000, UTC).isoformat(timespec="milliseconds")
     if departure.deleted:
         return UnknownRun(job, run, f"It was deleted at {when}.")
-    why = "its time to live was over, or newer runs replaced it"
-    return UnknownRun(job, run, f"It ended and was removed from the lists at {when}: {why}.")
+    reason = "its time to live was over, or newer runs replaced it"
+    return UnknownRun(job, run, f"It ended and was removed from the lists at {when}: {reason}.")

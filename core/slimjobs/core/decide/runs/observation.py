@@ -26,7 +26,7 @@ from slimjobs.eventlog.events.runs import (
 from slimjobs.projections.state import Run, State
 from slimjobs.projections.views import RunStatus
 
-_STILL: Final = frozenset({Phase.SUSPENDED, Phase.SUCCEEDED, Phase.FAILED})
+_INACTIVE_PHASES: Final = frozenset({Phase.SUSPENDED, Phase.SUCCEEDED, Phase.FAILED})
 """Phases of an object that runs nothing, and will not start by itself."""
 
 
@@ -37,42 +37,44 @@ class ObjectState(msgspec.Struct, frozen=True, gc=False):
     gone: bool
 
 
-def events_for_observation(state: State, run: RunId, seen: ObjectState) -> tuple[Event, ...]:
+def events_for_observation(state: State, run: RunId, observed: ObjectState) -> tuple[Event, ...]:
     """The events that follow for the run."""
     if (active := state.active.get(run)) is not None:
-        return _of_active(active, seen)
-    if (deleted := state.deleted.get(run)) is not None and _is_gone(seen, deleted.uid):
+        return _active_run_events(active, observed)
+    if (deleted := state.deleted.get(run)) is not None and _is_gone(observed, deleted.uid):
         return (RunGone(run),)
     return ()
 
 
-def _of_active(run: Run, seen: ObjectState) -> tuple[Event, ...]:
-    job = seen.job
+def _active_run_events(run: Run, observed: ObjectState) -> tuple[Event, ...]:
+    job = observed.job
     if not run.uid:
-        return (RunBound(run.run, job.uid),) if job is not None and not seen.gone and not job.ending else ()
+        return (RunBound(run.run, job.uid),) if job is not None and not observed.gone and not job.ending else ()
     if job is not None and job.uid == run.uid:
-        return _progress(run, job) + _end(run, job, seen.gone)
-    if not _is_gone(seen, run.uid):
+        return _progress_events(run, job) + _end_events(run, job, observed.gone)
+    if not _is_gone(observed, run.uid):
         return ()
     return (_vanished(run.run) if job is None else _replaced(run.run),)
 
 
 # Each name is used only once, so another object of the same name proves that the bound one is gone. If somebody else
 # let that one start (`kubectl replace --force`), it is deleted, and the slot stays taken until it is gone as well.
-def _is_gone(seen: ObjectState, uid: str) -> bool:
+def _is_gone(observed: ObjectState, uid: str) -> bool:
     """Whether the object of this uid is gone, and nothing runs of an object that replaced it."""
-    return seen.gone or (seen.job is not None and seen.job.uid != uid and seen.job.phase in _STILL)
+    return observed.gone or (
+        observed.job is not None and observed.job.uid != uid and observed.job.phase in _INACTIVE_PHASES
+    )
 
 
-def _progress(run: Run, job: ObservedJob) -> tuple[Event, ...]:
+def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
     events: list[Event] = []
     waits = job.phase is Phase.WAITING_FOR_IMAGE
     if run.without_image_since >= 0 and not (waits or run.given_up):
         events.append(ImageWaitEnded(run.run))
     for attempt in job.attempts:
-        if attempt.number > run.attempt or (attempt is job.attempts[-1] and _goes_on_again(run, attempt)):
+        if attempt.number > run.attempt or (attempt is job.attempts[-1] and _has_restarted(run, attempt)):
             events.append(AttemptStarted(run.run, attempt.number, attempt.started_at_ms))
-        if attempt.ended_at_ms is not None and _end_is_news(run, attempt):
+        if attempt.ended_at_ms is not None and _is_end_unrecorded(run, attempt):
             ended = AttemptEnded(run.run, attempt.number, attempt.ended_at_ms, attempt.exit_code, attempt.reason)
             events.append(ended)
     if _is_lost(run, job):
@@ -84,7 +86,7 @@ def _progress(run: Run, job: ObservedJob) -> tuple[Event, ...]:
 
 # A Job does not count pods that end because it is suspended. A new leader, which has not seen them, gives their numbers
 # to the pods that are created when the Job is resumed.
-def _goes_on_again(run: Run, latest: ObservedAttempt) -> bool:
+def _has_restarted(run: Run, latest: ObservedAttempt) -> bool:
     """Whether the latest attempt runs although the log says that it has ended."""
     return run.attempt_ended and latest.ended_at_ms is None
 
@@ -92,15 +94,15 @@ def _goes_on_again(run: Run, latest: ObservedAttempt) -> bool:
 # It ended unobserved, and its object does not mention it any more.
 def _is_lost(run: Run, job: ObservedJob) -> bool:
     """Whether nothing runs although the log says that the latest attempt is running."""
-    is_told = any(attempt.number >= run.attempt for attempt in job.attempts)
-    return job.phase is Phase.PENDING and not (run.attempt_ended or is_told)
+    is_reported = any(attempt.number >= run.attempt for attempt in job.attempts)
+    return job.phase is Phase.PENDING and not (run.attempt_ended or is_reported)
 
 
-def _end_is_news(run: Run, attempt: ObservedAttempt) -> bool:
+def _is_end_unrecorded(run: Run, attempt: ObservedAttempt) -> bool:
     return attempt.number > run.attempt or (attempt.number == run.attempt and not run.attempt_ended)
 
 
-def _end(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
+def _end_events(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
     if job.phase is Phase.SUCCEEDED:
         return (RunSucceeded(run.run),)
     if job.phase is Phase.FAILED and run.given_up:
@@ -111,8 +113,8 @@ def _end(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
 
 
 def _replaced(run: RunId) -> RunFailed:
-    said = "Its Job was replaced from outside before it ended. The new one was deleted."
-    return RunFailed(run, "JobVanished", said)
+    detail = "Its Job was replaced from outside before it ended. The new one was deleted."
+    return RunFailed(run, "JobVanished", detail)
 
 
 def _vanished(run: RunId) -> RunFailed:

@@ -44,10 +44,10 @@ REPEATED_WITHIN_MS = 15_000
 MAX_REPORTED_PROBLEMS = 10_000
 """After so many problems, the remaining runs of a batch are not checked. This bounds the answer."""
 
-_LINE = re.compile(r"/([0-9]{1,9})(?:/|$)")
+_BATCH_INDEX = re.compile(r"/([0-9]{1,9})(?:/|$)")
 
 MAX_LANES = 100
-LANE_NAMES = 1000
+MAX_LANE_NAMES = 1000
 """Limits per queue: each different `DependsOn` is checked whenever a run may start, and each name in it is observed."""
 
 
@@ -65,24 +65,24 @@ def decide_trigger(
 
     `author` is who wrote the overrides, if that was not the caller. They are checked with the author's rights.
     """
-    asked = [(each, version) for each in command.runs if (version := state.definition_for(each.job)) is not None]
-    if len(asked) < len(command.runs):
+    resolved = [(each, version) for each in command.runs if (version := state.definition_for(each.job)) is not None]
+    if len(resolved) < len(command.runs):
         return NoLeader("no configuration is active yet")
     at = max(state.at, wall_ms)  # the time that the record would get
     names = state.current if command.internal else ()
     is_trusted = command.internal if author is None else author is Author.INTERNAL
     refused = (
-        _hidden(state, command)
+        _forbid_private_jobs(state, command)
         or previous_outcome(state, command, at)
-        or validate_runs(asked, command.problems, image_required, names, internal=is_trusted)
-        or _over_limits(state, command, asked, limits.of(command.internal), wall_ms)
+        or validate_runs(resolved, command.problems, image_required, names, internal=is_trusted)
+        or _over_limits(state, command, resolved, limits.of(command.internal), wall_ms)
     )
     if refused is not None:
         return refused
-    events = _enqueue(state, asked, observed)
+    events = _enqueue(state, resolved, observed)
     if command.key is not None:
         packed = packed_ids([requested.run for requested in command.runs])
-        events.append(key_used(state, command.key, packed, _key_owner(asked), limits))
+        events.append(key_used(state, command.key, packed, _key_owner(resolved), limits))
     return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])), tuple(events))
 
 
@@ -105,7 +105,7 @@ def is_public(state: State, job: str) -> bool:
     )
 
 
-def _hidden(state: State, command: Trigger) -> Forbidden | None:
+def _forbid_private_jobs(state: State, command: Trigger) -> Forbidden | None:
     if command.internal:
         return None
     problems = [
@@ -120,11 +120,11 @@ def _hidden(state: State, command: Trigger) -> Forbidden | None:
 # not remembered, since the same request may be accepted later.
 def previous_outcome(state: State, command: Trigger, at: int) -> Decision | Refusal | None:
     """The answer if this trigger was decided before, or may have been; None if it certainly was not."""
-    before = previous_result(state, command.key, at)
-    if before is not None:
-        if isinstance(before, KeyReused):
-            return before
-        return Decision(RunsAccepted(tuple(unpacked_ids(before)), replayed=True))
+    previous = previous_result(state, command.key, at)
+    if previous is not None:
+        if isinstance(previous, KeyReused):
+            return previous
+        return Decision(RunsAccepted(tuple(unpacked_ids(previous)), replayed=True))
     for requested in command.runs:
         if state.run_state(requested.run) is not None:
             return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])))
@@ -136,7 +136,7 @@ def previous_outcome(state: State, command: Trigger, at: int) -> Decision | Refu
 
 
 def validate_runs(
-    asked: ResolvedRequest,
+    resolved: ResolvedRequest,
     problems: Sequence[FieldError],
     image_required: bool,
     names: Collection[str],
@@ -149,94 +149,101 @@ def validate_runs(
     """
     invalid: list[FieldError] = [*problems]
     forbidden: list[FieldError] = []
-    for requested, version in asked:
+    for requested, version in resolved:
         found = check(
             version.definition, requested.overrides, requested.pointer, image_required=image_required, internal=internal
         )
         if found is NO_VIOLATIONS:
             continue
-        meant = nearest(requested.job, names) if requested.job != version.name and len(asked) == 1 else None
-        invalid += (_told(requested.job, version, each, meant) for each in found.invalid)
-        forbidden += (_told(requested.job, version, each, meant) for each in found.forbidden)
+        suggestion = nearest(requested.job, names) if requested.job != version.name and len(resolved) == 1 else None
+        invalid += (_field_error(requested.job, version, each, suggestion) for each in found.invalid)
+        forbidden += (_field_error(requested.job, version, each, suggestion) for each in found.forbidden)
         if len(invalid) + len(forbidden) > MAX_REPORTED_PROBLEMS:
             break
     if invalid:
-        return Invalid(tuple(sorted(invalid, key=_place)))
+        return Invalid(tuple(sorted(invalid, key=_batch_index)))
     return Forbidden(forbidden[0].detail, tuple(forbidden)) if forbidden else None
 
 
-def _told(job: str, version: Version, violation: Violation, meant: str | None) -> FieldError:
+def _field_error(job: str, version: Version, violation: Violation, suggestion: str | None) -> FieldError:
     """The problem to report. If the name was misspelled, it says that another definition is used."""
-    suggested = f" (did you mean '{meant}'?)" if meant else ""
+    suggested = f" (did you mean '{suggestion}'?)" if suggestion else ""
     instead = f"'{job}' is not defined{suggested}, so the definition '{version.name}' is used: "
     return FieldError(violation.pointer, violation.detail if job == version.name else instead + violation.detail)
 
 
-def _place(problem: FieldError) -> int:
+def _batch_index(problem: FieldError) -> int:
     """The position in a batch, by which problems are sorted; -1 for a problem of the whole."""
-    line = _LINE.match(problem.pointer)
-    return int(line[1]) if line is not None else -1
+    match = _BATCH_INDEX.match(problem.pointer)
+    return int(match[1]) if match is not None else -1
 
 
 def _over_limits(
-    state: State, command: Trigger, asked: ResolvedRequest, limits: Limits, wall_ms: int
+    state: State, command: Trigger, resolved: ResolvedRequest, limits: Limits, wall_ms: int
 ) -> Refusal | None:
-    if command.key is not None and (too_many := too_many_keys(state, _key_owner(asked), limits, wall_ms)) is not None:
+    if (
+        command.key is not None
+        and (too_many := too_many_keys(state, _key_owner(resolved), limits, wall_ms)) is not None
+    ):
         return too_many
     if len(state.queued) + len(command.runs) > limits.queued_jobs:
-        said = f"{len(state.queued)} runs are queued{_joined_by(len(command.runs))}"
-        return QueueFull(_full(said, limits.queued_jobs, "SlimFaas__MaxQueuedJobs"))
+        usage = f"{len(state.queued)} runs are queued{_batch_note(len(command.runs))}"
+        return QueueFull(_limit_message(usage, limits.queued_jobs, "SlimFaas__MaxQueuedJobs"))
     size = 0
-    joining: dict[str, int] = {}
-    opened: dict[str, set[tuple[str, ...]]] = {}
-    for requested, version in asked:
-        joining[version.name] = joining.get(version.name, 0) + 1
+    counts: dict[str, int] = {}
+    new_lanes: dict[str, set[tuple[str, ...]]] = {}
+    for requested, version in resolved:
+        counts[version.name] = counts.get(version.name, 0) + 1
         size += caller_bytes(requested.overrides, requested.path)
         waits_for = requested.overrides.depends_on
         if waits_for is not None and waits_for not in state.queues[version.name].lanes:
-            opened.setdefault(version.name, set()).add(waits_for)
+            new_lanes.setdefault(version.name, set()).add(waits_for)
     if state.queued_bytes + size > limits.queued_bytes:
-        said = f"The overrides and paths of the queued runs take {state.queued_bytes} bytes"
-        return QueueFull(_full(said, limits.queued_bytes, "SlimFaas__MaxQueuedBytes"), limit=QueueLimit.BYTES)
-    for name, count in joining.items():
+        usage = f"The overrides and paths of the queued runs take {state.queued_bytes} bytes"
+        return QueueFull(_limit_message(usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes"), limit=QueueLimit.BYTES)
+    for name, count in counts.items():
         queue = state.queues[name]
         if queue.limit is not None and queue.order.length + count > queue.limit:
-            said = f"{queue.order.length} runs are queued for '{name}'{_joined_by(count)}"
-            full = _full(said, queue.limit, "MaxQueuedJobs of its definition")
+            usage = f"{queue.order.length} runs are queued for '{name}'{_batch_note(count)}"
+            full = _limit_message(usage, queue.limit, "MaxQueuedJobs of its definition")
             return QueueFull(full, limit=QueueLimit.RUNS_OF_DEFINITION)
-    for name, lanes in opened.items():
+    for name, lanes in new_lanes.items():
         lanes.update(state.queues[name].lanes)
-        if len(lanes) > MAX_LANES or sum(map(len, lanes)) > LANE_NAMES:
-            said = f"The runs queued for '{name}' and the new ones have more than {MAX_LANES} different DependsOn lists"
-            full = f"{said}, or {LANE_NAMES} names in these. Nothing was enqueued; try again once some have started."
+        if len(lanes) > MAX_LANES or sum(map(len, lanes)) > MAX_LANE_NAMES:
+            usage = (
+                f"The runs queued for '{name}' and the new ones have more than {MAX_LANES} different DependsOn lists"
+            )
+            full = (
+                f"{usage}, or {MAX_LANE_NAMES} names in these. Nothing was enqueued; try again once some have started."
+            )
             return QueueFull(full, limit=QueueLimit.RUNS_OF_DEFINITION)
     return None
 
 
-def _key_owner(asked: ResolvedRequest) -> str:
+def _key_owner(resolved: ResolvedRequest) -> str:
     """The definition towards whose limit the key of a request counts."""
-    return asked[0][1].name if asked else DEFAULT_DEFINITION
+    return resolved[0][1].name if resolved else DEFAULT_DEFINITION
 
 
 # A batch above the limit never fits, so the message gives its size.
-def _joined_by(count: int) -> str:
+def _batch_note(count: int) -> str:
     return f", and this request would add {count}" if count > 1 else ""
 
 
-def _full(said: str, limit: int, setting: str) -> str:
-    return f"{said}; the limit is {limit} ({setting}). Nothing was enqueued; try again once some have started."
+def _limit_message(usage: str, limit: int, setting: str) -> str:
+    return f"{usage}; the limit is {limit} ({setting}). Nothing was enqueued; try again once some have started."
 
 
-def _enqueue(state: State, asked: ResolvedRequest, observed: Collection[str]) -> list[Event]:
+def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str]) -> list[Event]:
     events: list[Event] = []
-    given: dict[str, int] = {}
-    for requested, version in asked:
+    admitted: dict[str, int] = {}
+    for requested, version in resolved:
         events.append(RunEnqueued(requested.run, requested.job, version.number, requested.overrides, requested.path))
         queue = state.queues[version.name]
-        taken = given.get(version.name, 0)
+        taken = admitted.get(version.name, 0)
         if queue.free > taken and _starts_now(state, queue, version, requested.overrides, observed):
             events.append(RunAdmitted(requested.run))
-            given[version.name] = taken + 1
+            admitted[version.name] = taken + 1
     return events
 
 

@@ -34,7 +34,7 @@ class FiringContext(msgspec.Struct, frozen=True):
 
     cluster: str
     at: int
-    led_since: int
+    leader_since: int
     clock_resets: int = 0
 
 
@@ -42,35 +42,48 @@ RunFactory = Callable[[RunRequest], Decision | Refusal]
 """Decides a trigger of one run, by the same rules as for callers."""
 
 
-def runs_to_replace(schedule: Schedule, timetable: Timetable, now: FiringContext, ask: RunFactory) -> tuple[RunId, ...]:
+def runs_to_replace(
+    schedule: Schedule, timetable: Timetable, context: FiringContext, decide_run: RunFactory
+) -> tuple[RunId, ...]:
     """The runs that must be deleted before this schedule fires."""
     if schedule.plan.concurrency is not ConcurrencyPolicy.REPLACE or not schedule.unfinished:
         return ()
-    latest = timetable.latest(now.at, schedule.next_due)
-    if _is_too_late(schedule, latest, now) or not isinstance(ask(_requested(schedule, latest, now)), Decision):
+    latest = timetable.latest(context.at, schedule.next_due)
+    if _is_too_late(schedule, latest, context) or not isinstance(
+        decide_run(_run_request(schedule, latest, context)), Decision
+    ):
         return ()
     return tuple(schedule.unfinished)
 
 
 def decide_due(
-    schedule: Schedule, timetable: Timetable, now: FiringContext, ask: RunFactory, replaced: tuple[RunId, ...]
+    schedule: Schedule,
+    timetable: Timetable,
+    context: FiringContext,
+    decide_run: RunFactory,
+    replaced: tuple[RunId, ...],
 ) -> tuple[Event, ...]:
     """The events for all due instants of a schedule; always at least one."""
-    first, latest = schedule.next_due, timetable.latest(now.at, schedule.next_due)
-    if _is_too_late(schedule, latest, now):
-        return (skip(schedule, timetable, now.at, _why_late(latest, now), _how_late(latest, now)),)
+    first, latest = schedule.next_due, timetable.latest(context.at, schedule.next_due)
+    if _is_too_late(schedule, latest, context):
+        return (skip(schedule, timetable, context.at, _late_reason(latest, context), _how_late(latest, context)),)
     missed: tuple[Event, ...] = ()
     if first < latest:
         last = timetable.latest(latest - 1, first)
-        why, said = _why_late(last, now), "a later scheduled time fires instead"
+        reason, detail = _late_reason(last, context), "a later scheduled time fires instead"
         count = timetable.count(first, last)
-        missed = (ScheduleSkipped(schedule.schedule, first, last, count, why, latest, said, schedule.job),)
-    requested = _requested(schedule, latest, now)
-    return missed + _fire(schedule, latest, next_instant(timetable, now.at), requested, ask, replaced)
+        missed = (ScheduleSkipped(schedule.schedule, first, last, count, reason, latest, detail, schedule.job),)
+    requested = _run_request(schedule, latest, context)
+    return missed + _fire(schedule, latest, next_instant(timetable, context.at), requested, decide_run, replaced)
 
 
 def _fire(
-    schedule: Schedule, instant: int, next_due: int, requested: RunRequest, ask: RunFactory, replaced: tuple[RunId, ...]
+    schedule: Schedule,
+    instant: int,
+    next_due: int,
+    requested: RunRequest,
+    decide_run: RunFactory,
+    replaced: tuple[RunId, ...],
 ) -> tuple[Event, ...]:
     def skipped(reason: SkipReason, detail: str) -> tuple[Event, ...]:
         short = detail[:MAX_DETAIL_LENGTH]
@@ -78,24 +91,24 @@ def _fire(
 
     if schedule.plan.concurrency is ConcurrencyPolicy.FORBID and schedule.unfinished:
         return skipped(SkipReason.OVERLAP, f"the run {run_id_text(schedule.unfinished[0])} is still active")
-    decided = ask(requested)
+    decided = decide_run(requested)
     if not isinstance(decided, Decision):
         return skipped(SkipReason.REFUSED, decided.detail)
     return (*decided.events, ScheduleFired(schedule.schedule, instant, requested.run, next_due, replaced))
 
 
-def _requested(schedule: Schedule, instant: int, now: FiringContext) -> RunRequest:
-    run = run_id_for_instant(now.cluster, schedule.schedule, instant, now.clock_resets)
+def _run_request(schedule: Schedule, instant: int, context: FiringContext) -> RunRequest:
+    run = run_id_for_instant(context.cluster, schedule.schedule, instant, context.clock_resets)
     return RunRequest(run, schedule.job, schedule.plan.overrides)
 
 
-def _is_too_late(schedule: Schedule, instant: int, now: FiringContext) -> bool:
-    return now.at - instant > 1000 * schedule.plan.starting_deadline_seconds
+def _is_too_late(schedule: Schedule, instant: int, context: FiringContext) -> bool:
+    return context.at - instant > 1000 * schedule.plan.starting_deadline_seconds
 
 
-def _why_late(instant: int, now: FiringContext) -> SkipReason:
-    return SkipReason.NO_LEADER if instant < now.led_since else SkipReason.DEADLINE
+def _late_reason(instant: int, context: FiringContext) -> SkipReason:
+    return SkipReason.NO_LEADER if instant < context.leader_since else SkipReason.DEADLINE
 
 
-def _how_late(instant: int, now: FiringContext) -> str:
-    return f"seen {(now.at - instant) / 1000:.0f} s after the last of them"
+def _how_late(instant: int, context: FiringContext) -> str:
+    return f"seen {(context.at - instant) / 1000:.0f} s after the last of them"

@@ -63,29 +63,29 @@ def decide_add_schedule(
     state: State, command: AddSchedule, limits: Limits, calendar: Calendar, image_required: bool, wall_ms: int
 ) -> Decision | Refusal:
     """Add a schedule, if a trigger with its overrides would be allowed. A repeated request gets the first answer."""
-    if (hidden := forbid_if_private(state, command.job, command.internal)) is not None:
-        return hidden
+    if (forbidden := forbid_if_private(state, command.job, command.internal)) is not None:
+        return forbidden
     at = max(state.at, wall_ms)
-    before = previous_result(state, command.key, at)
-    if isinstance(before, KeyReused):
-        return before
-    if before is not None or command.schedule in state.schedules.by_id:
-        schedule = ScheduleId(before) if before is not None else command.schedule
-        return Decision(ScheduleCreated(schedule, replayed=before is not None))
+    previous = previous_result(state, command.key, at)
+    if isinstance(previous, KeyReused):
+        return previous
+    if previous is not None or command.schedule in state.schedules.by_id:
+        schedule = ScheduleId(previous) if previous is not None else command.schedule
+        return Decision(ScheduleCreated(schedule, replayed=previous is not None))
     # The schedule may have been added, and since been removed by somebody. It must not come back.
     if command.repeated and state.schedules.removed_at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown()
     version = state.definition_for(command.job)
     if version is None:
         return NoLeader("no configuration is active yet")
-    asked = RunRequest(RunId(command.schedule), command.job, command.plan.overrides)
+    request = RunRequest(RunId(command.schedule), command.job, command.plan.overrides)
     names = state.current if command.internal else ()
-    refused = validate_runs([(asked, version)], command.problems, image_required, names, internal=command.internal)
+    refused = validate_runs([(request, version)], command.problems, image_required, names, internal=command.internal)
     if refused is not None:
         return refused
     limits = limits.of(command.internal)
-    no_key_left = None if command.key is None else too_many_keys(state, version.name, limits, wall_ms)
-    full = no_key_left or _over_limits(state, version.name, command.plan, limits)
+    key_refusal = None if command.key is None else too_many_keys(state, version.name, limits, wall_ms)
+    full = key_refusal or _over_limits(state, version.name, command.plan, limits)
     if full is not None:
         return full
     added = _added(command.schedule, command.job, Source.API, command.plan, calendar, at)
@@ -98,17 +98,19 @@ def decide_add_schedule(
 
 # Schedules that the configuration declares count towards the limits, but are never refused.
 def _over_limits(state: State, definition: str, plan: Plan, limits: Limits) -> QueueFull | None:
-    in_force, asked = len(state.schedules.by_id), override_bytes(plan)
-    if in_force >= limits.schedules:
-        said = f"{in_force} schedules exist"
-        return _full(QueueLimit.SCHEDULES, said, limits.schedules, "SlimFaas__MaxSchedules")
+    total, size = len(state.schedules.by_id), override_bytes(plan)
+    if total >= limits.schedules:
+        usage = f"{total} schedules exist"
+        return _full(QueueLimit.SCHEDULES, usage, limits.schedules, "SlimFaas__MaxSchedules")
     of_definition = _schedules_of(state, definition)
     if of_definition >= limits.schedules_per_job:
-        said = f"{of_definition} schedules of '{definition}' exist"
-        return _full(QueueLimit.SCHEDULES_OF_DEFINITION, said, limits.schedules_per_job, "SlimFaas__MaxSchedulesPerJob")
-    if state.schedules.override_bytes + asked > limits.queued_bytes:
-        said = f"The overrides of all schedules take {state.schedules.override_bytes} bytes"
-        return _full(QueueLimit.SCHEDULE_BYTES, said, limits.queued_bytes, "SlimFaas__MaxQueuedBytes")
+        usage = f"{of_definition} schedules of '{definition}' exist"
+        return _full(
+            QueueLimit.SCHEDULES_OF_DEFINITION, usage, limits.schedules_per_job, "SlimFaas__MaxSchedulesPerJob"
+        )
+    if state.schedules.override_bytes + size > limits.queued_bytes:
+        usage = f"The overrides of all schedules take {state.schedules.override_bytes} bytes"
+        return _full(QueueLimit.SCHEDULE_BYTES, usage, limits.queued_bytes, "SlimFaas__MaxQueuedBytes")
     return None
 
 
@@ -121,8 +123,8 @@ def _schedules_of(state: State, definition: str) -> int:
     )
 
 
-def _full(kind: QueueLimit, said: str, limit: int, setting: str) -> QueueFull:
-    detail = f"{said}; the limit is {limit} ({setting}). Nothing was added; remove some first."
+def _full(kind: QueueLimit, usage: str, limit: int, setting: str) -> QueueFull:
+    detail = f"{usage}; the limit is {limit} ({setting}). Nothing was added; remove some first."
     return QueueFull(detail, limit=kind)
 
 
@@ -130,7 +132,7 @@ def decide_remove_schedule(
     state: State, command: RemoveSchedule, calendar: Calendar, wall_ms: int
 ) -> Decision | Refusal:
     """Remove a schedule. A declared one can only be removed where it is declared."""
-    found = _known(state, command.job, command.schedule, command.internal)
+    found = _find_schedule(state, command.job, command.schedule, command.internal)
     if not isinstance(found, Schedule):
         return Decision(ScheduleUpdated()) if command.repeated and isinstance(found, UnknownSchedule) else found
     if found.source is not Source.API:
@@ -140,7 +142,7 @@ def decide_remove_schedule(
 
 def decide_pause(state: State, command: PauseSchedule, calendar: Calendar, wall_ms: int) -> Decision | Refusal:
     """Pause or resume a schedule. Instants that were due meanwhile are skipped, as one event."""
-    found = _known(state, command.job, command.schedule, command.internal)
+    found = _find_schedule(state, command.job, command.schedule, command.internal)
     if not isinstance(found, Schedule):
         return found
     if command.paused == found.is_paused:
@@ -181,20 +183,20 @@ def _removal(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]
 
 def trigger_of(state: State, command: RunSchedule, wall_ms: int) -> Trigger | Decision | Refusal:
     """The trigger that runs a schedule now; or the answer, if it was triggered before and the schedule is gone."""
-    found = _known(state, command.job, command.schedule, command.internal)
+    found = _find_schedule(state, command.job, command.schedule, command.internal)
     if not isinstance(found, Schedule | UnknownSchedule):
         return found
     overrides = found.plan.overrides if isinstance(found, Schedule) else Overrides()
-    asked = RunRequest(command.run, command.job, overrides)
-    trigger = Trigger((asked,), command.internal, command.key, repeated=command.repeated)
+    request = RunRequest(command.run, command.job, overrides)
+    trigger = Trigger((request,), command.internal, command.key, repeated=command.repeated)
     if isinstance(found, Schedule):
         return trigger
     return previous_outcome(state, trigger, max(state.at, wall_ms)) or found
 
 
-def _known(state: State, job: str, schedule: ScheduleId, internal: bool) -> Schedule | Refusal:
-    if (hidden := forbid_if_private(state, job, internal)) is not None:
-        return hidden
+def _find_schedule(state: State, job: str, schedule: ScheduleId, internal: bool) -> Schedule | Refusal:
+    if (forbidden := forbid_if_private(state, job, internal)) is not None:
+        return forbidden
     found = state.schedules.by_id.get(schedule)
     return found if found is not None and found.job == job else UnknownSchedule(job, schedule)
 
@@ -209,47 +211,47 @@ def decide_declared(
 
     A new one with the same job, expression and time zone as a removed one continues it.
     """
-    wanted = dict(_identified(source, declared))
+    desired = dict(_with_ids(source, declared))
     known = {each.schedule: each for each in state.schedules.by_id.values() if each.source is source}
     at = max(state.at, wall_ms)
     events: list[Event] = []
     gone: dict[tuple[str, str, str], list[Schedule]] = {}
-    for each in sorted(known.keys() - wanted.keys()):
+    for each in sorted(known.keys() - desired.keys()):
         events += _removal(known[each], calendar, at)
-        gone.setdefault(_when(known[each].job, known[each].plan), []).append(_with_next_instant(known[each], calendar))
-    for schedule, (job, plan) in wanted.items():
+        gone.setdefault(_timing_key(known[each].job, known[each].plan), []).append(
+            _with_next_instant(known[each], calendar)
+        )
+    for schedule, (job, plan) in desired.items():
         if schedule not in known:
-            added, before = _added(schedule, job, source, plan, calendar, at), gone.get(_when(job, plan))
-            events.append(_in_place_of(before.pop(0), added) if before else added)
+            added, previous = _added(schedule, job, source, plan, calendar, at), gone.get(_timing_key(job, plan))
+            events.append(_continue_from(previous.pop(0), added) if previous else added)
     return tuple(events)
 
 
-def _when(job: str, plan: Plan) -> tuple[str, str, str]:
+def _timing_key(job: str, plan: Plan) -> tuple[str, str, str]:
     return job, plan.expression, plan.time_zone
 
 
 # A rollout of other arguments at noon must not lose the run that is due at noon, nor resume a paused schedule.
-def _in_place_of(before: Schedule, added: ScheduleAdded) -> ScheduleAdded:
-    minds_earlier_runs = added.plan.concurrency is not ConcurrencyPolicy.ALLOW
+def _continue_from(previous: Schedule, added: ScheduleAdded) -> ScheduleAdded:
+    tracks_runs = added.plan.concurrency is not ConcurrencyPolicy.ALLOW
     return msgspec.structs.replace(
         added,
-        next_due=added.next_due if before.is_paused else before.next_due,
-        last_fired=before.last_fired,
-        paused_since=before.paused_since,
-        unfinished=tuple(before.unfinished) if minds_earlier_runs else (),
+        next_due=added.next_due if previous.is_paused else previous.next_due,
+        last_fired=previous.last_fired,
+        paused_since=previous.paused_since,
+        unfinished=tuple(previous.unfinished) if tracks_runs else (),
     )
 
 
 # The same entry has the same id on every node and after every restart. Identical entries are numbered.
-def _identified(
-    source: Source, declared: Mapping[str, Sequence[Plan]]
-) -> Iterator[tuple[ScheduleId, tuple[str, Plan]]]:
+def _with_ids(source: Source, declared: Mapping[str, Sequence[Plan]]) -> Iterator[tuple[ScheduleId, tuple[str, Plan]]]:
     for job in sorted(declared):
         seen: Counter[bytes] = Counter()
         for plan in declared[job]:
-            said = encode((source, job, plan))
-            yield ScheduleId(_digest(encode((said, seen[said])))), (job, plan)
-            seen[said] += 1
+            encoded = encode((source, job, plan))
+            yield ScheduleId(_digest(encode((encoded, seen[encoded])))), (job, plan)
+            seen[encoded] += 1
 
 
 def _added(schedule: ScheduleId, job: str, source: Source, plan: Plan, calendar: Calendar, at: int) -> ScheduleAdded:
@@ -281,8 +283,8 @@ def skip(schedule: Schedule, timetable: Timetable, at: int, reason: SkipReason, 
     first = schedule.next_due
     last = timetable.latest(at, first)
     count = timetable.count(first, last)
-    then = next_instant(timetable, at)
-    return ScheduleSkipped(schedule.schedule, first, last, count, reason, then, detail, schedule.job)
+    next_due = next_instant(timetable, at)
+    return ScheduleSkipped(schedule.schedule, first, last, count, reason, next_due, detail, schedule.job)
 
 
 def run_id_for_instant(cluster: str, schedule: ScheduleId, instant: int, clock_resets: int = 0) -> RunId:

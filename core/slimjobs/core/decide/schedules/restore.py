@@ -48,17 +48,17 @@ def decide_restore(state: State, command: RestoreBackup, calendar: Calendar, wal
     return Decision(Restored(len(new), known), tuple(events))
 
 
-def _as_of(backed: BackupSchedule, at: int) -> BackupSchedule:
-    paused_since = min(backed.paused_since, at)
-    return msgspec.structs.replace(backed, next_due=at + 1, last_fired=NEVER, paused_since=paused_since)
+def _as_of(saved: BackupSchedule, at: int) -> BackupSchedule:
+    paused_since = min(saved.paused_since, at)
+    return msgspec.structs.replace(saved, next_due=at + 1, last_fired=NEVER, paused_since=paused_since)
 
 
-def _restored(backed: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Event]:
-    timetable = calendar(backed.plan)
-    due = NEVER if backed.next_due == NEVER else next_instant(timetable, backed.next_due - 1)
-    marks = backed.last_fired, backed.paused_since
-    yield ScheduleAdded(backed.schedule, backed.job, Source.API, backed.plan, due, *marks, author=backed.author)
-    if due != NEVER and due <= at and backed.paused_since == NEVER:
+def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Event]:
+    timetable = calendar(saved.plan)
+    due = NEVER if saved.next_due == NEVER else next_instant(timetable, saved.next_due - 1)
+    progress = saved.last_fired, saved.paused_since
+    yield ScheduleAdded(saved.schedule, saved.job, Source.API, saved.plan, due, *progress, author=saved.author)
+    if due != NEVER and due <= at and saved.paused_since == NEVER:
         last = timetable.latest(at, due)
-        count, then = timetable.count(due, last), next_instant(timetable, at)
-        yield ScheduleSkipped(backed.schedule, due, last, count, SkipReason.NO_LEADER, then, SKIP_DETAIL, backed.job)
+        count, next_due = timetable.count(due, last), next_instant(timetable, at)
+        yield ScheduleSkipped(saved.schedule, due, last, count, SkipReason.NO_LEADER, next_due, SKIP_DETAIL, saved.job)

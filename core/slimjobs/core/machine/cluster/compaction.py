@@ -27,7 +27,7 @@ from slimjobs.core.machine.outbox import Outbox
 from slimjobs.eventlog.events.runs import RunsExpired
 from slimjobs.eventlog.raft import Index, Raft, Role
 from slimjobs.eventlog.storage.requests import Reserve, VolumeUsage
-from slimjobs.projections.runs.tables import SHOWN_SECONDS
+from slimjobs.projections.runs.tables import MIN_LISTED_SECONDS
 from slimjobs.projections.snapshot import snapshot_frames
 from slimjobs.projections.state import unpack_finished
 
@@ -237,7 +237,7 @@ class Compaction:
     def _expire_oldest(self, now: Now) -> None:
         state, disk = self._journal.state, self._disk
         is_urgent = disk.space_demand.size > 0 or disk.slack < 0
-        latest_end = max(state.at, now.wall_ms) - (URGENT_SHOWN_MS if is_urgent else 1000 * SHOWN_SECONDS)
+        latest_end = max(state.at, now.wall_ms) - (URGENT_SHOWN_MS if is_urgent else 1000 * MIN_LISTED_SECONDS)
         oldest = islice(state.finished.items(), min(len(state.finished) // 4 + 1, MAX_EXPIRIES_PER_RECORD))
         runs = tuple(run for run, packed in oldest if unpack_finished(packed).ended_at <= latest_end)
         self._expire_ns = now.monotonic_ns + STEP_NS

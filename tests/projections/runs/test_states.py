@@ -30,7 +30,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.fold import BrokenLog, apply
 from slimjobs.projections.runs.states import RUN_STATES, RunState
 from tests.core.decide.support.log_builder import FIB, LogBuilder, run_of
-from tests.core.decide.test_any_history import indexes_are_right
+from tests.core.decide.test_random_histories import check_indexes
 
 EVENTS: dict[type[Event], Callable[[RunId], Event]] = {
     RunAdmitted: RunAdmitted,
@@ -50,27 +50,27 @@ EVENTS: dict[type[Event], Callable[[RunId], Event]] = {
 
 def in_state(state: RunState) -> tuple[LogBuilder, RunId]:
     """A history, and a run of it that is in this state."""
-    chronicle = LogBuilder()
-    chronicle.configure({"fib": FIB})
+    builder = LogBuilder()
+    builder.configure({"fib": FIB})
     if state is RunState.QUEUED:
-        chronicle.trigger("fib", "fib")
-    run = chronicle.enqueue("fib")
+        builder.trigger("fib", "fib")
+    run = builder.enqueue("fib")
     if state in (RunState.BOUND, RunState.ENDED, RunState.DELETED):
-        chronicle.observe(run, Phase.SUSPENDED)
+        builder.observe(run, Phase.SUSPENDED)
     if state is RunState.ENDED:
-        chronicle.observe(run, Phase.SUCCEEDED)
+        builder.observe(run, Phase.SUCCEEDED)
     if state in (RunState.DELETED, RunState.LEFT):
-        chronicle.delete("fib", run)
-    assert chronicle.state.run_state(run) is state
-    return chronicle, run
+        builder.delete("fib", run)
+    assert builder.state.run_state(run) is state
+    return builder, run
 
 
-def fold(chronicle: LogBuilder, event: Event) -> None:
-    record = Record(chronicle.now, "test", (event,))
-    apply(chronicle.state, Index(chronicle.state.index + 1), encode_record(record), record)
+def fold(builder: LogBuilder, event: Event) -> None:
+    record = Record(builder.now, "test", (event,))
+    apply(builder.state, Index(builder.state.index + 1), encode_record(record), record)
 
 
-def test_the_table_names_every_state_and_only_events_of_one_run() -> None:
+def test_table_covers_all_states() -> None:
     assert set(RUN_STATES) == set(RunState)
     assert {event for allowed in RUN_STATES.values() for event in allowed} == set(EVENTS)
     assert set(EVENTS) < set(get_args(Event))
@@ -78,37 +78,35 @@ def test_the_table_names_every_state_and_only_events_of_one_run() -> None:
 
 @pytest.mark.parametrize("state", RunState)
 @pytest.mark.parametrize("kind", EVENTS)
-def test_an_event_that_the_table_does_not_have_breaks_the_log_and_the_others_fold(
-    state: RunState, kind: type[Event]
-) -> None:
-    chronicle, run = in_state(state)
+def test_fold_accepts_only_events_in_table(state: RunState, kind: type[Event]) -> None:
+    builder, run = in_state(state)
     if kind in RUN_STATES[state]:
-        fold(chronicle, EVENTS[kind](run))
-        indexes_are_right(chronicle.state)
+        fold(builder, EVENTS[kind](run))
+        check_indexes(builder.state)
         return
     with pytest.raises(BrokenLog, match=kind.__name__):
-        fold(chronicle, EVENTS[kind](run))
+        fold(builder, EVENTS[kind](run))
 
 
 @pytest.mark.parametrize("kind", EVENTS)
-def test_nothing_can_happen_to_a_run_that_nobody_triggered(kind: type[Event]) -> None:
-    chronicle, _ = in_state(RunState.ADMITTED)
+def test_event_of_unknown_run_breaks_log(kind: type[Event]) -> None:
+    builder, _ = in_state(RunState.ADMITTED)
     with pytest.raises(BrokenLog):
-        fold(chronicle, EVENTS[kind](RunId(bytes(10))))
+        fold(builder, EVENTS[kind](RunId(bytes(10))))
 
 
 @pytest.mark.parametrize("state", RunState)
-def test_no_run_is_enqueued_twice(state: RunState) -> None:
-    chronicle, run = in_state(state)
+def test_run_cannot_be_enqueued_twice(state: RunState) -> None:
+    builder, run = in_state(state)
     with pytest.raises(BrokenLog, match="RunEnqueued"):
-        fold(chronicle, RunEnqueued(run, "fib", chronicle.state.current["fib"]))
+        fold(builder, RunEnqueued(run, "fib", builder.state.current["fib"]))
 
 
-def test_what_names_an_unknown_definition_breaks_the_log() -> None:
-    chronicle, _ = in_state(RunState.ADMITTED)
+def test_unknown_definition_breaks_log() -> None:
+    builder, _ = in_state(RunState.ADMITTED)
     for event in (RunEnqueued(run_of(99), "fib", 99), DefinitionRemoved("unheard-of")):
         with pytest.raises(BrokenLog):
-            fold(chronicle, event)
+            fold(builder, event)
 
 
 @pytest.mark.parametrize(
@@ -127,7 +125,7 @@ def test_what_names_an_unknown_definition_breaks_the_log() -> None:
         (RunState.DELETED, RunGone, RunState.LEFT),
     ],
 )
-def test_where_an_event_leads(before: RunState, event: type[Event], after: RunState) -> None:
-    chronicle, run = in_state(before)
-    fold(chronicle, EVENTS[event](run))
-    assert chronicle.state.run_state(run) is after
+def test_state_transitions(before: RunState, event: type[Event], after: RunState) -> None:
+    builder, run = in_state(before)
+    fold(builder, EVENTS[event](run))
+    assert builder.state.run_state(run) is after

@@ -63,7 +63,7 @@ def test_inconsistent_chunk_is_an_unreadable_snapshot():
 
 
 @pytest.mark.slow
-def test_key_of_a_batch_takes_at_most_66_bytes_until_it_expires():
+def test_key_takes_at_most_66_bytes():
     rng, keys, count = random.Random(0), Keys(), 30_000
     tracemalloc.start()
     for at in range(count):

@@ -38,7 +38,7 @@ def change(log, **limits):
     log.limits = msgspec.structs.replace(log.limits, **limits)
 
 
-def test_default_limit_is_ten_thousand_until_the_level_rises():
+def test_default_limit_is_10000_at_level_1():
     log = log_at(1)
     fill(log, 10_000)
     refused = use(log, 1)

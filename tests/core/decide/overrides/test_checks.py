@@ -34,7 +34,7 @@ FIBONACCI = Definition(
 )
 
 
-def wrong(definition: Definition, overrides: Overrides) -> tuple[Violation, ...]:
+def invalid_overrides(definition: Definition, overrides: Overrides) -> tuple[Violation, ...]:
     """The violations of these overrides. None of them may be of the forbidden kind."""
     violations = check(definition, overrides)
     assert violations.forbidden == ()
@@ -45,12 +45,12 @@ def wrong(definition: Definition, overrides: Overrides) -> tuple[Violation, ...]
 
 
 @pytest.mark.parametrize("image", [None, "", IMAGE, "axaguildev/fibonacci-batch:1.0.1"])
-def test_an_image_is_the_definitions_or_matches_the_whitelist(image: str | None) -> None:
-    assert wrong(FIBONACCI, Overrides(image=image)) == ()
+def test_own_or_whitelisted_image_is_allowed(image: str | None) -> None:
+    assert invalid_overrides(FIBONACCI, Overrides(image=image)) == ()
 
 
-def test_another_image_is_refused_with_those_that_are_allowed() -> None:
-    (violation,) = wrong(FIBONACCI, Overrides(image="evil:1"))
+def test_refused_image_lists_allowed_ones() -> None:
+    (violation,) = invalid_overrides(FIBONACCI, Overrides(image="evil:1"))
 
     assert violation == ImageNotAllowed("/Image", "evil:1", (IMAGE, *WHITELIST))
     assert violation.detail == (
@@ -58,12 +58,14 @@ def test_another_image_is_refused_with_those_that_are_allowed() -> None:
     )
 
 
-def test_with_an_empty_whitelist_only_the_specified_image_is_allowed() -> None:
-    assert wrong(Definition(image="a:1"), Overrides(image="a:2")) == (ImageNotAllowed("/Image", "a:2", ("a:1",)),)
+def test_empty_whitelist_allows_only_own_image() -> None:
+    assert invalid_overrides(Definition(image="a:1"), Overrides(image="a:2")) == (
+        ImageNotAllowed("/Image", "a:2", ("a:1",)),
+    )
 
 
 @pytest.mark.parametrize("image", [None, ""])
-def test_no_image_at_all_is_refused(image: str | None) -> None:
+def test_missing_image_is_refused(image: str | None) -> None:
     (violation,) = check(Definition(), Overrides(image=image), image_required=True).invalid
     assert violation == NoImage("/Image", ())
     assert "give it an Image or an ImagesWhitelist" in violation.detail
@@ -72,24 +74,26 @@ def test_no_image_at_all_is_refused(image: str | None) -> None:
     assert violation.detail.endswith("has no Command; add one")
 
 
-def test_where_only_the_whitelist_gives_images_a_trigger_must_choose_one() -> None:
+def test_whitelist_without_image_needs_override() -> None:
     definition = Definition(images_whitelist=("a:*",))
 
-    assert wrong(definition, Overrides(image="a:1")) == ()
+    assert invalid_overrides(definition, Overrides(image="a:1")) == ()
     (violation,) = check(definition, Overrides(args=("1",)), image_required=True).invalid
     assert violation == NoImage("/Image", ("a:*",))
     assert violation.detail.endswith("allowed: 'a:*'")
 
 
-def test_a_definition_with_a_command_needs_no_image_but_for_an_orchestrator_that_does() -> None:
+def test_command_needs_image_only_if_required() -> None:
     definition = Definition(command=("fibonacci",))
 
     assert check(definition, Overrides(), image_required=False) == NO_VIOLATIONS
     assert check(definition, Overrides(), image_required=True).invalid == (NoImage("/Image", ()),)
 
 
-def test_a_command_opens_the_way_for_no_image() -> None:
-    assert wrong(Definition(command=("fibonacci",)), Overrides(image="a:1")) == (ImageNotAllowed("/Image", "a:1", ()),)
+def test_command_does_not_allow_other_images() -> None:
+    assert invalid_overrides(Definition(command=("fibonacci",)), Overrides(image="a:1")) == (
+        ImageNotAllowed("/Image", "a:1", ()),
+    )
 
 
 # Resources ----------------------------------------------------------------------------------------------------------
@@ -101,7 +105,7 @@ CONTRADICTORY = Resources({"cpu": "1"}, {"cpu": "0"})
 
 
 @pytest.mark.parametrize(
-    ("defined", "asked"),
+    ("defined", "requested"),
     [
         (BOTH, Resources()),
         (BOTH, Resources({"cpu": "400m", "memory": "400Mi"}, {"cpu": "1", "memory": "1Gi"})),
@@ -116,12 +120,12 @@ CONTRADICTORY = Resources({"cpu": "1"}, {"cpu": "0"})
         (LIMITS_ONLY, Resources({}, {"x/gpu": "0"})),
     ],
 )
-def test_amounts_up_to_the_ceiling_are_taken(defined: Resources, asked: Resources) -> None:
-    assert wrong(Definition(image=IMAGE, resources=defined), Overrides(resources=asked)) == ()
+def test_amounts_up_to_ceiling_are_accepted(defined: Resources, requested: Resources) -> None:
+    assert invalid_overrides(Definition(image=IMAGE, resources=defined), Overrides(resources=requested)) == ()
 
 
 @pytest.mark.parametrize(
-    ("defined", "asked", "violations"),
+    ("defined", "requested", "violations"),
     [
         # The definition's limit caps limits, and its request caps requests.
         (BOTH, Resources({}, {"memory": "2Gi"}), [ResourceAboveCeiling("/Resources/Limits/memory", "2Gi", "1Gi")]),
@@ -148,14 +152,17 @@ def test_amounts_up_to_the_ceiling_are_taken(defined: Resources, asked: Resource
         (LIMITS_ONLY, Resources({}, {"x/gpu": "3"}), [ResourceAboveCeiling("/Resources/Limits/x~1gpu", "3", "2")]),
     ],
 )  # fmt: skip
-def test_resources_are_refused_with_the_ceiling(
-    defined: Resources, asked: Resources, violations: list[Violation]
+def test_refused_resource_has_its_ceiling(
+    defined: Resources, requested: Resources, violations: list[Violation]
 ) -> None:
-    assert list(wrong(Definition(image=IMAGE, resources=defined), Overrides(resources=asked))) == violations
+    assert (
+        list(invalid_overrides(Definition(image=IMAGE, resources=defined), Overrides(resources=requested)))
+        == violations
+    )
 
 
-def test_a_detail_names_what_was_asked_and_the_ceiling() -> None:
-    (violation,) = wrong(FIBONACCI, Overrides(resources=Resources({}, {"memory": "2Gi"})))
+def test_detail_names_amount_and_ceiling() -> None:
+    (violation,) = invalid_overrides(FIBONACCI, Overrides(resources=Resources({}, {"memory": "2Gi"})))
 
     assert violation.detail == "2Gi is above the job's ceiling of 400Mi"
 
@@ -183,12 +190,12 @@ WITH_SECRET = Definition(image=IMAGE, environments=(EnvironmentVariable("PASSWOR
         EnvironmentVariable("CORES", value_from=RESOURCE_FIELD),
     ],
 )
-def test_literals_references_into_the_pod_and_the_definitions_own_are_free(variable: EnvironmentVariable) -> None:
+def test_literals_and_known_references_are_allowed(variable: EnvironmentVariable) -> None:
     assert check(WITH_SECRET, Overrides(environments=(variable,))) == NO_VIOLATIONS
 
 
 @pytest.mark.parametrize("reference", [OTHER_KEY, CONFIG_MAP])
-def test_a_reference_that_the_definition_does_not_have_is_forbidden(reference: bytes) -> None:
+def test_new_reference_is_forbidden(reference: bytes) -> None:
     overrides = Overrides(environments=(EnvironmentVariable("A", "1"), EnvironmentVariable("B", value_from=reference)))
 
     violations = check(WITH_SECRET, overrides)
@@ -198,7 +205,7 @@ def test_a_reference_that_the_definition_does_not_have_is_forbidden(reference: b
     assert "AllowReferenceOverrides" in violations.forbidden[0].detail
 
 
-def test_a_kind_of_reference_that_nobody_knows_is_forbidden_too() -> None:
+def test_unknown_reference_kind_is_forbidden() -> None:
     reference = b'{"fileKeyRef":{"key":"password","path":"/etc/x"}}'
 
     violations = check(WITH_SECRET, Overrides(environments=(EnvironmentVariable("A", value_from=reference),)))
@@ -206,7 +213,7 @@ def test_a_kind_of_reference_that_nobody_knows_is_forbidden_too() -> None:
     assert violations.forbidden == (ReferenceNotAllowed("/Environments/0/valueFrom", "A"),)
 
 
-def test_a_definition_may_open_itself_to_references() -> None:
+def test_definition_can_allow_new_references() -> None:
     definition = Definition(image=IMAGE, allow_reference_overrides=True)
 
     assert check(definition, Overrides(environments=(EnvironmentVariable("A", value_from=SECRET),))) == NO_VIOLATIONS
@@ -216,25 +223,25 @@ def test_a_definition_may_open_itself_to_references() -> None:
 
 
 @pytest.mark.parametrize("number", [0, 1, MAX_INTEGER])
-def test_numbers_are_what_kubernetes_takes(number: int) -> None:
-    assert wrong(FIBONACCI, Overrides(backoff_limit=number, ttl_seconds_after_finished=number)) == ()
+def test_numbers_in_range_are_accepted(number: int) -> None:
+    assert invalid_overrides(FIBONACCI, Overrides(backoff_limit=number, ttl_seconds_after_finished=number)) == ()
 
 
 @pytest.mark.parametrize("number", [-1, MAX_INTEGER + 1])
-def test_numbers_that_kubernetes_does_not_take_are_refused(number: int) -> None:
-    assert wrong(FIBONACCI, Overrides(backoff_limit=number, ttl_seconds_after_finished=number)) == (
+def test_numbers_out_of_range_are_refused(number: int) -> None:
+    assert invalid_overrides(FIBONACCI, Overrides(backoff_limit=number, ttl_seconds_after_finished=number)) == (
         NumberOutOfRange("/BackoffLimit", number, MAX_INTEGER),
         NumberOutOfRange("/TtlSecondsAfterFinished", number, MAX_INTEGER),
     )
 
 
-def test_args_dependencies_and_the_restart_policy_are_free() -> None:
+def test_args_depends_on_and_restart_policy_are_free() -> None:
     overrides = Overrides(args=("42", "43"), depends_on=(), restart_policy=RestartPolicy.ON_FAILURE)
 
     assert check(FIBONACCI, overrides) is NO_VIOLATIONS
 
 
-def test_everything_wrong_is_told_at_once_below_the_triggers_place_in_a_batch() -> None:
+def test_all_violations_have_batch_pointers() -> None:
     overrides = Overrides(
         image="evil:1",
         resources=Resources({"gpu": "1"}, {"memory": "2Gi"}),
@@ -253,10 +260,10 @@ def test_everything_wrong_is_told_at_once_below_the_triggers_place_in_a_batch() 
     )
 
 
-def test_a_detail_stays_short_whatever_was_sent_and_however_much_is_allowed() -> None:
+def test_detail_length_is_bounded() -> None:
     many = Definition(image=IMAGE, images_whitelist=tuple(f"image{number}:*" for number in range(100)))
 
-    (violation,) = wrong(many, Overrides(image="x" * 1000))
+    (violation,) = invalid_overrides(many, Overrides(image="x" * 1000))
 
     assert violation.detail.startswith(f"image '{'x' * 100}...' is not allowed")
     assert violation.detail.endswith("'image8:*' and 91 more")
@@ -274,9 +281,11 @@ def within(amounts: Mapping[str, str], ceilings: Mapping[str, str]) -> bool:
     return all(parse_quantity(amount) <= parse_quantity(ceilings.get(name, amount)) for name, amount in amounts.items())
 
 
-def promise_holds(defined: Resources, asked: Resources, merged: Resources) -> bool:
+def assert_within_definition(defined: Resources, requested: Resources, merged: Resources) -> bool:
     """Nothing new, nothing above its ceiling, and no request that the trigger touched above its limit."""
-    touched = {name: amount for name, amount in merged.requests.items() if name in {*asked.requests, *asked.limits}}
+    touched = {
+        name: amount for name, amount in merged.requests.items() if name in {*requested.requests, *requested.limits}
+    }
     return (
         {*merged.requests, *merged.limits} == {*defined.requests, *defined.limits}
         and within(merged.limits, {**defined.requests, **defined.limits})
@@ -286,16 +295,16 @@ def promise_holds(defined: Resources, asked: Resources, merged: Resources) -> bo
 
 
 @given(RESOURCES, RESOURCES)
-def test_what_passes_never_exceeds_the_definition_once_merged(defined: Resources, asked: Resources) -> None:
-    definition, overrides = Definition(image=IMAGE, resources=defined), Overrides(resources=asked)
+def test_accepted_overrides_stay_within_definition(defined: Resources, requested: Resources) -> None:
+    definition, overrides = Definition(image=IMAGE, resources=defined), Overrides(resources=requested)
 
     passes = check(definition, overrides) is NO_VIOLATIONS
 
-    assert not passes or promise_holds(defined, asked, effective(definition, overrides).resources)
+    assert not passes or assert_within_definition(defined, requested, effective(definition, overrides).resources)
 
 
 @given(RESOURCES)
-def test_a_definition_without_contradiction_may_be_asked_for_as_it_is(defined: Resources) -> None:
+def test_definitions_own_resources_are_accepted(defined: Resources) -> None:
     passes = check(Definition(image=IMAGE, resources=defined), Overrides(resources=defined)) is NO_VIOLATIONS
 
     assert passes or not within(defined.requests, defined.limits)

@@ -33,39 +33,39 @@ DEFINED = Definition(
 )
 
 
-def test_overrides_of_nothing_are_the_definition_itself() -> None:
+def test_no_overrides_return_the_definition() -> None:
     assert effective(DEFINED, Overrides()) is DEFINED
 
 
-def test_args_replace_the_definitions_and_an_empty_list_clears_them() -> None:
+def test_args_are_replaced_or_cleared() -> None:
     assert effective(DEFINED, Overrides(args=("1", "2"))).args == ("1", "2")
     assert effective(DEFINED, Overrides(args=())).args == ()
 
 
-def test_an_image_replaces_the_definitions_and_an_empty_one_does_not() -> None:
+def test_image_is_replaced_unless_empty() -> None:
     assert effective(DEFINED, Overrides(image="other:1")).image == "other:1"
     assert effective(DEFINED, Overrides(image="")) is DEFINED
 
 
 def test_resources_merge_by_kind_and_key() -> None:
-    asked = Resources(requests={"cpu": "200m"}, limits={"memory": "200Mi"})
+    requested = Resources(requests={"cpu": "200m"}, limits={"memory": "200Mi"})
 
-    merged = effective(DEFINED, Overrides(resources=asked)).resources
+    merged = effective(DEFINED, Overrides(resources=requested)).resources
 
     assert merged == Resources({"cpu": "200m", "memory": "400Mi"}, {"cpu": "400m", "memory": "200Mi"})
 
 
-def test_environments_merge_by_name_and_the_trigger_wins() -> None:
-    asked = (EnvironmentVariable("SECOND", "two"), EnvironmentVariable("THIRD", "3"))
+def test_environments_merge_by_name() -> None:
+    requested = (EnvironmentVariable("SECOND", "two"), EnvironmentVariable("THIRD", "3"))
 
-    assert effective(DEFINED, Overrides(environments=asked)).environments == (
+    assert effective(DEFINED, Overrides(environments=requested)).environments == (
         EnvironmentVariable("FIRST", "1"),
         EnvironmentVariable("SECOND", "two"),
         EnvironmentVariable("THIRD", "3"),
     )
 
 
-def test_a_literal_takes_the_place_of_a_reference_whole() -> None:
+def test_literal_replaces_reference() -> None:
     definition = Definition(environments=(EnvironmentVariable("TOKEN", value_from=b'{"secretKeyRef":{}}'),))
 
     merged = effective(definition, Overrides(environments=(EnvironmentVariable("TOKEN", "none"),)))
@@ -73,16 +73,16 @@ def test_a_literal_takes_the_place_of_a_reference_whole() -> None:
     assert merged.environments == (EnvironmentVariable("TOKEN", "none"),)
 
 
-def test_environments_of_a_trigger_that_are_empty_leave_the_definitions() -> None:
+def test_empty_environments_change_nothing() -> None:
     assert effective(DEFINED, Overrides(environments=())).environments == DEFINED.environments
 
 
-def test_dependencies_replace_the_definitions_and_an_empty_list_clears_them() -> None:
+def test_dependencies_are_replaced_or_cleared() -> None:
     assert effective(DEFINED, Overrides(depends_on=("fibonacci2",))).depends_on == ("fibonacci2",)
     assert effective(DEFINED, Overrides(depends_on=())).depends_on == ()
 
 
-def test_numbers_and_the_restart_policy_are_replaced_also_by_zero() -> None:
+def test_scalars_are_replaced_even_by_zero() -> None:
     overridden = effective(
         DEFINED,
         Overrides(backoff_limit=0, ttl_seconds_after_finished=0, restart_policy=RestartPolicy.ON_FAILURE),
@@ -117,9 +117,7 @@ DEFINITIONS = st.builds(
 
 
 @given(DEFINITIONS, OVERRIDES)
-def test_what_is_not_open_to_overrides_is_the_definitions_whatever_comes(
-    definition: Definition, overrides: Overrides
-) -> None:
+def test_other_fields_come_from_definition(definition: Definition, overrides: Overrides) -> None:
     merged = effective(definition, overrides)
 
     closed = set(Definition.__struct_fields__) - set(Overrides.__struct_fields__)
@@ -130,24 +128,22 @@ def test_what_is_not_open_to_overrides_is_the_definitions_whatever_comes(
 
 
 @given(DEFINITIONS, OVERRIDES)
-def test_merging_twice_is_merging_once(definition: Definition, overrides: Overrides) -> None:
+def test_merge_is_idempotent(definition: Definition, overrides: Overrides) -> None:
     once = effective(definition, overrides)
 
     assert effective(once, overrides) == once
 
 
 @given(DEFINITIONS, OVERRIDES)
-def test_merging_survives_the_way_through_the_log(definition: Definition, overrides: Overrides) -> None:
+def test_merge_survives_encoding(definition: Definition, overrides: Overrides) -> None:
     stored = msgspec.msgpack.decode(msgspec.msgpack.encode(overrides), type=Overrides)
 
     assert effective(definition, stored) == effective(definition, overrides)
 
 
 @given(DEFINITIONS, VARIABLES)
-def test_variables_keep_the_definitions_order_and_new_ones_follow_in_the_triggers(
-    definition: Definition, asked: tuple[EnvironmentVariable, ...]
-) -> None:
-    names = [variable.name for variable in effective(definition, Overrides(environments=asked)).environments]
+def test_variables_keep_their_order(definition: Definition, requested: tuple[EnvironmentVariable, ...]) -> None:
+    names = [variable.name for variable in effective(definition, Overrides(environments=requested)).environments]
 
     defined = [variable.name for variable in definition.environments]
-    assert names == defined + [variable.name for variable in asked if variable.name not in defined]
+    assert names == defined + [variable.name for variable in requested if variable.name not in defined]

@@ -84,18 +84,18 @@ def test_every_unsafe_pattern_takes_effect():
     ("entry", "expected"),
     [("Environments/ENV", None), ("Environments/E*", VariableRule.UNSAFE), ("Environments", VariableRule.UNSAFE)],
 )
-def test_unsafe_variable_needs_its_exact_name_in_the_list(entry, expected):
+def test_unsafe_variable_needs_exact_entry(entry, expected):
     assert rule("ENV", AllowedOverrides=[entry]) is expected
 
 
-def test_pattern_is_not_the_exact_name_of_a_variable_with_a_star():
+def test_pattern_never_counts_as_exact_name():
     assert rule("LD_*", AllowedOverrides=["Environments/LD_*"]) is VariableRule.UNSAFE
 
 
 @pytest.mark.parametrize("in_template", [False, True])
 @pytest.mark.parametrize("reference", [SECRET, CONFIG_MAP, POD_NAME])
 @pytest.mark.parametrize("allowed", [None, ["Environments/DB_HOST", "Environments/db.host"]])
-def test_variable_from_a_reference_cannot_be_replaced(in_template, reference, allowed):
+def test_referenced_variable_cannot_be_replaced(in_template, reference, allowed):
     variables = [{"name": "DB_HOST", "valueFrom": reference}]
     keys = {"PodTemplate": template(env=variables)} if in_template else {"Environments": variables}
     keys |= {"AllowedOverrides": allowed, "AllowReferenceOverrides": True}
@@ -105,20 +105,20 @@ def test_variable_from_a_reference_cannot_be_replaced(in_template, reference, al
     assert rule("DB_HOST", reference, **keys) is None
 
 
-def test_literal_of_the_definition_that_hides_the_templates_reference_can_be_replaced():
+def test_literal_over_template_reference_is_replaceable():
     keys = {"PodTemplate": template(env=[{"name": "A", "valueFrom": SECRET}]), "Environments": [{"name": "A"}]}
     assert rule("A", **keys) is None
 
 
 @pytest.mark.parametrize("keys", [{}, {"AllowReferenceOverrides": True, "AllowedOverrides": ["Environments/COPY"]}])
-def test_reference_cannot_be_repeated_under_another_name(keys):
+def test_reference_cannot_be_aliased(keys):
     optional = {"secretKeyRef": SECRET["secretKeyRef"] | {"optional": True}}
     for reference in (SECRET, optional):
         found = rule("COPY", reference, Environments=[{"name": "PASSWORD", "valueFrom": SECRET}], **keys)
         assert found is VariableRule.ADDS_REFERENCE
 
 
-def test_refusal_does_not_confirm_a_guessed_reference():
+def test_refusal_hides_whether_reference_exists():
     keys = {"Environments": [{"name": "PASSWORD", "valueFrom": SECRET}]}
     right, wrong = ({"Environments": [{"name": "COPY", "valueFrom": each}]} for each in (SECRET, OTHER_SECRET))
     assert violations(right, **keys) == violations(wrong, **keys)
@@ -139,13 +139,13 @@ def test_new_reference_needs_the_flag_and_an_entry(reference, flag, allowed, exp
     assert rule("NEW", reference, AllowReferenceOverrides=flag, AllowedOverrides=allowed) is expected
 
 
-def test_reference_to_the_pods_own_fields_is_accepted():
+def test_pod_field_reference_is_accepted():
     assert rule("POD", POD_NAME) is None
     assert rule("CORES", {"resourceFieldRef": {"resource": "limits.cpu"}}) is None
     assert rule("LD_PRELOAD", POD_NAME) is VariableRule.UNSAFE
 
 
-def test_variable_that_could_hide_an_imported_one_must_be_declared_or_listed():
+def test_shadowing_env_from_needs_an_entry():
     keys = {"PodTemplate": template(envFrom=[{"secretRef": {"name": "s"}}], env=[{"name": "DAY", "value": "1"}])}
     assert rule("DB_HOST", **keys) is VariableRule.HIDES_IMPORT
     assert rule("DB_HOST", AllowedOverrides=["Environments"], **keys) is VariableRule.HIDES_IMPORT
@@ -153,7 +153,7 @@ def test_variable_that_could_hide_an_imported_one_must_be_declared_or_listed():
     assert [rule(name, **keys) for name in ("DAY", "PYTHONUNBUFFERED", "TRACESTATE")] == [None] * 3
 
 
-def test_import_with_a_prefix_protects_only_that_prefix():
+def test_env_from_protects_only_its_prefix():
     keys = {"PodTemplate": template(envFrom=[{"prefix": "DB_", "configMapRef": {"name": "c"}}])}
     assert [rule(name, **keys) for name in ("DB_HOST", "DAY")] == [VariableRule.HIDES_IMPORT, None]
 
@@ -168,7 +168,7 @@ def test_import_with_a_prefix_protects_only_that_prefix():
         (template(env="text"), VariableRule.HIDES_IMPORT),
     ],
 )
-def test_incomplete_template_imports_nothing_and_unreadable_one_anything(pod, expected):
+def test_env_from_of_incomplete_or_invalid_template(pod, expected):
     assert rule("A", PodTemplate=pod) is expected
 
 
@@ -184,7 +184,7 @@ def test_list_allows_exactly_its_keys(key):
     assert violations({key: EVERY_OVERRIDE[key]}, AllowedOverrides=[key]) is NO_VIOLATIONS
 
 
-def test_empty_list_allows_nothing_but_does_not_restrict_internal_callers():
+def test_empty_list_restricts_only_external_callers():
     assert len(violations(EVERY_OVERRIDE, AllowedOverrides=[]).forbidden) == len(EVERY_OVERRIDE)
     assert violations(EVERY_OVERRIDE, internal=True, AllowedOverrides=[]) is NO_VIOLATIONS
     assert violations({"Environments": [], "Resources": {}, "Image": ""}, AllowedOverrides=[]) is NO_VIOLATIONS
@@ -196,15 +196,15 @@ def test_patterns_match_whole_names_in_their_case():
     assert found == [None, None, OverrideNotListed, OverrideNotListed]
 
 
-def test_unlisted_key_is_forbidden_even_with_an_invalid_value():
+def test_unlisted_key_is_forbidden_even_if_invalid():
     body = {"Image": "other", "Resources": {"Limits": {"cpu": "9"}}}
     assert violations(body, AllowedOverrides=[]).invalid == ()
     assert len(violations(body, AllowedOverrides=["Image", "Resources"]).invalid) == 2
 
 
 def test_entries_are_read_in_canonical_spelling():
-    reading = read(AllowedOverrides=["args", "environments/Report_*", "Environments/**"])
-    assert reading.configuration.definitions["job"].allowed_overrides == (
+    result = read(AllowedOverrides=["args", "environments/Report_*", "Environments/**"])
+    assert result.configuration.definitions["job"].allowed_overrides == (
         "Args",
         "Environments/Report_*",
         "Environments",

@@ -25,15 +25,15 @@ RUN = run_of(1)
 UID = f"uid-{RUN.hex()}"
 
 
-def chronicle_with(*seen: tuple[Phase, tuple[ObservedAttempt, ...]], deleted: bool = False) -> LogBuilder:
-    chronicle = LogBuilder()
-    chronicle.configure({"fib": FIB})
-    chronicle.trigger("fib")
+def builder_with(*seen: tuple[Phase, tuple[ObservedAttempt, ...]], deleted: bool = False) -> LogBuilder:
+    builder = LogBuilder()
+    builder.configure({"fib": FIB})
+    builder.trigger("fib")
     for phase, attempts in seen:
-        chronicle.observe(RUN, phase, *attempts)
+        builder.observe(RUN, phase, *attempts)
     if deleted:
-        chronicle.delete("fib", RUN)
-    return chronicle
+        builder.delete("fib", RUN)
+    return builder
 
 
 def seen(
@@ -59,7 +59,7 @@ REPLACED = RunFailed(RUN, "JobVanished", "Its Job was replaced from outside befo
 
 
 @pytest.mark.parametrize(
-    ("sight", "events"),
+    ("observation", "events"),
     [
         (NOTHING_SEEN, ()),
         (GONE, ()),
@@ -68,12 +68,12 @@ REPLACED = RunFailed(RUN, "JobVanished", "Its Job was replaced from outside befo
         (seen(Phase.SUSPENDED, ending=True), ()),
     ],
 )
-def test_an_admitted_run_is_bound_to_the_object_that_is_there(sight: ObjectState, events: tuple[Event, ...]) -> None:
-    assert events_for_observation(chronicle_with().state, RUN, sight) == events
+def test_admitted_run_binds_to_observed_object(observation: ObjectState, events: tuple[Event, ...]) -> None:
+    assert events_for_observation(builder_with().state, RUN, observation) == events
 
 
 @pytest.mark.parametrize(
-    ("before", "sight", "events"),
+    ("before", "observation", "events"),
     [
         (BOUND, NOTHING_SEEN, ()),
         (BOUND, seen(Phase.SUSPENDED), ()),
@@ -121,14 +121,14 @@ def test_an_admitted_run_is_bound_to_the_object_that_is_there(sight: ObjectState
         (RUNS, seen(Phase.RUNNING, uid="another", gone=True), (REPLACED,)),
     ],
 )  # fmt: skip
-def test_a_bound_run_learns_from_its_own_object_only(
-    before: tuple[Phase, tuple[ObservedAttempt, ...]], sight: ObjectState, events: tuple[Event, ...]
+def test_bound_run_follows_only_its_own_object(
+    before: tuple[Phase, tuple[ObservedAttempt, ...]], observation: ObjectState, events: tuple[Event, ...]
 ) -> None:
-    assert events_for_observation(chronicle_with(BOUND, before).state, RUN, sight) == events
+    assert events_for_observation(builder_with(BOUND, before).state, RUN, observation) == events
 
 
 @pytest.mark.parametrize(
-    ("sight", "events"),
+    ("observation", "events"),
     [
         (NOTHING_SEEN, ()),
         (seen(Phase.RUNNING), ()),
@@ -139,21 +139,21 @@ def test_a_bound_run_learns_from_its_own_object_only(
         (seen(Phase.RUNNING, uid="another"), ()),
     ],
 )
-def test_a_deleted_run_is_over_when_its_object_is_gone(sight: ObjectState, events: tuple[Event, ...]) -> None:
-    assert events_for_observation(chronicle_with(BOUND, deleted=True).state, RUN, sight) == events
+def test_deleted_run_leaves_when_object_is_gone(observation: ObjectState, events: tuple[Event, ...]) -> None:
+    assert events_for_observation(builder_with(BOUND, deleted=True).state, RUN, observation) == events
 
 
-def test_what_is_seen_of_a_run_that_is_in_no_table_means_nothing() -> None:
+def test_observation_of_unknown_run_is_ignored() -> None:
     assert events_for_observation(LogBuilder().state, RunId(bytes(10)), seen(Phase.SUCCEEDED)) == ()
 
 
-def test_asking_again_gives_nothing_once_the_log_has_it() -> None:
-    chronicle = chronicle_with(BOUND, RUNS)
-    assert events_for_observation(chronicle.state, RUN, seen(Phase.RUNNING, ObservedAttempt(1, 10))) == ()
+def test_repeated_observation_gives_no_events() -> None:
+    builder = builder_with(BOUND, RUNS)
+    assert events_for_observation(builder.state, RUN, seen(Phase.RUNNING, ObservedAttempt(1, 10))) == ()
 
 
-def test_a_run_whose_sidecar_waited_for_its_image_runs_as_before() -> None:
-    chronicle = chronicle_with(BOUND, RUNS, (Phase.WAITING_FOR_IMAGE, RUNS[1]))
-    assert chronicle.state.active[RUN].status is RunStatus.IMAGE_PULL_BACK_OFF
-    chronicle.observe(RUN, RUNS[0], *RUNS[1])
-    assert chronicle.state.active[RUN].status is RunStatus.RUNNING
+def test_run_resumes_after_sidecar_image_wait() -> None:
+    builder = builder_with(BOUND, RUNS, (Phase.WAITING_FOR_IMAGE, RUNS[1]))
+    assert builder.state.active[RUN].status is RunStatus.IMAGE_PULL_BACK_OFF
+    builder.observe(RUN, RUNS[0], *RUNS[1])
+    assert builder.state.active[RUN].status is RunStatus.RUNNING

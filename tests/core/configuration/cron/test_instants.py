@@ -44,7 +44,7 @@ def due(expression: str, zone: str, after: str, count: int) -> list[str]:
         ("0 0 ? * 1", "UTC", "2026-03-01 00:00", ["2026-03-02 00:00", "2026-03-09 00:00"]),
     ],
 )
-def test_when_it_is_due(expression: str, zone: str, after: str, expected: list[str]) -> None:
+def test_next_instants(expression: str, zone: str, after: str, expected: list[str]) -> None:
     assert due(expression, zone, after, len(expected)) == expected
 
 
@@ -75,16 +75,16 @@ def test_when_it_is_due(expression: str, zone: str, after: str, expected: list[s
         ("30 2 * * *", "2026-03-29 01:00", ["2026-03-30 00:30"]),
     ],
 )
-def test_what_a_change_of_the_clocks_does(expression: str, after: str, expected: list[str]) -> None:
+def test_instants_across_dst_changes(expression: str, after: str, expected: list[str]) -> None:
     assert due(expression, "Europe/Paris", after, len(expected)) == expected
 
 
-def test_a_whole_day_that_was_left_out_is_due_at_its_end() -> None:
+def test_skipped_day_is_due_at_its_end() -> None:
     # Samoa crossed the date line: there was no 30 December 2011.
     assert due("0 12 30 12 *", "Pacific/Apia", "2011-12-29 00:00", 2) == ["2011-12-30 10:00", "2012-12-29 22:00"]
 
 
-def test_half_an_hour_is_put_back_too() -> None:
+def test_half_hour_dst_change() -> None:
     # Lord Howe puts its clocks back by 30 minutes, from 02:00 to 01:30.
     found = due("45 1 * * *", "Australia/Lord_Howe", "2026-04-04 00:00", 2)
     assert found == ["2026-04-04 14:45", "2026-04-05 15:15"]
@@ -118,7 +118,7 @@ def expressions(seed: int) -> Iterator[CronExpression]:
 
 
 @pytest.mark.parametrize("zone", ZONES)
-def test_it_is_due_when_a_wall_clock_says_so(zone: str) -> None:
+def test_instants_match_brute_force(zone: str) -> None:
     for day in CHANGES[zone]:
         begin = datetime.fromisoformat(day).replace(tzinfo=UTC) - timedelta(hours=13, minutes=7)
         end = begin + timedelta(hours=40)
@@ -136,27 +136,27 @@ def test_it_is_due_when_a_wall_clock_says_so(zone: str) -> None:
 @pytest.mark.parametrize(
     "text", ["0 0 29 2 *", "59 23 31 12 *", "0 0 29 2 0", "* * * * *", "7 3 */31 1 *", "0 2 * * *"]
 )
-def test_the_next_instant_is_known_within_ten_milliseconds(text: str) -> None:
+def test_next_instant_takes_under_10_ms(text: str) -> None:
     timetable = Timetable(parse_cron(text), "Europe/Paris")
-    at, taken = utc("2026-03-01 00:00"), list[float]()
+    at, elapsed = utc("2026-03-01 00:00"), list[float]()
     for _ in range(20):
-        begun = time.process_time()
+        started = time.process_time()
         following = timetable.next_after(at)
-        taken.append(time.process_time() - begun)
+        elapsed.append(time.process_time() - started)
         assert following is not None
         at = following
-    assert sorted(taken)[10] < 0.010
+    assert sorted(elapsed)[10] < 0.010
 
 
 @pytest.mark.parametrize("text", ["* * * * *", "*/7 3,4 * * *", "* * * 1 *", "30 2 * * *", "0 0 29 2 *", "0 0 1 * 1"])
-def test_years_of_instants_are_counted_and_the_last_of_them_is_found_at_once(text: str) -> None:
+def test_count_and_latest_are_fast_over_years(text: str) -> None:
     timetable = Timetable(parse_cron(text), "Europe/Paris")
     first = timetable.next_after(utc("2024-01-01 00:00"))
     assert first is not None
-    begun = time.process_time()
+    started = time.process_time()
     last = timetable.latest(utc("2026-07-03 12:34"), first)
     counted = timetable.count(first, last)
-    assert time.process_time() - begun < 0.5
+    assert time.process_time() - started < 0.5
     if counted < 20_000:
         found = list(timetable.upto(first - 1, utc("2026-07-03 12:34")))
         assert (counted, last) == (len(found), found[-1])
@@ -165,6 +165,6 @@ def test_years_of_instants_are_counted_and_the_last_of_them_is_found_at_once(tex
     assert last <= utc("2026-07-03 12:34") < following
 
 
-def test_after_the_last_year_nothing_is_due() -> None:
+def test_nothing_is_due_after_last_year() -> None:
     assert Timetable(parse_cron("0 0 1 1 *"), "UTC").next_after(utc("8999-06-01 00:00")) == utc("9000-01-01 00:00")
     assert Timetable(parse_cron("0 0 1 1 *"), "UTC").next_after(utc("9000-06-01 00:00")) is None

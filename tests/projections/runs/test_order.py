@@ -35,9 +35,9 @@ class QueueAgainstAList(RuleBasedStateMachine):
             self.ordinals.append(ordinal)
 
     @precondition(lambda self: self.ordinals)
-    @rule(place=st.integers(0), count=st.sampled_from([1, CHUNK_SIZE, 5 * CHUNK_SIZE]))
-    def leave(self, place: int, count: int) -> None:
-        start = place % len(self.ordinals)
+    @rule(position=st.integers(0), count=st.sampled_from([1, CHUNK_SIZE, 5 * CHUNK_SIZE]))
+    def leave(self, position: int, count: int) -> None:
+        start = position % len(self.ordinals)
         self._remove(self.ordinals[start : start + count])
 
     @precondition(lambda self: self.ordinals)
@@ -51,26 +51,26 @@ class QueueAgainstAList(RuleBasedStateMachine):
             self.lane.remove(ordinal)
         self.ordinals = [each for each in self.ordinals if each not in set(leaving)]
 
-    @rule(place=st.integers(0))
-    def go_on_after(self, place: int) -> None:
-        after = place % (self.order.next_ordinal + 1) - 1
+    @rule(position=st.integers(0))
+    def iterate_after(self, position: int) -> None:
+        after = position % (self.order.next_ordinal + 1) - 1
         rest = [each for each in self.ordinals if each > after]
         assert list(self.order.after(after)) == rest
         assert list(self.lane.after(after)) == rest
         assert self.lane.before(after + 1) == len(self.ordinals) - len(rest)
 
     @invariant()
-    def everybody_has_the_place_of_the_list(self) -> None:
+    def positions_match_the_list(self) -> None:
         assert list(self.order.after(-1)) == self.ordinals
         assert list(self.lane.after(-1)) == self.ordinals
         assert self.order.length == len(self.ordinals)
         assert bool(self.lane) == bool(self.ordinals)
-        for place in {0, 1, len(self.ordinals) // 2, len(self.ordinals) - 1} & set(range(len(self.ordinals))):
-            assert self.order.position(self.ordinals[place]) == place + 1
-            assert self.order.run_at(self.ordinals[place]) == run_of(self.ordinals[place])
+        for position in {0, 1, len(self.ordinals) // 2, len(self.ordinals) - 1} & set(range(len(self.ordinals))):
+            assert self.order.position(self.ordinals[position]) == position + 1
+            assert self.order.run_at(self.ordinals[position]) == run_of(self.ordinals[position])
 
     @invariant()
-    def a_copy_from_the_rows_of_a_snapshot_says_the_same(self) -> None:
+    def restored_copy_matches(self) -> None:
         copy = QueueOrder(self.ordinals[0] if self.ordinals else self.order.next_ordinal)
         copy.next_ordinal = self.order.next_ordinal
         for ordinal in self.ordinals:
@@ -84,7 +84,7 @@ TestQueueAgainstAList = QueueAgainstAList.TestCase
 TestQueueAgainstAList.settings = settings(max_examples=30, stateful_step_count=20, deadline=None)
 
 
-def test_a_lane_whose_last_chunk_was_emptied_gives_nobody_twice() -> None:
+def test_lane_has_no_duplicates_after_emptied_chunk() -> None:
     lane = Lane()
     lane.append(0)
     lane.append(CHUNK_SIZE)
@@ -93,7 +93,7 @@ def test_a_lane_whose_last_chunk_was_emptied_gives_nobody_twice() -> None:
     assert list(lane.after(-1)) == [0, CHUNK_SIZE + 1]
 
 
-def test_behind_one_that_waits_for_long_any_number_may_come_and_go() -> None:
+def test_lane_stays_small_behind_waiting_run() -> None:
     lane = Lane()
     lane.append(0)
     for ordinal in range(1, 100 * CHUNK_SIZE):
@@ -103,18 +103,18 @@ def test_behind_one_that_waits_for_long_any_number_may_come_and_go() -> None:
     assert list(lane.after(-1)) == [0]
 
 
-def test_a_queue_is_read_at_once_however_many_came_and_went_behind_its_first() -> None:
+def test_queue_reads_stay_fast_behind_waiting_run() -> None:
     order, last = QueueOrder(), 1_000_000 * CHUNK_SIZE
     for ordinal in (0, last):
         order.join(ordinal, run_of(ordinal))
-    begun = time.process_time()
+    started = time.process_time()
     assert list(order.after(-1)) == [0, last]
     assert [order.run_at(ordinal) for ordinal in order.after(-1)] == [run_of(0), run_of(last)]
-    assert time.process_time() - begun < 0.01
+    assert time.process_time() - started < 0.01
 
 
 @pytest.mark.slow
-def test_a_million_queued_have_their_places_until_the_last_has_left() -> None:
+def test_positions_hold_for_a_million_runs() -> None:
     order, million = QueueOrder(), 1_000_000
     for ordinal in range(million):
         order.join(ordinal, run_of(ordinal))

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from slimjobs.core.decide.overrides.images import image_allowed, pattern_pieces, pieces_match
+from slimjobs.core.decide.overrides.images import image_allowed, segments_match, split_pattern
 from slimjobs.eventlog.events.definitions import Definition
 
 
@@ -36,22 +36,22 @@ from slimjobs.eventlog.events.definitions import Definition
         ("", "batch:1", False),
     ],
 )
-def test_a_pattern_matches_the_whole_image(pattern: str, image: str, matches: bool) -> None:
+def test_pattern_matches_whole_image(pattern: str, image: str, matches: bool) -> None:
     assert image_allowed(Definition(images_whitelist=(pattern,)), image) is matches
 
 
-def test_without_a_whitelist_only_the_specified_image_is_allowed() -> None:
+def test_no_whitelist_allows_only_own_image() -> None:
     definition = Definition(image="batch:1")
 
     assert image_allowed(definition, "batch:1")
     assert not image_allowed(definition, "batch:2")
 
 
-def test_a_star_in_the_specified_image_is_no_pattern() -> None:
+def test_star_in_own_image_is_literal() -> None:
     assert not image_allowed(Definition(image="batch:*"), "batch:1")
 
 
-def test_any_entry_of_the_whitelist_will_do_and_the_specified_image_always_does() -> None:
+def test_own_image_or_any_entry_is_allowed() -> None:
     definition = Definition(image="batch:1", images_whitelist=("other:1", "slim:*"))
 
     assert all(image_allowed(definition, image) for image in ("batch:1", "other:1", "slim:3"))
@@ -69,10 +69,10 @@ def brute_force(pattern: str, text: str) -> bool:
 @given(st.text("ab*", max_size=8), st.text("ab", max_size=10))
 @example("*a*b*a", "aba")
 @example("ab*ba", "aba")
-def test_the_matcher_agrees_with_the_meaning_of_a_pattern(pattern: str, text: str) -> None:
-    assert pieces_match(pattern_pieces(pattern), text) == brute_force(pattern, text)
+def test_matcher_agrees_with_brute_force(pattern: str, text: str) -> None:
+    assert segments_match(split_pattern(pattern), text) == brute_force(pattern, text)
 
 
-def test_no_pattern_makes_the_matcher_try_again_what_it_tried() -> None:
+def test_matcher_never_backtracks() -> None:
     # A backtracking matcher would need longer than the age of the universe.
-    assert not pieces_match(pattern_pieces("*a" * 500 + "*b"), "a" * 1000)
+    assert not segments_match(split_pattern("*a" * 500 + "*b"), "a" * 1000)

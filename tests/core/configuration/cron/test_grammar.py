@@ -60,7 +60,7 @@ MINUTE, HOUR, DAY, MONTH, WEEKDAY = range(5)
         ("0 0 31 2 1", DAY, (31,)),
     ],
 )
-def test_a_field_becomes_the_numbers_it_allows(text: str, field: int, numbers: tuple[int, ...]) -> None:
+def test_field_expands_to_numbers(text: str, field: int, numbers: tuple[int, ...]) -> None:
     assert values(text)[field] == numbers
 
 
@@ -76,7 +76,7 @@ def test_a_field_becomes_the_numbers_it_allows(text: str, field: int, numbers: t
         ("@annually", "0 0 1 1 *"),
     ],
 )
-def test_a_macro_is_what_it_spells(macro: str, spelled: str) -> None:
+def test_macro_equals_its_expansion(macro: str, spelled: str) -> None:
     assert macro in MACROS
     assert values(macro) == values(spelled)
     assert parse_cron(macro).text == macro
@@ -135,7 +135,7 @@ def test_a_macro_is_what_it_spells(macro: str, spelled: str) -> None:
         ("0 " * 200, 257, "at most 256 characters"),
     ],
 )
-def test_anything_else_is_refused_with_its_column(text: str, column: int, words: str) -> None:
+def test_invalid_expression_reports_column(text: str, column: int, words: str) -> None:
     with pytest.raises(CronError) as refused:
         parse_cron(text)
     assert words in refused.value.text
@@ -155,7 +155,7 @@ def test_anything_else_is_refused_with_its_column(text: str, column: int, words:
         ("0 0 1,* * MON", (False, True)),
     ],
 )
-def test_a_day_is_restricted_unless_a_star_with_step_one_stands_in_it(text: str, restricted: tuple[bool, bool]) -> None:
+def test_day_is_restricted_unless_wildcard(text: str, restricted: tuple[bool, bool]) -> None:
     expression = parse_cron(text)
     assert (expression.days.restricted, expression.weekdays.restricted) == restricted
     assert expression.either_day == all(restricted)
@@ -165,12 +165,12 @@ def test_a_day_is_restricted_unless_a_star_with_step_one_stands_in_it(text: str,
     ("hour", "wildcard", "stepped"),
     [("*", True, False), ("*/2", False, True), ("1/3", False, True), ("2", False, False), ("1-3", False, False)],
 )
-def test_a_field_remembers_whether_it_was_a_wildcard_or_stepped(hour: str, wildcard: bool, stepped: bool) -> None:
+def test_field_records_wildcard_and_step(hour: str, wildcard: bool, stepped: bool) -> None:
     hours = parse_cron(f"30 {hour} * * *").hours
     assert (hours.wildcard, hours.stepped) == (wildcard, stepped)
 
 
-def test_time_zones_are_those_of_iana() -> None:
+def test_time_zones_are_iana_names() -> None:
     assert is_time_zone("UTC")
     assert is_time_zone("Europe/Paris")
     for name in (
@@ -207,13 +207,13 @@ def items(draw: st.DrawFn, first: int, last: int) -> tuple[str, set[int]]:
 
 
 @given(st.lists(items(0, 59), min_size=1, max_size=6))
-def test_a_list_allows_what_its_items_allow(drawn: list[tuple[str, set[int]]]) -> None:
+def test_list_is_union_of_items(drawn: list[tuple[str, set[int]]]) -> None:
     text = ",".join(item for item, _ in drawn)
     assert set(values(f"{text} * * * *")[MINUTE]) == set().union(*(numbers for _, numbers in drawn))
 
 
 @given(st.text(alphabet="0123456789*/-,?@LW# \tJANmon", max_size=30) | st.text(max_size=20))
-def test_any_text_is_an_expression_in_bounds_or_a_refusal_with_a_column(text: str) -> None:
+def test_any_text_parses_or_reports_column(text: str) -> None:
     column = refused_column(text)
     if column is not None:
         assert 1 <= column <= len(text) + 1

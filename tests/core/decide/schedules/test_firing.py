@@ -74,31 +74,31 @@ FIB = Definition(command=("fib",), visibility=Visibility.PUBLIC)
 
 
 class Clock:
-    """A log with one schedule, written at the times that the test sets. `led_since`: when the present leader began.
+    """A log with one schedule, written at the times that the test sets. `leader_since`: when the present leader began.
 
-    `asks` decides the trigger of a fire.
+    `decide_run` decides the trigger of a fire.
     """
 
     def __init__(self, limits: Limits | None = None) -> None:
         self.log = LogBuilder(limits or Limits())
         self.log.now = NOON
         self.log.configure({"fib": FIB, "private": msgspec.structs.replace(FIB, visibility=Visibility.PRIVATE)})
-        self.led_since = NOON
+        self.leader_since = NOON
         self.calendar = TimetableCache()
-        self.asks: RunFactory = self.trigger
+        self.decide_run: RunFactory = self.trigger
 
     def at(self, after_noon_ms: int) -> Clock:
         self.log.now = NOON + after_noon_ms
         return self
 
-    def take(self, decided: Decision | Refusal) -> Decision | Refusal:
+    def record(self, decided: Decision | Refusal) -> Decision | Refusal:
         if isinstance(decided, Decision):
             self.log.append(decided.events)
         return decided
 
     def add(self, plan: Plan = HOURLY, **more: object) -> Decision | Refusal:
         command = msgspec.structs.replace(AddSchedule(ID, "fib", plan, internal=True), **more)
-        return self.take(
+        return self.record(
             decide_add_schedule(self.log.state, command, self.log.limits, self.calendar, False, self.log.now)
         )
 
@@ -106,11 +106,11 @@ class Clock:
         self, job: str = "fib", schedule: ScheduleId = ID, internal: bool = True, repeated: bool = False
     ) -> Decision | Refusal:
         command = RemoveSchedule(job, schedule, internal, repeated)
-        return self.take(decide_remove_schedule(self.log.state, command, self.calendar, self.log.now))
+        return self.record(decide_remove_schedule(self.log.state, command, self.calendar, self.log.now))
 
     def pause(self, paused: bool, schedule: ScheduleId = ID) -> Decision | Refusal:
         command = PauseSchedule("fib", schedule, paused, internal=True)
-        return self.take(decide_pause(self.log.state, command, self.calendar, self.log.now))
+        return self.record(decide_pause(self.log.state, command, self.calendar, self.log.now))
 
     @property
     def schedule(self) -> Schedule:
@@ -122,20 +122,20 @@ class Clock:
 
     def fire(self) -> Sequence[ScheduleFired | ScheduleSkipped]:
         """Decide whatever is due, as the leader does. Returns what was recorded about the instants."""
-        said: list[ScheduleFired | ScheduleSkipped] = []
+        detail: list[ScheduleFired | ScheduleSkipped] = []
         while (due := self.log.state.schedules.next_due()) is not None and due[0] <= self.log.now:
             schedule = self.log.state.schedules.by_id[due[1]]
             now, timetable = (
-                FiringContext(self.log.state.cluster, self.log.now, self.led_since),
+                FiringContext(self.log.state.cluster, self.log.now, self.leader_since),
                 self.calendar(schedule.plan),
             )
-            replaced = runs_to_replace(schedule, timetable, now, self.asks)
+            replaced = runs_to_replace(schedule, timetable, now, self.decide_run)
             for run in replaced:
                 assert isinstance(self.log.delete(schedule.job, run), Decision)
-            events = decide_due(schedule, timetable, now, self.asks, replaced)
+            events = decide_due(schedule, timetable, now, self.decide_run, replaced)
             self.log.append(events)
-            said += (event for event in events if isinstance(event, ScheduleFired | ScheduleSkipped))
-        return said
+            detail += (event for event in events if isinstance(event, ScheduleFired | ScheduleSkipped))
+        return detail
 
 
 @pytest.fixture
@@ -155,7 +155,7 @@ def short(events: Sequence[ScheduleFired | ScheduleSkipped]) -> Iterator[object]
             yield event.first, event.last, event.count, event.reason
 
 
-def a_schedule(number: int) -> ScheduleId:
+def add_command(number: int) -> ScheduleId:
     return ScheduleId(number.to_bytes(10, "big"))
 
 
@@ -168,36 +168,38 @@ def refused_for(decided: Decision | Refusal) -> str:
 # Limits ---------------------------------------------------------------------------------------------------------------
 
 
-def test_there_are_no_more_schedules_than_the_limit_says_and_one_that_goes_makes_room() -> None:
+def test_schedule_limit_is_enforced() -> None:
     clock = Clock(Limits(schedules=2))
     for number, job in enumerate(("fib", "private")):
-        assert isinstance(clock.add(schedule=a_schedule(number), job=job), Decision)
-    assert refused_for(clock.add(schedule=a_schedule(2))) == "SlimFaas__MaxSchedules"
-    assert isinstance(clock.add(schedule=a_schedule(1)), Decision), "it is in force: repeated, it is answered as before"
-    clock.remove(schedule=a_schedule(0))
-    assert isinstance(clock.add(schedule=a_schedule(2)), Decision)
+        assert isinstance(clock.add(schedule=add_command(number), job=job), Decision)
+    assert refused_for(clock.add(schedule=add_command(2))) == "SlimFaas__MaxSchedules"
+    assert isinstance(clock.add(schedule=add_command(1)), Decision), (
+        "it is in force: repeated, it is answered as before"
+    )
+    clock.remove(schedule=add_command(0))
+    assert isinstance(clock.add(schedule=add_command(2)), Decision)
 
 
-def test_one_definition_cannot_have_all_schedules_under_whatever_names() -> None:
+def test_definition_limit_covers_all_its_names() -> None:
     clock = Clock(Limits(schedules_per_job=2))
     for number, job in enumerate(("fib", "fib", "undefined", "default")):
-        assert isinstance(clock.add(schedule=a_schedule(number), job=job), Decision)
+        assert isinstance(clock.add(schedule=add_command(number), job=job), Decision)
     for job in ("fib", "undefined", "default", "another"):
-        assert refused_for(clock.add(schedule=a_schedule(9), job=job)) == "SlimFaas__MaxSchedulesPerJob"
-    assert isinstance(clock.add(schedule=a_schedule(9), job="private"), Decision)
+        assert refused_for(clock.add(schedule=add_command(9), job=job)) == "SlimFaas__MaxSchedulesPerJob"
+    assert isinstance(clock.add(schedule=add_command(9), job="private"), Decision)
 
 
-def test_the_bytes_of_what_schedules_override_are_limited_as_they_are_stored() -> None:
+def test_schedule_override_bytes_are_limited() -> None:
     clock = Clock(Limits(queued_bytes=150))
     long = msgspec.structs.replace(HOURLY, overrides=Overrides(args=("x" * 100,)))
     assert isinstance(clock.add(long), Decision)
-    assert refused_for(clock.add(long, schedule=a_schedule(1))) == "SlimFaas__MaxQueuedBytes"
-    assert isinstance(clock.add(schedule=a_schedule(1)), Decision)
+    assert refused_for(clock.add(long, schedule=add_command(1))) == "SlimFaas__MaxQueuedBytes"
+    assert isinstance(clock.add(schedule=add_command(1)), Decision)
     clock.remove()
     assert isinstance(clock.add(long), Decision)
 
 
-def test_what_the_configuration_declares_is_never_refused_for_their_number() -> None:
+def test_declared_schedules_ignore_limits() -> None:
     clock = Clock(Limits(schedules=0, schedules_per_job=0))
     plans = {"fib": (HOURLY, HOURLY)}
     clock.log.append(decide_declared(clock.log.state, Source.CONFIGURATION, plans, clock.calendar, NOON))
@@ -205,33 +207,33 @@ def test_what_the_configuration_declares_is_never_refused_for_their_number() -> 
     assert refused_for(clock.add()) == "SlimFaas__MaxSchedules"
 
 
-def test_a_schedule_with_a_key_is_refused_when_no_more_keys_can_be_remembered() -> None:
+def test_key_limit_refuses_schedule() -> None:
     clock = Clock(Limits(idempotency_keys=1))
     assert isinstance(clock.add(key=IdempotencyKey(b"a" * 16, bytes(16))), Decision)
-    assert clock.add(schedule=a_schedule(1), key=IdempotencyKey(b"b" * 16, bytes(16))) == TooManyKeys(1, 86_400)
+    assert clock.add(schedule=add_command(1), key=IdempotencyKey(b"b" * 16, bytes(16))) == TooManyKeys(1, 86_400)
 
 
 # Made, paused, removed ------------------------------------------------------------------------------------------------
 
 
-def test_a_schedule_is_due_at_the_next_instant_after_it_was_made(clock: Clock) -> None:
-    made = clock.at(30 * MINUTE).add()
+def test_new_schedule_is_due_at_next_instant(clock: Clock) -> None:
+    created = clock.at(30 * MINUTE).add()
     added = ScheduleAdded(ID, "fib", Source.API, HOURLY, NOON + HOUR, author=Author.INTERNAL)
-    assert made == Decision(ScheduleCreated(ID), (added,))
+    assert created == Decision(ScheduleCreated(ID), (added,))
     assert clock.schedule.added_at == NOON + 30 * MINUTE
 
 
-def test_one_that_is_made_at_its_very_instant_is_due_at_the_one_after_it(clock: Clock) -> None:
+def test_schedule_added_at_instant_waits_for_next(clock: Clock) -> None:
     clock.at(0).add()
     assert clock.schedule.next_due == NOON + HOUR
 
 
-def test_the_same_request_again_makes_nothing_new(clock: Clock) -> None:
+def test_repeated_add_creates_nothing(clock: Clock) -> None:
     clock.add()
     assert clock.add() == Decision(ScheduleCreated(ID))
 
 
-def test_a_key_with_the_same_body_is_answered_as_before(clock: Clock) -> None:
+def test_add_with_same_key_is_replayed(clock: Clock) -> None:
     key = IdempotencyKey(b"k" * 16, b"b" * 16)
     clock.add(key=key)
     again = ScheduleId(b"schedule-2")
@@ -239,14 +241,14 @@ def test_a_key_with_the_same_body_is_answered_as_before(clock: Clock) -> None:
     assert clock.add(key=IdempotencyKey(b"k" * 16, b"other body")) == KeyReused()
 
 
-def test_overrides_are_judged_when_it_is_made_as_those_of_a_trigger(clock: Clock) -> None:
+def test_add_checks_overrides_like_a_trigger(clock: Clock) -> None:
     refused = clock.add(Plan("0 * * * *", "UTC", Overrides(image="not/whitelisted")))
-    asked = clock.trigger(RunRequest(RunId(ID), "fib", Overrides(image="not/whitelisted")))
+    request = clock.trigger(RunRequest(RunId(ID), "fib", Overrides(image="not/whitelisted")))
     assert isinstance(refused, Invalid)
-    assert refused == asked
+    assert refused == request
 
 
-def test_an_outsider_can_do_nothing_to_the_schedules_of_a_private_job(clock: Clock) -> None:
+def test_external_caller_cannot_use_private_schedules(clock: Clock) -> None:
     assert isinstance(clock.add(job="private", internal=False), Forbidden)
     clock.add(job="private")
     state, calendar = clock.log.state, clock.calendar
@@ -255,9 +257,9 @@ def test_an_outsider_can_do_nothing_to_the_schedules_of_a_private_job(clock: Clo
     assert isinstance(trigger_of(state, RunSchedule("private", ID, RunId(b"0123456789"), False), NOON), Forbidden)
 
 
-def test_schedules_of_a_private_job_stay_private_when_its_definition_is_gone(clock: Clock) -> None:
+def test_schedules_stay_private_without_definition(clock: Clock) -> None:
     clock.add(job="private")
-    clock.add(job="undefined", schedule=a_schedule(2), internal=True)
+    clock.add(job="undefined", schedule=add_command(2), internal=True)
     clock.log.configure({})
     for state in (clock.log.state, restore(snapshot_frames(clock.log.state))):
         assert not is_public(state, "private")
@@ -267,14 +269,14 @@ def test_schedules_of_a_private_job_stay_private_when_its_definition_is_gone(clo
     assert is_public(clock.log.state, "private"), "it was public in the end"
 
 
-def test_a_schedule_is_known_by_its_job_and_its_id(clock: Clock) -> None:
+def test_schedule_lookup_needs_job_and_id(clock: Clock) -> None:
     clock.add()
     assert clock.remove("web") == UnknownSchedule("web", ID)
     other = ScheduleId(b"schedule-2")
     assert clock.remove(schedule=other) == UnknownSchedule("fib", other)
 
 
-def test_a_removed_one_is_due_no_more_and_removing_it_twice_is_told(clock: Clock) -> None:
+def test_removed_schedule_is_unknown_and_not_due(clock: Clock) -> None:
     clock.add()
     assert clock.remove() == Decision(ScheduleUpdated(), (ScheduleRemoved(ID, "fib"),))
     assert clock.at(5 * HOUR).fire() == []
@@ -282,7 +284,7 @@ def test_a_removed_one_is_due_no_more_and_removing_it_twice_is_told(clock: Clock
     assert clock.remove(repeated=True) == Decision(ScheduleUpdated())
 
 
-def test_one_that_is_passed_on_again_does_not_come_back_after_somebody_removed_it(clock: Clock) -> None:
+def test_repeated_add_does_not_undo_removal(clock: Clock) -> None:
     assert isinstance(clock.add(repeated=True), Decision)
     clock.remove()
     assert clock.add(repeated=True) == OutcomeUnknown()
@@ -291,7 +293,7 @@ def test_one_that_is_passed_on_again_does_not_come_back_after_somebody_removed_i
     assert isinstance(clock.at(REPEATED_WITHIN_MS).add(repeated=True), Decision)
 
 
-def test_what_is_due_during_a_pause_is_skipped_as_one_when_it_is_over(clock: Clock) -> None:
+def test_resume_skips_paused_instants_in_one_event(clock: Clock) -> None:
     clock.add()
     assert clock.at(MINUTE).pause(True) == Decision(ScheduleUpdated(), (SchedulePaused(ID, "fib"),))
     assert clock.pause(True) == Decision(ScheduleUpdated())
@@ -304,7 +306,7 @@ def test_what_is_due_during_a_pause_is_skipped_as_one_when_it_is_over(clock: Clo
     assert list(short(clock.at(4 * HOUR).fire())) == [4 * HOUR]
 
 
-def test_a_pause_between_two_instants_skips_nothing(clock: Clock) -> None:
+def test_pause_between_instants_skips_nothing(clock: Clock) -> None:
     clock.add()
     clock.at(MINUTE).pause(True)
     resumed = clock.at(2 * MINUTE).pause(False)
@@ -312,7 +314,7 @@ def test_a_pause_between_two_instants_skips_nothing(clock: Clock) -> None:
     assert resumed.events == (ScheduleResumed(ID, NOON + HOUR, "fib"),)
 
 
-def test_run_now_is_a_trigger_with_what_the_schedule_overrides(clock: Clock) -> None:
+def test_run_now_uses_schedule_overrides(clock: Clock) -> None:
     clock.add(Plan("0 * * * *", "UTC", Overrides(args=("43",))))
     run = RunId(b"0123456789")
     assert trigger_of(clock.log.state, RunSchedule("fib", ID, run, internal=True), NOON) == Trigger(
@@ -320,12 +322,12 @@ def test_run_now_is_a_trigger_with_what_the_schedule_overrides(clock: Clock) -> 
     )
 
 
-def test_who_ran_a_schedule_that_was_removed_meanwhile_is_told_that_it_was_done(clock: Clock) -> None:
+def test_repeated_run_now_succeeds_after_removal(clock: Clock) -> None:
     clock.add()
     command = RunSchedule("fib", ID, RunId(b"0123456789"), internal=True)
     trigger = trigger_of(clock.log.state, command, NOON)
     assert isinstance(trigger, Trigger)
-    clock.take(clock.trigger(trigger.runs[0]))
+    clock.record(clock.trigger(trigger.runs[0]))
     clock.remove()
     assert trigger_of(clock.log.state, command, NOON) == Decision(RunsAccepted((command.run,)))
     another = msgspec.structs.replace(command, run=RunId(b"another one"[:10]))
@@ -341,7 +343,7 @@ def declare(clock: Clock, *plans: Plan, job: str = "fib") -> tuple[object, ...]:
     return events
 
 
-def test_declared_schedules_keep_their_ids_and_identical_ones_have_their_own(clock: Clock) -> None:
+def test_declared_schedule_ids_are_stable_and_unique(clock: Clock) -> None:
     declare(clock, HOURLY, HOURLY, Plan("@daily", "UTC"))
     ids = set(clock.log.state.schedules.by_id)
     assert len(ids) == 3
@@ -351,31 +353,31 @@ def test_declared_schedules_keep_their_ids_and_identical_ones_have_their_own(clo
     assert declare(clock, HOURLY, HOURLY, Plan("@daily", "UTC")) == ()
 
 
-def test_one_that_is_declared_no_more_stops_and_the_others_go_on(clock: Clock) -> None:
+def test_undeclared_schedule_is_removed(clock: Clock) -> None:
     declare(clock, HOURLY, Plan("@daily", "UTC"))
     clock.add()
-    first, _, made = clock.log.state.schedules.by_id
+    first, _, created = clock.log.state.schedules.by_id
     clock.at(MINUTE)
     changed = declare(clock, HOURLY, Plan("@weekly", "UTC"))
     assert [type(event) for event in changed] == [ScheduleRemoved, ScheduleAdded]
-    assert {first, made} < set(clock.log.state.schedules.by_id)
+    assert {first, created} < set(clock.log.state.schedules.by_id)
     assert clock.log.state.schedules.by_id[first].added_at == NOON
 
 
-def test_one_that_is_declared_is_not_removed_by_callers_but_may_be_paused(clock: Clock) -> None:
+def test_declared_schedule_is_pausable_not_removable(clock: Clock) -> None:
     declare(clock, HOURLY)
     [declared] = clock.log.state.schedules.by_id
     assert clock.remove(schedule=declared) == DeclaredElsewhere("fib", declared, Source.CONFIGURATION)
     pause = PauseSchedule("fib", declared, paused=True, internal=True)
-    clock.take(decide_pause(clock.log.state, pause, clock.calendar, NOON))
+    clock.record(decide_pause(clock.log.state, pause, clock.calendar, NOON))
     declare(clock, HOURLY, Plan("@daily", "UTC"))
     assert clock.log.state.schedules.by_id[declared].is_paused
 
 
-def test_who_changes_the_arguments_of_a_schedule_while_nobody_leads_loses_no_instant(clock: Clock) -> None:
+def test_changed_args_lose_no_overdue_instant(clock: Clock) -> None:
     declare(clock, HOURLY)
     [before] = clock.log.state.schedules.by_id
-    clock.led_since = NOON + HOUR + MINUTE
+    clock.leader_since = NOON + HOUR + MINUTE
     skip, *_ = declare(clock.at(HOUR + MINUTE), WITH_ARGUMENTS)
     at = NOON + HOUR
     assert skip == ScheduleSkipped(before, at, at, 1, SkipReason.NO_LEADER, at + HOUR, REMOVAL_DETAIL, "fib")
@@ -384,7 +386,7 @@ def test_who_changes_the_arguments_of_a_schedule_while_nobody_leads_loses_no_ins
     assert list(short(clock.fire())) == [], "it is due at other times"
 
 
-def test_who_changes_the_arguments_of_a_paused_schedule_does_not_resume_it(clock: Clock) -> None:
+def test_changed_args_keep_schedule_paused(clock: Clock) -> None:
     declare(clock, HOURLY)
     [before] = clock.log.state.schedules.by_id
     clock.at(HOUR).fire()
@@ -396,7 +398,7 @@ def test_who_changes_the_arguments_of_a_paused_schedule_does_not_resume_it(clock
     assert list(short(clock.at(5 * HOUR).fire())) == [5 * HOUR]
 
 
-def test_who_changes_the_arguments_of_a_schedule_while_its_run_goes_on_lets_none_run_beside_it(clock: Clock) -> None:
+def test_changed_args_keep_concurrency_policy(clock: Clock) -> None:
     declare(clock, msgspec.structs.replace(HOURLY, concurrency=ConcurrencyPolicy.FORBID))
     clock.at(HOUR).fire()
     declare(clock.at(HOUR + MINUTE), msgspec.structs.replace(WITH_ARGUMENTS, concurrency=ConcurrencyPolicy.FORBID))
@@ -409,7 +411,7 @@ def test_who_changes_the_arguments_of_a_schedule_while_its_run_goes_on_lets_none
 # Due ------------------------------------------------------------------------------------------------------------------
 
 
-def test_it_fires_at_its_instant_in_one_record_with_its_run(clock: Clock) -> None:
+def test_fire_and_run_share_one_record(clock: Clock) -> None:
     clock.add(Plan("0 * * * *", "UTC", Overrides(args=("42",))))
     assert clock.at(HOUR - 1).fire() == []
     before = len(clock.log.log)
@@ -421,7 +423,7 @@ def test_it_fires_at_its_instant_in_one_record_with_its_run(clock: Clock) -> Non
     assert clock.schedule.next_due == NOON + 2 * HOUR
 
 
-def test_the_run_of_an_instant_is_the_same_whoever_of_the_cluster_fires_it() -> None:
+def test_run_id_is_same_on_every_leader() -> None:
     assert run_id_text(run_id_for_instant("c1", ID, NOON)) == "bsvs7rjtfvy2uduk"
     assert (
         len(
@@ -435,35 +437,35 @@ def test_the_run_of_an_instant_is_the_same_whoever_of_the_cluster_fires_it() -> 
     )
 
 
-def test_after_a_time_without_leader_the_latest_instant_fires_and_those_before_it_are_accounted_for(
+def test_only_latest_missed_instant_fires(
     clock: Clock,
 ) -> None:
     clock.add()
-    clock.led_since = NOON + 4 * HOUR + MINUTE
-    said = list(short(clock.at(4 * HOUR + 2 * MINUTE).fire()))
-    assert said == [skipped(HOUR, 3 * HOUR, 3, SkipReason.NO_LEADER), 4 * HOUR]
+    clock.leader_since = NOON + 4 * HOUR + MINUTE
+    detail = list(short(clock.at(4 * HOUR + 2 * MINUTE).fire()))
+    assert detail == [skipped(HOUR, 3 * HOUR, 3, SkipReason.NO_LEADER), 4 * HOUR]
     assert clock.schedule.next_due == NOON + 5 * HOUR
 
 
-def test_what_is_seen_later_than_its_deadline_is_skipped(clock: Clock) -> None:
+def test_instant_past_deadline_is_skipped(clock: Clock) -> None:
     clock.add(Plan("0 * * * *", "UTC", starting_deadline_seconds=60))
     assert list(short(clock.at(HOUR + MINUTE).fire())) == [HOUR]
     assert list(short(clock.at(2 * HOUR + MINUTE + 1).fire())) == [skipped(2 * HOUR, 2 * HOUR, 1, SkipReason.DEADLINE)]
-    clock.led_since = NOON + 9 * HOUR + 30 * MINUTE
-    said = list(short(clock.at(9 * HOUR + 30 * MINUTE).fire()))
-    assert said == [skipped(3 * HOUR, 9 * HOUR, 7, SkipReason.NO_LEADER)]
+    clock.leader_since = NOON + 9 * HOUR + 30 * MINUTE
+    detail = list(short(clock.at(9 * HOUR + 30 * MINUTE).fire()))
+    assert detail == [skipped(3 * HOUR, 9 * HOUR, 7, SkipReason.NO_LEADER)]
 
 
-def test_years_without_leader_are_one_event(clock: Clock) -> None:
+def test_years_of_missed_instants_are_one_event(clock: Clock) -> None:
     clock.add(Plan("* * * * *", "UTC"))
-    clock.led_since = NOON + 3 * 365 * 24 * HOUR
+    clock.leader_since = NOON + 3 * 365 * 24 * HOUR
     first, fired = clock.at(3 * 365 * 24 * HOUR).fire()
     assert isinstance(first, ScheduleSkipped)
     assert first.count == 3 * 365 * 24 * 60 - 1
     assert isinstance(fired, ScheduleFired)
 
 
-def test_a_clock_that_goes_back_fires_nothing_twice(clock: Clock) -> None:
+def test_clock_going_back_fires_nothing_twice(clock: Clock) -> None:
     clock.add()
     clock.at(HOUR).fire()
     assert clock.at(HOUR - 10 * MINUTE).fire() == []
@@ -471,7 +473,7 @@ def test_a_clock_that_goes_back_fires_nothing_twice(clock: Clock) -> None:
     assert list(short(clock.at(2 * HOUR).fire())) == [2 * HOUR]
 
 
-def test_while_an_earlier_run_goes_on_forbid_skips(clock: Clock) -> None:
+def test_forbid_skips_while_run_is_active(clock: Clock) -> None:
     clock.add(Plan("0 * * * *", "UTC", concurrency=ConcurrencyPolicy.FORBID))
     clock.at(HOUR).fire()
     assert list(short(clock.at(2 * HOUR).fire())) == [skipped(2 * HOUR, 2 * HOUR, 1, SkipReason.OVERLAP)]
@@ -479,7 +481,7 @@ def test_while_an_earlier_run_goes_on_forbid_skips(clock: Clock) -> None:
     assert list(short(clock.at(3 * HOUR).fire())) == [3 * HOUR]
 
 
-def test_while_an_earlier_run_goes_on_replace_deletes_it_and_fires(clock: Clock) -> None:
+def test_replace_deletes_active_run_and_fires(clock: Clock) -> None:
     clock.add(Plan("0 * * * *", "UTC", concurrency=ConcurrencyPolicy.REPLACE))
     clock.at(HOUR).fire()
     [fired] = clock.at(2 * HOUR).fire()
@@ -492,40 +494,40 @@ def test_while_an_earlier_run_goes_on_replace_deletes_it_and_fires(clock: Clock)
     )
 
 
-def test_nothing_is_deleted_for_a_run_that_would_be_refused() -> None:
+def test_replace_keeps_run_if_trigger_is_refused() -> None:
     clock = Clock(Limits(queued_jobs=1))
     clock.add(Plan("0 * * * *", "UTC", concurrency=ConcurrencyPolicy.REPLACE))
     clock.at(HOUR).fire()
     clock.log.enqueue("fib")
-    [said] = clock.at(2 * HOUR).fire()
-    assert isinstance(said, ScheduleSkipped)
-    assert said.reason is SkipReason.REFUSED
-    assert "MaxQueuedJobs" in said.detail
+    [detail] = clock.at(2 * HOUR).fire()
+    assert isinstance(detail, ScheduleSkipped)
+    assert detail.reason is SkipReason.REFUSED
+    assert "MaxQueuedJobs" in detail.detail
     assert clock.log.state.job_of(run_id_for_instant(CLUSTER, ID, NOON + HOUR)) == "fib"
 
 
-def test_who_misspells_the_job_of_a_schedule_is_told_what_is_near() -> None:
+def test_misspelled_job_gets_suggestion() -> None:
     refused = Clock().add(Plan("0 * * * *", "UTC", Overrides(image="x")), job="fbi")
     assert isinstance(refused, Invalid)
     assert refused.problems[0].detail.startswith("'fbi' is not defined (did you mean 'fib'?), so ")
 
 
-def test_one_that_is_refused_is_skipped_with_the_reason_and_stops_no_other() -> None:
+def test_refused_fire_is_skipped_with_reason() -> None:
     clock = Clock()
     clock.add()
     other = AddSchedule(ScheduleId(b"schedule-2"), "web", Plan("0 * * * *", "UTC", Overrides(image="x")), True)
     clock.log.append((ScheduleAdded(other.schedule, other.job, Source.API, other.plan, NOON + HOUR),))
-    said = clock.at(HOUR).fire()
-    assert {type(event) for event in said} == {ScheduleFired, ScheduleSkipped}
+    detail = clock.at(HOUR).fire()
+    assert {type(event) for event in detail} == {ScheduleFired, ScheduleSkipped}
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("zone", ["Europe/Paris", "America/New_York", "UTC"])
 @pytest.mark.parametrize("text", ["30 2 * * *", "30 * * * *", "0 */2 * * *"])
-def test_over_two_years_every_instant_is_accounted_for_once(zone: str, text: str) -> None:
+def test_two_years_of_instants_are_recorded_once(zone: str, text: str) -> None:
     clock = Clock()
     clock.add(Plan(text, zone))
-    clock.asks = lambda requested: Decision(
+    clock.decide_run = lambda requested: Decision(
         RunsAccepted((requested.run,))
     )  # accepted without a run: only instants matter
     timetable = clock.calendar(clock.schedule.plan)
@@ -535,7 +537,7 @@ def test_over_two_years_every_instant_is_accounted_for_once(zone: str, text: str
     covered = 0
     step = 7 * HOUR + 13 * MINUTE  # so sometimes several are due at once, in time or too late
     for at in range(0, end + step, step):
-        clock.led_since = NOON + at - 5 * MINUTE
+        clock.leader_since = NOON + at - 5 * MINUTE
         for event in clock.at(min(at, end)).fire():
             if isinstance(event, ScheduleFired):
                 fired.append(event.instant)

@@ -24,26 +24,26 @@ STEPS = st.lists(st.tuples(st.integers(0, 13), st.integers(0, 20), st.integers(0
 
 @settings(max_examples=150, deadline=None)
 @given(STEPS)
-def test_every_record_keeps_the_cap_and_the_order_and_ends_a_run_once(steps: list[tuple[int, int, int]]) -> None:
-    chronicle = LogBuilder(SMALL)
-    chronicle.configure(CONFIGURATIONS[0])
+def test_records_keep_cap_order_and_single_outcome(steps: list[tuple[int, int, int]]) -> None:
+    builder = LogBuilder(SMALL)
+    builder.configure(CONFIGURATIONS[0])
     for step in steps:
-        chronicle.run_steps([step])
-        assert not list(chronicle.log_checker.idle_slots(chronicle.observed)), "somebody waits who could start"
-        chronicle.log_checker.assert_matches(chronicle.state)
-        indexes_are_right(chronicle.state)
+        builder.run_steps([step])
+        assert not list(builder.log_checker.idle_slots(builder.observed)), "somebody waits who could start"
+        builder.log_checker.assert_matches(builder.state)
+        check_indexes(builder.state)
 
 
 @settings(max_examples=100, deadline=None)
 @given(STEPS)
-def test_when_the_world_is_well_every_accepted_run_ends_in_exactly_one_outcome(
+def test_every_accepted_run_ends_once(
     steps: list[tuple[int, int, int]],
 ) -> None:
-    chronicle = LogBuilder(SMALL)
-    chronicle.configure(CONFIGURATIONS[0])
-    chronicle.run_steps(steps)
-    chronicle.drain()
-    log_checker = chronicle.log_checker
+    builder = LogBuilder(SMALL)
+    builder.configure(CONFIGURATIONS[0])
+    builder.run_steps(steps)
+    builder.drain()
+    log_checker = builder.log_checker
     assert set(log_checker.outcomes) == set(log_checker.enqueued)
     assert not any(log_checker.holders.values())
 
@@ -51,11 +51,11 @@ def test_when_the_world_is_well_every_accepted_run_ends_in_exactly_one_outcome(
 @settings(max_examples=100, deadline=None)
 @given(STEPS)
 def test_limits_are_never_exceeded(steps: list[tuple[int, int, int]]) -> None:
-    chronicle = LogBuilder(SMALL)
-    chronicle.configure(CONFIGURATIONS[2])
+    builder = LogBuilder(SMALL)
+    builder.configure(CONFIGURATIONS[2])
     for step in steps:
-        chronicle.run_steps([step])
-        state = chronicle.state
+        builder.run_steps([step])
+        state = builder.state
         assert len(state.queued) <= SMALL.queued_jobs
         assert state.queued_bytes <= SMALL.queued_bytes
         assert len(state.keys) <= SMALL.idempotency_keys
@@ -63,19 +63,19 @@ def test_limits_are_never_exceeded(steps: list[tuple[int, int, int]]) -> None:
 
 
 @pytest.mark.parametrize("seed", range(25))
-def test_a_long_history_keeps_everything_right(seed: int) -> None:
-    chronicle, chance = LogBuilder(SMALL), random.Random(seed)
-    chronicle.configure(CONFIGURATIONS[0])
+def test_long_history_keeps_invariants(seed: int) -> None:
+    builder, rng = LogBuilder(SMALL), random.Random(seed)
+    builder.configure(CONFIGURATIONS[0])
     for _ in range(400):
-        chronicle.run_steps([(chance.randrange(14), chance.randrange(21), chance.randrange(21))])
-        assert not list(chronicle.log_checker.idle_slots(chronicle.observed))
-        chronicle.log_checker.assert_matches(chronicle.state)
-    indexes_are_right(chronicle.state)
-    chronicle.drain()
-    assert set(chronicle.log_checker.outcomes) == set(chronicle.log_checker.enqueued)
+        builder.run_steps([(rng.randrange(14), rng.randrange(21), rng.randrange(21))])
+        assert not list(builder.log_checker.idle_slots(builder.observed))
+        builder.log_checker.assert_matches(builder.state)
+    check_indexes(builder.state)
+    builder.drain()
+    assert set(builder.log_checker.outcomes) == set(builder.log_checker.enqueued)
 
 
-def indexes_are_right(state: State) -> None:
+def check_indexes(state: State) -> None:
     """The state's indexes and totals must equal what a count over its tables gives."""
     queued = {run: (queued_numbers(packed), unpack_queued(packed)) for run, packed in state.queued.items()}
     left = [run for run_id in (*state.active, *state.finished) if (run := state.left_queue(run_id)) is not None]

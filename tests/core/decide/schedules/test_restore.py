@@ -33,8 +33,8 @@ HOUR = 3_600_000
 NOON = int(datetime(2026, 3, 1, 12, tzinfo=UTC).timestamp() * 1000)
 ID = ScheduleId(b"schedule-1")
 HOURLY = Plan("0 * * * *", "UTC")
-BACKED = BackupSchedule(ID, "fib", HOURLY, NOON + HOUR, NOON)
-BACKUP = Backup("before", 500, NOON + 5, (BACKED,))
+SAVED = BackupSchedule(ID, "fib", HOURLY, NOON + HOUR, NOON)
+BACKUP = Backup("before", 500, NOON + 5, (SAVED,))
 EXPECTED = BackupExpected("node-1", NOON + 5, 500)
 
 
@@ -64,16 +64,16 @@ def log() -> Log:
     return Log()
 
 
-def test_a_schedule_comes_back_with_its_marks(log: Log) -> None:
+def test_restore_keeps_schedule_progress(log: Log) -> None:
     assert log.restore(RestoreBackup(BACKUP), NOON + 10) == Restored(1, 0)
     assert log.records[-1].events == (
         ScheduleAdded(ID, "fib", Source.API, HOURLY, NOON + HOUR, NOON),
         BackupRestored("before", 500, 1),
     )
-    assert backup_of(log.state).schedules == (BACKED,)
+    assert backup_of(log.state).schedules == (SAVED,)
 
 
-def test_what_was_due_before_the_restore_never_fires_and_is_accounted_for(log: Log) -> None:
+def test_instants_before_restore_are_skipped(log: Log) -> None:
     at = NOON + 3 * HOUR + 1000  # the last instant was a second ago, and may have fired
     log.restore(RestoreBackup(BACKUP), at)
     skipped = log.records[-1].events[1]
@@ -84,24 +84,24 @@ def test_what_was_due_before_the_restore_never_fires_and_is_accounted_for(log: L
     for record in log.records:
         audit.read(record)
     lines = list(audit.lines(0, at, TimetableCache()))
-    assert [(line.instant, line.count, line.verdict) for line in lines] == [(NOON + HOUR, 3, InstantOutcome.SKIPPED)]
+    assert [(line.instant, line.count, line.outcome) for line in lines] == [(NOON + HOUR, 3, InstantOutcome.SKIPPED)]
 
 
-def test_one_that_is_paused_stays_so_and_what_it_missed_is_the_pauses(log: Log) -> None:
-    paused = msgspec.structs.replace(BACKED, paused_since=NOON + 1)
+def test_paused_schedule_stays_paused(log: Log) -> None:
+    paused = msgspec.structs.replace(SAVED, paused_since=NOON + 1)
     log.restore(RestoreBackup(Backup("before", 500, NOON + 5, (paused,))), NOON + 5 * HOUR)
     assert backup_of(log.state).schedules == (paused,)
     assert log.state.schedules.next_due() is None
 
 
-def test_one_that_is_never_due_again_comes_back_too(log: Log) -> None:
-    over = msgspec.structs.replace(BACKED, next_due=-1)
+def test_exhausted_schedule_is_restored(log: Log) -> None:
+    over = msgspec.structs.replace(SAVED, next_due=-1)
     log.restore(RestoreBackup(Backup("before", 500, NOON + 5, (over,))), NOON + 5 * HOUR)
     assert backup_of(log.state).schedules == (over,)
 
 
-def test_a_time_that_is_none_of_its_instants_is_read_as_the_next_that_is(log: Log) -> None:
-    edited = msgspec.structs.replace(BACKED, next_due=NOON + HOUR + 1)
+def test_next_due_is_rounded_up_to_an_instant(log: Log) -> None:
+    edited = msgspec.structs.replace(SAVED, next_due=NOON + HOUR + 1)
     log.restore(RestoreBackup(Backup("before", 500, NOON + 5, (edited,))), NOON + 10)
     assert log.state.schedules.by_id[ID].next_due == NOON + 2 * HOUR
 
@@ -110,13 +110,13 @@ YEARS = 4 * 365 * 24 * HOUR
 AHEAD = BackupSchedule(ID, "fib", HOURLY, NOON + YEARS + HOUR, NOON + YEARS, paused_since=-1)
 
 
-def test_who_restores_a_backup_of_a_time_to_come_by_hand_has_its_schedules_due_by_the_clock_of_now(log: Log) -> None:
+def test_manual_restore_of_future_backup_uses_now(log: Log) -> None:
     log.restore(RestoreBackup(Backup("before", 500, NOON + YEARS + 5, (AHEAD,))), NOON + 10)
     assert backup_of(log.state).schedules == (BackupSchedule(ID, "fib", HOURLY, NOON + HOUR),)
 
 
 # The present clock may be wrong, and what is due by it may have fired.
-def test_by_itself_a_cluster_fires_nothing_before_the_time_of_its_backup(log: Log) -> None:
+def test_automatic_restore_waits_for_backup_time(log: Log) -> None:
     backup = Backup("before", 500, NOON + YEARS + 5, (AHEAD,))
     expected = BackupExpected("node-0", backup.at, backup.index)
     log.write(NOON, expected)
@@ -124,37 +124,37 @@ def test_by_itself_a_cluster_fires_nothing_before_the_time_of_its_backup(log: Lo
     assert backup_of(log.state).schedules == (AHEAD,)
 
 
-def test_by_hand_it_adds_what_is_not_there_and_changes_nothing_else(log: Log) -> None:
+def test_manual_restore_adds_only_missing_schedules(log: Log) -> None:
     log.restore(RestoreBackup(BACKUP), NOON + 10)
-    other = msgspec.structs.replace(BACKED, schedule=ScheduleId(b"schedule-2"))
-    changed = msgspec.structs.replace(BACKED, plan=Plan("@daily", "UTC"))
+    other = msgspec.structs.replace(SAVED, schedule=ScheduleId(b"schedule-2"))
+    changed = msgspec.structs.replace(SAVED, plan=Plan("@daily", "UTC"))
     assert log.restore(RestoreBackup(Backup("x", 9, 9, (changed, other))), NOON + 20) == Restored(1, 1)
-    assert backup_of(log.state).schedules == (BACKED, other)
+    assert backup_of(log.state).schedules == (SAVED, other)
     assert log.restore(RestoreBackup(Backup("x", 9, 9, (changed, other))), NOON + 30) == Restored(0, 2)
     assert len(log.records) == 2
 
 
-def test_the_one_that_is_waited_for_is_restored_once(log: Log) -> None:
+def test_expected_backup_is_restored_once(log: Log) -> None:
     log.write(NOON, EXPECTED)
     command = RestoreBackup(BACKUP, EXPECTED)
     assert log.restore(command, NOON + 10) == Restored(1, 0)
     assert log.restore(command, NOON + 30) == Restored(0, 1)
 
 
-def test_another_than_the_one_that_is_waited_for_is_not_taken(log: Log) -> None:
+def test_unexpected_backup_is_ignored(log: Log) -> None:
     log.write(NOON, EXPECTED)
     other = BackupExpected("node-2", NOON, 400)
     assert log.restore(RestoreBackup(BACKUP, other), NOON + 10) == Restored(0, 0)
     assert log.state.schedules.expected == EXPECTED
 
 
-def test_by_hand_any_ends_the_waiting(log: Log) -> None:
+def test_manual_restore_clears_expected_backup(log: Log) -> None:
     log.write(NOON, EXPECTED)
-    log.restore(RestoreBackup(Backup("x", 1, 1, (BACKED,))), NOON + 10)
+    log.restore(RestoreBackup(Backup("x", 1, 1, (SAVED,))), NOON + 10)
     assert log.state.schedules.expected is None
     assert log.restore(RestoreBackup(BACKUP, EXPECTED), NOON + 20) == Restored(0, 1)
 
 
-def test_what_is_declared_elsewhere_is_in_no_backup(log: Log) -> None:
+def test_declared_schedules_are_not_backed_up(log: Log) -> None:
     log.write(NOON, ScheduleAdded(ID, "fib", Source.CONFIGURATION, HOURLY, NOON + HOUR))
     assert backup_of(log.state).schedules == ()

@@ -76,7 +76,7 @@ def fired(number: int, *replaced: RunId, schedule: ScheduleId = FIRST) -> Iterat
     yield ScheduleFired(schedule, AT + number * MINUTE, run(number), AT + (number + 1) * MINUTE, replaced)
 
 
-def test_the_earliest_is_due_first_and_each_event_says_when_next() -> None:
+def test_earliest_schedule_is_due_first() -> None:
     log = Log().write(added(FIRST, AT + 2), added(SECOND, AT + 1))
     assert log.due == (AT + 1, SECOND)
     log.write(ScheduleFired(SECOND, AT + 1, run(1), AT + 9), RunEnqueued(run(1), "fib", 1))
@@ -87,7 +87,7 @@ def test_the_earliest_is_due_first_and_each_event_says_when_next() -> None:
     assert log.due is None
 
 
-def test_a_paused_one_is_never_due_until_it_is_resumed() -> None:
+def test_paused_schedule_is_not_due() -> None:
     log = Log().write(added()).write(SchedulePaused(FIRST), at=AT + 5)
     assert log.due is None
     assert log.schedule().paused_since == AT + 5
@@ -98,14 +98,14 @@ def test_a_paused_one_is_never_due_until_it_is_resumed() -> None:
     assert not log.schedule().is_paused
 
 
-def test_one_that_is_retimed_is_due_then_and_only_then() -> None:
+def test_retimed_schedule_is_due_at_new_time() -> None:
     log = Log().write(added()).write(ScheduleRetimed(FIRST, AT + MINUTE))
     assert log.due == (AT + MINUTE, FIRST)
     log.write(ScheduleRetimed(FIRST, AT - MINUTE))
     assert log.due == (AT - MINUTE, FIRST)
 
 
-def test_the_ledger_says_what_became_of_every_instant_the_latest_first() -> None:
+def test_ledger_lists_outcomes_latest_first() -> None:
     log = Log().write(added())
     log.write(*fired(0), at=AT + 30)
     log.write(ScheduleSkipped(FIRST, AT + MINUTE, AT + 3 * MINUTE, 3, SkipReason.NO_LEADER, AT + 4 * MINUTE))
@@ -118,14 +118,14 @@ def test_the_ledger_says_what_became_of_every_instant_the_latest_first() -> None
     assert log.schedule().last_fired == AT + 4 * MINUTE
 
 
-def test_the_latest_rows_are_kept() -> None:
+def test_ledger_keeps_latest_rows() -> None:
     log = Log().write(added())
     for number in range(ROWS_KEPT + 5):
         log.write(*fired(number))
     assert [row.run for row in log.rows()] == [run(number) for number in range(ROWS_KEPT + 4, 4, -1)]
 
 
-def test_a_run_that_was_replaced_is_so_in_the_ledger() -> None:
+def test_ledger_marks_replaced_run() -> None:
     log = Log().write(added(plan=Plan("* * * * *", "UTC", concurrency=ConcurrencyPolicy.REPLACE)))
     log.write(*fired(1)).write(RunDeleted(run(1))).write(*fired(2, run(1)))
     assert [(row.run, row.outcome) for row in log.rows()] == [
@@ -135,7 +135,7 @@ def test_a_run_that_was_replaced_is_so_in_the_ledger() -> None:
 
 
 @pytest.mark.parametrize("policy", [ConcurrencyPolicy.FORBID, ConcurrencyPolicy.REPLACE])
-def test_who_minds_earlier_runs_knows_those_that_are_not_finished(policy: ConcurrencyPolicy) -> None:
+def test_unfinished_runs_are_tracked(policy: ConcurrencyPolicy) -> None:
     log = Log().write(added(plan=Plan("* * * * *", "UTC", concurrency=policy)))
     for number in range(3):
         log.write(*fired(number))
@@ -149,17 +149,17 @@ def test_who_minds_earlier_runs_knows_those_that_are_not_finished(policy: Concur
     assert log.state.schedules.by_job == {}
 
 
-def test_what_runs_at_once_with_its_earlier_ones_need_not_know_them() -> None:
+def test_allow_policy_tracks_no_runs() -> None:
     assert Log().write(added()).write(*fired(0)).schedule().unfinished == []
 
 
-def test_a_job_has_its_schedules_in_the_order_in_which_they_came() -> None:
+def test_schedules_keep_insertion_order() -> None:
     log = Log().write(added(SECOND), added(FIRST), added(ScheduleId(b"of another"), job="other"))
     assert [each.schedule for each in log.state.schedules.of("fib")] == [SECOND, FIRST]
     assert list(log.state.schedules.of("nobody")) == []
 
 
-def test_a_restored_snapshot_has_all_of_it() -> None:
+def test_snapshot_restores_schedules() -> None:
     log = Log().write(added(plan=Plan("* * * * *", "UTC", concurrency=ConcurrencyPolicy.FORBID)), added(SECOND))
     log.write(*fired(1)).write(SchedulePaused(SECOND)).write(BackupRestored("before", 9, 2))
     restored = Log()
@@ -172,7 +172,7 @@ def test_a_restored_snapshot_has_all_of_it() -> None:
         assert each.schedule().unfinished == []
 
 
-def test_an_unknown_schedule_breaks_the_log() -> None:
+def test_unknown_schedule_breaks_log() -> None:
     for event in (
         ScheduleRemoved(FIRST),
         SchedulePaused(FIRST),
@@ -183,7 +183,7 @@ def test_an_unknown_schedule_breaks_the_log() -> None:
             Log().write(event)
 
 
-def test_however_often_it_is_paused_and_resumed_what_is_remembered_stays_small() -> None:
+def test_pause_and_resume_keep_heap_small() -> None:
     log = Log().write(added())
     for _ in range(1000):
         log.write(SchedulePaused(FIRST), ScheduleResumed(FIRST, AT))

@@ -1,0 +1,401 @@
+"""Which triggers are accepted (visibility, keys, limits, Default), and which runs start at once."""
+
+from __future__ import annotations
+
+import time
+
+import msgspec
+import pytest
+
+from slimjobs.core.decide.commands import IdempotencyKey, RunRequest, RunsAccepted, Trigger
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.errors import (
+    Forbidden,
+    Invalid,
+    KeyReused,
+    NoLeader,
+    OutcomeUnknown,
+    QueueFull,
+    Refusal,
+    TooManyKeys,
+)
+from slimjobs.core.decide.runs.admission import record_readiness
+from slimjobs.core.decide.runs.trigger import (
+    MAX_LANE_NAMES,
+    MAX_LANES,
+    REPEATED_WITHIN_MS,
+    decide_trigger,
+    forbid_if_private,
+)
+from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Visibility
+from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed, RunAdmitted, RunEnqueued
+from slimjobs.projections.runs import tables
+from tests.core.decide.support.log_builder import DEFAULT, DEFAULT_LIMITS, FIB, LogBuilder, run_of
+
+DAY = DEFAULT_KEY_LIFETIME_MS / 1000
+PRIVATE = Definition(command=("secret",))
+
+
+def builder_of(limits: Limits = DEFAULT_LIMITS, **definitions: Definition) -> LogBuilder:
+    builder = LogBuilder(limits)
+    builder.configure({name.replace("_", "-"): each for name, each in (definitions or {"fib": FIB}).items()})
+    return builder
+
+
+def key(name: str, body: str = "body") -> IdempotencyKey:
+    return IdempotencyKey(name.encode().ljust(16), body.encode().ljust(16))
+
+
+def kinds(decided: Decision | Refusal) -> list[str]:
+    assert isinstance(decided, Decision)
+    return [type(event).__name__ for event in decided.events]
+
+
+def test_repeated_trigger_may_have_unknown_outcome(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(tables, "DEPARTURES_KEPT", 3)
+    builder = builder_of()
+    runs = [builder.enqueue("fib") for _ in range(5)]
+    for run in runs:
+        builder.delete("fib", run)
+    again = Trigger((RunRequest(runs[0], "fib", Overrides()),), True, repeated=True)
+    assert decide(builder, again) == OutcomeUnknown((runs[0],))
+    builder.now += REPEATED_WITHIN_MS + 1
+    assert kinds(decide(builder, again)) == ["RunEnqueued", "RunAdmitted"]
+
+
+def decide(builder: LogBuilder, command: Trigger) -> Decision | Refusal:
+    return decide_trigger(builder.state, command, builder.limits, (), False, builder.now)
+
+
+# Admission ----------------------------------------------------------------------------------------------------------
+
+
+def test_trigger_needs_a_configuration() -> None:
+    assert isinstance(LogBuilder().trigger("fib"), NoLeader)
+
+
+def test_free_slot_admits_in_same_record() -> None:
+    builder = builder_of()
+    assert kinds(builder.trigger("fib")) == ["RunEnqueued", "RunAdmitted"]
+
+
+def test_batch_fills_free_slots_in_order() -> None:
+    builder = builder_of()
+    decided = builder.trigger("fib", "fib", "fib")
+    assert kinds(decided) == ["RunEnqueued", "RunAdmitted", "RunEnqueued", "RunAdmitted", "RunEnqueued"]
+    assert isinstance(decided, Decision)
+    assert decided.result == RunsAccepted((run_of(1), run_of(2), run_of(3)))
+
+
+def test_blocked_run_does_not_block_others() -> None:
+    builder = builder_of()
+    assert kinds(builder.trigger("fib", overrides=Overrides(depends_on=("db",)))) == ["RunEnqueued"]
+    assert kinds(builder.trigger("fib")) == ["RunEnqueued", "RunAdmitted"]
+    builder.depend("db", ready=True)
+    assert run_of(1) in builder.state.active
+
+
+def test_unobserved_dependency_blocks_run() -> None:
+    builder = builder_of()
+    builder.depend("db", ready=True)
+    builder.new_leader()
+    assert kinds(builder.trigger("fib", overrides=Overrides(depends_on=("db",)))) == ["RunEnqueued"]
+    builder.depend("db", ready=True)
+    assert run_of(1) in builder.state.active
+
+
+def test_new_run_does_not_overtake_startable_run() -> None:
+    builder = builder_of()
+    builder.enqueue("fib", Overrides(depends_on=("db",)))
+    builder.append(record_readiness(builder.state, "db", ready=True, reason=""))
+    builder.observed.add("db")  # as if the disk had room for this record, but not for the admission that follows
+    assert kinds(builder.trigger("fib")) == ["RunEnqueued"]
+
+
+def test_undefined_names_share_default_queue() -> None:
+    builder = builder_of()
+    builder.configure({"fib": FIB, "default": msgspec.structs.replace(DEFAULT, number_parallel_job=1)})
+    assert kinds(builder.trigger("one-name")) == ["RunEnqueued", "RunAdmitted"]
+    assert kinds(builder.trigger("other-name")) == ["RunEnqueued"]
+    builder.observe(run_of(1), Phase.SUCCEEDED)
+    assert run_of(2) in builder.state.active
+    assert builder.state.job_of(run_of(2)) == "other-name"
+
+
+def test_repeated_ids_are_enqueued_once() -> None:
+    builder = builder_of()
+    first = builder.trigger("fib", "fib")
+    builder.runs.clear()
+    again = builder.trigger("fib", "fib")
+    assert isinstance(first, Decision)
+    assert isinstance(again, Decision)
+    assert (again.result, again.events) == (first.result, ())
+
+
+# Visibility ---------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("job", "internal", "taken"),
+    [
+        ("public", True, True),
+        ("public", False, True),
+        ("secret", True, True),
+        ("secret", False, False),
+        ("undefined", False, True),  # Default is public here
+    ],
+)
+def test_external_caller_triggers_only_public_jobs(job: str, internal: bool, taken: bool) -> None:
+    builder = builder_of(public=FIB, secret=PRIVATE)
+    assert isinstance(builder.trigger(job, internal=internal), Decision if taken else Forbidden)
+
+
+def test_private_job_refuses_whole_external_batch() -> None:
+    builder = builder_of(public=FIB, secret=PRIVATE)
+    refused = builder.trigger("public", "secret", "public", internal=False)
+    assert isinstance(refused, Forbidden)
+    assert [problem.pointer for problem in refused.problems] == ["/1"]
+    assert not builder.state.queued
+
+
+def test_undefined_name_has_default_visibility() -> None:
+    builder = builder_of()
+    builder.configure({"default": msgspec.structs.replace(DEFAULT, visibility=Visibility.PRIVATE)})
+    assert isinstance(builder.trigger("undefined", internal=False), Forbidden)
+
+
+def test_job_stays_private_after_removal() -> None:
+    public = msgspec.structs.replace(DEFAULT, visibility=Visibility.PUBLIC)
+    builder = builder_of(default=public, secret=PRIVATE)
+    builder.trigger("secret")
+    builder.configure({"default": public})
+    assert forbid_if_private(builder.state, "secret", internal=False) is not None
+    assert isinstance(builder.trigger("secret", internal=False), Forbidden)
+    assert forbid_if_private(builder.state, "other", internal=False) is None
+
+
+def test_invalid_overrides_refuse_whole_batch() -> None:
+    refused = builder_of(fib=FIB).trigger("fib", "fib", overrides=Overrides(image="evil"))
+    assert isinstance(refused, Invalid)
+    assert [problem.pointer for problem in refused.problems] == ["/0/Image", "/1/Image"]
+
+
+def test_misspelled_name_error_mentions_default() -> None:
+    builder = builder_of(fib=FIB, default=Definition())
+    refused = builder.trigger("fbi", "default")
+    assert isinstance(refused, Invalid)
+    misspelt, suggestion = refused.problems
+    assert misspelt.detail == f"'fbi' is not defined, so the definition 'default' is used: {suggestion.detail}"
+    alone = builder.trigger("fbi")
+    assert isinstance(alone, Invalid)
+    assert alone.problems[0].detail.startswith("'fbi' is not defined (did you mean 'fib'?), so ")
+
+
+# Idempotency keys ---------------------------------------------------------------------------------------------------
+
+
+def test_same_key_and_body_is_replayed() -> None:
+    builder = builder_of()
+    builder.trigger("fib", "fib", key=key("a"))
+    again = builder.trigger("fib", "fib", key=key("a"))
+    assert isinstance(again, Decision)
+    assert again.result == RunsAccepted((run_of(1), run_of(2)), replayed=True)
+    assert again.events == ()
+
+
+def test_same_key_with_other_body_is_refused() -> None:
+    builder = builder_of()
+    builder.trigger("fib", key=key("a"))
+    assert isinstance(builder.trigger("fib", key=key("a", "other")), KeyReused)
+
+
+def test_key_is_recorded_only_on_acceptance() -> None:
+    builder = builder_of()
+    builder.trigger("fib", overrides=Overrides(image="evil"), key=key("a"))
+    assert kinds(builder.trigger("fib", key=key("a", "other"))) == ["RunEnqueued", "RunAdmitted", "KeyUsed"]
+
+
+def test_key_replays_after_run_is_deleted() -> None:
+    builder = builder_of()
+    builder.trigger("fib", key=key("a"))
+    builder.delete("fib", run_of(1))
+    again = builder.trigger("fib", key=key("a"))
+    assert isinstance(again, Decision)
+    assert again.result == RunsAccepted((run_of(1),), replayed=True)
+
+
+@pytest.mark.parametrize(("seconds", "replayed"), [(DAY - 0.001, True), (DAY, False)])
+def test_key_lives_for_a_day(seconds: float, replayed: bool) -> None:
+    builder = builder_of()
+    builder.trigger("fib", key=key("a"))
+    builder.now += int(seconds * 1000)
+    again = builder.trigger("fib", key=key("a"))
+    assert isinstance(again, Decision)
+    assert isinstance(again.result, RunsAccepted)
+    assert again.result.replayed is replayed
+
+
+def test_later_records_expire_no_key_early() -> None:
+    builder = builder_of()
+    builder.trigger("fib", key=key("a"))
+    builder.now += DEFAULT_KEY_LIFETIME_MS - 1
+    builder.trigger("fib")
+    again = builder.trigger("fib", key=key("a"))
+    assert isinstance(again, Decision)
+    assert again.result == RunsAccepted((run_of(1),), replayed=True)
+
+
+def test_key_limit_refuses_only_keyed_requests() -> None:
+    builder = builder_of(Limits(idempotency_keys=2))
+    for name in ("a", "b"):
+        assert isinstance(builder.trigger("fib", key=key(name)), Decision)
+    assert builder.trigger("fib", key=key("c")) == TooManyKeys(2, 86_400)
+    assert isinstance(builder.trigger("fib", key=key("a")), Decision)
+    assert isinstance(builder.trigger("fib"), Decision)
+
+
+def test_key_limit_refusal_is_fast() -> None:
+    builder = builder_of(Limits(idempotency_keys=100_000))
+    for number in range(100_000):
+        builder.state.keys.add(KeyUsed(number.to_bytes(16, "big"), bytes(16), b""), builder.now)
+    started = time.process_time()
+    for _ in range(100):
+        assert isinstance(builder.trigger("fib", key=key("a")), TooManyKeys)
+    assert time.process_time() - started < 0.1
+
+
+def test_expired_keys_free_capacity_without_a_record() -> None:
+    builder = builder_of(Limits(idempotency_keys=1))
+    builder.trigger("fib", key=key("a"))
+    builder.now += DEFAULT_KEY_LIFETIME_MS
+    assert isinstance(builder.trigger("fib", key=key("b")), Decision)
+    assert len(builder.state.keys) == 1
+
+
+def test_clock_going_back_revives_no_key() -> None:
+    builder = builder_of()
+    builder.trigger("fib", key=key("a"))
+    builder.now += DEFAULT_KEY_LIFETIME_MS
+    builder.trigger("fib")
+    builder.now -= DEFAULT_KEY_LIFETIME_MS
+    assert kinds(builder.trigger("fib", key=key("a", "other")))[-1] == KeyUsed.__name__
+
+
+# Limits -------------------------------------------------------------------------------------------------------------
+
+
+def test_queue_limit_takes_whole_batch_or_nothing() -> None:
+    builder = builder_of(Limits(queued_jobs=3))
+    builder.trigger("fib", "fib")
+    builder.trigger("fib", "fib")
+    refused = builder.trigger("fib", "fib")
+    assert isinstance(refused, QueueFull)
+    assert "3 (SlimFaas__MaxQueuedJobs)" in refused.detail
+    assert isinstance(builder.trigger("fib"), Decision)
+    assert len(builder.state.queued) == 3
+
+
+def test_queued_override_bytes_are_limited() -> None:
+    overrides = Overrides(args=("x" * 100,))
+    size = len(msgspec.msgpack.encode(overrides))
+    builder = builder_of(Limits(queued_bytes=2 * size))
+    builder.trigger("fib", "fib")
+    for _ in range(2):
+        assert isinstance(builder.trigger("fib", overrides=overrides), Decision)
+    assert isinstance(builder.trigger("fib", overrides=overrides), QueueFull)
+    assert isinstance(builder.trigger("fib"), Decision), "one without overrides takes none"
+    builder.delete("fib", run_of(3))
+    assert isinstance(builder.trigger("fib", overrides=overrides), Decision), "what left the queue gives back"
+
+
+LONG = Overrides(args=("x" * 100,))
+
+
+# Keys are kept for a day. Without a reserve, outsiders could use them all up, and nobody else could use one.
+@pytest.mark.parametrize(
+    "limits",
+    [Limits(queued_jobs=10), Limits(queued_bytes=10 * len(msgspec.msgpack.encode(LONG))), Limits(idempotency_keys=10)],
+)
+def test_capacity_is_reserved_for_internal_callers(limits: Limits) -> None:
+    builder = builder_of(limits)
+
+    def is_taken(number: int, internal: bool) -> bool:
+        return isinstance(builder.trigger("fib", overrides=LONG, key=key(str(number)), internal=internal), Decision)
+
+    taken = [is_taken(number, internal=False) for number in range(20)]
+    assert 9 <= taken.count(True) < 12
+    assert is_taken(20, internal=True)
+
+
+@pytest.mark.parametrize(("path", "taken"), [("a/b", True), ("a/long/path", False), ("\u00e9\u00e9\u00e9", False)])
+def test_path_bytes_count_towards_limit(path: str, taken: bool) -> None:
+    builder = builder_of(Limits(queued_bytes=5))
+    requested = Trigger((RunRequest(run_of(1), "fib", path=path),), internal=True)
+    assert isinstance(decide(builder, requested), Decision if taken else QueueFull)
+
+
+def test_distinct_dependency_lists_are_limited() -> None:
+    builder = builder_of()
+
+    def requested(first: int, count: int) -> Trigger:
+        each = range(first, first + count)
+        return Trigger(
+            tuple(RunRequest(run_of(number), "fib", Overrides(depends_on=(f"db-{number}",))) for number in each), True
+        )
+
+    refused = decide(builder, requested(1, MAX_LANES + 1))
+    assert isinstance(refused, QueueFull)
+    assert "more than 100 different DependsOn" in refused.detail
+    taken = decide(builder, requested(1, MAX_LANES))
+    assert isinstance(taken, Decision)
+    builder.append(taken.events)
+    assert isinstance(decide(builder, requested(1001, 1)), QueueFull)
+    known = Trigger((RunRequest(run_of(1002), "fib", Overrides(depends_on=("db-1",))),), True)
+    assert isinstance(decide(builder, known), Decision)
+
+
+# Every name is recorded and looked at in each call. A hundred lists of a thousand names would keep a node busy.
+def test_dependency_names_are_limited() -> None:
+    builder = builder_of()
+
+    def requested(number: int, count: int) -> Trigger:
+        names = tuple(f"db-{number}-{each}" for each in range(count))
+        return Trigger((RunRequest(run_of(number), "fib", Overrides(depends_on=names)),), False)
+
+    taken = decide(builder, requested(1, MAX_LANE_NAMES - 1))
+    assert isinstance(taken, Decision)
+    builder.append(taken.events)
+    assert isinstance(decide(builder, requested(2, 2)), QueueFull)
+    assert isinstance(decide(builder, requested(2, 1)), Decision)
+
+
+def test_definition_can_limit_its_queue() -> None:
+    builder = builder_of(fib=msgspec.structs.replace(FIB, max_queued_jobs=1), other=FIB)
+    builder.trigger("fib")
+    builder.trigger("fib")
+    builder.trigger("fib")
+    assert isinstance(builder.trigger("fib"), QueueFull)
+    assert isinstance(builder.trigger("other"), Decision)
+
+
+def test_oversized_batch_error_has_its_size() -> None:
+    for limits, definition in (
+        (Limits(queued_jobs=2), FIB),
+        (Limits(), msgspec.structs.replace(FIB, max_queued_jobs=2)),
+    ):
+        refused = builder_of(limits, fib=definition).trigger("fib", "fib", "fib")
+        assert isinstance(refused, QueueFull)
+        assert refused.detail.startswith("0 runs are queued")
+        assert ", and this request would add 3; the limit is 2 " in refused.detail
+
+
+def test_enqueued_event_has_definition_version() -> None:
+    builder = builder_of()
+    builder.configure({"fib": msgspec.structs.replace(FIB, number_parallel_job=5)})
+    decided = builder.trigger("fib")
+    assert isinstance(decided, Decision)
+    enqueued = decided.events[0]
+    assert isinstance(enqueued, RunEnqueued)
+    assert enqueued.definition == builder.state.current["fib"]
+    assert decided.events[1] == RunAdmitted(enqueued.run)

@@ -129,7 +129,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/leader/scheduler.py",
         "internal=schedule.author is not Author.EXTERNAL",
         "internal=True",
-        ("core/machine/test_schedule_authors.py::test_schedule_is_checked_with_its_authors_rights_at_every_firing",),
+        ("core/machine/test_schedule_authors.py::test_firing_uses_rights_of_author",),
     ),
     Mutant(
         "metrics-tell-outsiders-what-is-private",

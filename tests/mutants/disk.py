@@ -8,7 +8,7 @@ from typing import Final
 from tests.mutants.mutant import Mutant
 
 PAGES: Final = "eventlog/storage/test_pages.py"
-DISKS: Final = "core/machine/test_cluster_disk_faults.py::test_promises_are_kept_whatever_disks_do"
+DISKS: Final = "core/machine/test_cluster_disk_faults.py::test_invariants_hold_under_disk_faults"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
@@ -146,7 +146,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "    yield from _blocks_of(_Table.KEY, state.keys.level_1_rows())\n"
         "    yield from _blocks_of(_Table.KEY_CHUNK, state.keys.chunk_rows(), 1)",
         "    yield from ()",
-        ("core/machine/test_crashes.py::test_whatever_happens_in_whatever_order_promises_are_kept[0]",),
+        ("core/machine/test_crashes.py::test_invariants_hold_in_random_order[0]",),
     ),
     Mutant(
         "event-is-read-before-it-is-on-this-disk",

@@ -61,22 +61,22 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "run-is-released-before-its-binding-is-committed",
         "core/machine/leader/reconciler.py",
-        '        if not self._journal.record(everything, "orchestrator", now.wall_ms):\n'
+        '        if not self._journal.record(all_events, "orchestrator", now.wall_ms):\n'
         "            self._supervisor.requeue(run)",
-        '        if not self._journal.record(everything, "orchestrator", now.wall_ms):\n'
+        '        if not self._journal.record(all_events, "orchestrator", now.wall_ms):\n'
         "            self._supervisor.requeue(run)\n"
         "        else:\n"
         "            from slimjobs.eventlog.events.record import Record\n"
         "\n"
-        '            self._supervisor.commit(Record(now.wall_ms, "", everything))',
-        ("core/machine/test_machine.py::test_nothing_is_done_to_the_world_before_the_log_has_it",),
+        '            self._supervisor.commit(Record(now.wall_ms, "", all_events))',
+        ("core/machine/test_machine.py::test_effects_wait_for_commit",),
     ),
     Mutant(
         "orphan-is-swept-by-a-stale-read",
         "core/machine/leader/reconciler.py",
-        "self._orphans[run] = self._answers.next_barrier()",
+        "self._orphans[run] = self._responses.next_barrier()",
         "self._orphans[run] = 0",
-        ("core/machine/test_cluster_scenarios.py::test_a_leader_without_a_majority_sweeps_nothing",),
+        ("core/machine/test_cluster_scenarios.py::test_leader_without_quorum_deletes_no_orphan",),
     ),
     Mutant(
         "interruption-of-the-watch-is-passed-over",
@@ -132,9 +132,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "what-an-earlier-watch-saw-is-believed",
         "core/machine/machine.py",
-        "if observed.watch == self._leading.watch:",
+        "if observed.watch == self._leader.watch:",
         "if True:",
-        ("core/machine/test_machine.py::test_what_was_seen_by_an_earlier_watch_is_passed_over",),
+        ("core/machine/test_machine.py::test_events_of_earlier_watch_are_ignored",),
     ),
     Mutant(
         "two-effects-of-one-run-at-once",
@@ -176,16 +176,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/leader/reconciler.py",
         "self._start(run, Step.EXPIRE, now)",
         "pass",
-        ("core/machine/test_cluster_chaos.py::test_promises_are_kept_whatever_happens",),
+        ("core/machine/test_cluster_chaos.py::test_invariants_hold_under_random_faults",),
     ),
     Mutant(
         "readiness-seen-in-an-earlier-reign-admits",
         "core/machine/leader/services.py",
-        "        self.observed.clear()\n        self._picture = ServiceCache()\n",
-        "        self.observed.update(self._journal.state.dependencies)\n        self._picture = ServiceCache()\n",
-        (
-            "core/machine/test_machine.py::test_a_run_starts_when_what_it_depends_on_is_ready_and_after_a_restart_only_when_seen_anew",
-        ),
+        "        self.observed.clear()\n        self._cache = ServiceCache()\n",
+        "        self.observed.update(self._journal.state.dependencies)\n        self._cache = ServiceCache()\n",
+        ("core/machine/test_machine.py::test_dependency_must_be_observed_after_restart",),
     ),
     Mutant(
         "end-of-an-object-shares-a-turn-with-its-successor",

@@ -67,7 +67,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/leader/scheduler.py",
         "self._journal.record(decision.events, cause, now.wall_ms, actors)",
         "True",
-        ("core/machine/test_schedules.py::test_a_schedule_minds_its_earlier_run_as_it_is_told_to",),
+        ("core/machine/test_schedules.py::test_schedule_follows_overlap_policy",),
     ),
     Mutant(
         "pause-is-forgotten-with-the-node",
@@ -156,16 +156,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "founder-takes-its-own-backup",
         "core/machine/cluster/members.py",
-        "with_newest_backup((self.hello, *self._others_met()))",
+        "with_newest_backup((self.hello, *self._connected_peers()))",
         "with_newest_backup((self.hello,))",
-        ("core/machine/test_backups.py::test_the_newest_is_restored_once_through_changes_of_leader",),
+        ("core/machine/test_backups.py::test_newest_backup_restored_once_across_failovers",),
     ),
     Mutant(
         "founder-does-not-wait-for-all",
         "core/machine/leader/leader.py",
         "not self._members.all_connected or self._members.peer_has_cluster",
         "self._members.peer_has_cluster",
-        ("core/machine/test_backups.py::test_a_founder_that_is_interrupted_meets_all_again_before_it_founds",),
+        ("core/machine/test_backups.py::test_interrupted_founder_waits_for_all_peers",),
     ),
     Mutant(
         "one-definition-has-all-schedules",

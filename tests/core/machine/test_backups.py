@@ -23,7 +23,7 @@ ID = ScheduleId(b"schedule-1")
 LATER_SECONDS = 150
 
 
-def world_of(seed: int, **backups: Backup) -> ClusterWorld:
+def new_world(seed: int, **backups: Backup) -> ClusterWorld:
     """Three empty nodes, some of them with a backup. `node_1` is the backup of node-1."""
     world = ClusterWorld(NAMES, dict(DEFINITIONS), seed)
     for name, backup in backups.items():
@@ -51,18 +51,18 @@ def restorations(world: ClusterWorld) -> list[BackupRestored]:
 
 
 def problems(world: ClusterWorld) -> tuple[str, ...]:
-    shown = world.request("node-0", ShowStatus(internal=True))
-    assert isinstance(shown, Status)
-    return shown.problems
+    views = world.request("node-0", ShowStatus(internal=True))
+    assert isinstance(views, Status)
+    return views.problems
 
 
 @pytest.fixture(scope="module")
 def backups() -> tuple[Backup, Backup]:
     """An older and a newer backup of one cluster. The schedule has fired in between."""
-    world = world_of(1)
+    world = new_world(1)
     world.run_until(lambda: is_ready(world))
-    made = world.request("node-1", AddSchedule(ID, "fib", MINUTELY, internal=True))
-    assert isinstance(made, ScheduleCreated)
+    created = world.request("node-1", AddSchedule(ID, "fib", MINUTELY, internal=True))
+    assert isinstance(created, ScheduleCreated)
     world.run_for(2)
     older = view(world, "node-2").backup
     world.run_for(130)
@@ -72,9 +72,9 @@ def backups() -> tuple[Backup, Backup]:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_the_newest_is_restored_once_through_changes_of_leader(backups: tuple[Backup, Backup], seed: int) -> None:
+def test_newest_backup_restored_once_across_failovers(backups: tuple[Backup, Backup], seed: int) -> None:
     older, newer = backups
-    world = world_of(seed, node_0=older, node_2=newer)
+    world = new_world(seed, node_0=older, node_2=newer)
     world.run_until(lambda: is_ready(world))
     expected = view(world, "node-2").expected
     assert expected == BackupExpected("node-2", newer.at, newer.index)
@@ -101,9 +101,9 @@ def test_the_newest_is_restored_once_through_changes_of_leader(backups: tuple[Ba
 
 
 @pytest.mark.slow
-def test_what_fired_before_never_fires_again_and_it_goes_on(backups: tuple[Backup, Backup]) -> None:
+def test_restored_schedule_never_fires_twice(backups: tuple[Backup, Backup]) -> None:
     older, newer = backups
-    world = world_of(3, node_1=older)  # nobody knows what fired after this backup
+    world = new_world(3, node_1=older)  # nobody knows what fired after this backup
     world.run_until(lambda: is_ready(world))
     world.run_for(200)
     restored = world.request("node-1", RestoreBackup(older, view(world, "node-1").expected))
@@ -115,25 +115,25 @@ def test_what_fired_before_never_fires_again_and_it_goes_on(backups: tuple[Backu
     assert fired[0] > max(at, newer.schedules[0].last_fired)
 
 
-def test_an_older_one_that_comes_late_is_not_taken(backups: tuple[Backup, Backup]) -> None:
+def test_late_older_backup_is_ignored(backups: tuple[Backup, Backup]) -> None:
     older, newer = backups
-    world = world_of(4, node_0=older, node_2=newer)
+    world = new_world(4, node_0=older, node_2=newer)
     world.run_until(lambda: is_ready(world))
     stale = BackupExpected("node-0", older.at, older.index)
     assert world.request("node-0", RestoreBackup(older, stale)) == Restored(0, 0)
     assert view(world, "node-0").expected is not None
 
 
-def test_without_backups_nothing_is_waited_for() -> None:
-    world = world_of(5)
+def test_founding_without_backups_does_not_wait() -> None:
+    world = new_world(5)
     world.run_until(lambda: is_ready(world))
     assert view(world, "node-0").expected is None
     assert problems(world) == ()
 
 
-def test_a_founder_that_is_interrupted_meets_all_again_before_it_founds(backups: tuple[Backup, Backup]) -> None:
+def test_interrupted_founder_waits_for_all_peers(backups: tuple[Backup, Backup]) -> None:
     _, newer = backups
-    world = world_of(6, node_2=newer)
+    world = new_world(6, node_2=newer)
     world.run_until(lambda: world.hosts["node-0"].raft.last_index > 0)
     world.run_for(0.001)
     world.crash("node-0", done=1000)
@@ -146,9 +146,9 @@ def test_a_founder_that_is_interrupted_meets_all_again_before_it_founds(backups:
     assert view(world, "node-0").expected == BackupExpected("node-2", newer.at, newer.index)
 
 
-def test_a_node_that_joins_with_a_backup_changes_nothing(backups: tuple[Backup, Backup]) -> None:
+def test_joining_node_backup_is_ignored(backups: tuple[Backup, Backup]) -> None:
     _, newer = backups
-    world = world_of(7)
+    world = new_world(7)
     world.run_until(lambda: is_ready(world))
     late = world.hosts["node-2"]
     world.crash(late.name)

@@ -33,8 +33,8 @@ from tests.core.machine.support.invariants import CheckCounter
 from tests.core.machine.support.schedule_checker import ScheduleChecker
 from tests.core.machine.support.timeline import MILLISECOND
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_backups import is_ready, problems, world_of
-from tests.core.machine.test_cluster_scenarios import NAMES, all_ready, followers, the_leader, three_nodes
+from tests.core.machine.test_backups import is_ready, new_world, problems
+from tests.core.machine.test_cluster_scenarios import NAMES, all_ready, followers, leader_of, three_nodes
 from tests.core.machine.test_level_gate import upgraded
 from tests.core.machine.test_schedules import records_of
 from tests.projections.test_clock import reset
@@ -87,7 +87,7 @@ def world():
     return world
 
 
-def test_problem_names_the_command_until_the_reset(world):
+def test_problem_names_reset_command(world):
     [problem] = world.request(ShowStatus(True)).problems
     assert "slimjobs cluster reset-clock" in problem
     assert any("slimjobs cluster reset-clock" in message for message in world.messages)
@@ -96,7 +96,7 @@ def test_problem_names_the_command_until_the_reset(world):
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_future_instants_fire_under_new_ids_and_past_ones_do_not(world, restarts):
+def test_only_future_instants_fire_with_new_ids(world, restarts):
     world.request(ResetClock())
     if restarts:
         world.crash()
@@ -122,7 +122,7 @@ def test_second_reset_gives_new_ids_again(world):
     assert len(world.machine.state.finished) == 5
 
 
-def test_reset_of_a_log_that_is_not_ahead_writes_nothing(world):
+def test_reset_is_noop_unless_log_is_ahead(world):
     world.request(ResetClock())
     wait(world, 1000)
     state, index = world.machine.state, world.machine.state.index
@@ -132,7 +132,7 @@ def test_reset_of_a_log_that_is_not_ahead_writes_nothing(world):
 
 
 @pytest.mark.parametrize("command", [PauseSchedule("fib", ID, True, True), RemoveSchedule("fib", ID, True)])
-def test_command_in_the_batch_of_the_reset_skips_no_instant(world, command):
+def test_command_batched_with_reset_skips_nothing(world, command):
     calls = [CommandRequest(Token(900), ResetClock(), "test"), CommandRequest(Token(901), command, "test")]
     world.queries |= {call.token: call.command for call in calls}
     world.turn(*calls)
@@ -141,7 +141,7 @@ def test_command_in_the_batch_of_the_reset_skips_no_instant(world, command):
     assert audit(world) == [(1, 1, InstantOutcome.FIRED), (2, 1, InstantOutcome.SKIPPED)]
 
 
-def test_declared_schedule_replaced_before_its_retiming_starts_at_an_instant():
+def test_schedule_replaced_before_retiming():
     clock = Clock().at(DAY)
 
     def declare(plan):
@@ -154,7 +154,7 @@ def test_declared_schedule_replaced_before_its_retiming_starts_at_an_instant():
     assert [event.instant for event in clock.at(HOUR).fire()] == [NOON + HOUR]
 
 
-def test_schedule_paused_in_the_future_resumes_by_the_present_clock(world):
+def test_paused_schedule_resumes_by_present_clock(world):
     world.request(PauseSchedule("fib", ID, True, True))
     world.request(ResetClock())
     wait(world, HOUR)
@@ -163,7 +163,7 @@ def test_schedule_paused_in_the_future_resumes_by_the_present_clock(world):
     assert audit(world)[2:] == [(3, 1, InstantOutcome.SKIPPED), (4, 1, InstantOutcome.FIRED)]
 
 
-def test_instant_missed_after_the_reset_is_not_blamed_on_a_missing_leader(world):
+def test_missed_instant_not_blamed_on_leader(world):
     set_clock(world, 5 * HOUR)
     world.crash()
     world.settle()
@@ -174,7 +174,7 @@ def test_instant_missed_after_the_reset_is_not_blamed_on_a_missing_leader(world)
     assert events(world.disk.history.values(), ScheduleSkipped)[-1].reason == "Deadline"
 
 
-def test_runs_that_ended_in_the_future_expire_after_their_ttl_from_the_reset(world):
+def test_ended_run_ttl_counts_from_reset(world):
     world.request(RemoveSchedule("fib", ID, True))
     world.request(ResetClock())
     for milliseconds, kept in ((510 * MINUTE - 1, 3), (1, 2), (90 * MINUTE - 1, 2), (1, 0)):
@@ -186,7 +186,7 @@ def keyed(number, name):
     return Trigger((RunRequest(RunId(number.to_bytes(10)), "fib"),), True, IdempotencyKey(name * 16, bytes(16)))
 
 
-def test_keys_live_their_whole_lifetime_across_a_reset():
+def test_keys_keep_lifetime_across_reset():
     world = World({"fib": definition(cap=9)})
     world.settle()
     for number, (hour, name) in enumerate([(0, b"a"), (20, b"b")]):
@@ -197,8 +197,8 @@ def test_keys_live_their_whole_lifetime_across_a_reset():
     steps = [(DAY - 1, b"a", True), (DAY, b"a", False), (DAY + HOUR - 1, b"b", True), (DAY + HOUR, b"b", False)]
     for number, (time, name, replayed) in enumerate(steps, 2):
         set_clock(world, time)
-        answer = world.request(keyed(number, name))
-        assert (type(answer), answer.replayed) == (RunsAccepted, replayed)
+        response = world.request(keyed(number, name))
+        assert (type(response), response.replayed) == (RunsAccepted, replayed)
 
 
 # Clusters -----------------------------------------------------------------------------------------------------------
@@ -217,22 +217,22 @@ def put_log_ahead(world):
     move_clocks(world, -DAY)
 
 
-def test_doubled_and_repeated_requests_reset_once():
+def test_duplicate_requests_reset_once():
     world = three_nodes()
     put_log_ahead(world)
     world.network.conditions = msgspec.structs.replace(world.network.conditions, duplicated=1.0)
     tokens = [world.call(name, ResetClock()) for name in NAMES]
     world.run_for(1)
     assert all(isinstance(world.value_of(token), ClockResetResult) for token in tokens)
-    world.crash(the_leader(world).name)
+    world.crash(leader_of(world).name)
     world.run_until(lambda: bool(world.consistency.schedule_checker.fired), 70)
     assert not world.request(world.live[0].name, ResetClock()).changed
     assert len(events(world.consistency.entries, ClockReset)) == 1
 
 
-def test_leader_whose_own_clock_is_behind_resets_nothing():
+def test_leader_with_slow_clock_does_not_reset():
     world = three_nodes()
-    leader = the_leader(world)
+    leader = leader_of(world)
     leader.clock.skew_ms -= DAY
     assert not world.request(leader.name, ResetClock()).changed
 
@@ -240,17 +240,17 @@ def test_leader_whose_own_clock_is_behind_resets_nothing():
 def test_reset_is_refused_at_level_1():
     world = upgraded(hold_event_level=True)
     put_log_ahead(world)
-    for host in (the_leader(world), followers(world)[0]):
+    for host in (leader_of(world), followers(world)[0]):
         refused = world.request(host.name, ResetClock())
         assert isinstance(refused, NotPossible)
         assert refused.detail.startswith("Event level 2 is required for resetting the clock")
     assert not events(world.consistency.entries, ClockReset)
 
 
-def test_reset_frees_schedules_from_a_backup_of_the_future():
+def test_reset_frees_schedules_of_future_backup():
     future = MIDNIGHT + DAY
     backup = Backup("old", 7, future, (BackupSchedule(ID, "fib", Plan("* * * * *", "UTC"), future + MINUTE, future),))
-    world = world_of(1, node_0=backup)
+    world = new_world(1, node_0=backup)
     world.run_until(lambda: is_ready(world))
     world.request("node-0", RestoreBackup(backup, BackupExpected("node-0", future, 7)))
     [problem] = problems(world)
@@ -262,6 +262,6 @@ def test_reset_frees_schedules_from_a_backup_of_the_future():
 
 @pytest.mark.parametrize(("cluster", "newest"), [("old", "node-2"), ("another", "node-1")])
 def test_backups_of_one_cluster_are_ordered_by_index(cluster, newest):
-    world = world_of(1, node_1=Backup("old", 7, MIDNIGHT + DAY, ()), node_2=Backup(cluster, 8, MIDNIGHT, ()))
+    world = new_world(1, node_1=Backup("old", 7, MIDNIGHT + DAY, ()), node_2=Backup(cluster, 8, MIDNIGHT, ()))
     world.run_until(lambda: is_ready(world))
     assert world.consistency.state.schedules.expected.node == newest

@@ -18,18 +18,18 @@ from tests.seeds import seeds
 SEEDS = 5_000 if os.environ.get("SLIMJOBS_SOAK") else 10
 
 
-def tell_the_story(seed: int) -> Chaos:
+def run_scenario(seed: int) -> Chaos:
     chaos = Chaos(ClusterWorld(NAMES, dict(DEFINITIONS), seed), FAULTS)
     run_or_report(chaos, f"{os.path.relpath(__file__)}::test_promises_are_kept_whatever_happens[{seed}]")
     return chaos
 
 
 @pytest.mark.parametrize("seed", seeds(SEEDS, fast=2))
-def test_promises_are_kept_whatever_happens(seed: int) -> None:
-    tell_the_story(seed)
+def test_invariants_hold_under_random_faults(seed: int) -> None:
+    run_scenario(seed)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
-def test_a_seed_tells_the_same_story_whatever_the_hashes(seed: int) -> None:
+def test_seed_is_independent_of_hash_seed(seed: int) -> None:
     assert len(traces(__name__, seed)) == 1

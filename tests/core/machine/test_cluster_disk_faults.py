@@ -36,18 +36,18 @@ from tests.core.machine.support.stored_world import StoredWorld
 from tests.core.machine.support.timeline import SECOND
 from tests.core.machine.test_cluster_scenarios import (
     BIG,
-    OFTEN,
-    agree,
+    FREQUENT_SNAPSHOTS,
     all_ready,
-    another_leads,
+    assert_converged,
     followers,
+    has_new_leader,
+    is_caught_up,
+    leader_of,
     led_by,
-    level,
     run_of,
     scale,
     seconds_until,
     show,
-    the_leader,
     trigger,
 )
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
@@ -56,24 +56,24 @@ from tests.seeds import seeds
 SEEDS = 2_000 if os.environ.get("SLIMJOBS_SOAK") else 10
 
 
-SELDOM = MachineSettings()
+RARE_SNAPSHOTS = MachineSettings()
 
 
 @pytest.fixture(autouse=True)
-def worlds_are_let_go_of() -> Iterator[None]:
+def collect_worlds() -> Iterator[None]:
     """Collect each world at once. It is a cycle of few objects with megabytes, too few to trigger a collection."""
     yield
     gc.collect()
 
 
-def three_nodes(settings: MachineSettings = SELDOM, seed: int = 0) -> StoredWorld:
+def three_nodes(settings: MachineSettings = RARE_SNAPSHOTS, seed: int = 0) -> StoredWorld:
     """A cluster that is ready. Every node has these settings, and its own name."""
     world = StoredWorld(NAMES, dict(DEFINITIONS), seed)
     for host in world.hosts.values():
         own = host.settings
         host.settings = msgspec.structs.replace(settings, name=own.name, peers=own.peers, version=own.version)
     world.boot_all()
-    world.run_until(lambda: all_ready(world) and level(world))
+    world.run_until(lambda: all_ready(world) and is_caught_up(world))
     return world
 
 
@@ -85,11 +85,11 @@ def accept(world: StoredWorld, at: Host, *runs: int, big: bool = False) -> None:
 
 def come_to_rest(world: StoredWorld, *acknowledged: int) -> None:
     """All nodes must agree, in memory and on their disks, and every node must know the acknowledged runs."""
-    agree(world)
+    assert_converged(world)
     for name in NAMES:
         for run in acknowledged:
             assert isinstance(world.request(name, show(run)), RunDetail)
-    world.run_until(lambda: level(world) and not any(host.disk.pending for host in world.hosts.values()))
+    world.run_until(lambda: is_caught_up(world) and not any(host.disk.pending for host in world.hosts.values()))
     world.check_disks()
 
 
@@ -120,9 +120,7 @@ def await_write(world: ClusterWorld, host: Host, number: int) -> bool:
 @pytest.mark.parametrize("kind", [StoredWorld, ClusterWorld])
 @pytest.mark.parametrize("name", NAMES[:2], ids=["founder", "learner"])
 @pytest.mark.parametrize("parts", range(8))
-def test_a_cluster_forms_whichever_of_its_first_writes_is_cut_short(
-    kind: type[ClusterWorld], name: str, parts: int
-) -> None:
+def test_cluster_forms_despite_torn_first_writes(kind: type[ClusterWorld], name: str, parts: int) -> None:
     for number in itertools.count(1):
         world = kind(NAMES, dict(DEFINITIONS))
         world.boot_all()
@@ -130,7 +128,7 @@ def test_a_cluster_forms_whichever_of_its_first_writes_is_cut_short(
             break
         world.crash(name, parts=parts)
         world.boot(name)
-        agree(world)
+        assert_converged(world)
         assert len(world.consistency.membership.voters) == 3
     assert number > 3
 
@@ -139,20 +137,20 @@ def test_a_cluster_forms_whichever_of_its_first_writes_is_cut_short(
 
 
 @pytest.mark.parametrize("after", range(4))
-def test_a_leader_whose_sync_fails_is_gone_at_once_and_comes_back_with_what_is_durable(after: int) -> None:
+def test_leader_stops_on_failed_sync_and_recovers(after: int) -> None:
     world = three_nodes()
-    leader, asked = the_leader(world), followers(world)[0]
-    accept(world, asked, 1)
+    leader, receiver = leader_of(world), followers(world)[0]
+    accept(world, receiver, 1)
     world.disk_of(leader.name).fail_sync(after)
-    token = world.call(asked.name, trigger(2))
+    token = world.call(receiver.name, trigger(2))
     world.run_until(lambda: leader.name in world.failures and token in world.clients.responses)
     come_to_rest(world, 1, 2)
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
-def test_what_a_node_read_after_a_failed_sync_outlives_the_next_power_loss(seed: int) -> None:
+def test_data_read_after_failed_sync_is_durable(seed: int) -> None:
     world = three_nodes(seed=seed)
-    leader, (one, other) = the_leader(world), followers(world)
+    leader, (one, other) = leader_of(world), followers(world)
     world.disk_of(one.name).fail_sync()
     world.crash(other.name)
     token = world.call(leader.name, trigger(1))
@@ -168,38 +166,38 @@ def test_what_a_node_read_after_a_failed_sync_outlives_the_next_power_loss(seed:
     come_to_rest(world, 1)
 
 
-def test_a_leader_whose_disk_stalls_resigns_and_another_one_goes_on() -> None:
+def test_leader_with_stalled_disk_resigns() -> None:
     world = three_nodes()
-    leader, asked = the_leader(world), followers(world)[0]
+    leader, receiver = leader_of(world), followers(world)[0]
     leader.disk_delay_ns = (5 * SECOND, 5 * SECOND)
-    token = world.call(asked.name, trigger(1))
-    assert seconds_until(world, another_leads(world, leader.name)) < 4
+    token = world.call(receiver.name, trigger(1))
+    assert seconds_until(world, has_new_leader(world, leader.name)) < 4
     assert leader.process is not None
     assert leader.raft.role is not Role.LEADER
     world.run_until(lambda: token in world.clients.responses)
-    accept(world, asked, 2)
+    accept(world, receiver, 2)
     leader.disk_delay_ns = (100_000, 1_000_000)
     come_to_rest(world, 1, 2)
 
 
-def test_a_follower_whose_disk_stalls_holds_up_nobody() -> None:
+def test_stalled_follower_blocks_nothing() -> None:
     world = three_nodes()
-    leader, slow = the_leader(world), followers(world)[0]
+    leader, slow = leader_of(world), followers(world)[0]
     slow.disk_delay_ns = (5 * SECOND, 5 * SECOND)
     token = world.call(leader.name, trigger(1))
     assert seconds_until(world, lambda: token in world.clients.responses) < 0.1
     slow.disk_delay_ns = (100_000, 1_000_000)
     come_to_rest(world, 1)
-    assert the_leader(world) is leader
+    assert leader_of(world) is leader
 
 
 # Power loss and kill ------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("operations", range(4))
-def test_the_power_of_all_goes_in_the_middle_of_a_batch_and_what_was_acknowledged_is_there(operations: int) -> None:
+def test_acknowledged_runs_survive_power_loss(operations: int) -> None:
     world = three_nodes()
-    accept(world, the_leader(world), 1, 2, 3)
+    accept(world, leader_of(world), 1, 2, 3)
     for name in NAMES:
         world.call(name, trigger(4, 5))
     world.run_for(0.0005)
@@ -210,9 +208,9 @@ def test_the_power_of_all_goes_in_the_middle_of_a_batch_and_what_was_acknowledge
 
 
 @pytest.mark.parametrize("operations", range(0, 12, 3))
-def test_all_are_killed_and_power_goes_while_they_start(operations: int) -> None:
+def test_power_loss_during_start_after_kill(operations: int) -> None:
     world = three_nodes()
-    accept(world, the_leader(world), 1, 2, 3)
+    accept(world, leader_of(world), 1, 2, 3)
     for name in NAMES:
         world.kill(name, operations)
         world.disk_of(name).files.steps_to_power_loss = operations + 1
@@ -224,32 +222,32 @@ def test_all_are_killed_and_power_goes_while_they_start(operations: int) -> None
 
 
 @pytest.mark.slow
-def test_where_no_disk_has_room_new_work_is_refused_and_what_there_is_comes_to_its_end() -> None:
+def test_full_disks_refuse_only_new_work() -> None:
     world = three_nodes()
-    leader = the_leader(world)
+    leader = leader_of(world)
     full = [fill(world, host) for host in world.hosts.values()]
-    answers: list[object] = []
+    responses: list[object] = []
     for run in range(1, 1000):
-        answers.append(world.request(leader.name, trigger(run, overrides=BIG)))
-        if answers[-1] == DiskFull():
+        responses.append(world.request(leader.name, trigger(run, overrides=BIG)))
+        if responses[-1] == DiskFull():
             break
-    accepted = range(1, len(answers))
+    accepted = range(1, len(responses))
     assert accepted
     world.run_until(lambda: not world.consistency.state.queued and not world.consistency.state.active, 120)
-    leader = the_leader(world)  # perhaps another one: within a second, the others learn that a disk is full
+    leader = leader_of(world)  # perhaps another one: within a second, the others learn that a disk is full
     term = leader.raft.term
     world.run_for(10)
-    assert (the_leader(world), leader.raft.term) == (leader, term)  # but leadership does not go round
+    assert (leader_of(world), leader.raft.term) == (leader, term)  # but leadership does not go round
     for files in full:
         files.capacity = None
     world.run_for(3)
-    accept(world, leader, len(answers) + 1)
+    accept(world, leader, len(responses) + 1)
     come_to_rest(world, *accepted)
 
 
-def test_a_batch_that_finds_no_room_on_a_follower_waits_for_it_while_the_others_go_on() -> None:
+def test_full_follower_waits_while_others_commit() -> None:
     world = three_nodes()
-    leader, full = the_leader(world), followers(world)[0]
+    leader, full = leader_of(world), followers(world)[0]
     files = fill(world, full)
     runs = range(1, 150)
     accept(world, leader, *runs, big=True)  # more than two segments, the one in use and the one prepared
@@ -259,9 +257,9 @@ def test_a_batch_that_finds_no_room_on_a_follower_waits_for_it_while_the_others_
     come_to_rest(world, *runs[:5])
 
 
-def test_a_snapshot_that_finds_no_room_is_given_up_and_the_next_one_is_taken() -> None:
-    world = three_nodes(OFTEN)
-    leader, full = the_leader(world), followers(world)[0]
+def test_snapshot_without_space_is_skipped() -> None:
+    world = three_nodes(FREQUENT_SNAPSHOTS)
+    leader, full = leader_of(world), followers(world)[0]
     files = fill(world, full, left=1000)
     before = snapshot_indices(files)
     accept(world, leader, *range(1, 12), big=True)
@@ -274,9 +272,9 @@ def test_a_snapshot_that_finds_no_room_is_given_up_and_the_next_one_is_taken() -
     come_to_rest(world, *range(1, 24))
 
 
-def test_pieces_of_a_snapshot_that_find_no_room_come_again() -> None:
-    world = three_nodes(OFTEN)
-    leader, away = the_leader(world), followers(world)[0]
+def test_chunks_without_space_are_resent() -> None:
+    world = three_nodes(FREQUENT_SNAPSHOTS)
+    leader, away = leader_of(world), followers(world)[0]
     world.crash(away.name)
     accept(world, leader, *range(1, 60), big=True)
     files = fill(world, away, left=2_000_000)
@@ -291,10 +289,10 @@ def test_pieces_of_a_snapshot_that_find_no_room_come_again() -> None:
 
 def take_another_snapshot(world: StoredWorld, first_run: int) -> None:
     """Complete runs one after the other, until the leader publishes its next snapshot."""
-    files = world.disk_of(the_leader(world).name).files
+    files = world.disk_of(leader_of(world).name).files
     before = snapshot_indices(files)
     for run in range(first_run, first_run + 100):
-        accept(world, the_leader(world), run)
+        accept(world, leader_of(world), run)
         world.run_until(lambda: not world.consistency.state.queued and not world.consistency.state.active)
         world.run_for(0.2)
         if snapshot_indices(files) != before:
@@ -302,10 +300,10 @@ def take_another_snapshot(world: StoredWorld, first_run: int) -> None:
 
 
 # A node may write a snapshot itself that it had begun to fetch. Its refusal must end both.
-def test_a_snapshot_that_is_refused_while_the_same_was_to_be_fetched_is_not_the_last(
+def test_snapshots_resume_after_refused_download(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    world = three_nodes(OFTEN)
+    world = three_nodes(FREQUENT_SNAPSHOTS)
     away, short, long = world.hosts.values()
     led_by(world, short.name)
     for run in (1, 101):
@@ -322,16 +320,16 @@ def test_a_snapshot_that_is_refused_while_the_same_was_to_be_fetched_is_not_the_
     with monkeypatch.context() as patch:
         patch.setattr(snapshots, "publish_file", lambda _, __, index: SnapshotRefused(index, "no space"))
         led_by(world, long.name)
-        world.run_until(lambda: away.machine.ready and level(world))
+        world.run_until(lambda: away.machine.ready and is_caught_up(world))
         world.run_for(1)
     take_another_snapshot(world, 301)
     files = (world.disk_of(host.name).files for host in (away, long))
     assert len({snapshot_indices(each)[0] for each in files}) == 1
 
 
-def test_a_vote_is_given_on_a_disk_that_is_full_to_the_last_byte() -> None:
+def test_vote_is_granted_on_full_disk() -> None:
     world = three_nodes()
-    leader, (full, other) = the_leader(world), followers(world)
+    leader, (full, other) = leader_of(world), followers(world)
     fill(world, full)
     term = full.raft.term
     world.network.loses = lambda message: isinstance(message, PreVoteRequest) and message.sender == full.disk.node
@@ -343,11 +341,11 @@ def test_a_vote_is_given_on_a_disk_that_is_full_to_the_last_byte() -> None:
 
 # On a copy-on-write file system, even a write in place needs room.
 @pytest.mark.parametrize("slot", SLOT_OFFSETS)
-def test_a_vote_whose_write_runs_out_of_room_halfway_is_not_given(slot: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_vote_with_failed_write_is_not_granted(slot: int, monkeypatch: pytest.MonkeyPatch) -> None:
     world = three_nodes()
-    leader, (full, other) = the_leader(world), followers(world)
+    leader, (full, other) = leader_of(world), followers(world)
     accept(world, leader, 1)
-    agree(world)
+    assert_converged(world)
     files = world.disk_of(full.name).files
     write = files.write
 
@@ -377,30 +375,30 @@ def both_slots(files: SimulatedFiles) -> None:
         files.flip(HARD_STATE, offset + 9)
 
 
-def the_first_segment(files: SimulatedFiles) -> None:
+def first_segment(files: SimulatedFiles) -> None:
     files.flip(segment_names(files)[0], 100)
 
 
-def the_snapshots(files: SimulatedFiles) -> None:
+def all_snapshots(files: SimulatedFiles) -> None:
     for index in snapshot_indices(files):
         files.flip(snapshot_name(index), 60)
 
 
-def the_identity(files: SimulatedFiles) -> None:
+def identity_file(files: SimulatedFiles) -> None:
     files.flip(IDENTITY, 20)
 
 
-@pytest.mark.parametrize("rots", [both_slots, the_first_segment, the_snapshots, the_identity])
+@pytest.mark.parametrize("corrupt", [both_slots, first_segment, all_snapshots, identity_file])
 @pytest.mark.slow
-def test_a_damaged_node_sets_its_directory_aside_and_is_replaced(rots: Callable[[SimulatedFiles], None]) -> None:
-    world = three_nodes(OFTEN if rots is the_snapshots else SELDOM)
+def test_damaged_node_is_replaced(corrupt: Callable[[SimulatedFiles], None]) -> None:
+    world = three_nodes(FREQUENT_SNAPSHOTS if corrupt is all_snapshots else RARE_SNAPSHOTS)
     damaged = followers(world)[0]
     accept(world, damaged, *range(1, 30))
-    if rots is the_snapshots:
+    if corrupt is all_snapshots:
         begin_with_a_snapshot(world, damaged)
     before, files = damaged.disk.node, world.disk_of(damaged.name).files
     world.stop(damaged.name)
-    rots(files)
+    corrupt(files)
     world.boot(damaged.name)
     assert [name for name, _ in world.set_aside] == [damaged.name]
     assert damaged.disk.node != before
@@ -415,7 +413,7 @@ def begin_with_a_snapshot(world: StoredWorld, host: Host) -> None:
     world.crash(host.name)
     world.wipe(host.name)
     world.boot(host.name)
-    agree(world)
+    assert_converged(world)
     assert snapshot_indices(world.disk_of(host.name).files)
 
 
@@ -423,25 +421,25 @@ def one_slot(files: SimulatedFiles) -> None:
     files.flip(HARD_STATE, SLOT_OFFSETS[0] + 9)
 
 
-def the_newest_snapshot(files: SimulatedFiles) -> None:
+def newest_snapshot(files: SimulatedFiles) -> None:
     files.flip(snapshot_name(snapshot_indices(files)[0]), 60)
 
 
-@pytest.mark.parametrize("rots", [one_slot, the_newest_snapshot, the_snapshots])
-def test_rot_in_what_is_there_twice_costs_nothing(rots: Callable[[SimulatedFiles], None]) -> None:
-    world = three_nodes(OFTEN)
+@pytest.mark.parametrize("corrupt", [one_slot, newest_snapshot, all_snapshots])
+def test_corruption_of_redundant_data_is_harmless(corrupt: Callable[[SimulatedFiles], None]) -> None:
+    world = three_nodes(FREQUENT_SNAPSHOTS)
     damaged = followers(world)[0]
     accept(world, damaged, *range(1, 30))
     before = damaged.disk.node
     world.stop(damaged.name)
-    rots(world.disk_of(damaged.name).files)
+    corrupt(world.disk_of(damaged.name).files)
     world.boot(damaged.name)
     assert not world.set_aside
     come_to_rest(world, *range(1, 30))
     assert damaged.disk.node == before
 
 
-def with_an_old_copy_of_when_it_was_alone() -> tuple[StoredWorld, Host]:
+def cluster_with_stale_sole_voter() -> tuple[StoredWorld, Host]:
     """Three nodes, with node-1 as leader. node-0 has no process, and a directory from when it was the only node."""
     world = StoredWorld(NAMES, dict(DEFINITIONS))
     old = world.hosts["node-0"]
@@ -451,22 +449,22 @@ def with_an_old_copy_of_when_it_was_alone() -> tuple[StoredWorld, Host]:
     copy = world.disk_of(old.name).files.copy()
     scale(world, 3)
     world.boot_all()
-    agree(world)
+    assert_converged(world)
     led_by(world, "node-1")
     world.crash(old.name)
-    accept(world, the_leader(world), 2)
+    accept(world, leader_of(world), 2)
     world.disk_of(old.name).files, old.log_messages = copy, Index(0)
     return world, old
 
 
-def test_an_old_copy_of_when_a_node_was_alone_does_not_lead_beside_the_others() -> None:
-    world, old = with_an_old_copy_of_when_it_was_alone()
+def test_stale_sole_voter_does_not_lead_beside_peers() -> None:
+    world, old = cluster_with_stale_sole_voter()
     world.boot(old.name)
     come_to_rest(world, 1, 2)
 
 
-def test_an_old_copy_of_when_a_node_was_alone_does_not_lead_where_it_meets_nobody() -> None:
-    world, old = with_an_old_copy_of_when_it_was_alone()
+def test_stale_sole_voter_does_not_lead_in_isolation() -> None:
+    world, old = cluster_with_stale_sole_voter()
     world.network.split({old.name}, set(NAMES) - {old.name})
     world.boot(old.name)
     world.run_for(20)
@@ -474,14 +472,14 @@ def test_an_old_copy_of_when_a_node_was_alone_does_not_lead_where_it_meets_nobod
     come_to_rest(world, 1, 2)
 
 
-def test_who_leaves_it_to_others_to_lead_helps_the_next_when_a_leader_falls_silent() -> None:
-    world, old = with_an_old_copy_of_when_it_was_alone()
+def test_deferring_node_votes_after_leader_failure() -> None:
+    world, old = cluster_with_stale_sole_voter()
     world.network.loses = lambda message: isinstance(message, Append) and message.to == old.disk.node
     world.boot(old.name)
     world.run_until(lambda: old.raft.leader not in (0, old.raft.id))
     world.suspend("node-1")
     world.network.loses = lambda _: False
-    world.run_until(another_leads(world, "node-1"))
+    world.run_until(has_new_leader(world, "node-1"))
     world.resume("node-1")
     come_to_rest(world, 1, 2)
 
@@ -489,17 +487,17 @@ def test_who_leaves_it_to_others_to_lead_helps_the_next_when_a_leader_falls_sile
 # Random faults ------------------------------------------------------------------------------------------------------
 
 
-def tell_the_story(seed: int) -> DiskChaos:
+def run_scenario(seed: int) -> DiskChaos:
     chaos = DiskChaos(StoredWorld(NAMES, dict(DEFINITIONS), seed))
     run_or_report(chaos, f"{os.path.relpath(__file__)}::test_promises_are_kept_whatever_disks_do[{seed}]")
     return chaos
 
 
 @pytest.mark.parametrize("seed", seeds(SEEDS, fast=2))
-def test_promises_are_kept_whatever_disks_do(seed: int) -> None:
-    tell_the_story(seed)
+def test_invariants_hold_under_disk_faults(seed: int) -> None:
+    run_scenario(seed)
 
 
 @pytest.mark.slow
-def test_a_seed_tells_the_same_story_whatever_the_hashes() -> None:
+def test_seed_is_independent_of_hash_seed() -> None:
     assert len(traces(__name__, 1)) == 1

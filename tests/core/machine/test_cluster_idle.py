@@ -9,7 +9,7 @@ from tests.core.machine.support.cluster_world import ClusterWorld
 from tests.core.machine.support.world import definition
 
 NAMES = ("node-0", "node-1", "node-2")
-LONGEST_ELECTION_SECONDS = 2.0
+MAX_ELECTION_SECONDS = 2.0
 VOTING_SECONDS = 0.3
 
 
@@ -24,24 +24,24 @@ def idle_world(seed: int) -> ClusterWorld:
 
 # With seed 0, both followers become candidates at once, which takes another round.
 @pytest.mark.parametrize("seed", range(1, 6))
-def test_a_leader_that_falls_silent_is_missed_within_an_election_timeout(seed: int) -> None:
+def test_silent_leader_detected_within_timeout(seed: int) -> None:
     world = idle_world(seed)
     silent = world.leader
     assert silent is not None
     begun = world.timeline.now_ns
     world.suspend(silent.name)
     world.run_until(lambda: any(host.machine.is_leader for host in world.live if host is not silent))
-    assert (world.timeline.now_ns - begun) / 1e9 < LONGEST_ELECTION_SECONDS + VOTING_SECONDS
+    assert (world.timeline.now_ns - begun) / 1e9 < MAX_ELECTION_SECONDS + VOTING_SECONDS
 
 
-def test_a_follower_shows_the_cluster_as_it_sees_it_if_that_is_asked_for() -> None:
+def test_follower_serves_stale_cluster_view() -> None:
     world = idle_world(0)
     leader = world.leader
     assert leader is not None
     world.suspend(leader.name)
     follower = next(host.name for host in world.live if host is not leader)
-    asked = world.query(follower, ShowCluster(), stale=True)
+    token = world.query(follower, ShowCluster(), stale=True)
     world.run_for(0.01)
-    view = world.value_of(asked)
+    view = world.value_of(token)
     assert isinstance(view, ClusterView)
     assert (view.told_by, view.leader) == (follower, leader.name)

@@ -22,14 +22,14 @@ class Pair:
     def __init__(self) -> None:
         self.timeline = Timeline()
         self.network = Network(self.timeline, Random(1))
-        self.heard: dict[str, list[Input]] = {}
+        self.received: dict[str, list[Input]] = {}
         self.open("a", 1)
         self.open("b", 2)
         self.timeline.run_for(SECOND)
 
     def open(self, name: str, node: int) -> None:
-        heard = self.heard[name] = []
-        self.network.open(name, Endpoint(lambda: greeting(name, node), heard.append))
+        received = self.received[name] = []
+        self.network.open(name, Endpoint(lambda: hello(name, node), received.append))
 
     def send(self, count: int) -> None:
         """Send this many messages from a to b, numbered by their index."""
@@ -39,13 +39,13 @@ class Pair:
 
     @property
     def arrived(self) -> list[int]:
-        return [each.commit for each in self.heard["b"] if isinstance(each, CommitNotice)]
+        return [each.commit for each in self.received["b"] if isinstance(each, CommitNotice)]
 
     def lost(self, name: str) -> list[PeerDisconnected]:
-        return [each for each in self.heard[name] if isinstance(each, PeerDisconnected)]
+        return [each for each in self.received[name] if isinstance(each, PeerDisconnected)]
 
 
-def greeting(name: str, node: int) -> Hello:
+def hello(name: str, node: int) -> Hello:
     return Hello(1, "", name, NodeId(node), True, False, 1, "1")
 
 
@@ -54,36 +54,36 @@ def pair() -> Pair:
     return Pair()
 
 
-def test_each_side_meets_the_other_once(pair: Pair) -> None:
-    assert pair.heard == {"a": [PeerConnected(greeting("b", 2))], "b": [PeerConnected(greeting("a", 1))]}
+def test_each_side_connects_once(pair: Pair) -> None:
+    assert pair.received == {"a": [PeerConnected(hello("b", 2))], "b": [PeerConnected(hello("a", 1))]}
 
 
-def test_letters_arrive_in_order_in_fair_weather(pair: Pair) -> None:
+def test_healthy_network_preserves_order(pair: Pair) -> None:
     pair.send(50)
     assert pair.arrived == list(range(1, 51))
 
 
-def test_letters_to_a_node_that_nobody_is_any_more_are_lost(pair: Pair) -> None:
+def test_messages_to_replaced_node_are_lost(pair: Pair) -> None:
     pair.network.send("a", CommitNotice(NodeId(1), NodeId(9), Term(1), Index(1)))
     pair.timeline.run_for(SECOND)
     assert not pair.arrived
 
 
-def test_in_bad_weather_they_overtake_each_other_double_and_get_lost(pair: Pair) -> None:
+def test_bad_network_reorders_duplicates_and_drops(pair: Pair) -> None:
     pair.network.conditions = NetworkConditions((0, 50 * MILLISECOND), lost=0.2, duplicated=0.2, in_order=False)
     pair.send(100)
     assert pair.arrived != sorted(pair.arrived)
     assert len(set(pair.arrived)) < min(100, len(pair.arrived))
 
 
-def test_a_request_is_never_doubled(pair: Pair) -> None:
+def test_requests_are_never_duplicated(pair: Pair) -> None:
     pair.network.conditions = NetworkConditions(duplicated=1.0)
     pair.network.send("a", ForwardedRequest(NodeId(1), NodeId(2), 1, ShowCluster(), "test"))
     pair.timeline.run_for(SECOND)
-    assert len(pair.heard["b"]) == 2
+    assert len(pair.received["b"]) == 2
 
 
-def test_a_cut_direction_loses_letters_and_its_sender_notices_late(pair: Pair) -> None:
+def test_one_way_partition_is_detected_late(pair: Pair) -> None:
     pair.network.sever("a", "b")
     pair.timeline.run_for(200 * MILLISECOND)
     assert not pair.lost("a")
@@ -95,23 +95,23 @@ def test_a_cut_direction_loses_letters_and_its_sender_notices_late(pair: Pair) -
     assert pair.arrived == [1]
 
 
-def test_a_process_that_ends_is_missed_and_its_address_refuses(pair: Pair) -> None:
+def test_ended_process_disconnects_and_refuses(pair: Pair) -> None:
     pair.network.close("b")
     pair.timeline.run_for(SECOND)
     assert pair.lost("a")[-1] == PeerDisconnected("b", NodeId(2), refused=True)
     pair.open("b", 3)
     pair.timeline.run_for(SECOND)
-    assert pair.heard["a"][-1] == PeerConnected(greeting("b", 3))
+    assert pair.received["a"][-1] == PeerConnected(hello("b", 3))
 
 
-def test_a_process_that_stands_still_stays_connected_and_is_not_met_anew(pair: Pair) -> None:
+def test_suspended_process_stays_connected(pair: Pair) -> None:
     pair.network.suspend("b")
     pair.send(2)
     assert (pair.arrived, pair.lost("a")) == ([1, 2], [])
     pair.network.close("a")
     pair.open("a", 1)
     pair.timeline.run_for(SECOND)
-    assert not pair.heard["a"]
+    assert not pair.received["a"]
     pair.network.resume("b")
     pair.timeline.run_for(SECOND)
-    assert pair.heard["a"] == [PeerConnected(greeting("b", 2))]
+    assert pair.received["a"] == [PeerConnected(hello("b", 2))]

@@ -66,33 +66,33 @@ def cluster_of(pod_count: int) -> ClusterWorld:
     return world
 
 
-def takes_triggers(world: ClusterWorld, ordinal: int) -> bool:
+def accepts_triggers(world: ClusterWorld, ordinal: int) -> bool:
     run = RunId(ordinal.to_bytes(10, "big"))
     return world.request(name(ordinal), Trigger((RunRequest(run, "fib"),), internal=True)) == RunsAccepted((run,))
 
 
-def test_more_replicas_are_more_voters() -> None:
+def test_scale_up_adds_voters() -> None:
     world = new_world(5)
     start(world, 3, 0, 1, 2)
     world.run_until(lambda: voters(world) == pods(0, 1, 2))
     start(world, 5, 3, 4)
     restart(world, 5, 2, 1, 0)
     world.run_until(lambda: voters(world) == pods(0, 1, 2, 3, 4))
-    assert takes_triggers(world, 4)
+    assert accepts_triggers(world, 4)
 
 
 def test_one_replica_becomes_three() -> None:
     world = new_world(3)
     start(world, 1, 0)
-    assert takes_triggers(world, 0)
+    assert accepts_triggers(world, 0)
     start(world, 3, 1, 2)
     world.crash(name(0))
     start(world, 3, 0)
     world.run_until(lambda: voters(world) == pods(0, 1, 2))
-    assert takes_triggers(world, 2)
+    assert accepts_triggers(world, 2)
 
 
-def test_who_is_beyond_the_replicas_is_dropped_when_it_is_gone_and_the_others_know() -> None:
+def test_scale_down_removes_departed_members() -> None:
     world = cluster_of(5)
     world.crash(name(4))
     world.crash(name(3))
@@ -100,10 +100,10 @@ def test_who_is_beyond_the_replicas_is_dropped_when_it_is_gone_and_the_others_kn
     assert voters(world) == pods(0, 1, 2, 3, 4), "as far as anybody knows they come back"
     restart(world, 3, 2, 1, 0)
     world.run_until(lambda: voters(world) == pods(0, 1, 2))
-    assert takes_triggers(world, 1)
+    assert accepts_triggers(world, 1)
 
 
-def test_a_pod_that_is_being_removed_drops_nobody_who_was_there_before_it() -> None:
+def test_surplus_pod_keeps_lower_ordinals() -> None:
     world = cluster_of(5)
     restart(world, 3, 4)
     assert world.request(name(0), TransferLeadership(name(4))) == Transferred(name(4))
@@ -114,7 +114,7 @@ def test_a_pod_that_is_being_removed_drops_nobody_who_was_there_before_it() -> N
     assert voters(world) == pods(0, 1, 2, 3, 4)
 
 
-def test_a_pod_beyond_the_replicas_never_founds_a_cluster_of_its_own() -> None:
+def test_surplus_pod_never_founds_cluster() -> None:
     world = new_world(3)
     start(world, 0, 2)
     start(world, 1, 1)

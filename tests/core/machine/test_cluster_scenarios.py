@@ -33,7 +33,7 @@ from slimjobs.core.machine.cluster.messages import (
 )
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import HandOver, PeersExpected
-from slimjobs.core.machine.machine import BACKLOG
+from slimjobs.core.machine.machine import MAX_READY_LAG
 from slimjobs.core.machine.outputs import StopReason
 from slimjobs.core.machine.requests.queries import ListRuns, ShowRun
 from slimjobs.core.machine.settings import MachineSettings
@@ -52,7 +52,7 @@ from tests.core.machine.support.world import definition
 NAMES = ("node-0", "node-1", "node-2")
 LATER = ("node-3", "node-4")
 DEFINITIONS = {"fib": definition(cap=2)}
-OFTEN = MachineSettings(snapshot_interval_entries=20)
+FREQUENT_SNAPSHOTS = MachineSettings(snapshot_interval_entries=20)
 OLDER = MachineSettings(event_level=1)
 NEWER = MachineSettings(event_level=2)
 BIG = Overrides(args=("x" * 20_000,))
@@ -87,7 +87,7 @@ def three_nodes(settings: MachineSettings | None = None) -> ClusterWorld:
     """A cluster that is ready."""
     world = new_world(settings)
     world.boot_all()
-    world.run_until(lambda: all_ready(world) and level(world))
+    world.run_until(lambda: all_ready(world) and is_caught_up(world))
     return world
 
 
@@ -95,26 +95,26 @@ def all_ready(world: ClusterWorld) -> bool:
     return all(host.process is not None and host.process.ready for host in world.hosts.values())
 
 
-def level(world: ClusterWorld) -> bool:
+def is_caught_up(world: ClusterWorld) -> bool:
     """Whether every live node has applied the whole log, and nothing is uncommitted."""
     at = world.consistency.last_index
     return all((host.machine.raft_status.applied_index, host.raft.last_index) == (at, at) for host in world.live)
 
 
-def agree(world: ClusterWorld) -> None:
+def assert_converged(world: ClusterWorld) -> None:
     """Wait until all nodes are ready and level, and compare them with the log."""
-    world.run_until(lambda: all_ready(world) and level(world))
+    world.run_until(lambda: all_ready(world) and is_caught_up(world))
     for host in world.hosts.values():
         world.consistency.assert_matches(host.machine)
 
 
-def the_leader(world: ClusterWorld) -> Host:
+def leader_of(world: ClusterWorld) -> Host:
     assert world.leader is not None
     return world.leader
 
 
 def followers(world: ClusterWorld) -> list[Host]:
-    return [host for host in world.hosts.values() if host is not the_leader(world)]
+    return [host for host in world.hosts.values() if host is not leader_of(world)]
 
 
 def seconds_until(world: ClusterWorld, happens: Callable[[], bool]) -> float:
@@ -123,14 +123,14 @@ def seconds_until(world: ClusterWorld, happens: Callable[[], bool]) -> float:
     return (world.timeline.now_ns - begun) / 1e9
 
 
-def another_leads(world: ClusterWorld, than: str) -> Callable[[], bool]:
+def has_new_leader(world: ClusterWorld, than: str) -> Callable[[], bool]:
     return lambda: world.leader is not None and world.leader.name != than and world.leader.machine.is_leader
 
 
 # Forming a cluster --------------------------------------------------------------------------------------------------
 
 
-def test_a_cluster_is_founded_only_when_all_peers_are_met() -> None:
+def test_founding_waits_for_all_peers() -> None:
     world = new_world()
     world.boot("node-0")
     world.boot("node-1")
@@ -139,13 +139,13 @@ def test_a_cluster_is_founded_only_when_all_peers_are_met() -> None:
     assert not world.consistency.entries
     assert isinstance(world.value_of(told), NoLeader)
     world.boot("node-2")
-    world.run_until(lambda: all_ready(world) and level(world))
+    world.run_until(lambda: all_ready(world) and is_caught_up(world))
     assert world.consistency.state.cluster.startswith("node-0"), "the lowest of them founds"
     assert set(world.consistency.membership.voters) == {1, 2, 3}
 
 
 @pytest.mark.parametrize("wrong", NAMES)
-def test_no_cluster_is_founded_until_all_clocks_agree(wrong: str) -> None:
+def test_founding_waits_for_clocks_to_agree(wrong: str) -> None:
     world = new_world()
     clock = world.hosts[wrong].clock
     clock.skew_ms = 3 * 365 * 86_400_000
@@ -155,11 +155,11 @@ def test_no_cluster_is_founded_until_all_clocks_agree(wrong: str) -> None:
     others = [host.machine.not_ready for host in world.hosts.values() if host.name != wrong]
     assert others == 2 * [f"the cluster is not formed yet; not connected: {wrong}"]
     clock.skew_ms = 0
-    world.run_until(lambda: all_ready(world) and level(world))
+    world.run_until(lambda: all_ready(world) and is_caught_up(world))
     assert world.consistency.state.at <= clock.now(world.timeline.now_ns).wall_ms
 
 
-def test_voters_become_more_one_by_one_and_each_was_a_learner_before() -> None:
+def test_voters_join_one_by_one_as_learners() -> None:
     world = three_nodes()
     steps = [(set(each.voters), set(each.learners)) for each in world.consistency.memberships[1:]]
     assert steps[0] == ({1}, set()), "the founder is the first"
@@ -168,7 +168,7 @@ def test_voters_become_more_one_by_one_and_each_was_a_learner_before() -> None:
         assert len(more - voters) <= 1
 
 
-def test_a_lone_node_becomes_three() -> None:
+def test_single_node_grows_to_three() -> None:
     world = new_world()
     alone, peers = world.hosts["node-0"], world.hosts["node-0"].settings.peers
     alone.settings = msgspec.structs.replace(alone.settings, peers={})
@@ -177,7 +177,7 @@ def test_a_lone_node_becomes_three() -> None:
     world.crash("node-0")
     alone.settings = msgspec.structs.replace(alone.settings, peers=peers)
     world.boot_all()
-    agree(world)
+    assert_converged(world)
     assert isinstance(world.request("node-2", show(1)), RunDetail)
 
 
@@ -192,7 +192,7 @@ def scale(world: ClusterWorld, replicas: int) -> None:
 
 def led_by(world: ClusterWorld, name: str) -> ClusterWorld:
     """The same world, once this node leads."""
-    if the_leader(world).name != name:
+    if leader_of(world).name != name:
         world.request("node-0", TransferLeadership(name))
         world.run_until(lambda: world.leader is world.hosts[name] and world.hosts[name].machine.is_leader)
     return world
@@ -207,7 +207,7 @@ def end_all_but_the_first(world: ClusterWorld) -> None:
         world.crash(name)
 
 
-def one_that_is_to_be_three() -> ClusterWorld:
+def single_node_expecting_three() -> ClusterWorld:
     """A node that has served alone, and was stopped. Now three nodes are expected."""
     world = new_world()
     scale(world, 1)
@@ -218,8 +218,8 @@ def one_that_is_to_be_three() -> ClusterWorld:
     return world
 
 
-def test_a_leader_of_an_incomplete_cluster_answers_questions_and_takes_no_work() -> None:
-    world = one_that_is_to_be_three()
+def test_incomplete_cluster_serves_only_queries() -> None:
+    world = single_node_expecting_three()
     world.network.loses = lambda message: isinstance(message, Append)  # so the other node never catches up
     world.boot("node-0")
     world.run_for(10)
@@ -234,8 +234,8 @@ def test_a_leader_of_an_incomplete_cluster_answers_questions_and_takes_no_work()
     assert refused.why == "not enough nodes have joined the cluster yet"
 
 
-def test_a_node_that_waits_for_others_leads_at_once_when_there_are_to_be_none() -> None:
-    world = one_that_is_to_be_three()
+def test_waiting_node_leads_when_peers_are_dropped() -> None:
+    world = single_node_expecting_three()
     world.boot("node-0")
     world.run_for(10)
     assert world.leader is None
@@ -243,19 +243,19 @@ def test_a_node_that_waits_for_others_leads_at_once_when_there_are_to_be_none() 
     assert seconds_until(world, lambda: world.hosts["node-0"].machine.ready) < 0.1
 
 
-def test_a_node_that_votes_alone_stands_once_however_slow_its_disk_is() -> None:
+def test_sole_voter_campaigns_once_on_slow_disk() -> None:
     world = ClusterWorld(NAMES[:1], DEFINITIONS)
     world.boot_all()
     world.run_until(lambda: all_ready(world))
-    term = the_leader(world).raft.term
+    term = leader_of(world).raft.term
     world.crash("node-0")
     world.hosts["node-0"].disk_delay_ns = (5 * SECOND, 5 * SECOND)
     world.boot("node-0")
     world.run_until(lambda: world.leader is not None)
-    assert the_leader(world).raft.term == term + 1
+    assert leader_of(world).raft.term == term + 1
 
 
-def test_a_cluster_grows_while_it_serves() -> None:
+def test_cluster_grows_while_serving() -> None:
     world = ClusterWorld((*NAMES, *LATER), DEFINITIONS)
     scale(world, 3)
     world.boot_all()
@@ -263,12 +263,12 @@ def test_a_cluster_grows_while_it_serves() -> None:
     assert len(world.consistency.membership.voters) == 3, "strangers are not let in"
     scale(world, 5)
     told = world.call("node-1", trigger(1))
-    agree(world)
+    assert_converged(world)
     assert len(world.consistency.membership.voters) == 5
     assert world.value_of(told) == RunsAccepted((run_of(1),))
 
 
-def test_a_lone_node_becomes_three_and_serves_all_the_time() -> None:
+def test_single_node_serves_while_growing() -> None:
     world = new_world()
     scale(world, 1)
     world.boot("node-0")
@@ -276,12 +276,12 @@ def test_a_lone_node_becomes_three_and_serves_all_the_time() -> None:
     scale(world, 3)
     assert world.request("node-0", trigger(2)) == RunsAccepted((run_of(2),))
     world.boot_all()
-    agree(world)
+    assert_converged(world)
     assert len(world.consistency.membership.voters) == 3
 
 
 @pytest.mark.parametrize("leader", NAMES)
-def test_who_is_no_longer_expected_leaves_and_comes_back_with_what_it_has(leader: str) -> None:
+def test_unexpected_node_leaves_and_rejoins(leader: str) -> None:
     world = three_nodes()
     before = set(world.consistency.membership.voters)
     scale(led_by(world, leader), 1)
@@ -290,23 +290,23 @@ def test_who_is_no_longer_expected_leaves_and_comes_back_with_what_it_has(leader
     assert len(world.consistency.membership.voters) == 1
     scale(world, 3)
     world.boot_all()
-    agree(world)
+    assert_converged(world)
     assert set(world.consistency.membership.voters) == before
 
 
-def test_leadership_ends_with_the_one_that_stays_however_far_the_others_are() -> None:
+def test_leadership_ends_on_remaining_node() -> None:
     world = three_nodes()
     world.crash("node-0")
     world.wipe("node-0")
     world.boot("node-0")
-    agree(world)
+    assert_converged(world)
     scale(led_by(world, "node-2"), 1)
     world.run_for(5)
     end_all_but_the_first(world)
     assert world.request("node-0", trigger(1)) == RunsAccepted((run_of(1),))
 
 
-def test_who_is_no_longer_expected_serves_for_as_long_as_it_is_there() -> None:
+def test_unexpected_node_serves_until_it_stops() -> None:
     world = led_by(three_nodes(), "node-0")
     scale(world, 1)
     world.run_for(3)
@@ -314,7 +314,7 @@ def test_who_is_no_longer_expected_serves_for_as_long_as_it_is_there() -> None:
     assert isinstance(world.request("node-2", ListRuns("fib", True)), RunPage)
 
 
-def test_who_has_just_lost_its_disk_when_all_others_are_to_go_has_what_they_had() -> None:
+def test_wiped_node_catches_up_before_scale_down() -> None:
     world = three_nodes()
     world.request("node-1", trigger(1))
     world.crash("node-0")
@@ -330,14 +330,14 @@ def test_who_has_just_lost_its_disk_when_all_others_are_to_go_has_what_they_had(
     assert isinstance(world.request("node-0", show(1)), RunDetail)
 
 
-def test_who_is_gone_when_it_is_no_longer_expected_leaves_too() -> None:
+def test_absent_unexpected_node_is_removed() -> None:
     world = three_nodes()
     world.crash("node-2")
     scale(world, 2)
     world.run_until(lambda: len(world.consistency.membership.voters) == 2)
 
 
-def test_a_cluster_is_founded_by_as_many_as_there_should_be_by_then() -> None:
+def test_founding_uses_current_peer_list() -> None:
     world = ClusterWorld((*NAMES, *LATER), DEFINITIONS)
     for name in NAMES:
         world.boot(name)
@@ -347,7 +347,7 @@ def test_a_cluster_is_founded_by_as_many_as_there_should_be_by_then() -> None:
     world.run_until(lambda: len(world.consistency.membership.voters) == 3)
 
 
-def test_a_founder_that_was_interrupted_founds_nothing_beside_a_cluster() -> None:
+def test_interrupted_founder_founds_no_second_cluster() -> None:
     world = new_world()
     world.boot_all()
     world.run_until(lambda: world.hosts["node-0"].raft.last_index > 0)
@@ -362,7 +362,7 @@ def test_a_founder_that_was_interrupted_founds_nothing_beside_a_cluster() -> Non
     assert not world.consistency.state.cluster
 
 
-def test_a_node_that_lost_its_disk_comes_back_as_another_and_the_old_one_is_removed() -> None:
+def test_wiped_node_rejoins_with_new_id() -> None:
     world = three_nodes()
     world.request("node-1", trigger(1))
     name = followers(world)[0].name
@@ -370,15 +370,15 @@ def test_a_node_that_lost_its_disk_comes_back_as_another_and_the_old_one_is_remo
     world.wipe(name)
     world.boot(name)
     world.run_until(lambda: world.hosts[name].machine.ready)
-    agree(world)
+    assert_converged(world)
     assert len(world.consistency.membership.voters) == 3
     assert NodeId(4) in world.consistency.membership.voters
 
 
-def test_a_member_that_was_removed_comes_back_only_with_an_empty_disk() -> None:
+def test_removed_member_rejoins_only_when_wiped() -> None:
     world = three_nodes()
     name = followers(world)[0].name
-    assert world.request(the_leader(world).name, RemoveMember(name)) == Removed(name)
+    assert world.request(leader_of(world).name, RemoveMember(name)) == Removed(name)
     world.run_for(5)
     assert len(world.consistency.membership.voters) == 2
     assert "removed from the cluster" in world.hosts[name].machine.not_ready
@@ -389,23 +389,23 @@ def test_a_member_that_was_removed_comes_back_only_with_an_empty_disk() -> None:
     world.crash(name)
     world.wipe(name)
     world.boot(name)
-    agree(world)
+    assert_converged(world)
     assert len(world.consistency.membership.voters) == 3
 
 
-def test_who_was_to_be_removed_is_listened_to_when_it_leads_instead() -> None:
+def test_uncommitted_removal_does_not_block_leader() -> None:
     world = led_by(three_nodes(), "node-0")
     world.network.split({"node-0"}, {"node-1", "node-2"})
     world.call("node-0", RemoveMember("node-1"))
-    world.run_until(another_leads(world, "node-0"))
+    world.run_until(has_new_leader(world, "node-0"))
     world.request("node-2", TransferLeadership("node-1"))
-    world.run_until(lambda: the_leader(world).name == "node-1")
+    world.run_until(lambda: leader_of(world).name == "node-1")
     world.run_for(5)
     world.network.heal()
-    agree(world)
+    assert_converged(world)
 
 
-def test_a_removal_that_came_to_nothing_holds_up_no_change_of_the_membership() -> None:
+def test_lost_removal_blocks_no_membership_change() -> None:
     world = led_by(three_nodes(), "node-0")
     world.network.split({"node-0"}, {"node-1", "node-2"})
     for run in range(10):
@@ -414,23 +414,23 @@ def test_a_removal_that_came_to_nothing_holds_up_no_change_of_the_membership() -
     world.call("node-0", RemoveMember("node-1"))
     world.run_for(10)
     world.network.heal()
-    agree(world)
+    assert_converged(world)
     scale(led_by(world, "node-0"), 2)
     world.run_until(lambda: len(world.consistency.membership.voters) == 2)
 
 
-def test_no_member_is_removed_without_whom_nothing_would_be_accepted() -> None:
+def test_removal_needing_too_many_voters_is_refused() -> None:
     world = three_nodes()
     last, first = (each.name for each in followers(world))
-    assert world.request(the_leader(world).name, RemoveMember(first)) == Removed(first)
+    assert world.request(leader_of(world).name, RemoveMember(first)) == Removed(first)
     world.run_for(5)
-    refused = world.request(the_leader(world).name, RemoveMember(last))
+    refused = world.request(leader_of(world).name, RemoveMember(last))
     assert isinstance(refused, NotPossible)
     assert f"Without '{last}' too few nodes" in refused.detail
-    world.request(the_leader(world).name, trigger(1))
+    world.request(leader_of(world).name, trigger(1))
 
 
-def test_a_learner_that_holds_nothing_yet_is_no_voter_and_outlives_its_leader() -> None:
+def test_empty_learner_survives_failover() -> None:
     world = new_world()
     world.network.loses = lambda message: isinstance(message, Append) and message.to == NodeId(3)
     world.boot_all()
@@ -440,13 +440,13 @@ def test_a_learner_that_holds_nothing_yet_is_no_voter_and_outlives_its_leader() 
     world.crash("node-0", done=1000)
     world.network.loses = lambda message: False
     world.boot("node-0")
-    agree(world)
+    assert_converged(world)
 
 
 # Forwarding ---------------------------------------------------------------------------------------------------------
 
 
-def test_any_node_takes_a_trigger_and_any_node_knows_of_it_then() -> None:
+def test_trigger_at_any_node_is_visible_at_all() -> None:
     world = three_nodes()
     for number, name in enumerate(NAMES, 1):
         assert world.request(name, trigger(number)) == RunsAccepted((run_of(number),))
@@ -456,7 +456,7 @@ def test_any_node_takes_a_trigger_and_any_node_knows_of_it_then() -> None:
             assert len(page.rows) == number
 
 
-def test_a_follower_answers_who_waits_for_a_run() -> None:
+def test_follower_serves_long_poll() -> None:
     world = three_nodes()
     name = followers(world)[0].name
     world.request(name, trigger(1))
@@ -464,7 +464,7 @@ def test_a_follower_answers_who_waits_for_a_run() -> None:
     assert seconds_until(world, lambda: waiting in world.clients.responses) < 1
 
 
-def test_who_waits_at_a_follower_for_what_does_not_happen_waits_as_long_as_asked() -> None:
+def test_long_poll_at_follower_lasts_full_time() -> None:
     world = three_nodes()
     name = followers(world)[0].name
     world.effect_delay_ns = (60 * SECOND, 60 * SECOND)
@@ -473,19 +473,19 @@ def test_who_waits_at_a_follower_for_what_does_not_happen_waits_as_long_as_asked
     assert 8 <= seconds_until(world, lambda: waiting in world.clients.responses) < 9
 
 
-def test_when_the_leader_dies_another_one_takes_triggers_soon() -> None:
+def test_failover_accepts_triggers_soon() -> None:
     world = three_nodes()
     name = followers(world)[0].name
-    world.crash(the_leader(world).name)
+    world.crash(leader_of(world).name)
     token = world.call(name, trigger(1))
     assert seconds_until(world, lambda: token in world.clients.responses) < 2.5
     assert world.value_of(token) == RunsAccepted((run_of(1),))
 
 
-def passed_on_to_a_leader_that_dies(*, done: bool) -> ClusterWorld:
+def forward_to_dying_leader(*, done: bool) -> ClusterWorld:
     """A follower forwards a trigger, and the leader dies before it can answer. `done`: the third node has the entry."""
     world = three_nodes()
-    leader, (one, other) = the_leader(world), followers(world)
+    leader, (one, other) = leader_of(world), followers(world)
     world.network.sever(leader.name, one.name)
     if not done:
         world.network.sever(leader.name, other.name)
@@ -499,38 +499,38 @@ def passed_on_to_a_leader_that_dies(*, done: bool) -> ClusterWorld:
     world.run_until(lambda: token in world.clients.responses)
     assert world.value_of(token) == RunsAccepted((run_of(1),))
     world.boot_all()
-    agree(world)
+    assert_converged(world)
     return world
 
 
-def test_what_was_passed_on_to_a_leader_that_died_with_the_answer_is_enqueued_once() -> None:
-    world = passed_on_to_a_leader_that_dies(done=True)
+def test_forwarded_trigger_with_lost_response_runs_once() -> None:
+    world = forward_to_dying_leader(done=True)
     assert list(world.consistency.enqueued) == [run_of(1)]
 
 
-def test_what_it_had_not_committed_is_done_by_the_next_one() -> None:
-    world = passed_on_to_a_leader_that_dies(done=False)
+def test_uncommitted_trigger_retried_at_next_leader() -> None:
+    world = forward_to_dying_leader(done=False)
     assert list(world.consistency.enqueued) == [run_of(1)]
 
 
-def test_a_deposed_leader_forgets_what_it_had_applied_and_nobody_committed() -> None:
+def test_deposed_leader_drops_uncommitted_state() -> None:
     world = three_nodes()
-    deposed, others = the_leader(world), followers(world)
+    deposed, others = leader_of(world), followers(world)
     world.network.split({deposed.name}, {host.name for host in others})
     lost = world.call(deposed.name, trigger(1))
     world.run_until(lambda: run_of(1) in deposed.machine.state.active)
-    world.run_until(another_leads(world, deposed.name))
+    world.run_until(has_new_leader(world, deposed.name))
     assert world.request(others[0].name, trigger(2)) == RunsAccepted((run_of(2),))
     assert run_of(1) in deposed.machine.state.active
     world.network.heal()
     world.run_until(lambda: run_of(2) in {*deposed.machine.state.active, *deposed.machine.state.finished})
     world.run_until(lambda: lost in world.clients.responses)
-    agree(world)
+    assert_converged(world)
 
 
-def test_a_leader_without_a_majority_answers_no_read() -> None:
+def test_leader_without_quorum_serves_no_read() -> None:
     world = three_nodes()
-    alone, others = the_leader(world), followers(world)
+    alone, others = leader_of(world), followers(world)
     world.network.split({alone.name}, {host.name for host in others})
     read = world.query(alone.name, ListRuns("fib", True))
     stale = world.query(alone.name, ListRuns("fib", True), stale=True)
@@ -539,9 +539,9 @@ def test_a_leader_without_a_majority_answers_no_read() -> None:
     assert isinstance(world.value_of(stale), RunPage)
 
 
-def test_a_deposed_leader_that_is_alone_tells_how_it_was_without_what_came_to_nothing() -> None:
+def test_isolated_leader_serves_committed_stale_reads() -> None:
     world = three_nodes()
-    alone, others = the_leader(world), followers(world)
+    alone, others = leader_of(world), followers(world)
     assert isinstance(world.request(alone.name, trigger(1)), RunsAccepted)
     world.network.split({alone.name}, {host.name for host in others})
     world.call(alone.name, trigger(2))
@@ -552,12 +552,12 @@ def test_a_deposed_leader_that_is_alone_tells_how_it_was_without_what_came_to_no
     assert isinstance(page, RunPage)
     assert [row.id for row in page.rows] == [run_id_text(run_of(1))]
     world.network.heal()
-    agree(world)
+    assert_converged(world)
 
 
-def test_a_follower_answers_when_it_holds_what_the_answer_has_to_show() -> None:
+def test_follower_read_waits_for_read_index() -> None:
     world = three_nodes()
-    leader, behind = the_leader(world), followers(world)[0]
+    leader, behind = leader_of(world), followers(world)[0]
     world.network.loses = lambda message: isinstance(message, Append) and message.to == behind.raft.id
     world.request(leader.name, trigger(1))
     read = world.query(behind.name, ListRuns("fib", True))
@@ -570,19 +570,19 @@ def test_a_follower_answers_when_it_holds_what_the_answer_has_to_show() -> None:
     assert len(page.rows) == 1
 
 
-def test_a_deletion_whose_answer_is_lost_was_done_all_the_same() -> None:
+def test_deletion_with_lost_response_succeeds() -> None:
     world = three_nodes()
     name = followers(world)[0].name
     world.request(name, trigger(1, 2, 3))
-    answers: list[PeerMessage] = []
+    responses: list[PeerMessage] = []
 
     def loses_the_first(message: PeerMessage) -> bool:
-        answers.extend([message] if isinstance(message, ForwardedResponse) else [])
-        return answers == [message]
+        responses.extend([message] if isinstance(message, ForwardedResponse) else [])
+        return responses == [message]
 
     world.network.loses = loses_the_first
     assert world.request(name, delete(3)) == Deleted(promised=True)
-    assert len(answers) == 2
+    assert len(responses) == 2
 
 
 @contextmanager
@@ -598,7 +598,7 @@ def full_disks(world: ClusterWorld, settling_seconds: float = 1.5) -> Iterator[N
     world.run_for(settling_seconds)
 
 
-def hold_back_the_first(world: ClusterWorld, kind: type[PeerMessage]) -> list[PeerMessage]:
+def intercept_first(world: ClusterWorld, kind: type[PeerMessage]) -> list[PeerMessage]:
     """Keep the next message of this kind from arriving. Returns a list into which it is put."""
     held: list[PeerMessage] = []
 
@@ -612,16 +612,16 @@ def hold_back_the_first(world: ClusterWorld, kind: type[PeerMessage]) -> list[Pe
     return held
 
 
-def test_a_trigger_that_was_refused_is_not_done_later_by_the_same_request_once_more() -> None:
+def test_late_copy_of_refused_trigger_is_ignored() -> None:
     world = three_nodes()
-    leader, asked = the_leader(world), followers(world)[0]
+    leader, asked = leader_of(world), followers(world)[0]
     with full_disks(world):
-        held = hold_back_the_first(world, ForwardedResponse)
+        held = intercept_first(world, ForwardedResponse)
         token = world.call(asked.name, trigger(1))
         world.run_until(lambda: bool(held))
     assert isinstance(held[0], ForwardedResponse)
     assert held[0].value == DiskFull()
-    repeated = hold_back_the_first(world, ForwardedRequest)
+    repeated = intercept_first(world, ForwardedRequest)
     world.run_until(lambda: bool(repeated))
     world.deliver(asked.name, *held)  # too late to count
     world.deliver(leader.name, *repeated)
@@ -629,9 +629,9 @@ def test_a_trigger_that_was_refused_is_not_done_later_by_the_same_request_once_m
     assert world.value_of(token) == RunsAccepted((run_of(1),))
 
 
-def test_a_trigger_that_the_next_leader_refused_is_not_done_when_the_first_leads_again() -> None:
+def test_refused_trigger_not_run_by_reelected_leader() -> None:
     world = three_nodes()
-    first, others = the_leader(world), followers(world)
+    first, others = leader_of(world), followers(world)
     for host in others:
         world.network.sever(first.name, host.name)  # it hears the others, but is not heard
     for number in range(10, 18):  # so that the trigger's index is still open when it leads again
@@ -643,7 +643,7 @@ def test_a_trigger_that_the_next_leader_refused_is_not_done_when_the_first_leads
     with full_disks(world, settling_seconds=0):
         world.run_until(lambda: token in world.clients.responses)
     assert world.value_of(token) == DiskFull()
-    second = the_leader(world)
+    second = leader_of(world)
     world.network.heal()
     world.run_until(lambda: first.raft.log.term_at(first.raft.commit) == second.raft.term)
     world.request(second.name, TransferLeadership(first.name))
@@ -656,11 +656,11 @@ def test_a_trigger_that_the_next_leader_refused_is_not_done_when_the_first_leads
 
 
 @pytest.mark.parametrize("paused", [True, False])
-def test_a_pause_or_resume_that_is_passed_on_again_does_not_undo_a_later_one(paused: bool) -> None:
+def test_retried_pause_does_not_undo_later_one(paused: bool) -> None:
     world = three_nodes()
-    leader, asked, schedule = the_leader(world), followers(world)[0], ScheduleId(bytes(10))
+    leader, asked, schedule = leader_of(world), followers(world)[0], ScheduleId(bytes(10))
     world.request(leader.name, AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True, paused=not paused))
-    lost = hold_back_the_first(world, ForwardedResponse)
+    lost = intercept_first(world, ForwardedResponse)
     token = world.call(asked.name, PauseSchedule("fib", schedule, paused, internal=True))
     world.run_until(lambda: bool(lost))
     world.request(leader.name, PauseSchedule("fib", schedule, not paused, internal=True))
@@ -669,22 +669,22 @@ def test_a_pause_or_resume_that_is_passed_on_again_does_not_undo_a_later_one(pau
     assert world.value_of(token) == OutcomeUnknown()
 
 
-def test_a_pause_that_is_passed_on_again_is_done_whatever_happened_to_other_schedules() -> None:
+def test_retried_pause_ignores_other_schedules() -> None:
     world = three_nodes()
-    leader, asked = the_leader(world), followers(world)[0]
+    leader, asked = leader_of(world), followers(world)[0]
     one, other = ScheduleId(b"1" * 10), ScheduleId(b"2" * 10)
     for schedule in (one, other):
         world.request(leader.name, AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True))
     world.request(leader.name, PauseSchedule("fib", other, paused=True, internal=True))
-    lost = hold_back_the_first(world, ForwardedRequest)
+    lost = intercept_first(world, ForwardedRequest)
     world.request(asked.name, PauseSchedule("fib", one, paused=True, internal=True))
     assert lost
     assert leader.machine.state.schedules.by_id[one].is_paused
 
 
-def test_what_is_not_known_to_be_done_is_told_with_an_index_that_is_committed() -> None:
+def test_unknown_outcome_has_committed_index() -> None:
     world = three_nodes()
-    leader, others = the_leader(world), followers(world)
+    leader, others = leader_of(world), followers(world)
     world.request(leader.name, trigger(1))
     world.run_until(lambda: bool(leader.machine.state.active[run_of(1)].uid))
     world.network.split({leader.name}, {host.name for host in others})
@@ -693,11 +693,11 @@ def test_what_is_not_known_to_be_done_is_told_with_an_index_that_is_committed() 
     assert isinstance(world.value_of(told), OutcomeUnknown)
 
 
-def test_callers_of_a_node_that_started_again_are_not_taken_for_those_before() -> None:
+def test_restarted_node_ignores_old_responses() -> None:
     world = three_nodes()
     world.effect_delay_ns = (60 * SECOND, 61 * SECOND)
     name = followers(world)[0].name
-    world.request(the_leader(world).name, trigger(1))
+    world.request(leader_of(world).name, trigger(1))
     world.query(name, show(1, wait_seconds=20))
     world.run_for(0.1)
     world.crash(name)
@@ -712,23 +712,23 @@ def test_callers_of_a_node_that_started_again_are_not_taken_for_those_before() -
 # Handing over -------------------------------------------------------------------------------------------------------
 
 
-def test_a_leader_that_is_about_to_stop_hands_over_at_once() -> None:
+def test_stopping_leader_transfers_at_once() -> None:
     world = three_nodes()
-    leader = the_leader(world).name
+    leader = leader_of(world).name
     world.deliver(leader, HandOver())
-    assert seconds_until(world, another_leads(world, leader)) < 0.3
+    assert seconds_until(world, has_new_leader(world, leader)) < 0.3
 
 
-def test_when_all_are_about_to_stop_leadership_does_not_go_round_in_circles() -> None:
+def test_leadership_does_not_cycle_when_all_stop() -> None:
     world = three_nodes()
-    term = the_leader(world).raft.term
+    term = leader_of(world).raft.term
     for name in NAMES:
         world.deliver(name, HandOver())
     world.run_for(2)
-    assert the_leader(world).raft.term <= term + len(NAMES)
+    assert leader_of(world).raft.term <= term + len(NAMES)
 
 
-def test_leadership_goes_where_an_operator_wants_it() -> None:
+def test_transfer_goes_to_requested_node() -> None:
     world = three_nodes()
     to = followers(world)[0].name
     asked: Command = TransferLeadership(to)
@@ -736,9 +736,9 @@ def test_leadership_goes_where_an_operator_wants_it() -> None:
     world.run_until(lambda: world.leader is world.hosts[to])
 
 
-def test_a_handing_over_that_comes_to_nothing_holds_back_no_run() -> None:
+def test_failed_transfer_delays_no_run() -> None:
     world = three_nodes()
-    leader, (gone, _) = the_leader(world), followers(world)
+    leader, (gone, _) = leader_of(world), followers(world)
     world.request(leader.name, trigger(1, 2, 3, 4))
     world.crash(gone.name)
     world.call(leader.name, TransferLeadership(gone.name))
@@ -747,20 +747,20 @@ def test_a_handing_over_that_comes_to_nothing_holds_back_no_run() -> None:
     assert world.leader is leader
 
 
-def test_a_leader_whose_clock_is_wrong_hands_over_and_none_of_its_times_gets_into_the_log() -> None:
+def test_skewed_leader_transfers_without_writing() -> None:
     world = three_nodes()
-    leader = the_leader(world)
+    leader = leader_of(world)
     leader.clock.skew_ms = 60_000
-    world.run_until(another_leads(world, leader.name))
+    world.run_until(has_new_leader(world, leader.name))
     world.request(leader.name, trigger(1))
     right = world.hosts[NAMES[0] if leader.name != NAMES[0] else NAMES[1]].clock.now(world.timeline.now_ns)
     assert abs(world.consistency.state.at - right.wall_ms) < 5000
 
 
 @pytest.mark.parametrize("hours", [-24, 24])
-def test_a_leader_whose_clock_is_set_wrong_stamps_nothing_even_before_it_hears_the_others_again(hours: int) -> None:
+def test_clock_jump_stops_writes_before_next_report(hours: int) -> None:
     world = three_nodes()
-    leader = the_leader(world)
+    leader = leader_of(world)
     assert isinstance(world.request(leader.name, trigger(1)), RunsAccepted)
     before = world.consistency.state.at
     leader.clock.skew_ms = hours * 3_600_000
@@ -769,9 +769,9 @@ def test_a_leader_whose_clock_is_set_wrong_stamps_nothing_even_before_it_hears_t
     assert before < world.consistency.state.at < before + 60_000
 
 
-def test_a_directory_under_another_members_name_is_refused_and_costs_nobody_the_name() -> None:
+def test_directory_under_other_name_is_refused() -> None:
     world = three_nodes()
-    leader, (other, _) = the_leader(world), followers(world)
+    leader, (other, _) = leader_of(world), followers(world)
     before, own = dict(leader.machine.state.members), other.disk
     for stranger in (leader.disk, followers(world)[1].disk):
         world.crash(other.name)
@@ -784,13 +784,13 @@ def test_a_directory_under_another_members_name_is_refused_and_costs_nobody_the_
     world.crash(other.name)
     other.disk = own
     world.boot(other.name)
-    agree(world)
+    assert_converged(world)
     assert leader.machine.state.members == before
 
 
-def test_a_copy_does_not_take_the_place_of_a_member_that_is_away() -> None:
+def test_copy_does_not_replace_absent_member() -> None:
     world = three_nodes()
-    leader, (original, other) = the_leader(world), followers(world)
+    leader, (original, other) = leader_of(world), followers(world)
     own = other.disk
     world.crash(original.name)
     world.crash(other.name)
@@ -803,13 +803,13 @@ def test_a_copy_does_not_take_the_place_of_a_member_that_is_away() -> None:
     other.disk = own
     world.boot(other.name)
     world.boot(original.name)
-    agree(world)
+    assert_converged(world)
     assert isinstance(world.request(original.name, trigger(1)), RunsAccepted)
 
 
-def test_whose_clock_is_wrong_hands_over_to_none_that_falls_behind() -> None:
+def test_skewed_leader_avoids_lagging_successor() -> None:
     world = three_nodes()
-    leader, (behind, well) = the_leader(world), followers(world)
+    leader, (behind, well) = leader_of(world), followers(world)
     behind.clock.skew_ms, well.clock.skew_ms = 0, 300
     behind.disk.writable_bytes = 0
     for run in range(1, 4):
@@ -819,28 +819,28 @@ def test_whose_clock_is_wrong_hands_over_to_none_that_falls_behind() -> None:
     assert isinstance(world.request(well.name, trigger(4)), RunsAccepted)
 
 
-def test_a_leader_whose_disk_is_full_lets_another_lead_that_has_room() -> None:
+def test_full_leader_transfers_to_node_with_space() -> None:
     world = three_nodes()
-    full = the_leader(world)
+    full = leader_of(world)
     world.deliver(full.name, full.disk.grow(HEADROOM_BYTES - full.disk.writable_bytes))
-    world.run_until(another_leads(world, full.name))
+    world.run_until(has_new_leader(world, full.name))
     for run in range(1, 4):
         assert isinstance(world.request(full.name, trigger(run)), RunsAccepted)
 
 
-def test_where_a_majority_of_the_disks_is_full_new_work_is_refused_whoever_leads_and_the_rest_goes_on() -> None:
-    for roomy in NAMES:
+def test_full_quorum_refuses_only_new_work() -> None:
+    for with_space in NAMES:
         world = three_nodes()
         assert isinstance(world.request("node-0", trigger(1, 2, 3)), RunsAccepted)
         for host in world.hosts.values():
-            if host.name != roomy:
+            if host.name != with_space:
                 world.deliver(host.name, host.disk.grow(HEADROOM_BYTES - host.disk.writable_bytes))
         world.run_for(10)
         assert world.request("node-0", trigger(4)) == DiskFull()
         assert isinstance(world.request("node-0", delete(3)), Deleted)
 
 
-def test_an_object_that_was_asked_for_long_ago_is_swept_whenever_it_comes() -> None:
+def test_very_late_job_is_deleted_as_orphan() -> None:
     world = three_nodes()
     world.request("node-0", trigger(1))
     world.run_until(lambda: run_of(1) in world.consistency.state.finished and not world.orchestrator.objects)
@@ -852,9 +852,9 @@ def test_an_object_that_was_asked_for_long_ago_is_swept_whenever_it_comes() -> N
     world.run_until(lambda: not world.orchestrator.objects)
 
 
-def test_a_leader_without_a_majority_sweeps_nothing() -> None:
+def test_leader_without_quorum_deletes_no_orphan() -> None:
     world = three_nodes()
-    alone, others = the_leader(world), followers(world)
+    alone, others = leader_of(world), followers(world)
     world.network.split({alone.name}, {host.name for host in others})
     name = job_object_name("fib", run_of(1))
     world.orchestrator.perform(
@@ -870,8 +870,8 @@ def test_a_leader_without_a_majority_sweeps_nothing() -> None:
 # Snapshots ----------------------------------------------------------------------------------------------------------
 
 
-def test_who_was_away_too_long_gets_a_snapshot_and_a_cut_link_costs_only_the_rest_of_it() -> None:
-    world = three_nodes(OFTEN)
+def test_snapshot_download_resumes_after_partition() -> None:
+    world = three_nodes(FREQUENT_SNAPSHOTS)
     away, here = followers(world)
     world.crash(away.name)
     for number in range(1, 60):
@@ -882,22 +882,22 @@ def test_who_was_away_too_long_gets_a_snapshot_and_a_cut_link_costs_only_the_res
     world.run_for(5)
     before = len(world.messages)
     world.network.heal()
-    world.run_until(lambda: all_ready(world) and level(world))
+    world.run_until(lambda: all_ready(world) and is_caught_up(world))
     wanted = [message for message in world.messages[before:] if isinstance(message, ChunkRequest)]
     assert wanted[0].offset > 0
-    agree(world)
+    assert_converged(world)
 
 
-def test_a_snapshot_that_is_tried_again_is_of_its_moment_although_the_leader_goes_on() -> None:
-    world = three_nodes(OFTEN)
-    leader = the_leader(world)
+def test_retried_snapshot_matches_its_index() -> None:
+    world = three_nodes(FREQUENT_SNAPSHOTS)
+    leader = leader_of(world)
     leader.disk.refuses_snapshots = True
     for number in range(1, 200):
         world.call(leader.name, trigger(number))
         world.run_for(0.001 + number * 0.000_01)
         leader.disk.refuses_snapshots = not leader.disk.refused
         leader.disk.refused.clear()
-    agree(world)
+    assert_converged(world)
 
 
 def corrupt(world: ClusterWorld, host: Host) -> None:
@@ -907,8 +907,8 @@ def corrupt(world: ClusterWorld, host: Host) -> None:
     host.machine.state.next_admission += 7
 
 
-def test_a_node_in_another_state_than_the_majority_stops() -> None:
-    world = three_nodes(OFTEN)
+def test_diverged_node_stops() -> None:
+    world = three_nodes(FREQUENT_SNAPSHOTS)
     wrong, right = followers(world)
     corrupt(world, wrong)
     for number in range(1, 20):
@@ -920,8 +920,8 @@ def test_a_node_in_another_state_than_the_majority_stops() -> None:
     assert right.process is not None
 
 
-def test_a_node_whose_snapshot_is_of_another_state_stops_at_every_start() -> None:
-    world = three_nodes(OFTEN)
+def test_diverged_snapshot_stops_every_start() -> None:
+    world = three_nodes(FREQUENT_SNAPSHOTS)
     wrong, right = followers(world)
     corrupt(world, wrong)
     for number in range(1, 20):
@@ -941,7 +941,7 @@ def test_a_node_whose_snapshot_is_of_another_state_stops_at_every_start() -> Non
 # Versions -----------------------------------------------------------------------------------------------------------
 
 
-def test_the_event_level_rises_only_when_every_voter_understands_it() -> None:
+def test_level_rises_only_when_all_voters_support_it() -> None:
     world = three_nodes(OLDER)
     for name in NAMES:
         assert world.consistency.state.level == 1
@@ -954,7 +954,7 @@ def test_the_event_level_rises_only_when_every_voter_understands_it() -> None:
     assert world.consistency.state.level == 2
 
 
-def test_the_event_level_waits_for_who_comes_with_an_empty_disk() -> None:
+def test_level_waits_for_wiped_node() -> None:
     world = three_nodes(OLDER)
     old, *others = sorted(world.hosts.values(), key=lambda host: host is world.leader)
     for host in others:
@@ -976,12 +976,12 @@ def test_the_event_level_waits_for_who_comes_with_an_empty_disk() -> None:
     world.run_until(lambda: world.consistency.state.level == 2)
 
 
-def test_a_node_that_is_too_old_for_the_level_stops() -> None:
+def test_node_too_old_for_level_stops() -> None:
     world = three_nodes(NEWER)
     world.run_until(lambda: world.consistency.state.level == 2)
     old = followers(world)[0]
     world.may_stop = True
-    world.run_until(lambda: level(world))
+    world.run_until(lambda: is_caught_up(world))
     world.crash(old.name)
     old.settings = msgspec.structs.replace(old.settings, event_level=1)
     world.boot(old.name)
@@ -990,19 +990,19 @@ def test_a_node_that_is_too_old_for_the_level_stops() -> None:
     assert old.stopped.reason is StopReason.TOO_OLD
 
 
-def test_a_leader_that_hands_over_sleeps_until_there_is_something_to_do() -> None:
+def test_transferring_leader_does_not_spin() -> None:
     world = three_nodes()
     leader = world.leader
     assert leader is not None
     world.request(leader.name, trigger(1, overrides=Overrides(depends_on=("db",))))
-    question = world.query(leader.name, show(1, wait_seconds=1.0))
+    query = world.query(leader.name, show(1, wait_seconds=1.0))
     world.run_for(0.9)
     world.network.loses = lambda message: isinstance(message, TimeoutNow)
     world.call(leader.name, TransferLeadership())
     world.transcript.clear()
     world.run_for(0.3)
     assert world.leader is leader
-    assert question in world.clients.responses
+    assert query in world.clients.responses
     assert sum(f"{leader.name} takes Tick" in line for line in world.transcript) < 100
 
 
@@ -1012,17 +1012,17 @@ def test_a_leader_that_hands_over_sleeps_until_there_is_something_to_do() -> Non
 def complete_runs(world: ClusterWorld, runs: range) -> None:
     """Trigger these runs, and wait until all live nodes know of their ends."""
     for run in runs:
-        world.request(the_leader(world).name, trigger(run))
-    world.run_until(lambda: not world.consistency.state.queued and not world.consistency.state.active and level(world))
+        world.request(leader_of(world).name, trigger(run))
+    world.run_until(
+        lambda: not world.consistency.state.queued and not world.consistency.state.active and is_caught_up(world)
+    )
     world.run_for(1)
 
 
 # A rolling update takes the next node away as soon as this one is ready.
 @pytest.mark.parametrize(("missed_runs", "lost"), [(50, SnapshotChunk), (1, Append)], ids=["snapshot", "log"])
-def test_a_voter_that_comes_back_is_not_ready_until_it_has_what_it_missed(
-    missed_runs: int, lost: type[PeerMessage]
-) -> None:
-    world = three_nodes(OFTEN)
+def test_returning_voter_not_ready_until_caught_up(missed_runs: int, lost: type[PeerMessage]) -> None:
+    world = three_nodes(FREQUENT_SNAPSHOTS)
     away = followers(world)[0]
     complete_runs(world, range(1, 12))
     world.crash(away.name)
@@ -1037,7 +1037,7 @@ def test_a_voter_that_comes_back_is_not_ready_until_it_has_what_it_missed(
     assert away.raft.last_index == world.consistency.last_index
 
 
-def test_a_voter_that_is_not_ready_names_whom_it_misses_before_it_has_read_its_log() -> None:
+def test_unready_voter_names_unreachable_peers() -> None:
     world = three_nodes()
     away = followers(world)[0]
     world.crash(away.name)
@@ -1045,12 +1045,12 @@ def test_a_voter_that_is_not_ready_names_whom_it_misses_before_it_has_read_its_l
     assert away.machine.not_ready == "no leader is known; not reachable: node-0, node-2"
 
 
-def test_a_voter_is_not_ready_with_the_state_of_an_old_snapshot() -> None:
+def test_voter_with_old_snapshot_is_not_ready() -> None:
     world = three_nodes(MachineSettings(snapshot_interval_entries=100))
     away = followers(world)[0]
     complete_runs(world, range(1, 40))
     world.crash(away.name)
     world.boot(away.name)
-    assert 0 < away.machine.raft_status.applied_index < world.consistency.last_index - BACKLOG
+    assert 0 < away.machine.raft_status.applied_index < world.consistency.last_index - MAX_READY_LAG
     world.run_until(lambda: away.machine.ready)
-    assert level(world)
+    assert is_caught_up(world)

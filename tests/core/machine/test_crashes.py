@@ -17,7 +17,7 @@ from tests.core.machine.support.world import World, definition, runs_in
 from tests.seeds import seeds
 
 DEFINITIONS = {"fib": definition(cap=2), "web": definition(cap=1)}
-OFTEN = MachineSettings(snapshot_interval_entries=7)
+FREQUENT_SNAPSHOTS = MachineSettings(snapshot_interval_entries=7)
 
 
 def run_of(number: int) -> RunId:
@@ -29,7 +29,7 @@ def trigger(*runs: int, job: str = "fib", key: str = "") -> Trigger:
     return Trigger(asked, True, IdempotencyKey(key.encode().ljust(16), bytes(16)) if key else None)
 
 
-class Power:
+class CrashInjector:
     """Runs the node until its n-th write, and crashes it before or after that write is durable."""
 
     def __init__(self, world: World, writes: int, *, durable: bool) -> None:
@@ -39,19 +39,19 @@ class Power:
 
     def step(self) -> bool:
         """Take the next step. False if there is none."""
-        things = [thing for thing in self.world.possible() if thing != self.world.wake]
-        if not things:
+        steps = [step for step in self.world.possible() if step != self.world.wake]
+        if not steps:
             return False
-        if things[0] == self.world.write and isinstance(self.world.disk.pending[0], Persist):
+        if steps[0] == self.world.write and isinstance(self.world.disk.pending[0], Persist):
             self.writes -= 1
             if self.writes == 0:
                 self.world.crash(kept=int(self.durable))
                 return True
-        things[0]()
+        steps[0]()
         return True
 
 
-def tell_the_story(world: World, power: Power) -> list[Token]:
+def run_scenario(world: World, injector: CrashInjector) -> list[Token]:
     """Triggers, a batch, repeated keys, deletions in every state, and a vanished object, with steps in between."""
     acts: list[Trigger | DeleteRun] = [
         trigger(1),
@@ -69,11 +69,11 @@ def tell_the_story(world: World, power: Power) -> list[Token]:
     for number, act in enumerate(acts):
         tokens.append(world.call(act))
         for _ in range(number + 2):
-            power.step()
+            injector.step()
         if number == 6:
             for name in list(world.orchestrator.objects)[:1]:
                 world.orchestrator.vanish(name)
-    while power.step():
+    while injector.step():
         pass
     world.settle()
     return tokens
@@ -84,9 +84,9 @@ def keys_enqueued_once(world: World) -> None:
     assert len(runs_in(world, (run_of(9), run_of(10)))) <= 1
 
 
-def test_without_a_crash_everybody_is_told_and_everything_ends() -> None:
+def test_scenario_completes_without_crash() -> None:
     world = World(DEFINITIONS)
-    tokens = tell_the_story(world, Power(world, 10**9, durable=True))
+    tokens = run_scenario(world, CrashInjector(world, 10**9, durable=True))
     values = [world.value_of(token) for token in tokens]
     assert values[:4] == [
         RunsAccepted((run_of(1),)),
@@ -101,38 +101,38 @@ def test_without_a_crash_everybody_is_told_and_everything_ends() -> None:
 
 
 @pytest.mark.parametrize("durable", [False, True], ids=["before it is durable", "after"])
-@pytest.mark.parametrize("settings", [MachineSettings(), OFTEN], ids=["one log", "snapshots"])
-def test_a_crash_at_any_write_loses_and_repeats_nothing(settings: MachineSettings, durable: bool) -> None:
+@pytest.mark.parametrize("settings", [MachineSettings(), FREQUENT_SNAPSHOTS], ids=["one log", "snapshots"])
+def test_crash_at_any_write_loses_and_repeats_nothing(settings: MachineSettings, durable: bool) -> None:
     writes = 0
     while True:
         writes += 1
         world = World(DEFINITIONS, settings)
-        power = Power(world, writes, durable=durable)
-        tell_the_story(world, power)
+        injector = CrashInjector(world, writes, durable=durable)
+        run_scenario(world, injector)
         keys_enqueued_once(world)
         world.check()
-        if power.writes > 0:
+        if injector.writes > 0:
             break
     assert writes > 25, "every write of the story was tried"
 
 
 @pytest.mark.parametrize("between", range(1, 8))
-def test_crashes_one_after_another_still_come_to_an_end(between: int) -> None:
-    world = World(DEFINITIONS, OFTEN)
+def test_repeated_crashes_still_complete(between: int) -> None:
+    world = World(DEFINITIONS, FREQUENT_SNAPSHOTS)
     for round_ in range(12):
-        tell_the_story_of_one(world, 10 * round_, Power(world, between, durable=bool(round_ % 2)))
+        run_single_job_scenario(world, 10 * round_, CrashInjector(world, between, durable=bool(round_ % 2)))
     world.settle()
     world.check()
 
 
-def tell_the_story_of_one(world: World, first: int, power: Power) -> None:
+def run_single_job_scenario(world: World, first: int, injector: CrashInjector) -> None:
     world.call(trigger(first + 1, first + 2, first + 3))
     for _ in range(30):
-        power.step()
+        injector.step()
 
 
-def test_snapshots_are_taken_and_started_from() -> None:
-    world = World(DEFINITIONS, OFTEN)
+def test_restart_uses_snapshot() -> None:
+    world = World(DEFINITIONS, FREQUENT_SNAPSHOTS)
     for number in range(1, 40):
         world.call(trigger(number))
         world.settle()
@@ -143,8 +143,8 @@ def test_snapshots_are_taken_and_started_from() -> None:
     world.check()
 
 
-def test_a_refused_snapshot_leaves_the_older_one_and_is_tried_again() -> None:
-    world = World(DEFINITIONS, OFTEN)
+def test_refused_snapshot_is_retried() -> None:
+    world = World(DEFINITIONS, FREQUENT_SNAPSHOTS)
     world.disk.refuses_snapshots = True
     for number in range(1, 10):
         world.call(trigger(number))
@@ -160,7 +160,7 @@ def test_a_refused_snapshot_leaves_the_older_one_and_is_tried_again() -> None:
     world.check()
 
 
-class Chance:
+class RandomDriver:
     """Random steps, calls and faults, drawn from a seed."""
 
     def __init__(self, seed: int) -> None:
@@ -185,8 +185,8 @@ class Chance:
         elif roll < 0.2 and world.acknowledged:
             run, job = self.dice.choice(list(world.acknowledged.items()))
             world.query(ShowRun(job, run, True) if self.dice.random() < 0.5 else ListRuns(job, True))
-        elif things := world.possible():
-            self.dice.choice(things)()
+        elif steps := world.possible():
+            self.dice.choice(steps)()
 
     def _answer_nothing(self, world: World) -> None:
         sent = self.dice.choice(world.in_flight)
@@ -213,12 +213,12 @@ class Chance:
 
 
 @pytest.mark.parametrize("block", seeds(10, fast=2))
-def test_whatever_happens_in_whatever_order_promises_are_kept(block: int) -> None:
+def test_invariants_hold_in_random_order(block: int) -> None:
     for seed in range(20 * block, 20 * block + 20):
-        chance = Chance(seed)
+        driver = RandomDriver(seed)
         for _ in range(400):
-            chance.step()
-        chance.world.settle()
-        for _, runs in chance.keys.values():
-            assert len(runs_in(chance.world, runs)) <= 1, f"seed {seed}: a key was enqueued twice"
-        chance.world.check()
+            driver.step()
+        driver.world.settle()
+        for _, runs in driver.keys.values():
+            assert len(runs_in(driver.world, runs)) <= 1, f"seed {seed}: a key was enqueued twice"
+        driver.world.check()

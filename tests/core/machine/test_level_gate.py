@@ -19,8 +19,8 @@ from tests.core.machine.test_cluster_scenarios import (
     OLDER,
     all_ready,
     followers,
+    leader_of,
     new_world,
-    the_leader,
     three_nodes,
 )
 from tests.core.machine.test_schedules import records_of
@@ -61,7 +61,7 @@ def forwarded(world):
 
 
 @pytest.mark.parametrize("hold", [False, True])
-def test_new_cluster_is_founded_at_the_highest_level(hold):
+def test_new_cluster_uses_highest_level(hold):
     world = new_world()
     for host in world.hosts.values():
         host.settings = msgspec.structs.replace(host.settings, hold_event_level=hold)
@@ -71,7 +71,7 @@ def test_new_cluster_is_founded_at_the_highest_level(hold):
     world.run_until(lambda: all_ready(world))
 
 
-def test_new_cluster_with_an_old_node_is_founded_at_its_level():
+def test_new_cluster_uses_level_of_oldest_node():
     world = new_world()
     old = world.hosts[NAMES[-1]]
     old.settings = msgspec.structs.replace(old.settings, event_level=1)
@@ -82,19 +82,19 @@ def test_new_cluster_with_an_old_node_is_founded_at_its_level():
 
 
 @pytest.mark.parametrize("holder_leads", [False, True])
-def test_hold_on_one_node_keeps_the_level_until_it_is_unset(holder_leads):
+def test_hold_on_one_node_keeps_level(holder_leads):
     world = upgraded(hold_event_level=True)
     for name in NAMES[1:]:
         restart(world, name, hold_event_level=False)
-    while (the_leader(world).name == NAMES[0]) != holder_leads:
-        restart(world, the_leader(world).name)
+    while (leader_of(world).name == NAMES[0]) != holder_leads:
+        restart(world, leader_of(world).name)
     world.run_for(5)
     assert world.consistency.state.level == 1
     restart(world, NAMES[0], hold_event_level=False)
     world.run_until(lambda: world.consistency.state.level == 2)
 
 
-def test_holding_node_joins_a_cluster_whose_level_has_risen():
+def test_holding_node_joins_raised_cluster():
     world = three_nodes()
     name = followers(world)[0].name
     world.crash(name)
@@ -105,13 +105,13 @@ def test_holding_node_joins_a_cluster_whose_level_has_risen():
     assert world.hosts[name].raft.is_voter
 
 
-def test_level_does_not_rise_on_the_last_report_of_a_node_that_is_being_rolled_back():
+def test_report_before_rollback_raises_no_level():
     world = upgraded(hold_event_level=True)
     restart(world, NAMES[0], hold_event_level=False)
     restart(world, NAMES[1], hold_event_level=False)
-    if the_leader(world).name == NAMES[2]:
+    if leader_of(world).name == NAMES[2]:
         restart(world, NAMES[2])
-    leader = the_leader(world)
+    leader = leader_of(world)
     assert leader.name != NAMES[2]
     rolled_back = next(host for host in followers(world) if host.name != NAMES[2])
     world.run_for(1)
@@ -123,23 +123,23 @@ def test_level_does_not_rise_on_the_last_report_of_a_node_that_is_being_rolled_b
     term = leader.raft.term
     world.boot(NAMES[2])
     world.run_for(5)
-    assert (the_leader(world), leader.raft.term) == (leader, term)
+    assert (leader_of(world), leader.raft.term) == (leader, term)
     assert world.consistency.state.level == 1
     world.boot(rolled_back.name)
     world.run_until(lambda: all_ready(world))
 
 
 @pytest.mark.parametrize("at_leader", [False, True])
-def test_request_above_the_level_is_refused_where_it_arrives_and_names_the_old_nodes(at_leader):
+def test_request_above_level_names_old_nodes(at_leader):
     world = upgraded(1)
-    while (the_leader(world).name == NAMES[0]) != at_leader:
-        restart(world, the_leader(world).name)
+    while (leader_of(world).name == NAMES[0]) != at_leader:
+        restart(world, leader_of(world).name)
     world.run_for(1)
     assert world.request(NAMES[0], EVICT) == NotPossible(f"{REFUSED}Nodes still to be upgraded: node-1, node-2.")
     assert forwarded(world) == []
 
 
-def test_refusal_names_members_that_are_not_connected():
+def test_refusal_names_disconnected_members():
     world = upgraded(2)
     world.crash(NAMES[2])
     world.run_for(5)
@@ -147,20 +147,20 @@ def test_refusal_names_members_that_are_not_connected():
     assert world.request(NAMES[0], EVICT) == NotPossible(expected)
 
 
-def test_refusal_names_the_setting_when_all_nodes_are_upgraded():
+def test_refusal_names_hold_setting():
     world = upgraded(hold_event_level=True)
     for name in NAMES:
         assert "SlimData__HoldEventLevel" in world.request(name, EVICT).detail
 
 
-def test_request_is_decided_at_every_node_once_the_level_has_risen():
+def test_request_succeeds_after_level_rises():
     world = upgraded()
     for name in NAMES:
         assert DECIDED in world.request(name, EVICT).detail
     assert len(forwarded(world)) == 2
 
 
-def test_restarted_follower_waits_for_its_log_instead_of_refusing():
+def test_restarted_follower_waits_for_its_log():
     world = upgraded()
     name = followers(world)[0].name
     world.crash(name)
@@ -184,7 +184,7 @@ def recorded_authors(world):
 
 
 @pytest.mark.parametrize(("hold", "author"), [(True, None), (False, Author.EXTERNAL)])
-def test_optional_field_is_left_out_of_the_record_below_its_level(hold, author):
+def test_record_omits_field_above_level(hold, author):
     world = upgraded(hold_event_level=hold)
     command = AddSchedule(SCHEDULE, "fib", YEARLY, internal=False)
     world.reload({"fib": Definition(command=("run",), visibility=Visibility.PUBLIC)})
@@ -194,7 +194,7 @@ def test_optional_field_is_left_out_of_the_record_below_its_level(hold, author):
 
 
 @pytest.mark.parametrize(("hold", "author"), [(True, None), (False, Author.EXTERNAL)])
-def test_optional_field_is_left_out_of_the_forwarded_request_below_its_level(hold, author):
+def test_forwarded_request_omits_field_above_level(hold, author):
     world = upgraded(hold_event_level=hold)
     at = world.consistency.state.at
     backup = Backup("old", 1, at, (BackupSchedule(SCHEDULE, "fib", YEARLY, at, author=Author.EXTERNAL),))
@@ -225,7 +225,7 @@ def cron_job_in_force(world):
 
 
 @pytest.mark.parametrize("is_new", [False, True])
-def test_cron_job_above_the_level_waits_with_its_last_definition_until_the_level_rises(is_new):
+def test_cron_job_above_level_keeps_old_definition(is_new):
     world = upgraded(hold_event_level=True)
     before, restricted = Definition(image="app:1"), Definition(image="app:2", allowed_overrides=())
     if not is_new:
@@ -235,12 +235,12 @@ def test_cron_job_above_the_level_waits_with_its_last_definition_until_the_level
     assert (definition, schedules) == ((None, []) if is_new else (before, ["@yearly"]))
     assert problem.startswith("CronJob 'cron': Event level 2 is required for AllowedOverrides")
     # The leader stays, so the rise of the level alone must make it decide again.
-    leader = the_leader(world)
+    leader = leader_of(world)
     while leader.settings.hold_event_level:
         restart(world, leader.name, hold_event_level=False)
-        leader = the_leader(world)
+        leader = leader_of(world)
     for host in followers(world):
         restart(world, host.name, hold_event_level=False)
     world.run_for(3)
-    assert the_leader(world) is leader
+    assert leader_of(world) is leader
     assert cron_job_in_force(world) == (restricted, ["@monthly"], ())

@@ -72,10 +72,10 @@ def status_of(world: World, run: int) -> RunStatus:
 
 def run_until(world: World, run: int, status: RunStatus) -> None:
     while world.machine.state.left_queue(run_of(run)) is None or status_of(world, run) is not status:
-        next(thing for thing in world.possible() if thing != world.wake)()
+        next(step for step in world.possible() if step != world.wake)()
 
 
-def test_a_disk_that_takes_nothing_is_told_and_makes_the_node_not_ready(world: World) -> None:
+def test_stalled_disk_is_logged_and_not_ready(world: World) -> None:
     world.call(trigger(1))
     world.pass_time(4 * SECOND)
     assert world.machine.ready
@@ -88,14 +88,14 @@ def test_a_disk_that_takes_nothing_is_told_and_makes_the_node_not_ready(world: W
 # Answers ------------------------------------------------------------------------------------------------------------
 
 
-def test_a_trigger_is_answered_when_it_is_durable_and_not_before(world: World) -> None:
+def test_trigger_response_waits_until_durable(world: World) -> None:
     token = world.call(trigger(1))
     assert token not in world.responses
     world.write()
     assert world.value_of(token) == RunsAccepted((run_of(1),))
 
 
-def test_a_clock_that_goes_back_stamps_nothing_before_what_was_stamped(world: World) -> None:
+def test_record_time_never_goes_back(world: World) -> None:
     before = world.machine.state.at
     world.now = Now(world.now.wall_ms - 3_600_000, world.now.monotonic_ns)
     world.request(trigger(1))
@@ -109,7 +109,7 @@ def test_a_clock_that_goes_back_stamps_nothing_before_what_was_stamped(world: Wo
     assert len([message for message in world.messages if message.startswith("the log's time is ahead")]) == 1
 
 
-def test_triggers_that_wait_together_share_one_write(world: World) -> None:
+def test_concurrent_triggers_share_one_write(world: World) -> None:
     calls = [CommandRequest(Token(100 + number), trigger(number), "test") for number in range(1, 65)]
     world.queries |= {call.token: call.command for call in calls}
     world.turn(*calls)
@@ -125,7 +125,7 @@ def full(world: World) -> World:
     return world
 
 
-def told_together(world: World, *said: Trigger | ListRuns) -> list[Response]:
+def request_together(world: World, *said: Trigger | ListRuns) -> list[Response]:
     """Send all of these in one call of the machine, and return the answers."""
     tokens = world.call_together(said)
     world.write()
@@ -133,7 +133,7 @@ def told_together(world: World, *said: Trigger | ListRuns) -> list[Response]:
 
 
 def test_triggers_that_only_queue_share_a_record(full: World) -> None:
-    told = told_together(full, *(trigger(number) for number in range(10, 74)))
+    told = request_together(full, *(trigger(number) for number in range(10, 74)))
     assert [answer.value for answer in told] == [RunsAccepted((run_of(number),)) for number in range(10, 74)]
     assert {answer.index for answer in told} == {full.machine.state.index}
     full.check_log()
@@ -149,31 +149,31 @@ def test_triggers_of_different_causes_share_no_record(full: World) -> None:
     assert internal < external == another < later
 
 
-def test_a_trigger_that_starts_a_run_has_a_record_of_its_own(world: World) -> None:
-    told = told_together(world, *map(trigger, range(1, 6)))  # two of them get a slot
+def test_admitting_trigger_has_own_record(world: World) -> None:
+    told = request_together(world, *map(trigger, range(1, 6)))  # two of them get a slot
     first, second, *queued = (answer.index for answer in told)
     assert first < second < queued[0]
     assert len(set(queued)) == 1
 
 
-def test_a_read_at_an_index_knows_all_that_was_answered_with_it(full: World) -> None:
-    before, read, after = told_together(full, trigger(10), ListRuns("fib", True), trigger(11))
+def test_read_reflects_all_writes_at_its_index(full: World) -> None:
+    before, read, after = request_together(full, trigger(10), ListRuns("fib", True), trigger(11))
     assert isinstance(read.value, RunPage)
     assert {row.id for row in read.value.rows} == {run_id_text(run_of(number)) for number in (1, 2, 10)}
     assert before.index == read.index < after.index
 
 
-def test_a_refusal_at_an_index_knows_all_that_was_answered_with_it(full: World) -> None:
-    first, repeated, after = told_together(full, trigger(10), trigger(10), trigger(11))
+def test_refusal_reflects_all_writes_at_its_index(full: World) -> None:
+    first, repeated, after = request_together(full, trigger(10), trigger(10), trigger(11))
     assert first.index == repeated.index < after.index
 
 
-def test_a_shared_record_is_of_bounded_length(full: World) -> None:
-    told = told_together(full, *(trigger(number, overrides=BIG) for number in range(10, 34)))
+def test_shared_record_size_is_bounded(full: World) -> None:
+    told = request_together(full, *(trigger(number, overrides=BIG) for number in range(10, 34)))
     assert len({answer.index for answer in told}) == 4, "six of ten kilobytes fit into one"
 
 
-def test_a_read_shows_what_is_not_durable_yet_only_when_it_is(world: World) -> None:
+def test_read_waits_until_durable(world: World) -> None:
     world.call(trigger(1))
     read = world.query(show(1))
     assert read not in world.responses
@@ -182,11 +182,11 @@ def test_a_read_shows_what_is_not_durable_yet_only_when_it_is(world: World) -> N
     assert world.responses[read].index == world.machine.state.index
 
 
-def test_a_read_of_an_idle_node_is_answered_at_once(world: World) -> None:
+def test_idle_node_serves_read_at_once(world: World) -> None:
     assert isinstance(world.value_of(world.query(ListRuns("fib", True))), RunPage)
 
 
-def test_a_refusal_is_a_read_too(world: World) -> None:
+def test_refusal_is_linearizable(world: World) -> None:
     world.call(trigger(1))
     refused = world.call(delete(9))
     assert refused not in world.responses
@@ -194,7 +194,7 @@ def test_a_refusal_is_a_read_too(world: World) -> None:
     assert world.value_of(refused) == UnknownRun("fib", run_of(9))
 
 
-def test_before_a_configuration_is_committed_nobody_can_trigger_and_the_node_is_not_ready() -> None:
+def test_unconfigured_node_refuses_and_is_not_ready() -> None:
     world = World(DEFINITIONS)
     assert not world.machine.ready
     token = world.call(trigger(1))
@@ -203,11 +203,11 @@ def test_before_a_configuration_is_committed_nobody_can_trigger_and_the_node_is_
     assert world.machine.ready
 
 
-def test_a_cursor_that_no_page_gave_is_refused(world: World) -> None:
+def test_invalid_cursor_is_refused(world: World) -> None:
     assert isinstance(world.request(ListRuns("fib", True, cursor="nonsense")), Invalid)
 
 
-def test_problems_of_a_configuration_are_shown_to_insiders_only(world: World) -> None:
+def test_configuration_problems_are_internal(world: World) -> None:
     world.turn(ConfigurationRefused(("no such key",)))
     for internal, problems in ((True, ("no such key",)), (False, ())):
         status = world.request(ShowStatus(internal))
@@ -222,13 +222,13 @@ def test_problems_of_a_configuration_are_shown_to_insiders_only(world: World) ->
 # Patience -----------------------------------------------------------------------------------------------------------
 
 
-def stalled_from_the_start() -> World:
+def stalled_world() -> World:
     """A node whose disk has not answered yet, so it does not lead."""
     return World(DEFINITIONS)
 
 
-def test_without_a_leader_a_caller_is_refused_after_5_seconds_and_surely_nothing_was_done() -> None:
-    world = stalled_from_the_start()
+def test_request_without_leader_times_out() -> None:
+    world = stalled_world()
     token = world.call(trigger(1))
     world.pass_time(5 * SECOND - 1)
     assert token not in world.responses
@@ -238,21 +238,21 @@ def test_without_a_leader_a_caller_is_refused_after_5_seconds_and_surely_nothing
     assert isinstance(world.request(show(1)), UnknownRun)
 
 
-def test_the_machine_asks_to_be_woken_for_that() -> None:
-    world = stalled_from_the_start()
+def test_machine_wakes_for_request_timeout() -> None:
+    world = stalled_world()
     world.call(trigger(1))
     assert world.wake_at == 5 * SECOND
 
 
-def test_when_too_many_wait_the_next_is_refused_at_once() -> None:
-    world = stalled_from_the_start()
+def test_full_request_queue_refuses_at_once() -> None:
+    world = stalled_world()
     world.call_together(trigger(number) for number in range(1, MAX_WAITING))
     refused = world.call(trigger(MAX_WAITING))
     assert isinstance(world.value_of(refused), NoLeader)
     assert len(world.responses) == 1
 
 
-def test_on_a_stalled_disk_nobody_waits_longer_and_a_trigger_is_told_that_its_outcome_is_unknown(world: World) -> None:
+def test_stalled_disk_times_out_with_unknown_outcome(world: World) -> None:
     triggered, read, refused = world.call(trigger(1)), world.query(show(1)), world.call(delete(9))
     deleted = world.call(delete(1))
     world.pass_time(5 * SECOND - 1)
@@ -266,7 +266,7 @@ def test_on_a_stalled_disk_nobody_waits_longer_and_a_trigger_is_told_that_its_ou
     assert isinstance(world.request(show(1)), UnknownRun), "both were done in the end"
 
 
-def test_what_comes_in_time_is_told_even_at_the_last_moment(world: World) -> None:
+def test_commit_at_deadline_succeeds(world: World) -> None:
     token = world.call(trigger(1))
     world.now = msgspec.structs.replace(world.now, monotonic_ns=world.now.monotonic_ns + 5 * SECOND)
     world.write()
@@ -284,7 +284,7 @@ def fill(world: World) -> int:
     raise AssertionError("it never was full")
 
 
-def test_a_full_disk_refuses_new_work_and_everything_else_goes_on() -> None:
+def test_full_disk_refuses_only_new_work() -> None:
     world = World(DEFINITIONS, room=HEADROOM_BYTES + 200_000)
     world.settle()
     accepted = fill(world)
@@ -298,7 +298,7 @@ def test_a_full_disk_refuses_new_work_and_everything_else_goes_on() -> None:
     world.check_log()
 
 
-def test_what_finds_no_room_only_because_the_disk_is_behind_waits_for_it() -> None:
+def test_trigger_waits_for_lagging_disk() -> None:
     world = World(DEFINITIONS, room=HEADROOM_BYTES + 50_000)
     world.settle()
     tokens = [world.call(trigger(number, overrides=BIG)) for number in range(1, 4)]
@@ -310,7 +310,7 @@ def test_what_finds_no_room_only_because_the_disk_is_behind_waits_for_it() -> No
     assert all(isinstance(each, RunsAccepted) for each in told), told
 
 
-def test_writes_return_by_themselves_when_there_is_room_again() -> None:
+def test_writes_resume_when_space_returns() -> None:
     world = World(DEFINITIONS, room=HEADROOM_BYTES + 200_000)
     world.settle()
     fill(world)
@@ -318,7 +318,7 @@ def test_writes_return_by_themselves_when_there_is_room_again() -> None:
     assert isinstance(world.request(trigger(2000, overrides=BIG)), RunsAccepted)
 
 
-def test_a_new_node_founds_its_cluster_when_there_is_room_for_it() -> None:
+def test_founding_waits_for_space() -> None:
     world = World(DEFINITIONS, room=200)
     world.settle_node()
     assert world.machine.state.cluster == ""
@@ -332,26 +332,26 @@ def test_a_new_node_founds_its_cluster_when_there_is_room_for_it() -> None:
     world.check()
 
 
-@pytest.mark.parametrize("room", range(0, 3000, 200))
-def test_what_finds_no_room_is_written_when_there_is_some_and_never_what_does_not_fit(world: World, room: int) -> None:
+@pytest.mark.parametrize("writable_bytes", range(0, 3000, 200))
+def test_deferred_records_are_written_when_they_fit(world: World, writable_bytes: int) -> None:
     world.request(trigger(1, 2, 3))
-    taken = world.disk.writable_bytes - room
+    taken = world.disk.writable_bytes - writable_bytes
     world.turn(world.disk.grow(-taken))
     for _ in range(60):
-        if things := [thing for thing in world.possible() if thing != world.wake]:
-            things[0]()
+        if steps := [step for step in world.possible() if step != world.wake]:
+            steps[0]()
     world.turn(world.disk.grow(taken))
     world.settle()
     world.check()
 
 
-def test_a_readiness_and_its_admissions_that_find_no_room_are_made_up_for(world: World) -> None:
+def test_deferred_readiness_and_admissions_are_written(world: World) -> None:
     world.request(trigger(1, overrides=Overrides(depends_on=("db",))))
-    room = world.disk.writable_bytes
-    world.turn(world.disk.grow(-room))
+    writable_bytes = world.disk.writable_bytes
+    world.turn(world.disk.grow(-writable_bytes))
     world.list_services(ObservedService("db", ready=True))
     assert status_of(world, 1) is RunStatus.QUEUED
-    world.turn(world.disk.grow(room))
+    world.turn(world.disk.grow(writable_bytes))
     world.settle()
     assert status_of(world, 1) is RunStatus.SUCCEEDED
 
@@ -359,7 +359,7 @@ def test_a_readiness_and_its_admissions_that_find_no_room_are_made_up_for(world:
 # Waiting for a run --------------------------------------------------------------------------------------------------
 
 
-def test_a_wait_is_answered_at_the_next_change_of_status(world: World) -> None:
+def test_wait_ends_at_status_change(world: World) -> None:
     world.request(trigger(1))
     waiting = world.query(show(1, wait_seconds=30))
     run_until(world, 1, RunStatus.RUNNING)
@@ -368,7 +368,7 @@ def test_a_wait_is_answered_at_the_next_change_of_status(world: World) -> None:
     assert detail.row.status is RunStatus.RUNNING
 
 
-def test_a_wait_for_a_queued_run_outlasts_what_happens_to_others(world: World) -> None:
+def test_wait_ignores_other_runs(world: World) -> None:
     world.request(trigger(1, 2))
     world.call(trigger(3))
     waiting = world.query(show(3, wait_seconds=30))
@@ -380,7 +380,7 @@ def test_a_wait_for_a_queued_run_outlasts_what_happens_to_others(world: World) -
     assert detail.row.status is RunStatus.PENDING
 
 
-def test_a_wait_is_over_after_its_seconds(world: World) -> None:
+def test_wait_times_out(world: World) -> None:
     world.request(trigger(1))
     waiting = world.query(show(1, wait_seconds=2.5))
     world.pass_time(int(2.5 * SECOND) - 1)
@@ -389,13 +389,13 @@ def test_a_wait_is_over_after_its_seconds(world: World) -> None:
     assert isinstance(world.value_of(waiting), RunDetail)
 
 
-def test_a_wait_for_an_ended_run_is_answered_at_once(world: World) -> None:
+def test_wait_for_ended_run_returns_at_once(world: World) -> None:
     world.request(trigger(1))
     world.settle()
     assert isinstance(world.value_of(world.query(show(1, wait_seconds=30))), RunDetail)
 
 
-def test_a_wait_for_a_run_that_is_deleted_ends_with_that(world: World) -> None:
+def test_wait_ends_at_deletion(world: World) -> None:
     world.request(trigger(1, 2, 3))
     waiting = world.query(show(3, wait_seconds=30))
     world.request(delete(3))
@@ -403,7 +403,7 @@ def test_a_wait_for_a_run_that_is_deleted_ends_with_that(world: World) -> None:
 
 
 # Otherwise a thousand callers that wait for a run with long arguments would get them a thousand times in one call.
-def test_who_waits_is_told_that_there_is_news_and_asks_for_what_is_long(world: World) -> None:
+def test_wait_response_omits_definition(world: World) -> None:
     world.request(trigger(1, overrides=BIG))
     waiting = world.query(show(1, wait_seconds=30))
     world.settle()
@@ -415,7 +415,7 @@ def test_who_waits_is_told_that_there_is_news_and_asks_for_what_is_long(world: W
     assert told.definition.args == BIG.args
 
 
-def test_who_has_gone_is_not_answered(world: World) -> None:
+def test_abandoned_request_gets_no_response(world: World) -> None:
     world.request(trigger(1))
     waiting = world.query(show(1, wait_seconds=30))
     world.turn(Abandoned(waiting))
@@ -426,7 +426,7 @@ def test_who_has_gone_is_not_answered(world: World) -> None:
 # Deleting -----------------------------------------------------------------------------------------------------------
 
 
-def test_the_deletion_of_a_queued_run_is_promised_when_it_is_durable(world: World) -> None:
+def test_queued_run_deletion_confirmed_when_durable(world: World) -> None:
     world.request(trigger(1, 2, 3))
     token = world.call(delete(3))
     assert token not in world.responses
@@ -434,7 +434,7 @@ def test_the_deletion_of_a_queued_run_is_promised_when_it_is_durable(world: Worl
     assert world.value_of(token) == Deleted(promised=True)
 
 
-def test_the_deletion_of_a_bound_run_is_promised_when_the_orchestrator_has_taken_it_on(world: World) -> None:
+def test_bound_run_deletion_waits_for_orchestrator(world: World) -> None:
     world.request(trigger(1))
     run_until(world, 1, RunStatus.RUNNING)
     token = world.call(delete(1))
@@ -448,7 +448,7 @@ def test_the_deletion_of_a_bound_run_is_promised_when_the_orchestrator_has_taken
     assert world.value_of(token) == Deleted(promised=True)
 
 
-def test_the_deletion_of_a_run_whose_object_is_gone_is_promised_when_it_is_durable(world: World) -> None:
+def test_deletion_without_job_confirmed_when_durable(world: World) -> None:
     world.request(trigger(1))
     run_until(world, 1, RunStatus.RUNNING)
     world.orchestrator.vanish(job_object_name("fib", run_of(1)))
@@ -461,7 +461,7 @@ def test_the_deletion_of_a_run_whose_object_is_gone_is_promised_when_it_is_durab
     assert world.value_of(token) == Deleted(promised=True)
 
 
-def test_after_5_seconds_it_is_accepted_without_a_promise(world: World) -> None:
+def test_deletion_is_unconfirmed_after_timeout(world: World) -> None:
     world.request(trigger(1))
     run_until(world, 1, RunStatus.RUNNING)
     token = world.call(delete(1))
@@ -473,7 +473,7 @@ def test_after_5_seconds_it_is_accepted_without_a_promise(world: World) -> None:
     assert not world.orchestrator.objects
 
 
-def test_a_late_creation_of_a_deleted_run_leaves_an_object_that_never_starts_and_is_swept(world: World) -> None:
+def test_late_job_of_deleted_run_never_starts(world: World) -> None:
     world.request(trigger(1))
     (sent,) = world.in_flight
     assert world.request(delete(1)) == Deleted(promised=True)
@@ -484,7 +484,7 @@ def test_a_late_creation_of_a_deleted_run_leaves_an_object_that_never_starts_and
     assert not world.orchestrator.released
 
 
-def test_what_the_watch_tells_late_of_a_lost_creation_ends_no_run_and_frees_no_slot(world: World) -> None:
+def test_late_event_of_lost_creation_is_ignored(world: World) -> None:
     def sent(kind: type[Create | Release]) -> InFlight:
         [found] = [each for each in world.in_flight if isinstance(each.effect, kind)]
         return found
@@ -508,9 +508,7 @@ def test_what_the_watch_tells_late_of_a_lost_creation_ends_no_run_and_frees_no_s
 
 
 @pytest.mark.parametrize("by_its_caller", [True, False])
-def test_an_object_that_came_and_went_before_the_list_was_made_holds_no_slot_for_ever(
-    world: World, by_its_caller: bool
-) -> None:
+def test_job_gone_before_list_frees_its_slot(world: World, by_its_caller: bool) -> None:
     def carry_out_everything() -> None:
         while world.in_flight:
             world.arrive(world.in_flight[0])
@@ -531,7 +529,7 @@ def test_an_object_that_came_and_went_before_the_list_was_made_holds_no_slot_for
     assert world.machine.state.run_state(run_of(2)) is RunState.ENDED
 
 
-def test_an_orphan_is_swept_although_nothing_else_happens(world: World) -> None:
+def test_idle_node_deletes_orphan(world: World) -> None:
     name = job_object_name("fib", run_of(9))
     orphan = ObservedJob(name, "uid-9", "c1", run_of(9), Phase.SUSPENDED)
     world.orchestrator._jobs[name] = "fib"
@@ -543,7 +541,7 @@ def test_an_orphan_is_swept_although_nothing_else_happens(world: World) -> None:
     assert [sent.effect for sent in world.in_flight] == [Delete(run_of(9), name, "uid-9")]
 
 
-def test_another_clusters_object_is_left_alone(world: World) -> None:
+def test_foreign_job_is_left_alone(world: World) -> None:
     name = job_object_name("fib", run_of(9))
     world.orchestrator._jobs[name] = "fib"
     world.orchestrator._change(ObservedJob(name, "uid-9", "another", run_of(9), Phase.SUSPENDED))
@@ -561,7 +559,7 @@ def test_another_clusters_object_is_left_alone(world: World) -> None:
 # Effects ------------------------------------------------------------------------------------------------------------
 
 
-def test_what_the_orchestrator_refuses_for_good_fails_the_run_and_gives_its_slot_back(world: World) -> None:
+def test_rejected_creation_fails_run_and_frees_slot(world: World) -> None:
     world.request(trigger(1, 2, 3))
     (sent, _) = world.in_flight
     world.reply(sent, Rejected("no such field"))
@@ -572,7 +570,7 @@ def test_what_the_orchestrator_refuses_for_good_fails_the_run_and_gives_its_slot
     assert status_of(world, 3) is RunStatus.PENDING
 
 
-def test_whoever_reads_the_messages_of_a_node_is_told_once_that_a_run_has_failed(world: World) -> None:
+def test_failed_run_is_logged_once(world: World) -> None:
     world.request(trigger(1))
     (sent,) = world.in_flight
     world.reply(sent, Rejected("no such field"))
@@ -584,7 +582,7 @@ def test_whoever_reads_the_messages_of_a_node_is_told_once_that_a_run_has_failed
     assert world.messages.count("run failed") == 1
 
 
-def test_what_may_pass_keeps_the_slot_and_says_why(world: World) -> None:
+def test_transient_error_keeps_slot_and_shows_reason(world: World) -> None:
     world.request(trigger(1))
     (sent,) = world.in_flight
     world.reply(sent, Unavailable("quota exceeded"))
@@ -597,9 +595,7 @@ def test_what_may_pass_keeps_the_slot_and_says_why(world: World) -> None:
 
 @pytest.mark.parametrize("kind", [Create, Release])
 @pytest.mark.parametrize("ending", ["allowed", "done unanswered", "deleted"])
-def test_an_effect_that_keeps_failing_is_a_problem_for_as_long_as_it_does(
-    world: World, kind: type[Create | Release], ending: str
-) -> None:
+def test_failing_effect_is_listed_as_problem(world: World, kind: type[Create | Release], ending: str) -> None:
     def problems() -> tuple[str, ...]:
         status = world.request(ShowStatus(internal=True))
         assert isinstance(status, Status)
@@ -626,7 +622,7 @@ def test_an_effect_that_keeps_failing_is_a_problem_for_as_long_as_it_does(
     assert problems() == ()
 
 
-def test_whoever_waits_for_the_slot_of_a_deleted_run_is_told_why_it_does_not_end(world: World) -> None:
+def test_queued_run_shows_error_of_deleted_slot_holder(world: World) -> None:
     world.request(trigger(1, 2, 3))
     while not all(run.uid for run in world.machine.state.active.values()) or world.in_flight:
         next(iter(world.possible()))()
@@ -640,7 +636,7 @@ def test_whoever_waits_for_the_slot_of_a_deleted_run_is_told_why_it_does_not_end
     assert detail.why[1].detail == "nothing is deleted on Fridays"
 
 
-def test_nothing_is_done_to_the_world_before_the_log_has_it(world: World) -> None:
+def test_effects_wait_for_commit(world: World) -> None:
     world.call(trigger(1))
     assert not world.in_flight
     world.write()
@@ -651,7 +647,7 @@ def test_nothing_is_done_to_the_world_before_the_log_has_it(world: World) -> Non
     assert isinstance(world.in_flight[0].effect, Release)
 
 
-def test_what_was_seen_by_an_earlier_watch_is_passed_over(world: World) -> None:
+def test_events_of_earlier_watch_are_ignored(world: World) -> None:
     world.request(trigger(1))
     name = job_object_name("fib", run_of(1))
     world.turn(JobObserved(0, Changed(ObservedJob(name, "uid", "c1", run_of(1), Phase.SUSPENDED))))
@@ -661,7 +657,7 @@ def test_what_was_seen_by_an_earlier_watch_is_passed_over(world: World) -> None:
 # Configuration, dependencies, time ----------------------------------------------------------------------------------
 
 
-def test_an_identical_configuration_after_a_restart_writes_nothing(world: World) -> None:
+def test_unchanged_configuration_writes_nothing(world: World) -> None:
     before = state_hash(world.machine.state)
     world.crash()
     world.settle()
@@ -669,7 +665,7 @@ def test_an_identical_configuration_after_a_restart_writes_nothing(world: World)
     assert state_hash(world.machine.state) == before
 
 
-def test_a_run_starts_when_what_it_depends_on_is_ready_and_after_a_restart_only_when_seen_anew(world: World) -> None:
+def test_dependency_must_be_observed_after_restart(world: World) -> None:
     world.list_services(ObservedService("db", ready=True))
     world.request(trigger(1, 2, 3, overrides=Overrides(depends_on=("db",))))
     assert len(world.machine.state.active) == 2
@@ -681,7 +677,7 @@ def test_a_run_starts_when_what_it_depends_on_is_ready_and_after_a_restart_only_
     assert status_of(world, 3) is RunStatus.SUCCEEDED
 
 
-def test_an_ended_run_leaves_the_lists_when_its_time_is_over_and_not_before_it_can_be_seen() -> None:
+def test_ended_run_expires_after_ttl_and_min_display() -> None:
     world = World({"fib": definition(cap=1, ttl_seconds=0)})
     world.settle()
     world.request(trigger(1))
@@ -698,7 +694,7 @@ def test_an_ended_run_leaves_the_lists_when_its_time_is_over_and_not_before_it_c
     assert not world.orchestrator.objects
 
 
-def test_a_lower_limit_of_finished_runs_holds_from_the_next_start() -> None:
+def test_lower_finished_limit_applies_at_restart() -> None:
     world = World(DEFINITIONS)
     for number in range(1, 8):
         world.call(trigger(number))
@@ -709,13 +705,13 @@ def test_a_lower_limit_of_finished_runs_holds_from_the_next_start() -> None:
     assert list(world.machine.state.finished) == [run_of(6), run_of(7)]
 
 
-def test_an_idle_node_does_not_ask_to_be_woken(world: World) -> None:
+def test_idle_node_sets_no_timer(world: World) -> None:
     assert world.wake_at is None
     outputs = world.machine.handle([Tick()], world.now)
     assert len(outputs) == 1
 
 
-def test_the_same_inputs_give_the_same_outputs() -> None:
+def test_machine_is_deterministic() -> None:
     def told() -> tuple[list[Response], bytes]:
         world = World(DEFINITIONS)
         for number in range(1, 20):

@@ -52,10 +52,10 @@ from tests.core.orchestrators.kubernetes.support.objects import (
     running,
 )
 
-AT_ONCE = 32
+BATCH_SIZE = 32
 BATCHES = 50
-ROOM = 1 << 40
-MOST_BYTES = 1350
+WRITABLE_BYTES = 1 << 40
+MAX_BYTES = 1350
 
 LOG = ("*/slimjobs/eventlog/*", "*/core/machine/journal.py")
 """The modules that create log entries. They are not counted: the log keeps its latest MiB in memory in any case."""
@@ -66,19 +66,19 @@ SUCCEEDED = pod_json("Succeeded", container(ended()))
 COMPLETE = job_json(condition("Complete"), succeeded=1)
 
 
-class Leader:
+class LeaderHarness:
     """A node whose disk stores nothing, in a namespace where Jobs succeed and stay."""
 
     def __init__(self) -> None:
         start, _ = SimulatedDisk().start(seed=1)
-        settings = MachineSettings(limits=Limits(finished_jobs=10_000), snapshot_interval_bytes=ROOM)
-        self.machine = Machine(start, State(), ROOM, CLUSTER, settings, blank=True)
+        settings = MachineSettings(limits=Limits(finished_jobs=10_000), snapshot_interval_bytes=WRITABLE_BYTES)
+        self.machine = Machine(start, State(), WRITABLE_BYTES, CLUSTER, settings, blank=True)
         self.view = ObjectCache()
         self.watch = 0
         self.now = Now(1_700_000_000_000, 0)
         self.chance = random.Random(1)
         self.turn(Started())
-        definitions = {"default": DEFAULT, "fibonacci": definition(AT_ONCE)}
+        definitions = {"default": DEFAULT, "fibonacci": definition(BATCH_SIZE)}
         declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in definitions.items()}
         self.turn(CommandRequest(Token(0), Configure(declared), "test"))
         self.sees([Unobserved(""), self.view.listed()])
@@ -90,23 +90,25 @@ class Leader:
             outputs = self.machine.handle(inputs, self.now)
             effects.update((each.effect_id, each.effect) for each in outputs if isinstance(each, StartEffect))
             self.watch = next((each.watch or 0 for each in outputs if isinstance(each, Observe)), self.watch)
-            inputs = tuple(Persisted(each.ticket, ROOM) for each in outputs if isinstance(each, Persist))
+            inputs = tuple(Persisted(each.ticket, WRITABLE_BYTES) for each in outputs if isinstance(each, Persist))
         return effects
 
-    def sees(self, news: Iterable[Observation | None]) -> Mapping[int, Effect]:
+    def sees(self, observations: Iterable[Observation | None]) -> Mapping[int, Effect]:
         """Pass these observations to the machine."""
-        return self.turn(*[JobObserved(self.watch, each) for each in news if each is not None])
+        return self.turn(*[JobObserved(self.watch, each) for each in observations if each is not None])
 
     def end(
         self, effects: Mapping[int, Effect], kind: type[Effect], outcome: Callable[[Effect], Outcome]
     ) -> Mapping[int, Effect]:
         """Pass the outcomes of these effects to the machine. There must be one effect of this kind for each run."""
-        assert [type(each) for each in effects.values()] == [kind] * AT_ONCE
+        assert [type(each) for each in effects.values()] == [kind] * BATCH_SIZE
         return self.turn(*[EffectEnded(number, outcome(each)) for number, each in effects.items()])
 
     def complete_runs(self) -> None:
         """Run as many runs as the cap allows, from the trigger to the accepted expiry."""
-        uids = {RunId(self.chance.randbytes(10)): uuid.UUID(int=self.chance.getrandbits(128)) for _ in range(AT_ONCE)}
+        uids = {
+            RunId(self.chance.randbytes(10)): uuid.UUID(int=self.chance.getrandbits(128)) for _ in range(BATCH_SIZE)
+        }
 
         def written(run: RunId, json: Json) -> bytes:
             mine = {NAME: job_object_name("fibonacci", run), run_id_text(RUN): run_id_text(run), UID: str(uids[run])}
@@ -146,12 +148,12 @@ class Leader:
             assert {type(each) for each in effects.values()} == {Expire}
             expired += len(effects)
             effects = self.turn(*[EffectEnded(number, Accepted()) for number in effects])
-        assert expired == AT_ONCE
+        assert expired == BATCH_SIZE
 
 
 @pytest.mark.slow
-def test_a_run_that_is_over_takes_little_memory() -> None:
-    leader = Leader()
+def test_ended_run_takes_little_memory() -> None:
+    leader = LeaderHarness()
     tracemalloc.start()
     try:
         for _ in range(BATCHES):
@@ -160,5 +162,5 @@ def test_a_run_that_is_over_takes_little_memory() -> None:
         kept = tracemalloc.take_snapshot().filter_traces([tracemalloc.Filter(False, each) for each in LOG])
     finally:
         tracemalloc.stop()
-    assert len(leader.machine.state.finished) == leader.view.ended == BATCHES * AT_ONCE
-    assert sum(trace.size for trace in kept.traces) / (BATCHES * AT_ONCE) < MOST_BYTES
+    assert len(leader.machine.state.finished) == leader.view.ended == BATCHES * BATCH_SIZE
+    assert sum(trace.size for trace in kept.traces) / (BATCHES * BATCH_SIZE) < MAX_BYTES

@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.tables import LedgerOutcome
 from slimjobs.projections.views import RunPage
 from tests.core.machine.support.world import World, definition
-from tests.core.machine.test_cluster_scenarios import OLDER, delete, followers, run_of, the_leader, three_nodes, trigger
+from tests.core.machine.test_cluster_scenarios import OLDER, delete, followers, leader_of, run_of, three_nodes, trigger
 
 SHORT, PLENTY = MemoryMeasured(-1), MemoryMeasured(20 << 20)
 BLOCKED = Overrides(depends_on=("absent",))
@@ -51,7 +51,7 @@ def is_refused(value):
     return isinstance(value, QueueFull) and value.memory and "SlimFaas__MaxMemoryBytes" in value.detail
 
 
-def test_new_work_is_refused_above_the_minimum_until_memory_is_free():
+def test_short_memory_refuses_work_above_minimum():
     world = one_node()
     world.turn(SHORT)
     assert isinstance(world.request(blocked(1, 2, 3)), RunsAccepted)
@@ -63,7 +63,7 @@ def test_new_work_is_refused_above_the_minimum_until_memory_is_free():
     assert not [each for each in world.request(ShowStatus(True)).problems if "Memory" in each]
 
 
-def test_deletes_make_room_although_no_memory_is_returned():
+def test_deletes_allow_new_work_while_short():
     world = one_node()
     world.request(blocked(1, 2, 3))
     world.turn(SHORT)
@@ -79,7 +79,7 @@ def test_known_key_is_replayed_and_new_key_is_refused():
     assert is_refused(world.request(keyed(2)))
 
 
-def test_ledger_counts_as_full_and_refused_instant_is_skipped():
+def test_ledger_growth_counts_as_used():
     world = one_node()
     world.request(blocked(1, 2, 3))
     made = world.request(AddSchedule(SCHEDULE, "fib", Plan("* * * * *", "UTC"), internal=True))
@@ -102,7 +102,7 @@ def test_ended_runs_stop_growing(monkeypatch):
     assert run_of(11) in world.machine.state.finished
 
 
-def test_burst_of_long_lists_is_refused_but_one_at_a_time_is_served(monkeypatch):
+def test_burst_of_long_lists_is_refused(monkeypatch):
     monkeypatch.setattr(memory_gauge, "MINIMUM_VIEW_BYTES", 0)
     world, query = one_node(), ListRuns("fib", True, None, 1000, None)
     world.request(blocked(*range(20)))
@@ -120,7 +120,7 @@ def test_burst_of_long_lists_is_refused_but_one_at_a_time_is_served(monkeypatch)
 @pytest.mark.parametrize("end", ["recovers", "dies"])
 def test_short_follower_stops_new_work(end):
     world = three_nodes()
-    leader, follower = the_leader(world).name, followers(world)[0].name
+    leader, follower = leader_of(world).name, followers(world)[0].name
     world.request(leader, blocked(1, 2, 3))
     world.deliver(follower, SHORT, Tick())
     world.run_for(1)
@@ -134,7 +134,7 @@ def test_short_follower_stops_new_work(end):
 
 def test_refusal_reaches_a_node_of_level_1():
     world = three_nodes(OLDER)
-    leader = the_leader(world).name
+    leader = leader_of(world).name
     world.request(leader, blocked(1, 2, 3))
     world.deliver(leader, SHORT)
     refusal = world.request(followers(world)[0].name, blocked(4))
@@ -142,9 +142,9 @@ def test_refusal_reaches_a_node_of_level_1():
     assert not refusal.memory
 
 
-def test_batch_is_refused_if_a_follower_lacks_memory_for_its_copies():
+def test_batch_refused_if_follower_lacks_memory():
     world = three_nodes()
-    leader, long = the_leader(world).name, Overrides(args=("x" * 1000,), depends_on=("absent",))
+    leader, long = leader_of(world).name, Overrides(args=("x" * 1000,), depends_on=("absent",))
     world.deliver(followers(world)[0].name, MemoryMeasured(50_000), Tick())
     world.run_for(1)
     assert is_refused(world.request(leader, trigger(*range(20), overrides=long)))

@@ -24,9 +24,9 @@ from slimjobs.eventlog.raft import Index, NodeId, Term
 from tests.core.machine.test_cluster_scenarios import (
     followers,
     full_disks,
-    hold_back_the_first,
+    intercept_first,
+    leader_of,
     run_of,
-    the_leader,
     three_nodes,
     trigger,
 )
@@ -35,26 +35,26 @@ from tests.eventlog.raft.support.single_node import ME, A, B, lead, node_with
 AT = Index(7)
 
 
-def test_the_same_request_is_welcome_once_as_long_as_it_waits() -> None:
+def test_duplicate_pending_request_is_ignored() -> None:
     outbox = Outbox(ME)
-    guest = outbox.register_forwarded(A, 1)
-    assert guest is not None
+    local_token = outbox.register_forwarded(A, 1)
+    assert local_token is not None
     assert outbox.register_forwarded(A, 1) is None
     assert outbox.register_forwarded(B, 1) is not None
-    outbox.unregister_forwarded(guest)
+    outbox.unregister_forwarded(local_token)
     assert outbox.register_forwarded(A, 1) is not None
 
 
-def test_a_request_that_was_meant_for_an_earlier_reign_is_sent_back_and_not_done() -> None:
+def test_request_for_earlier_term_is_rejected() -> None:
     world = three_nodes()
-    leader, sender = the_leader(world), followers(world)[0]
+    leader, sender = leader_of(world), followers(world)[0]
     sent_back: list[PeerMessage] = []
 
-    def overhears(message: PeerMessage) -> bool:
+    def on_message(message: PeerMessage) -> bool:
         sent_back.extend([message] if isinstance(message, NotLeader) else [])
         return False
 
-    world.network.loses = overhears
+    world.network.loses = on_message
     earlier = Term(leader.raft.term - 1)
     world.deliver(leader.name, ForwardedRequest(sender.raft.id, leader.raft.id, 99, trigger(1), "", earlier))
     world.run_for(5)
@@ -62,11 +62,11 @@ def test_a_request_that_was_meant_for_an_earlier_reign_is_sent_back_and_not_done
     assert run_of(1) not in world.consistency.enqueued
 
 
-def test_a_request_that_its_repetition_has_overtaken_is_not_done_after_that_was_refused() -> None:
+def test_overtaken_request_is_ignored() -> None:
     world = three_nodes()
-    leader, asked = the_leader(world), followers(world)[0]
+    leader, asked = leader_of(world), followers(world)[0]
     with full_disks(world):
-        delayed = hold_back_the_first(world, ForwardedRequest)
+        delayed = intercept_first(world, ForwardedRequest)
         assert world.request(asked.name, trigger(1)) == DiskFull()
     assert isinstance(world.request(leader.name, trigger(2)), RunsAccepted)
     world.deliver(leader.name, delayed[0])
@@ -74,12 +74,10 @@ def test_a_request_that_its_repetition_has_overtaken_is_not_done_after_that_was_
     assert run_of(1) not in world.consistency.enqueued
 
 
-def test_each_process_of_a_follower_has_its_own_order() -> None:
-    arrivals = ForwardedOrder()
+def test_request_order_is_per_session() -> None:
+    order = ForwardedOrder()
     came = [(500, 502), (100, 102), (500, 503), (100, 101), (0, 2), (0, 1)]
-    taken = [
-        arrivals.admit(ForwardedRequest(A, ME, token, trigger(1), "", Term(1), session)) for session, token in came
-    ]
+    taken = [order.admit(ForwardedRequest(A, ME, token, trigger(1), "", Term(1), session)) for session, token in came]
     assert taken == [True, True, True, False, True, True]
 
 
@@ -97,7 +95,7 @@ def one(
 
 
 @pytest.mark.parametrize(
-    ("said", "wrong"),
+    ("request", "wrong"),
     [
         (one(), ""),
         (one(Overrides(("42",), depends_on=("db",), resources=Resources({"cpu": "100m"})), "a/path"), ""),
@@ -114,13 +112,13 @@ def one(
         (one(key=IdempotencyKey(bytes(1_000_000), b"")), "an idempotency key that is no digest"),
     ],
 )
-def test_what_no_node_ever_asks_for_is_malformed(said: Trigger, wrong: str) -> None:
-    assert validate_message(ForwardedRequest(A, ME, 1, said, "external")).startswith(wrong)
-    assert bool(validate_message(ForwardedRequest(A, ME, 1, said, "external"))) == bool(wrong)
+def test_invalid_request_is_detected(request: Trigger, wrong: str) -> None:
+    assert validate_message(ForwardedRequest(A, ME, 1, request, "external")).startswith(wrong)
+    assert bool(validate_message(ForwardedRequest(A, ME, 1, request, "external"))) == bool(wrong)
     assert validate_message(ForwardedRequest(A, ME, 1, one(), "x" * 1000)) == "a cause of 1000 characters"
 
 
-def test_a_checkpoint_is_agreed_on_when_a_majority_was_in_the_same_state() -> None:
+def test_checkpoint_agreement_needs_majority() -> None:
     raft = lead(node_with()).raft
     reports = MemberReports(raft, Outbox(ME), MachineSettings())
 

@@ -72,7 +72,7 @@ def ttl(world, job):
     return world.orchestrator.objects[job.name].ttl_seconds
 
 
-def test_running_predecessor_job_holds_a_slot_until_it_ends():
+def test_running_job_holds_slot_until_it_ends():
     world = successor(cap=2)
     old = foreign(world)
     flush(world)
@@ -90,7 +90,7 @@ def test_running_predecessor_job_holds_a_slot_until_it_ends():
 
 
 @pytest.mark.parametrize("event_level", [1, 2])
-def test_run_admitted_before_the_first_list_gets_no_job_above_the_cap(event_level):
+def test_run_admitted_before_list_respects_cap(event_level):
     world = successor(cap=3, event_level=event_level)
     old = [foreign(world), foreign(world)]
     runs = [trigger(world) for _ in range(4)]
@@ -124,7 +124,7 @@ def test_raised_cap_leaves_the_predecessors_slot_alone():
     assert list(world.machine.state.queued) == [second]
 
 
-def test_predecessor_job_without_definition_counts_for_default():
+def test_job_without_definition_counts_for_default():
     world = successor()
     foreign(world, job="undefined")
     flush(world)
@@ -179,7 +179,7 @@ def test_refused_expiry_is_retried_later_and_blocks_no_other():
     assert ttl(world, refused) == ABANDONED_TTL_SECONDS
 
 
-def test_node_sleeps_after_the_last_predecessor_job_is_deleted():
+def test_node_idles_after_last_job_is_deleted():
     world = successor()
     job = ended(world, 0)
     flush(world)
@@ -194,7 +194,7 @@ def test_node_sleeps_after_the_last_predecessor_job_is_deleted():
     ("own", "theirs", "reported"),
     [(OURS, "", True), ("", "", True), (OURS, "green", False), ("", "green", False), (None, "", False)],
 )
-def test_jobs_of_no_predecessor_are_neither_counted_nor_changed(own, theirs, reported):
+def test_unrelated_jobs_are_ignored(own, theirs, reported):
     world = successor(installation=own)
     jobs = [foreign(world, installation=theirs), ended(world, 100, installation=theirs)]
     world.orchestrator.foreign.update(job.uid for job in jobs)
@@ -225,7 +225,7 @@ def test_changing_counts_are_recorded_every_ten_seconds():
     assert problems(world)[0].startswith("51 Jobs (51 running)")
 
 
-def test_many_clusters_and_jobs_give_few_problems_and_one_request_at_a_time():
+def test_problems_and_requests_are_bounded():
     world = successor()
     jobs = [ended(world, 2, cluster=f"old-{number:03}") for number in range(250)]
     while not world.in_flight:

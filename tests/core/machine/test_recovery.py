@@ -7,7 +7,7 @@ from slimjobs.core.node.recovery import recover_directory
 from slimjobs.eventlog.raft import NodeId
 from tests.core.machine.support.stored_disk import OPTIONS
 from tests.core.machine.support.stored_world import StoredWorld
-from tests.core.machine.test_cluster_scenarios import DEFINITIONS, NAMES, followers, the_leader
+from tests.core.machine.test_cluster_scenarios import DEFINITIONS, NAMES, followers, leader_of
 
 
 class Successor(StoredWorld):
@@ -21,12 +21,12 @@ def are_ready(world: StoredWorld) -> bool:
     return all(host.awake and host.machine.ready for host in world.hosts.values())
 
 
-def test_one_that_was_removed_before_belongs_again_once_it_was_recovered_from() -> None:
+def test_removed_node_can_be_recovered_from() -> None:
     before = StoredWorld(NAMES, DEFINITIONS)
     before.boot_all()
     before.run_until(lambda: are_ready(before))
     survivor = followers(before)[0].name
-    assert isinstance(before.request(the_leader(before).name, RemoveMember(survivor)), Removed)
+    assert isinstance(before.request(leader_of(before).name, RemoveMember(survivor)), Removed)
     before.run_for(3)
     for name in NAMES:
         before.stop(name)

@@ -8,7 +8,7 @@ from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.storage.log_reader import LogReader
 from slimjobs.eventlog.storage.segments import segment_name
 from tests.core.machine.test_cluster_disk_faults import accept, three_nodes
-from tests.core.machine.test_cluster_scenarios import NAMES, agree, delete, the_leader
+from tests.core.machine.test_cluster_scenarios import NAMES, assert_converged, delete, leader_of
 from tests.core.machine.test_schedules import records_of
 
 DAYS = 30 / 86_400
@@ -20,9 +20,9 @@ def idle_cluster(**settings):
     world = three_nodes(MachineSettings(retention_days=DAYS, **settings))
     for name in NAMES:
         world.disk_of(name).files.age = 31 * 86_400
-    accept(world, the_leader(world), 1)
+    accept(world, leader_of(world), 1)
     world.run_for(3)
-    world.request(the_leader(world).name, delete(1))
+    world.request(leader_of(world).name, delete(1))
     index = world.consistency.last_index
     world.run_for(12)
     return world, index
@@ -37,7 +37,7 @@ def test_idle_cluster_drops_its_records_and_stops_writing(settings):
     world, index = idle_cluster(**settings)
     last_index = world.consistency.last_index
     world.run_for(10)
-    agree(world)
+    assert_converged(world)
     assert world.consistency.last_index == last_index
     for name in NAMES:
         files = world.disk_of(name).files

@@ -40,7 +40,7 @@ NAMES = ("node-0", "node-1", "node-2")
 OTHERS = Response | Send | StartEffect | StartScaling | Observe | LogMessage | SaveSnapshot | Stop
 
 
-def test_a_founder_whose_disk_is_quick_takes_in_its_peers_by_its_own_wake_ups() -> None:
+def test_founder_with_fast_disk_adds_peers() -> None:
     disk = SimulatedDisk(1 << 30)
     start, state = disk.start(seed=1)
     settings = MachineSettings(name="node-0", peers={name: f"{name}:1" for name in NAMES}, version="1")
@@ -59,13 +59,15 @@ def test_a_founder_whose_disk_is_quick_takes_in_its_peers_by_its_own_wake_ups() 
 
     def write_all() -> None:
         while disk.pending:
-            if (answer := disk.carry_out()) is not None:
-                turn(answer)
+            if (response := disk.carry_out()) is not None:
+                turn(response)
 
     turn(Started())
     for number, name in enumerate(NAMES[1:], 100):
-        met = Hello(PROTOCOL, "", name, NodeId(number), empty=True, guest=False, level=1, version="1", has_log=False)
-        turn(PeerConnected(met))
+        connected = Hello(
+            PROTOCOL, "", name, NodeId(number), empty=True, guest=False, level=1, version="1", has_log=False
+        )
+        turn(PeerConnected(connected))
     write_all()
     while set(machine.state.members) != set(NAMES):
         assert wakes[-1] is not None, "it sleeps for ever"
@@ -74,20 +76,20 @@ def test_a_founder_whose_disk_is_quick_takes_in_its_peers_by_its_own_wake_ups() 
         write_all()
 
 
-def test_a_node_alone_is_configured_though_its_orchestrator_says_nothing() -> None:
+def test_single_node_configures_without_orchestrator() -> None:
     world = World(DEFINITIONS)
     world.settle_node()
     assert world.machine.ready
 
 
-def test_an_object_that_nobody_wants_is_deleted_by_a_node_alone_that_hears_nothing_more() -> None:
+def test_idle_single_node_deletes_orphan() -> None:
     world = World({"fib": definition(cap=2, ttl_seconds=3)})
     world.settle()
     world.request(trigger(1))
     for _ in range(1000):
-        things = [thing for thing in world.possible() if thing != world.wake and not collects(world, thing)]
-        (things or [world.wake])[0]()
-        if not things and any(job.ttl_seconds is not None for job in world.orchestrator.objects.values()):
+        steps = [step for step in world.possible() if step != world.wake and not collects(world, step)]
+        (steps or [world.wake])[0]()
+        if not steps and any(job.ttl_seconds is not None for job in world.orchestrator.objects.values()):
             break
     else:
         raise AssertionError("it never gets its time to live")
@@ -101,31 +103,31 @@ def test_an_object_that_nobody_wants_is_deleted_by_a_node_alone_that_hears_nothi
     raise AssertionError(f"nobody deletes {world.orphans()}")
 
 
-def collects(world: World, thing: object) -> bool:
+def collects(world: World, step: object) -> bool:
     """Whether this step is the garbage collection of an ended object, which is late here."""
-    if not isinstance(thing, partial) or thing.func != world.orchestrator.move:
+    if not isinstance(step, partial) or step.func != world.orchestrator.move:
         return False
-    return world.orchestrator.objects[thing.args[0]].phase is Phase.SUCCEEDED
+    return world.orchestrator.objects[step.args[0]].phase is Phase.SUCCEEDED
 
 
-def test_who_waits_behind_a_trigger_that_waits_for_the_disk_is_answered_in_time() -> None:
+def test_request_behind_blocked_trigger_is_served() -> None:
     world = World(DEFINITIONS)
     world.settle()
     world.request(trigger(2, overrides=Overrides(depends_on=("db",))))
     world.turn(FreeSpace(HEADROOM_BYTES + 20_000))
     for run in (3, 4):
         world.call(trigger(run, overrides=Overrides(args=("x" * 12_000,), depends_on=("db",))))
-    question = world.query(show(2, wait_seconds=1.0))
-    asked_ns = world.now.monotonic_ns
+    query = world.query(show(2, wait_seconds=1.0))
+    requested_ns = world.now.monotonic_ns
     world.settle_node()
-    while question not in world.responses:
+    while query not in world.responses:
         assert world.wake_at is not None, "it sleeps for ever"
         world.wake()
         world.settle_node()
-    assert SECOND <= world.now.monotonic_ns - asked_ns < 1.1 * SECOND
+    assert SECOND <= world.now.monotonic_ns - requested_ns < 1.1 * SECOND
 
 
-def test_a_follower_learns_of_the_last_commit_with_the_next_tick_though_nothing_follows() -> None:
+def test_follower_learns_commit_by_next_tick() -> None:
     world = three_nodes()
     leader, follower = leader_and_follower(world)
     for first in range(1, 61, 3):
@@ -157,7 +159,7 @@ def test_follower_applies_commits_at_once() -> None:
         assert has_applied(follower, index)
 
 
-def test_a_follower_takes_up_at_once_what_a_read_waits_for() -> None:
+def test_follower_applies_at_once_for_read() -> None:
     world = three_nodes()
     leader, follower = leader_and_follower(world)
     for run in range(1, 20):
@@ -181,7 +183,7 @@ def has_applied(host: Host, index: Index) -> bool:
 
 
 # A dozen batches that were decided in one call kept a leader from its heartbeats.
-def test_of_long_batches_that_come_together_each_call_decides_one_and_the_next_follows_at_once() -> None:
+def test_long_batches_are_split_across_calls() -> None:
     world = World(DEFINITIONS)
     world.settle()
     batches = [
@@ -198,7 +200,7 @@ def test_of_long_batches_that_come_together_each_call_decides_one_and_the_next_f
 
 
 # Three megabytes in one call took a follower half a second. On a busy machine two of them deposed their leader so.
-def test_a_follower_that_is_far_behind_hears_its_leader_again_and_again_while_it_catches_up() -> None:
+def test_lagging_follower_applies_in_portions() -> None:
     world = three_nodes()
     leader, follower = leader_and_follower(world)
     world.network.loses = lambda message: isinstance(message, Append) and message.to == follower.raft.id
@@ -217,7 +219,7 @@ def test_a_follower_that_is_far_behind_hears_its_leader_again_and_again_while_it
     assert max(portions) < APPLY_BATCH_BYTES + 61_000
 
 
-def test_a_deposed_leader_takes_up_at_once_what_it_wrote_itself() -> None:
+def test_deposed_leader_applies_own_records_at_once() -> None:
     world = three_nodes()
     deposed, other = leader_and_follower(world)
     written = Index(deposed.raft.last_index + 1)

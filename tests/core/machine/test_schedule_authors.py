@@ -83,7 +83,7 @@ def restore_without_author(world, *schedules):
         ({"visibility": Visibility.PRIVATE}, "is private"),
     ],
 )
-def test_schedule_is_checked_with_its_authors_rights_at_every_firing(internal, changes, reason):
+def test_firing_uses_rights_of_author(internal, changes, reason):
     world = new_world()
     assert world.request(AddSchedule(ID, "fib", PLAN, internal)) == ScheduleCreated(ID)
     assert isinstance(next_instant(world), ScheduleFired)
@@ -98,7 +98,7 @@ def test_schedule_is_checked_with_its_authors_rights_at_every_firing(internal, c
     assert isinstance(next_instant(world), ScheduleFired)
 
 
-def test_external_schedule_may_fill_the_queue_as_far_as_an_external_trigger():
+def test_external_schedule_has_external_queue_limit():
     world = new_world(MachineSettings(limits=Limits(queued_jobs=20)))
     world.request(AddSchedule(ID, "fib", PLAN, internal=False))
     assert [type(next_instant(world)) for _ in range(20)] == [ScheduleFired] * (1 + 18) + [ScheduleSkipped]
@@ -124,7 +124,7 @@ def test_backup_without_external_authors_has_format_1():
 
 
 @pytest.mark.parametrize("visibility", Visibility)
-def test_unsafe_schedule_without_author_fires_and_is_listed_until_it_is_replaced(visibility):
+def test_unsafe_authorless_schedule_fires_and_is_listed(visibility):
     world = new_world(visibility=visibility)
     restore_without_author(world, (ID, "fib", UNSAFE), (ScheduleId(b"schedule-2"), "fib", PLAN))
     [problem] = problems(world)
@@ -136,7 +136,7 @@ def test_unsafe_schedule_without_author_fires_and_is_listed_until_it_is_replaced
     assert problems(world) == ()
 
 
-def test_schedule_without_author_is_listed_once_the_definition_forbids_its_overrides():
+def test_authorless_schedule_listed_once_forbidden():
     world = new_world()
     restore_without_author(world, (ID, "fib", PLAN))
     assert problems(world) == ()
@@ -151,7 +151,7 @@ def test_list_of_schedules_without_author_is_bounded():
     assert (len(listed), rest.startswith("30 more")) == (20, True)
 
 
-def test_unsafe_schedule_without_author_runs_now_for_internal_callers_only():
+def test_unsafe_authorless_run_now_is_internal_only():
     world = new_world()
     restore_without_author(world, (ID, "fib", UNSAFE))
     assert isinstance(world.request(RunSchedule("fib", ID, RunId(b"external-1"), internal=False)), Forbidden)

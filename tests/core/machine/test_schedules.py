@@ -66,9 +66,7 @@ YEARS = (
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("zone", "expression"), YEARS, ids=[zone for zone, _ in YEARS])
-def test_over_two_years_a_node_fires_at_every_instant_of_a_wall_clock_and_at_no_other(
-    zone: str, expression: str
-) -> None:
+def test_fires_match_wall_clock_over_two_years(zone: str, expression: str) -> None:
     world, plan = World({"fib": definition(cap=1, ttl_seconds=60)}), Plan(expression, zone)
     world.settle()
     world.now = Now(ms(BEGIN) - 1, world.now.monotonic_ns + 1)
@@ -90,7 +88,7 @@ def test_over_two_years_a_node_fires_at_every_instant_of_a_wall_clock_and_at_no_
     world.check_log()
 
 
-def test_schedules_that_callers_made_leave_room_in_the_queue_for_triggers_of_insiders() -> None:
+def test_api_schedules_leave_internal_queue_reserve() -> None:
     world = World({"fib": definition(cap=1)})
     world.settings = MachineSettings(limits=Limits(queued_jobs=10))
     world.crash()
@@ -104,7 +102,7 @@ def test_schedules_that_callers_made_leave_room_in_the_queue_for_triggers_of_ins
 
 
 @pytest.mark.parametrize(("policy", "fires"), [("Allow", 3), ("Forbid", 1), ("Replace", 3)])
-def test_a_schedule_minds_its_earlier_run_as_it_is_told_to(policy: str, fires: int) -> None:
+def test_schedule_follows_overlap_policy(policy: str, fires: int) -> None:
     world, plan = World({"fib": definition(cap=3)}), Plan("* * * * *", "UTC", concurrency=ConcurrencyPolicy(policy))
     world.settle()
     assert isinstance(world.request(AddSchedule(ID, "fib", plan, internal=True)), ScheduleCreated)
@@ -121,7 +119,7 @@ def records_of(entries: Iterable[Entry]) -> list[Record]:
     return [decode_record(entry.payload) for entry in entries if entry.kind is EntryKind.RECORD]
 
 
-def test_a_schedule_in_a_time_zone_that_this_node_does_not_know_is_not_due_here_and_stops_nothing_else() -> None:
+def test_unknown_time_zone_blocks_only_its_schedule() -> None:
     world = World({"fib": definition(cap=1, ttl_seconds=60)})
     world.settle()
     world.now = Now(ms(BEGIN), world.now.monotonic_ns + 1)
@@ -141,9 +139,7 @@ def test_a_schedule_in_a_time_zone_that_this_node_does_not_know_is_not_due_here_
 
 
 @pytest.mark.parametrize(("before", "after"), [("Etc/GMT-2", "Etc/GMT-1"), ("Etc/GMT-1", "Etc/GMT-2")])
-def test_after_the_rules_of_a_time_zone_changed_a_schedule_is_due_once_a_day_and_by_the_new_ones(
-    before: str, after: str, tmp_path: Path
-) -> None:
+def test_schedule_follows_changed_time_zone_rules(before: str, after: str, tmp_path: Path) -> None:
     world = World({"fib": definition(cap=1, ttl_seconds=60)})
     world.settle()
     world.now = Now(ms(BEGIN), world.now.monotonic_ns + 1)
@@ -181,13 +177,13 @@ def time_zone(directory: Path, name: str, like: str) -> Iterator[None]:
 
 
 @pytest.mark.slow
-def test_when_leadership_changes_in_the_second_of_a_fire_the_instant_fires_once_or_says_why_not() -> None:
-    stories = [Failover(seed) for seed in range(200)]
-    for story in stories:
-        story.play()
-        story.judge()
-    assert {story.harm for story in stories} == {"crash", "pause", "partition", "transfer"}
-    assert {story.fired for story in stories} == {True, False}
+def test_instant_fires_or_skips_once_on_failover() -> None:
+    scenarios = [Failover(seed) for seed in range(200)]
+    for scenario in scenarios:
+        scenario.play()
+        scenario.judge()
+    assert {scenario.harm for scenario in scenarios} == {"crash", "pause", "partition", "transfer"}
+    assert {scenario.fired for scenario in scenarios} == {True, False}
 
 
 class Failover:

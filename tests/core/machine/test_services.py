@@ -57,7 +57,7 @@ def recorded(world: World) -> list[str]:
     return sorted(world.machine.state.dependencies)
 
 
-def test_only_what_somebody_names_is_recorded(world: World) -> None:
+def test_only_named_services_are_recorded(world: World) -> None:
     others = [ObservedService(f"service-{number}", ready=True) for number in range(100)]
     world.list_services(DB, ASLEEP, *others)
     world.settle_node()
@@ -66,7 +66,7 @@ def test_only_what_somebody_names_is_recorded(world: World) -> None:
     assert recorded(world) == ["cache", "db"]
 
 
-def test_what_nobody_names_any_more_is_forgotten_and_can_be_named_again(world: World) -> None:
+def test_unnamed_service_is_forgotten(world: World) -> None:
     world.list_services(DB, ObservedService("service-0", ready=True))
     for run in range(300):
         world.request(trigger(run, overrides=Overrides(depends_on=(f"service-{run}",))))
@@ -81,14 +81,14 @@ def test_what_nobody_names_any_more_is_forgotten_and_can_be_named_again(world: W
     assert status_of(world, 300) is RunStatus.SUCCEEDED
 
 
-def test_a_run_that_is_the_first_to_need_something_starts_at_once_if_it_is_ready(world: World) -> None:
+def test_new_ready_dependency_starts_run_at_once(world: World) -> None:
     world.list_services(msgspec.structs.replace(ASLEEP, ready=True, replicas=1))
     world.request(trigger(1, overrides=ON_CACHE))
     world.settle_node()
     assert status_of(world, 1) is not RunStatus.QUEUED
 
 
-def test_readiness_that_nobody_followed_is_not_believed(world: World) -> None:
+def test_stale_readiness_is_not_trusted(world: World) -> None:
     ready = msgspec.structs.replace(ASLEEP, ready=True, replicas=1)
     world.list_services(ready)
     world.request(trigger(1, overrides=ON_CACHE))
@@ -100,7 +100,7 @@ def test_readiness_that_nobody_followed_is_not_believed(world: World) -> None:
     assert status_of(world, 2) is RunStatus.QUEUED
 
 
-def test_what_does_not_exist_is_told_and_waited_for(world: World) -> None:
+def test_missing_service_is_reported_and_awaited(world: World) -> None:
     world.list_services()
     world.request(trigger(1, overrides=ON_DB))
     [reason] = why(world, 1)
@@ -110,7 +110,7 @@ def test_what_does_not_exist_is_told_and_waited_for(world: World) -> None:
     assert status_of(world, 1) is RunStatus.SUCCEEDED
 
 
-def test_before_all_was_seen_nothing_that_depends_on_anything_starts(world: World) -> None:
+def test_dependent_runs_wait_for_first_list(world: World) -> None:
     world.request(trigger(1, overrides=ON_DB))
     world.settle()
     assert status_of(world, 1) is RunStatus.QUEUED
@@ -118,7 +118,7 @@ def test_before_all_was_seen_nothing_that_depends_on_anything_starts(world: Worl
     assert status_of(world, 1) is RunStatus.QUEUED, "another watch than this reign's says nothing"
 
 
-def test_what_sleeps_is_woken_for_a_run_and_the_run_starts_when_it_is_ready(world: World) -> None:
+def test_service_is_scaled_up_for_run(world: World) -> None:
     world.list_services(ASLEEP)
     world.request(trigger(1, overrides=ON_CACHE))
     world.settle()
@@ -135,7 +135,7 @@ def test_what_sleeps_is_woken_for_a_run_and_the_run_starts_when_it_is_ready(worl
     assert len(world.scalings) == 1
 
 
-def test_why_it_could_not_be_woken_is_told(world: World) -> None:
+def test_scale_up_error_is_shown(world: World) -> None:
     world.list_services(ASLEEP)
     world.request(trigger(1, overrides=ON_CACHE))
     world.settle()
@@ -149,10 +149,8 @@ def test_why_it_could_not_be_woken_is_told(world: World) -> None:
 
 
 @pytest.mark.parametrize("is_scaled_by_hand", [False, True])
-def test_scaling_that_keeps_failing_is_a_problem_until_it_works_or_is_not_ours(
-    world: World, is_scaled_by_hand: bool
-) -> None:
-    def answer(outcome: Accepted | Unavailable) -> None:
+def test_failing_scaling_is_listed_as_problem(world: World, is_scaled_by_hand: bool) -> None:
+    def respond(outcome: Accepted | Unavailable) -> None:
         while not world.scalings:
             world.wake()
         world.turn(ScalingEnded(world.scalings.pop().number, outcome))
@@ -166,16 +164,16 @@ def test_scaling_that_keeps_failing_is_a_problem_until_it_works_or_is_not_ours(
     world.request(trigger(1, overrides=ON_CACHE))
     for _ in range(FAILURES_TO_REPORT):
         assert problems() == ()
-        answer(Unavailable("forbidden"))
+        respond(Unavailable("forbidden"))
     assert problems() == ("forbidden",)
     if is_scaled_by_hand:
         world.list_services(ObservedService("cache", ready=True, replicas=1, version="v2"))
     else:
-        answer(Accepted())
+        respond(Accepted())
     assert problems() == ()
 
 
-def test_what_nobody_needs_any_more_is_put_to_sleep_in_its_time(world: World) -> None:
+def test_idle_service_is_scaled_down(world: World) -> None:
     world.list_services(msgspec.structs.replace(ASLEEP, ready=True, replicas=1))
     world.request(trigger(1, overrides=ON_CACHE))
     world.settle()
@@ -187,7 +185,7 @@ def test_what_nobody_needs_any_more_is_put_to_sleep_in_its_time(world: World) ->
     assert 299 * SECOND < world.now.monotonic_ns - began < 302 * SECOND
 
 
-def test_nothing_starts_on_what_is_being_put_to_sleep(world: World) -> None:
+def test_no_run_starts_during_scale_down(world: World) -> None:
     awake = msgspec.structs.replace(DB, replicas=1, version="v1", scaling=Scaling(1, 0, 300))
     world.list_services(awake)
     while not world.scalings:
@@ -203,7 +201,7 @@ def test_nothing_starts_on_what_is_being_put_to_sleep(world: World) -> None:
     assert [each.scale.replicas for each in world.scalings] == [0, 1]
 
 
-def test_the_same_sight_again_writes_nothing(world: World) -> None:
+def test_repeated_observation_writes_nothing(world: World) -> None:
     world.list_services(DB)
     world.settle_node()
     before = world.machine.state.index
@@ -221,7 +219,7 @@ def finds(world: World, *found: FoundDefinition) -> None:
     world.settle_node()
 
 
-def test_what_is_found_comes_into_force_and_what_is_wrong_with_it_is_told(world: World) -> None:
+def test_discovered_definitions_apply_or_report_errors(world: World) -> None:
     finds(world, FoundDefinition("cron", definition(cap=1)), FoundDefinition("bad", None, problems=("it is bad",)))
     assert set(world.machine.state.current) == {"default", "fib", "web", "cron"}
     shown = world.request(ShowStatus(internal=True))
@@ -232,7 +230,7 @@ def test_what_is_found_comes_into_force_and_what_is_wrong_with_it_is_told(world:
     assert world.machine.state.refused == {}
 
 
-def test_what_the_configuration_gives_up_falls_to_the_cron_job_at_once(world: World) -> None:
+def test_cron_job_takes_over_unconfigured_name(world: World) -> None:
     finds(world, FoundDefinition("fib", definition(cap=7)))
     assert world.machine.state.queues["fib"].slots == 2
     without = {
@@ -246,7 +244,7 @@ def test_what_the_configuration_gives_up_falls_to_the_cron_job_at_once(world: Wo
     assert world.machine.state.queues["fib"].slots == 7
 
 
-def test_a_restart_keeps_what_was_found_until_there_is_a_new_list(world: World) -> None:
+def test_restart_keeps_discovered_definitions(world: World) -> None:
     finds(world, FoundDefinition("cron", definition(cap=1)))
     world.crash()
     world.settle()
@@ -255,7 +253,7 @@ def test_a_restart_keeps_what_was_found_until_there_is_a_new_list(world: World) 
     assert "cron" not in world.machine.state.current
 
 
-def test_what_cannot_be_seen_is_told_until_it_can(world: World) -> None:
+def test_watch_error_is_listed_until_recovery(world: World) -> None:
     world.turn(DiscoveryObserved(world.watch_number, DiscoveryUnavailable("definitions", "forbidden")))
     world.turn(DiscoveryObserved(world.watch_number, DiscoveryUnavailable("services", "no route")))
     shown = world.request(ShowStatus(internal=True))
@@ -272,7 +270,7 @@ def test_what_cannot_be_seen_is_told_until_it_can(world: World) -> None:
     assert shown.problems == ()
 
 
-def test_another_reason_is_told_once_the_last_has_stood_for_a_while(world: World) -> None:
+def test_changed_watch_error_is_rate_limited(world: World) -> None:
     def told() -> str:
         return world.machine.state.conditions["Services"].detail
 
@@ -323,7 +321,7 @@ def pass_seconds(world: World, seconds: int) -> None:
             world.reply(sent)
 
 
-def test_a_run_whose_image_cannot_be_pulled_holds_its_slot_and_fails_after_its_deadline(world: World) -> None:
+def test_image_pull_failure_fails_run_at_deadline(world: World) -> None:
     without_image(world, 1)
     pass_seconds(world, IMAGE_DEADLINE_SECONDS - 2)
     assert status_of(world, 1) is RunStatus.IMAGE_PULL_BACK_OFF
@@ -336,7 +334,7 @@ def test_a_run_whose_image_cannot_be_pulled_holds_its_slot_and_fails_after_its_d
     assert (shown.row.status, shown.row.reason) == (RunStatus.FAILED, "ImagePullBackOff")
 
 
-def test_an_image_that_comes_in_time_saves_the_run(world: World) -> None:
+def test_image_pulled_before_deadline_runs(world: World) -> None:
     waiting = without_image(world, 1)
     pass_seconds(world, IMAGE_DEADLINE_SECONDS - 2)
     running = msgspec.structs.replace(waiting, phase=Phase.RUNNING, attempts=(ObservedAttempt(1, 1),), detail="")
@@ -348,7 +346,7 @@ def test_an_image_that_comes_in_time_saves_the_run(world: World) -> None:
     assert status_of(world, 1) is RunStatus.SUCCEEDED
 
 
-def test_who_has_its_image_and_waits_for_something_else_is_not_given_up(world: World) -> None:
+def test_pull_deadline_ignores_other_waits(world: World) -> None:
     waiting = without_image(world, 1)
     prepares = msgspec.structs.replace(waiting, phase=Phase.PENDING, detail="")
     world.orchestrator.objects[NAME] = prepares
@@ -358,7 +356,7 @@ def test_who_has_its_image_and_waits_for_something_else_is_not_given_up(world: W
     assert not world.machine.state.active[run_of(1)].given_up
 
 
-def test_who_cannot_be_seen_is_not_given_up_before_it_is_seen_again(world: World) -> None:
+def test_pull_deadline_waits_for_watch(world: World) -> None:
     waiting = without_image(world, 1)
     world.turn(JobObserved(world.watch_number, Unobserved("the API server is away")))
     pass_seconds(world, IMAGE_DEADLINE_SECONDS + 1)
@@ -370,7 +368,7 @@ def test_who_cannot_be_seen_is_not_given_up_before_it_is_seen_again(world: World
     assert not world.machine.state.active[run_of(1)].given_up
 
 
-def test_a_restart_does_not_give_it_more_time(world: World) -> None:
+def test_restart_keeps_pull_deadline(world: World) -> None:
     without_image(world, 1)
     pass_seconds(world, IMAGE_DEADLINE_SECONDS // 2)
     world.crash()
@@ -381,7 +379,7 @@ def test_a_restart_does_not_give_it_more_time(world: World) -> None:
     assert world.machine.state.active[run_of(1)].given_up
 
 
-def test_one_that_succeeds_although_it_was_given_up_has_succeeded(world: World) -> None:
+def test_success_after_pull_deadline_counts(world: World) -> None:
     waiting = without_image(world, 1)
     pass_seconds(world, IMAGE_DEADLINE_SECONDS + 1)
     done = msgspec.structs.replace(waiting, phase=Phase.SUCCEEDED, attempts=(ObservedAttempt(1, 1, 2, 0),))

@@ -45,7 +45,7 @@ def scheduled(*ids, **settings):
     return world
 
 
-def test_schedule_of_a_renamed_job_is_listed_before_it_is_due():
+def test_schedule_of_renamed_job_is_listed():
     world = scheduled(ID)
     configure(world, "fibonacci")
     (problem,) = problems(world)
@@ -72,7 +72,7 @@ def test_list_of_schedules_is_bounded():
     assert problems(world)[LISTED_PER_KIND:] == ("3 more schedules do not fire",)
 
 
-def test_instant_refused_by_a_full_queue_is_logged_and_listed_for_an_hour():
+def test_refused_instant_is_logged_and_listed():
     world = scheduled(ID, limits=Limits(queued_jobs=1))
     world.request(trigger(1, overrides=Overrides(depends_on=("db",))))
     world.pass_time(60 * SECOND)
@@ -85,34 +85,34 @@ def test_instant_refused_by_a_full_queue_is_logged_and_listed_for_an_hour():
     assert world.machine.problems(later) == (full,)
 
 
-def test_dependency_is_listed_once_runs_have_waited_long_for_it():
-    chronicle, stalled = LogBuilder(), StalledWork(MachineSettings())
+def test_long_awaited_dependency_is_listed():
+    log, stalled = LogBuilder(), StalledWork(MachineSettings())
 
     def problems_at(now_ms):
-        stalled.observe(chronicle.state, now_ms)
-        return list(stalled.problems(chronicle.state))
+        stalled.observe(log.state, now_ms)
+        return list(stalled.problems(log.state))
 
-    chronicle.configure({"fib": Definition(command=("run",), depends_on=("db",))})
-    chronicle.depend("db", False)
+    log.configure({"fib": Definition(command=("run",), depends_on=("db",))})
+    log.depend("db", False)
     assert problems_at(0) == problems_at(DEPENDENCY_WAIT_MS) == []
-    chronicle.enqueue("fib")
+    log.enqueue("fib")
     assert problems_at(DEPENDENCY_WAIT_MS) == problems_at(2 * DEPENDENCY_WAIT_MS - 1) == []
     (problem,) = problems_at(2 * DEPENDENCY_WAIT_MS)
     assert problem.startswith("Runs have waited over 15 minutes for the dependency 'db'")
-    chronicle.depend("db", True)
+    log.depend("db", True)
     assert problems_at(2 * DEPENDENCY_WAIT_MS) == []
 
 
 def test_list_of_dependencies_is_bounded():
-    chronicle, stalled = LogBuilder(), StalledWork(MachineSettings())
+    log, stalled = LogBuilder(), StalledWork(MachineSettings())
     names = tuple(f"db-{number}" for number in range(LISTED_PER_KIND + 3))
-    chronicle.configure({"fib": Definition(command=("run",), depends_on=names)})
+    log.configure({"fib": Definition(command=("run",), depends_on=names)})
     for name in names:
-        chronicle.depend(name, False)
-    chronicle.enqueue("fib")
+        log.depend(name, False)
+    log.enqueue("fib")
     for now_ms in (0, DEPENDENCY_WAIT_MS):
-        stalled.observe(chronicle.state, now_ms)
-    assert list(stalled.problems(chronicle.state))[LISTED_PER_KIND:] == ["3 more dependencies are not ready"]
+        stalled.observe(log.state, now_ms)
+    assert list(stalled.problems(log.state))[LISTED_PER_KIND:] == ["3 more dependencies are not ready"]
 
 
 @pytest.mark.parametrize(
@@ -120,23 +120,23 @@ def test_list_of_dependencies_is_bounded():
     [(Limits(queued_bytes=1100), None, "SlimFaas__MaxQueuedBytes"), (Limits(), 1, "its MaxQueuedJobs of 1")],
 )
 def test_every_kind_of_full_queue_is_listed(limits, of_job, setting):
-    chronicle, stalled = LogBuilder(), StalledWork(MachineSettings(limits))
-    chronicle.configure({"fib": Definition(command=("run",), depends_on=("db",), max_queued_jobs=of_job)})
-    assert list(stalled.problems(chronicle.state)) == []
-    chronicle.enqueue("fib", Overrides(args=("x" * 1000,)))
-    (problem,) = stalled.problems(chronicle.state)
+    log, stalled = LogBuilder(), StalledWork(MachineSettings(limits))
+    log.configure({"fib": Definition(command=("run",), depends_on=("db",), max_queued_jobs=of_job)})
+    assert list(stalled.problems(log.state)) == []
+    log.enqueue("fib", Overrides(args=("x" * 1000,)))
+    (problem,) = stalled.problems(log.state)
     assert setting in problem
 
 
 @pytest.mark.parametrize("limits", [Limits(key_lifetime_ms=60_000), Limits(idempotency_keys_per_job=5)])
 @pytest.mark.parametrize("level", [1, 2])
-def test_key_setting_that_waits_for_the_event_level_is_listed(limits, level):
+def test_key_setting_above_level_is_listed(limits, level):
     world = World({"fib": RUNNABLE}, MachineSettings(limits, event_level=level))
     world.settle()
     assert ["need event level 2" in problem for problem in problems(world)] == [True] * (level == 1)
 
 
-def test_node_without_a_leader_lists_the_missing_members():
+def test_leaderless_node_lists_missing_members():
     world = three_nodes()
     for name in NAMES[1:]:
         world.crash(name)

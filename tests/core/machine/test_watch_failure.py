@@ -17,29 +17,29 @@ def at(seconds: float) -> Now:
     return Now(0, int(seconds * SECOND))
 
 
-def test_patience_doubles_with_every_hand_over_and_is_short_again_once_it_sees() -> None:
-    blindness = WatchFailureTimer()
-    blindness.on_elected(at(0))
-    assert not blindness.should_step_down(False, at(14.9))
-    assert blindness.should_step_down(False, at(15))
-    blindness.on_elected(at(100))
-    assert not blindness.should_step_down(False, at(129.9))
-    assert blindness.should_step_down(False, at(130))
+def test_timeout_doubles_and_resets() -> None:
+    timer = WatchFailureTimer()
+    timer.on_elected(at(0))
+    assert not timer.should_step_down(False, at(14.9))
+    assert timer.should_step_down(False, at(15))
+    timer.on_elected(at(100))
+    assert not timer.should_step_down(False, at(129.9))
+    assert timer.should_step_down(False, at(130))
     for _ in range(10):
-        blindness.should_step_down(False, at(10**6))
-        blindness.on_elected(at(0))
-    assert not blindness.should_step_down(False, at(MAX_TIMEOUT_SECONDS - 1))
-    assert blindness.should_step_down(False, at(MAX_TIMEOUT_SECONDS))
-    assert not blindness.should_step_down(True, at(0))
-    assert not blindness.should_step_down(False, at(0))
-    assert blindness.should_step_down(False, at(INITIAL_TIMEOUT_SECONDS))
+        timer.should_step_down(False, at(10**6))
+        timer.on_elected(at(0))
+    assert not timer.should_step_down(False, at(MAX_TIMEOUT_SECONDS - 1))
+    assert timer.should_step_down(False, at(MAX_TIMEOUT_SECONDS))
+    assert not timer.should_step_down(True, at(0))
+    assert not timer.should_step_down(False, at(0))
+    assert timer.should_step_down(False, at(INITIAL_TIMEOUT_SECONDS))
 
 
 def leader_name(world: ClusterWorld) -> str:
     return "" if world.leader is None else world.leader.name
 
 
-def blind(world: ClusterWorld, name: str) -> None:
+def break_watch(world: ClusterWorld, name: str) -> None:
     """Break the node's watch for good."""
     host = world.hosts[name]
     if (watch := world.orchestrator.watches.get(name)) is not None:
@@ -49,11 +49,11 @@ def blind(world: ClusterWorld, name: str) -> None:
     world.orchestrator.silent.add(name)
 
 
-def test_a_leader_that_sees_nothing_for_long_lets_another_lead() -> None:
+def test_leader_with_failed_watch_transfers() -> None:
     world = three_nodes()
     world.run_for(5)
     first = leader_name(world)
-    blind(world, first)
+    break_watch(world, first)
     world.run_for(INITIAL_TIMEOUT_SECONDS - 1)
     assert leader_name(world) == first
     world.run_until(lambda: leader_name(world) not in ("", first), 5)
@@ -63,11 +63,11 @@ def test_a_leader_that_sees_nothing_for_long_lets_another_lead() -> None:
 
 
 @pytest.mark.slow
-def test_where_nobody_sees_leadership_does_not_go_round_for_ever() -> None:
+def test_transfers_back_off_when_all_watches_fail() -> None:
     world = three_nodes()
     world.run_for(5)
     for name in world.hosts:
-        blind(world, name)
+        break_watch(world, name)
     may_write: list[str] = []
     for _ in range(600):
         world.run_for(1)

@@ -27,7 +27,7 @@ EVENT_STATE_BYTES = 64
 """Roughly what an event adds to a snapshot besides its own bytes: ordinals, indices and times."""
 
 DEMAND_WAIT_NS = 2_000_000_000
-REFUSAL_NS = 1_000_000_000
+REFUSAL_BACKOFF_NS = 1_000_000_000
 
 
 class Demand:
@@ -47,9 +47,9 @@ class Demand:
         if not (self._is_refusing and size >= self.refused):
             self.size = max(self.size, size)
 
-    def settle(self, supply: float, may_grow: bool, now: Now) -> bool:
+    def resolve(self, supply: float, may_grow: bool, now: Now) -> bool:
         """End the demand if the supply meets it, will not grow, or has not met it in time. Returns whether it ended."""
-        self._is_refusing &= now.monotonic_ns < self.refused_ns + REFUSAL_NS
+        self._is_refusing &= now.monotonic_ns < self.refused_ns + REFUSAL_BACKOFF_NS
         if not self.size:
             return False
         if self._since_ns is None:
@@ -63,17 +63,18 @@ class Demand:
 
 
 class DiskGauge:
-    """`room`: what the disk reported last. `decided_bytes`: what it is about to get, besides what it has already got.
+    """`writable_bytes`: what the disk reported last. `decided_bytes`: what it is about to get, besides what it has
+    already got.
 
-    `is_stalled`: it has not written its oldest request for `patience_seconds`.
+    `is_stalled`: it has not written its oldest request for `timeout_seconds`.
 
     `space`: the disk's last measurement; None before the first. `state_bytes`: an upper estimate of a snapshot, with
     the overrides of queued runs counted twice, as they will be once admitted. `grown_bytes`: all growth ever estimated.
     `reserving`: the size of the `Reserve` that the disk has not answered yet.
     """
 
-    def __init__(self, room: int, patience_seconds: float) -> None:
-        self.writable_bytes = room
+    def __init__(self, writable_bytes: int, timeout_seconds: float) -> None:
+        self.writable_bytes = writable_bytes
         self.decided_bytes = 0
         self.is_stalled = False
         self.space: VolumeUsage | None = None
@@ -84,32 +85,32 @@ class DiskGauge:
         self._refused_reservation = 0
         self._is_state_counted = False
         self._headroom = HEADROOM_BYTES
-        self._patience_ns = int(patience_seconds * 1e9)
+        self._timeout_ns = int(timeout_seconds * 1e9)
         self._requests: deque[tuple[Ticket, int]] = deque()
         self._requested_bytes = 0
-        self._restart = Ticket(0)
-        self._slowest = Ticket(0)
-        self._slow_since_ns = 0
+        self._restart_ticket = Ticket(0)
+        self._pending_ticket = Ticket(0)
+        self._pending_since_ns = 0
 
-    def requested(self, persist: Persist) -> None:
+    def on_write_requested(self, persist: Persist) -> None:
         """The disk was given this to write."""
         if persist.restart_after is not None:
-            self._restart = persist.ticket
+            self._restart_ticket = persist.ticket
         size = footprint_of(persist.entries)
         self._requests.append((persist.ticket, size))
         self._requested_bytes += size
 
-    def written(self, persisted: Persisted) -> None:
+    def on_persisted(self, persisted: Persisted) -> None:
         """The disk has written everything up to a ticket."""
         self.writable_bytes = persisted.writable_bytes
         while self._requests and self._requests[0][0] <= persisted.ticket:
             self._requested_bytes -= self._requests.popleft()[1]
 
-    def measured(self, space: VolumeUsage) -> None:
+    def on_volume_usage(self, space: VolumeUsage) -> None:
         """The disk has measured its volume."""
         if not self._is_state_counted:
             self._is_state_counted = True
-            self.state_grew(space.stored, 0)
+            self.add_state_growth(space.stored, 0)
         self.space, self.writable_bytes, self._headroom = space, space.writable_bytes, space.headroom
         if space.reserved is not None:
             self.reserving = None
@@ -128,7 +129,7 @@ class DiskGauge:
     @property
     def is_restarting(self) -> bool:
         """Whether the disk has yet to restart its log, after another node's snapshot."""
-        return 0 < self._oldest <= self._restart
+        return 0 < self._oldest <= self._restart_ticket
 
     # Room -----------------------------------------------------------------------------------------------------------
 
@@ -162,13 +163,13 @@ class DiskGauge:
 
     # Space ----------------------------------------------------------------------------------------------------------
 
-    def state_grew(self, size: int, events: int) -> None:
+    def add_state_growth(self, size: int, events: int) -> None:
         """A record of this size was applied to the state."""
         growth = _growth(size, events)
         self.state_bytes += growth
         self.grown_bytes += growth
 
-    def state_replaced(self) -> None:
+    def reset_state_size(self) -> None:
         """The state was rebuilt from a snapshot, which may be newer than the last measurement of the disk."""
         self.state_bytes = 0
         self._is_state_counted = False
@@ -198,11 +199,11 @@ class DiskGauge:
 
     def check_stalled(self, now: Now) -> bool:
         """Check whether the disk stands still. True only when that has just begun."""
-        if self._oldest != self._slowest:
-            self._slowest, self._slow_since_ns = self._oldest, now.monotonic_ns
-        stood_still = self.is_stalled
-        self.is_stalled = bool(self._slowest) and now.monotonic_ns - self._slow_since_ns >= self._patience_ns
-        return self.is_stalled and not stood_still
+        if self._oldest != self._pending_ticket:
+            self._pending_ticket, self._pending_since_ns = self._oldest, now.monotonic_ns
+        was_stalled = self.is_stalled
+        self.is_stalled = bool(self._pending_ticket) and now.monotonic_ns - self._pending_since_ns >= self._timeout_ns
+        return self.is_stalled and not was_stalled
 
 
 def _growth(size: int, events: int) -> int:

@@ -65,10 +65,10 @@ class Applied(LogPosition, frozen=True, gc=False):
 class Journal:
     """The state, and the records on their way into it. `applied_index`: the last committed entry that is in the state.
 
-    `named_at`: the last record by which this node gave a member a name or took it away. `others_are_full`: new work
-    would take the last room on disks that a majority needs. `committed_level`: the highest event level that is known to
-    be committed; `state.level` may be ahead of it. `checkpoints_owed`: how many more are needed before the last record
-    can age out; the next one is due a step after `step_began_ms`.
+    `member_change_index`: the last record by which this node gave a member a name or took it away.
+    `quorum_lacks_space`: new work would take the last room on disks that a majority needs. `committed_level`: the
+    highest event level that is known to be committed; `state.level` may be ahead of it. `checkpoints_needed`: how many
+    more are needed before the last record can age out; the next one is due a step after `step_start_ms`.
     """
 
     def __init__(self, state: State, raft: Raft, disk: DiskGauge) -> None:
@@ -80,14 +80,14 @@ class Journal:
         self._open_bytes = 0
         self._payload = b""
         self._uncommitted: deque[Applied] = deque()
-        self._state_is_away = False
+        self._is_loading = False
         self.applied_index = raft.applied
         self.committed_level = state.level
-        self.named_at = Index(0)
-        self.others_are_full = False
+        self.member_change_index = Index(0)
+        self.quorum_lacks_space = False
         self.entries_since_checkpoint = 0
         self.bytes_since_checkpoint = 0
-        self._owe_checkpoints_after_snapshot()
+        self._restart_timed_checkpoints()
 
     @property
     def committed(self) -> Index:
@@ -115,18 +115,18 @@ class Journal:
     @property
     def is_ahead(self) -> bool:
         """Whether the state contains records that are not known to be committed, or is being loaded."""
-        return self.has_uncommitted or self._state_is_away
+        return self.has_uncommitted or self._is_loading
 
     @property
     def is_loading(self) -> bool:
         """Whether the state is being rebuilt from a snapshot."""
-        return self._state_is_away
+        return self._is_loading
 
     # After a snapshot of another node, the disk restarts its log. Until it has, it still contains the old one.
     @property
     def settled(self) -> Index:
         """Up to here the log is committed, in the state, and on this node's disk; 0 while that cannot be said."""
-        if self._state_is_away or self.disk.is_restarting:
+        if self._is_loading or self.disk.is_restarting:
             return Index(0)
         return min(self.applied_index, self._raft.log.persisted)
 
@@ -137,27 +137,27 @@ class Journal:
         last = self._uncommitted[-1] if self._uncommitted else None
         return last is not None and not self._batch and self.term_at(last.index) != last.term
 
-    def forget_state(self) -> None:
+    def release_state(self) -> None:
         """Release the state. Another one is being loaded."""
         self.state = State()
         self._uncommitted.clear()
-        self._state_is_away = True
-        self.named_at = Index(0)
+        self._is_loading = True
+        self.member_change_index = Index(0)
 
     def reset(self, state: State, index: Index) -> None:
         """Continue from the state of the snapshot at `index`, all of which is committed."""
         self.state = state
         self.applied_index = index
         self.committed_level = max(self.committed_level, state.level)
-        self._state_is_away = False
-        self.disk.state_replaced()
+        self._is_loading = False
+        self.disk.reset_state_size()
         self.entries_since_checkpoint = self.bytes_since_checkpoint = 0
-        self._owe_checkpoints_after_snapshot()
+        self._restart_timed_checkpoints()
 
-    def _owe_checkpoints_after_snapshot(self) -> None:
+    def _restart_timed_checkpoints(self) -> None:
         """The snapshot that the state comes from may be the first one after a record."""
-        self.checkpoints_owed = TIMED_CHECKPOINTS - 1 if self.state.index else 0
-        self.step_began_ms = self.state.at
+        self.checkpoints_needed = TIMED_CHECKPOINTS - 1 if self.state.index else 0
+        self.step_start_ms = self.state.at
 
     # Records --------------------------------------------------------------------------------------------------------
 
@@ -180,30 +180,30 @@ class Journal:
         events = decided.events
         payload = encode_record(decided)
         size = footprint(len(payload), 1)
-        if not self.disk.accepts(size, len(events), new_work=new_work) or (new_work and self.others_are_full):
+        if not self.disk.accepts(size, len(events), new_work=new_work) or (new_work and self.quorum_lacks_space):
             return None
-        only_queues = _only_queues(events)
-        if not (only_queues and self._may_join(decided, size)):
+        enqueue_only = _is_enqueue_only(events)
+        if not (enqueue_only and self._can_share_record(decided, size)):
             begin_record(self.state, Index(self.seal() + 1), decided.at)
         apply_events(self.state, events)
         self._open.append(decided)
         self._payload = payload
         self._open_bytes += size
         self.disk.decided_bytes += size
-        self.disk.state_grew(len(payload), len(events))
-        written = LogPosition(self.state.index, self._raft.term)
-        if not only_queues:
+        self.disk.add_state_growth(len(payload), len(events))
+        position = LogPosition(self.state.index, self._raft.term)
+        if not enqueue_only:
             self.seal()
         if type(events[0]) in MEMBER_EVENTS:
-            self.named_at = written.index
-        return written
+            self.member_change_index = position.index
+        return position
 
     def record(self, events: Sequence[Event], cause: str, wall_ms: int, actors: RecordActors = ()) -> bool:
         """Append events that follow from the state. False if there is no room for them."""
         return not events or self.append(events, cause, wall_ms, new_work=False, actors=actors) is not None
 
     # In a record with actors, a decision without one would be attributed to the actor before it.
-    def _may_join(self, decided: Record, size: int) -> bool:
+    def _can_share_record(self, decided: Record, size: int) -> bool:
         if not self._open or self._open_bytes + size > MAX_SHARED_RECORD_BYTES:
             return False
         return self._open[0].cause == decided.cause and bool(self._open[0].actors) == bool(decided.actors)
@@ -216,7 +216,7 @@ class Journal:
         decisions, self._open, self._open_bytes = self._open, [], 0
         record, payload = decisions[0], self._payload
         if len(decisions) > 1:
-            record = _merged(decisions)
+            record = _merge_records(decisions)
             payload = encode_record(record)
         end_record(self.state, payload)
         applied = Applied(Index(last + 1), self._raft.term, record)
@@ -248,11 +248,11 @@ class Journal:
             applied = Applied(entry.index, entry.term, decode_record(entry.payload))
             apply(self.state, entry.index, entry.payload, applied.record)
             self._count(applied.record, entry.payload)
-            self.disk.state_grew(len(entry.payload), len(applied.record.events))
+            self.disk.add_state_growth(len(entry.payload), len(applied.record.events))
         if self.committed_level < self.state.level:
             raised = (event.level for event in applied.record.events if type(event) is LevelRaised)
             self.committed_level = max(raised, default=self.committed_level)
-        return None if _only_queues(applied.record.events) else applied
+        return None if _is_enqueue_only(applied.record.events) else applied
 
     def _count(self, record: Record, payload: bytes) -> None:
         kind = type(record.events[0])
@@ -262,14 +262,14 @@ class Journal:
         self.bytes_since_checkpoint += len(payload)
         if kind is Checkpoint:
             self.entries_since_checkpoint = self.bytes_since_checkpoint = 0
-            self.checkpoints_owed, self.step_began_ms = max(0, self.checkpoints_owed - 1), record.at
+            self.checkpoints_needed, self.step_start_ms = max(0, self.checkpoints_needed - 1), record.at
         elif kind is not CheckpointAgreed:
-            if not self.checkpoints_owed:
-                self.step_began_ms = record.at
-            self.checkpoints_owed = TIMED_CHECKPOINTS
+            if not self.checkpoints_needed:
+                self.step_start_ms = record.at
+            self.checkpoints_needed = TIMED_CHECKPOINTS
 
 
-def _merged(decisions: Sequence[Record]) -> Record:
+def _merge_records(decisions: Sequence[Record]) -> Record:
     """One record for several decisions, each of which keeps its actor."""
     events: list[Event] = []
     actors: list[tuple[int, Actor]] = []
@@ -281,5 +281,5 @@ def _merged(decisions: Sequence[Record]) -> Record:
 
 
 # Most records have one event, for which `issuperset` takes three times as long as `in`.
-def _only_queues(events: Sequence[Event]) -> bool:
+def _is_enqueue_only(events: Sequence[Event]) -> bool:
     return type(events[0]) in ENQUEUE_EVENTS and (len(events) == 1 or ENQUEUE_EVENTS.issuperset(map(type, events)))

@@ -102,12 +102,12 @@ TIGHT_LOAD_BYTES: Final = 512 << 10
 APPLY_BATCH_BYTES: Final = 256 << 10
 """After applying so many bytes of entries (some 30 ms of work) a call ends, and the next one goes on."""
 
-BACKLOG: Final = 16
+MAX_READY_LAG: Final = 16
 """A follower with fewer committed records to apply than this is not behind."""
 
 
 class Machine:
-    """A node. `founding_id` becomes the cluster's id if this node founds one. `room`: free bytes on the disk.
+    """A node. `founding_id` becomes the cluster's id if this node founds one. `writable_bytes`: free bytes on the disk.
 
     `blank`: the directory is empty and, as far as it can tell, always was. `cluster`: whose log it contains. `backup`:
     the backup that this node could bring into a new cluster. `checks_addresses`: the founding in the log has
@@ -118,7 +118,7 @@ class Machine:
         self,
         start: Start,
         state: State,
-        room: int,
+        writable_bytes: int,
         founding_id: str,
         settings: MachineSettings,
         blank: bool,
@@ -129,24 +129,24 @@ class Machine:
         self._settings = settings
         self._raft = Raft(start, ELECTION_TICKS)
         self._outbox = Outbox(start.id)
-        self._disk = DiskGauge(room, settings.request_timeout_seconds)
+        self._disk = DiskGauge(writable_bytes, settings.request_timeout_seconds)
         self._journal = Journal(state, self._raft, self._disk)
         self._supervisor = Supervisor(desired_of(state), settings.installation)
         self._reports = MemberReports(self._raft, self._outbox, settings)
         self._members = Members(
             self._raft, self._journal, self._reports, blank, cluster, backup, settings, checks_addresses
         )
-        self._ticking = Ticker(self._raft, self._members, settings.election_milliseconds)
+        self._ticker = Ticker(self._raft, self._members, settings.election_milliseconds)
         self._gate = LevelGate(self._raft, self._journal, self._members, settings)
         self._memory = MemoryGauge(self._journal, self._reports, self._members, settings.limits, settings.name)
         timetables = TimetableCache()
-        self._callers = RequestDispatcher(
+        self._dispatcher = RequestDispatcher(
             self._journal, self._supervisor, self._members, self._gate, self._memory, timetables, self._outbox, settings
         )
-        self._forwarding = Forwarder(
-            self._raft, self._journal, self._members, self._gate, self._callers, self._outbox, settings, start.seed
+        self._forwarder = Forwarder(
+            self._raft, self._journal, self._members, self._gate, self._dispatcher, self._outbox, settings, start.seed
         )
-        self._fetching = SnapshotTransfer(self._outbox)
+        self._snapshot_transfer = SnapshotTransfer(self._outbox)
         self._checkpoints = Checkpoints(self._raft, self._journal, self._outbox, settings)
         self._compaction = Compaction(
             self._raft, self._journal, self._checkpoints, self._members, self._reports, self._outbox
@@ -154,14 +154,14 @@ class Machine:
         self._retention = RetentionTimer(
             self._journal, self._checkpoints, self._reports, self._outbox, settings.retention_days
         )
-        self._leading = Leader(
+        self._leader = Leader(
             self._raft,
             self._journal,
             self._supervisor,
             self._members,
             self._reports,
             self._gate,
-            self._callers,
+            self._dispatcher,
             self._checkpoints,
             self._compaction,
             self._retention,
@@ -197,7 +197,7 @@ class Machine:
     @property
     def is_leader(self) -> bool:
         """Whether this node leads and has applied everything that was written before."""
-        return self._leading.may_write and not self._states_awaited
+        return self._leader.may_write and not self._states_awaited
 
     @property
     def can_hand_over(self) -> bool:
@@ -221,7 +221,7 @@ class Machine:
             return "this node is not a voter yet; it is still catching up"
         if not raft.leader:
             return self._members.unavailable_reason() or "no leader is known"
-        if not raft.is_caught_up or raft.commit - self._journal.applied_index >= BACKLOG:
+        if not raft.is_caught_up or raft.commit - self._journal.applied_index >= MAX_READY_LAG:
             return "this node is catching up"
         if raft.leader == raft.id and not (self.is_leader and self._members.has_enough_voters):
             return self._members.unavailable_reason() or "this node is taking over as leader"
@@ -229,9 +229,9 @@ class Machine:
 
     def problems(self, now: Now) -> tuple[str, ...]:
         """This node's problems at this time, as in the status."""
-        self._callers.problems.wall_ms = now.wall_ms
-        self._callers.problems.stalled.observe(self.state, now.wall_ms)
-        return self._callers.problems.describe(self.state)
+        self._dispatcher.problems.wall_ms = now.wall_ms
+        self._dispatcher.problems.stalled.observe(self.state, now.wall_ms)
+        return self._dispatcher.problems.describe(self.state)
 
     @property
     def raft_status(self) -> RaftStatus:
@@ -266,9 +266,9 @@ class Machine:
         peers = filter(self._members.is_connected, self._members.all_nodes - {raft.id})
         return sorted(peers, key=lambda node: (node == raft.leader, node))
 
-    def check_peer(self, greeting: Hello, wall_ms: int) -> str:
+    def check_peer(self, hello: Hello, wall_ms: int) -> str:
         """Why this node refuses to talk to that one; empty if it accepts. `wall_ms` is this node's clock."""
-        return self._members.check_peer(greeting, wall_ms)
+        return self._members.check_peer(hello, wall_ms)
 
     # A call ---------------------------------------------------------------------------------------------------------
 
@@ -277,11 +277,11 @@ class Machine:
         if self._stopped:
             return []
         self._now, self._saving, self._applied_bytes = now, False, 0
-        self._callers.problems.wall_ms = now.wall_ms
-        self._is_full_turn = self._reports.read_clock(now) or not ROUTINE.issuperset(map(type, inputs))
+        self._dispatcher.problems.wall_ms = now.wall_ms
+        self._is_full_turn = self._reports.read_clock(now) or not ROUTINE_INPUTS.issuperset(map(type, inputs))
         for each in inputs:
             _TAKES[type(each)](self, each)
-        if self._ticking.tick(now):
+        if self._ticker.tick(now):
             self._is_full_turn = True
         self._turn_consensus()
         self._work(now)
@@ -291,23 +291,23 @@ class Machine:
 
     def _work(self, now: Now) -> None:
         if self.is_leader:
-            self._leading.lead(self._touched, self._is_full_turn, now)
+            self._leader.run(self._touched, self._is_full_turn, now)
             self._touched.clear()
         elif self._raft.role is not Role.LEADER:
             self._follow()
             self._touched.clear()
         else:
-            self._forwarding.forward_waiting(now)  # it leads, but may not write: it can still answer stale reads
-            if self._leading.is_handing_over and not self._states_awaited:
-                self._leading.notify_waiters(self._touched, now)
+            self._forwarder.forward_waiting(now)  # it leads, but may not write: it can still answer stale reads
+            if self._leader.is_transferring and not self._states_awaited:
+                self._leader.notify_waiters(self._touched, now)
                 self._touched.clear()
         self._turn_consensus()
-        self._callers.complete_deletions(now)
+        self._dispatcher.complete_deletions(now)
         if self._is_full_turn or self._disk.is_reclaiming:
             self._is_full_turn = True
-            self._compaction.watch(now)
-            self._retention.watch(now)
-            self._callers.problems.of_disks = self._compaction.problems
+            self._compaction.check(now)
+            self._retention.apply_if_due(now)
+            self._dispatcher.problems.of_disks = self._compaction.problems
         self._checkpoints.publish()
         self._watch_disk()
         if self._is_full_turn:
@@ -315,27 +315,27 @@ class Machine:
             self._wake_ns = self._next_wake_ns()
 
     def _look_at_time(self) -> None:
-        if self._callers.problems.log_got_ahead(self.state, self._now):
+        if self._dispatcher.problems.check_log_ahead(self.state, self._now):
             told = (
                 "the log's time is ahead of this node's clock; no schedule is due and nothing expires. If the clocks "
                 "of the nodes are right now, run 'slimjobs cluster reset-clock'"
             )
             seconds = (max(self.state.at, self.state.clock.backup_at) - self._now.wall_ms) // 1000
             self._outbox.outputs.append(LogMessage(told, {"seconds": seconds}, warning=True))
-        self._callers.expire_requests(self._now, lambda: self.not_ready)
-        self._forwarding.expire_requests(self._now)
+        self._dispatcher.expire_requests(self._now, lambda: self.not_ready)
+        self._forwarder.expire_requests(self._now)
         self._reports.send_report(
             self._checkpoints.last, self._disk.is_full, self._memory.free, self._gate.accepted_level, self._now
         )
 
     def _follow(self) -> None:
         self._supervisor.follow()
-        self._callers.reject_forwarded()
-        if self._ticking.found_or_campaign():
+        self._dispatcher.reject_forwarded()
+        if self._ticker.found_or_campaign():
             self._outbox.outputs.append(LogMessage("cluster formed", {"node": self._settings.name}))
-        self._forwarding.forward_waiting(self._now)
-        self._forwarding.serve_reads(self._now)
-        if self._forwarding.is_state_unavailable(self._now):
+        self._forwarder.forward_waiting(self._now)
+        self._forwarder.serve_reads(self._now)
+        if self._forwarder.is_state_unavailable(self._now):
             self._reload_state()
 
     # Inputs ---------------------------------------------------------------------------------------------------------
@@ -344,14 +344,14 @@ class Machine:
         self._check_level()
 
     def _nothing(self, _: Tick) -> None:
-        """Nothing to do here. The call looks at everything, because `Tick` is not in `ROUTINE`."""
+        """Nothing to do here. The call looks at everything, because `Tick` is not in `ROUTINE_INPUTS`."""
 
     def _said(self, said: CommandRequest | QueryRequest) -> None:
-        self._callers.submit(said, self._now)
+        self._dispatcher.submit(said, self._now)
 
     def _abandoned(self, abandoned: Abandoned) -> None:
-        self._callers.abandon(abandoned.token)
-        self._forwarding.abandon(abandoned.token)
+        self._dispatcher.abandon(abandoned.token)
+        self._forwarder.abandon(abandoned.token)
 
     def _heard(self, message: Message) -> None:
         self._raft.step(message)
@@ -363,24 +363,24 @@ class Machine:
     # A request for an earlier term may have been forwarded to another leader since, and refused there.
     def _forwarded(self, message: ForwardedRequest) -> None:
         if self._raft.role is Role.LEADER and message.term in (self._raft.term, 0):
-            self._callers.submit_forwarded(message, self._now)
+            self._dispatcher.submit_forwarded(message, self._now)
         else:
             self._outbox.messages.append(NotLeader(self._raft.id, message.sender, message.token))
 
     def _answered(self, message: ForwardedResponse) -> None:
-        self._forwarding.on_response(message)
+        self._forwarder.on_response(message)
 
     def _denied(self, message: NotLeader) -> None:
-        self._forwarding.on_not_leader(message, self._now)
+        self._forwarder.on_not_leader(message, self._now)
 
     def _withdrawn(self, message: RequestCancelled) -> None:
-        self._callers.abandon_forwarded(message.sender, message.token)
+        self._dispatcher.abandon_forwarded(message.sender, message.token)
 
     def _piece_wanted(self, message: ChunkRequest) -> None:
-        self._fetching.on_chunk_request(message)
+        self._snapshot_transfer.on_chunk_request(message)
 
     def _piece(self, message: SnapshotChunk) -> None:
-        self._fetching.on_chunk(message)
+        self._snapshot_transfer.on_chunk(message)
 
     def _report(self, message: MemberReport) -> None:
         self._reports.on_report(message, self._now)
@@ -404,10 +404,10 @@ class Machine:
             self._raft.leader_gone()
 
     def _hand_over(self, _: HandOver) -> None:
-        self._leading.is_leaving = True
+        self._leader.is_leaving = True
 
     def _observed(self, observed: JobObserved) -> None:
-        if observed.watch == self._leading.watch:
+        if observed.watch == self._leader.watch:
             self._supervisor.observe(self.state.cluster, observed.observation)
 
     def _effect_ended(self, ended: EffectEnded) -> None:
@@ -417,36 +417,36 @@ class Machine:
         self._supervisor.output_reads.ended(result, self._now.monotonic_ns)
 
     def _sighted(self, sighted: DiscoveryObserved) -> None:
-        if sighted.watch == self._leading.watch:
-            self._leading.services.observe(sighted.event)
-            self._leading.discovery.observe(sighted.event)
+        if sighted.watch == self._leader.watch:
+            self._leader.services.observe(sighted.event)
+            self._leader.discovery.observe(sighted.event)
 
     def _scaling_ended(self, ended: ScalingEnded) -> None:
-        self._leading.services.on_scaled(ended.number, ended.outcome, self._now)
+        self._leader.services.on_scaled(ended.number, ended.outcome, self._now)
 
     def _configuration_refused(self, refused: ConfigurationRefused) -> None:
-        self._callers.problems.of_configuration = refused.problems
+        self._dispatcher.problems.of_configuration = refused.problems
 
     def _backup_told(self, told: BackupStatus) -> None:
-        self._callers.problems.of_backups = told.problem
+        self._dispatcher.problems.of_backups = told.problem
 
     def _history_problem(self, report: HistoryProblem) -> None:
-        self._callers.problems.of_history = report.problem
+        self._dispatcher.problems.of_history = report.problem
 
     def _memory_measured(self, measured: MemoryMeasured) -> None:
-        self._memory.measured(measured)
+        self._memory.on_measured(measured)
 
     # The disk -------------------------------------------------------------------------------------------------------
 
     def _persisted(self, persisted: Persisted) -> None:
-        self._disk.written(persisted)
+        self._disk.on_persisted(persisted)
         self._raft.persisted(persisted.ticket)
 
-    def _room(self, room: FreeSpace) -> None:
-        self._disk.writable_bytes = room.writable_bytes
+    def _room(self, writable_bytes: FreeSpace) -> None:
+        self._disk.writable_bytes = writable_bytes.writable_bytes
 
     def _space(self, space: VolumeUsage) -> None:
-        self._disk.measured(space)
+        self._disk.on_volume_usage(space)
 
     def _log_start(self, start: LogStart) -> None:
         self._retention.on_log_start(start)
@@ -459,21 +459,21 @@ class Machine:
         self._raft.compacted(published.index, published.first_index)
 
     def _snapshot_refused(self, refused: SnapshotRefused) -> None:
-        if self._fetching.is_fetching(refused.index):
-            self._fetching.on_finished()
-            self._compaction.fetch_failed(self._now)
+        if self._snapshot_transfer.is_downloading(refused.index):
+            self._snapshot_transfer.on_finished()
+            self._compaction.on_download_failed(self._now)
         self._checkpoints.on_snapshot_done(
             refused.index
         )  # or the node wrote that one itself, as it got the log after all
 
     def _piece_loaded(self, piece: ChunkLoaded) -> None:
-        self._fetching.on_chunk_loaded(piece)
+        self._snapshot_transfer.on_chunk_loaded(piece)
 
     def _piece_saved(self, saved: ChunkSaved) -> None:
-        self._fetching.on_chunk_saved(saved)
+        self._snapshot_transfer.on_chunk_saved(saved)
 
     def _snapshot_installed(self, installed: SnapshotInstalled) -> None:
-        self._fetching.on_finished()
+        self._snapshot_transfer.on_finished()
         header = installed.header
         if self._raft.restored(header.index, header.term, header.membership):
             self._reload_state()
@@ -504,14 +504,14 @@ class Machine:
         self._states_awaited += 1
         self._backlog.clear()
         self._checkpoints.reset()
-        self._journal.forget_state()
+        self._journal.release_state()
         self._outbox.outputs.append(LoadState())
 
     # Consensus ------------------------------------------------------------------------------------------------------
 
     def _turn_consensus(self) -> None:
         self._journal.propose()
-        barrier = self._callers.responses.barrier_to_request()
+        barrier = self._dispatcher.responses.barrier_to_request()
         if barrier is not None:
             self._raft.read(barrier)
         self._look_at_role()
@@ -520,12 +520,12 @@ class Machine:
             self._carry_out(ready)
         self._apply_committed()
         self._load_more()
-        self._callers.release_due()
+        self._dispatcher.release_due()
 
     # A truncation must be seen before anything is applied on top of the records that were cut.
     def _look_at_role(self) -> None:
-        if self._leading.has_ended:
-            self._leading.end()
+        if self._leader.has_lost_leadership:
+            self._leader.on_step_down()
         if self._journal.has_diverged:
             self._reload_state()
         leader = self._raft.leader, self._raft.term
@@ -541,24 +541,24 @@ class Machine:
             persist = Persist(
                 Ticket(ready.ticket), ready.entries, ready.hard_state, ready.truncate_after, ready.restart_after
             )
-            self._disk.requested(persist)
+            self._disk.on_write_requested(persist)
             self._outbox.outputs.append(persist)
         self._outbox.messages.extend(ready.messages)
         if ready.load is not None:
             self._to_load = ready.load
         if ready.snapshot is not None:
-            self._fetching.on_offer(ready.snapshot)
+            self._snapshot_transfer.on_offer(ready.snapshot)
         # Entries that are handed out while the state is being loaded are handed out again afterwards.
         if not self._states_awaited:
             self._backlog.extend(ready.committed_entries)
             self._apply_committed()
         for number, index in ready.reads:
             if number > 0:
-                self._callers.responses.confirm(number)
+                self._dispatcher.responses.confirm(number)
             else:
-                self._forwarding.on_read_index(number, index)
+                self._forwarder.on_read_index(number, index)
         for number in ready.lost_reads:
-            self._forwarding.on_read_index_lost(number)
+            self._forwarder.on_read_index_lost(number)
 
     # A snapshot shows the state at its checkpoint, so entries committed after that wait for the next call. So does work
     # that would take long: a busy node neither hears the others nor is heard.
@@ -588,8 +588,8 @@ class Machine:
         self._check_level()
         self._supervisor.commit(applied.record)
         if self.is_leader:
-            self._leading.log_failures(applied.record)
-        if self._callers.has_status_waits:
+            self._leader.log_failures(applied.record)
+        if self._dispatcher.has_status_waits:
             self._touched.update(dict.fromkeys(runs_of(applied.record)))
         self._saving = self._checkpoints.committed(applied)
         if difference := self._checkpoints.difference(applied):
@@ -599,8 +599,8 @@ class Machine:
         """Take in a committed entry of consensus itself."""
         raft = self._raft
         if entry.kind is EntryKind.NO_OP and entry.term == raft.term and raft.role is Role.LEADER:
-            self._forwarding.recall()
-            self._leading.begin(self._now)
+            self._forwarder.requeue_all()
+            self._leader.begin(self._now)
         self._journal.applied_index = entry.index
         self._is_full_turn = True
 
@@ -622,24 +622,26 @@ class Machine:
             return self._now.monotonic_ns
         if self._is_full_turn:
             return self._wake_ns
-        next_tick_ns = self._ticking.next_ns
+        next_tick_ns = self._ticker.next_ns
         look_ns = next_tick_ns if self._wake_ns is None else min(self._wake_ns, next_tick_ns)
-        return look_ns + self._ticking.tick_ns // 4  # if calls are frequent, one of them comes before this
+        return look_ns + self._ticker.tick_ns // 4  # if calls are frequent, one of them comes before this
 
     @property
     def _is_not_done(self) -> bool:
         """Whether there is something to do that no input will announce."""
-        return bool(self._backlog) or self._checkpoints.can_be_published or (self.is_leader and self._callers.has_more)
+        return (
+            bool(self._backlog) or self._checkpoints.can_be_published or (self.is_leader and self._dispatcher.has_more)
+        )
 
     def _next_wake_ns(self) -> int | None:
-        wakes = [self._callers.next_deadline_ns(), *self._forwarding.deadlines(), self._ticking.next_due_ns()]
+        wakes = [self._dispatcher.next_deadline_ns(), *self._forwarder.deadlines(), self._ticker.next_due_ns()]
         wakes += self._compaction.next_wake_ns, self._retention.next_wake_ns
         if self.is_leader:
-            wakes.append(self._leading.next_wake_ns(self._now))
+            wakes.append(self._leader.next_wake_ns(self._now))
         return min((wake for wake in wakes if wake is not None), default=None)
 
 
-ROUTINE: Final = frozenset[type[Input | PeerMessage]](
+ROUTINE_INPUTS: Final = frozenset[type[Input | PeerMessage]](
     {
         CommandRequest,
         QueryRequest,

@@ -43,8 +43,8 @@ TIGHT_BYTES: Final = 32 << 20
 RECORD_COPIES: Final = 6
 """For a moment a follower holds a record as a frame, an entry, events, a batch for the disk, and in its state."""
 
-CURE: Final = "Reduce the load, or give the nodes more memory (the container's limit, or SlimFaas__MaxMemoryBytes)"
-REQUEST_REFUSED: Final = f"This node is short of memory; nothing was done. Try again later. {CURE}."
+REMEDY: Final = "Reduce the load, or give the nodes more memory (the container's limit, or SlimFaas__MaxMemoryBytes)"
+REQUEST_REFUSED: Final = f"This node is short of memory; nothing was done. Try again later. {REMEDY}."
 
 
 class MemoryGauge:
@@ -56,14 +56,14 @@ class MemoryGauge:
         self._members = members
         self._limits = limits
         self._minimum = msgspec.structs.replace(
-            limits, **{limit: min(least, getattr(limits, limit)) for limit, least in MINIMUM.items()}
+            limits, **{limit: min(minimum, getattr(limits, limit)) for limit, minimum in MINIMUM.items()}
         )
         self._name = name
         self._measured: MemoryMeasured | None = None
         self._view_bytes = 0
         self._finished_bytes: int | None = None
 
-    def measured(self, measured: MemoryMeasured) -> None:
+    def on_measured(self, measured: MemoryMeasured) -> None:
         """Take in a measurement."""
         self._measured, self._view_bytes = measured, 0
 
@@ -98,7 +98,7 @@ class MemoryGauge:
         """The refusal of work that needs so many bytes on every member; None if all have them."""
         if not (short := self._short_nodes(needed)):
             return None
-        detail = f"Memory is short on {', '.join(short)}; nothing was added. Try again later. {CURE}."
+        detail = f"Memory is short on {', '.join(short)}; nothing was added. Try again later. {REMEDY}."
         return QueueFull(detail, memory=True)
 
     def limits_for_ended_runs(self) -> Limits:
@@ -124,9 +124,9 @@ class MemoryGauge:
     def problems(self) -> Iterator[str]:
         """What is refused for lack of memory."""
         if short := self._short_nodes():
-            yield f"Memory is short on {', '.join(short)}: new runs, idempotency keys and schedules are refused. {CURE}"
+            yield f"Memory is short on {', '.join(short)}: new runs, idempotency keys and schedules are refused. {REMEDY}"
         if self._measured is not None and self._measured.refuses_requests:
-            yield f"Memory is short on {self._name}: connections, long bodies or long responses are refused. {CURE}"
+            yield f"Memory is short on {self._name}: connections, long bodies or long responses are refused. {REMEDY}"
 
 
 def _view_bytes(view: View | Refusal) -> int:

@@ -20,9 +20,9 @@ class Outbox:
         self.node = node
         self.outputs: list[Output] = []
         self.messages: list[PeerMessage] = []
-        self._guests: dict[Token, tuple[NodeId, int]] = {}
-        self._guest_tokens: dict[tuple[NodeId, int], Token] = {}
-        self._last_guest = 0
+        self._origins: dict[Token, tuple[NodeId, int]] = {}
+        self._local_tokens: dict[tuple[NodeId, int], Token] = {}
+        self._last_token = 0
 
     def take(self, level: int) -> list[Output]:
         """All outputs. Messages come first, since their receivers have a disk to wait for too.
@@ -37,37 +37,37 @@ class Outbox:
 
     def register_forwarded(self, sender: NodeId, token: int) -> Token | None:
         """A token for a guest (they are negative); None if the same request waits here already."""
-        guest = sender, token
-        if guest in self._guest_tokens:
+        origin = sender, token
+        if origin in self._local_tokens:
             return None
-        self._last_guest -= 1
-        own_token = self._guest_tokens[guest] = Token(self._last_guest)
-        self._guests[own_token] = guest
-        return own_token
+        self._last_token -= 1
+        local_token = self._local_tokens[origin] = Token(self._last_token)
+        self._origins[local_token] = origin
+        return local_token
 
     def forwarded_token(self, sender: NodeId, token: int) -> Token | None:
         """The token of a guest that waits; None if it does not."""
-        return self._guest_tokens.get((sender, token))
+        return self._local_tokens.get((sender, token))
 
     def is_forwarded(self, token: Token) -> bool:
         """Whether another node waits for this answer."""
-        return token in self._guests
+        return token in self._origins
 
     def unregister_forwarded(self, token: Token) -> tuple[NodeId, int]:
         """Forget a guest, and return its node and token there."""
-        guest = self._guests.pop(token)
-        del self._guest_tokens[guest]
-        return guest
+        origin = self._origins.pop(token)
+        del self._local_tokens[origin]
+        return origin
 
     def respond(self, token: Token, index: Index, value: Value) -> None:
         """Answer a caller, wherever it is."""
-        if token in self._guests:
-            sender, own_token = self.unregister_forwarded(token)
-            self.messages.append(ForwardedResponse(self.node, sender, own_token, index, value))
+        if token in self._origins:
+            sender, remote_token = self.unregister_forwarded(token)
+            self.messages.append(ForwardedResponse(self.node, sender, remote_token, index, value))
         else:
             self.outputs.append(Response(token, index, value))
 
     def reject_not_leader(self, token: Token) -> None:
         """Tell a guest that this node does not lead, and that nothing was done."""
-        sender, own_token = self.unregister_forwarded(token)
-        self.messages.append(NotLeader(self.node, sender, own_token))
+        sender, remote_token = self.unregister_forwarded(token)
+        self.messages.append(NotLeader(self.node, sender, remote_token))

@@ -24,7 +24,7 @@ def run_or_report(chaos: Chaos, test: str) -> None:
 
 
 def traces(module: str, seed: int) -> set[str]:
-    """Run a module's `tell_the_story` with different hash seeds. Returns the traces: one, if it is deterministic."""
+    """Run a module's `run_scenario` with different hash seeds. Returns the traces: one, if it is deterministic."""
     told = f"from {module} import tell_the_story; print(tell_the_story({seed}).world.trace)"
     found = set()
     for hashes in ("1", "2"):

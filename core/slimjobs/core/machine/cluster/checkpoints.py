@@ -37,10 +37,10 @@ class Checkpoints:
         self._journal = journal
         self._outbox = outbox
         self._settings = settings
-        self._written: LogPosition | None = None
+        self._pending: LogPosition | None = None
         self._saved_now = self._is_publishing = False
         self._digests: dict[Index, bytes] = {}
-        self._hashed_now: tuple[LogPosition, bytes] | None = None
+        self._pending_digest: tuple[LogPosition, bytes] | None = None
 
     @property
     def last(self) -> CheckpointHash:
@@ -53,21 +53,21 @@ class Checkpoints:
             self._journal.entries_since_checkpoint >= self._settings.snapshot_interval_entries
             or self._journal.bytes_since_checkpoint >= self._settings.snapshot_interval_bytes
         )
-        if self._written is None and due:
+        if self._pending is None and due:
             self.write(now)
 
     @property
     def is_busy(self) -> bool:
         """Whether a snapshot is written and not published yet. No other may begin meanwhile."""
-        return self._written is not None
+        return self._pending is not None
 
     def write(self, now: Now) -> None:
         """As a leader that is not busy: append a checkpoint as the call's last record, and save the state after it."""
-        written = self._journal.append((_CHECKPOINT,), "checkpoint", now.wall_ms, new_work=False)
-        if written is not None:
-            self._save(written, self._hashed(written))
+        position = self._journal.append((_CHECKPOINT,), "checkpoint", now.wall_ms, new_work=False)
+        if position is not None:
+            self._save(position, self._hashed_frames(position))
 
-    def save_own(self) -> bool:
+    def save_local(self) -> bool:
         """Save the state without a checkpoint, if it is committed, on the disk and newer than the last snapshot.
 
         The node must not be busy, and nothing more may be applied in this call. Returns whether it saved.
@@ -80,26 +80,26 @@ class Checkpoints:
         self._save(LogPosition(index, term), snapshot_frames(journal.state))
         return True
 
-    def committed(self, applied: Applied) -> bool:
+    def on_committed(self, applied: Applied) -> bool:
         """Take in a committed record. True if the state must be saved before anything else is applied."""
         saves = False
         if _CHECKPOINT in applied.record.events:
-            mine = self._written is not None and self._written.index == applied.index
+            is_own = self._pending is not None and self._pending.index == applied.index
             # A snapshot shows the state at this very moment. A leader writes more in this call, and a deposed one may
             # be ahead: neither has that state any more. Nor is a snapshot taken while another is being written.
-            follows = self._raft.role is not Role.LEADER and not self._journal.is_ahead
-            saves = follows and not mine and self._written is None
+            is_follower = self._raft.role is not Role.LEADER and not self._journal.is_ahead
+            saves = is_follower and not is_own and self._pending is None
             if saves:
-                self._save(applied, self._hashed(applied))
+                self._save(applied, self._hashed_frames(applied))
         return saves
 
     # The hash of a loaded snapshot is compared, but never reported: it may be a copy of another node's.
-    def difference(self, applied: Applied) -> str:
+    def check_divergence(self, applied: Applied) -> str:
         """How this node's state differs from what a committed record says of the majority's; empty if it does not."""
         agreed = applied.record.events[0]
         if type(agreed) is not CheckpointAgreed:
             return ""
-        self._remember()
+        self._store_digest()
         index, loaded = self._journal.state.restored_from
         own = loaded if index == agreed.index else self._digests.get(agreed.index, agreed.digest)
         if own == agreed.digest:
@@ -109,50 +109,50 @@ class Checkpoints:
     # Whether the disk accepted the snapshot is only known in the call after the one that saved it.
     def publish(self) -> None:
         """At the end of a call: publish the snapshot that an earlier call saved, once its record is committed."""
-        self._remember()
+        self._store_digest()
         saved_now, self._saved_now = self._saved_now, False
-        if self._written is not None and not saved_now and self.can_be_published:
+        if self._pending is not None and not saved_now and self.can_be_published:
             self._is_publishing = True
-            self._outbox.outputs.append(PublishSnapshot(self._written.index))
+            self._outbox.outputs.append(PublishSnapshot(self._pending.index))
 
     @property
     def can_be_published(self) -> bool:
         """Whether there is a written snapshot whose record is committed."""
-        written = self._written
-        return written is not None and not self._is_publishing and self._is_committed(written)
+        position = self._pending
+        return position is not None and not self._is_publishing and self._is_committed(position)
 
-    def _is_committed(self, written: LogPosition) -> bool:
-        return self._journal.is_committed(written.index, written.term)
+    def _is_committed(self, position: LogPosition) -> bool:
+        return self._journal.is_committed(position.index, position.term)
 
-    def _save(self, written: LogPosition, frames: Iterator[bytes]) -> None:
-        self._written, self._saved_now, self._is_publishing = written, True, False
-        membership = self._raft.memberships.at(written.index)
-        header = SnapshotHeader(written.index, written.term, membership, self._journal.state.chain)
+    def _save(self, position: LogPosition, frames: Iterator[bytes]) -> None:
+        self._pending, self._saved_now, self._is_publishing = position, True, False
+        membership = self._raft.memberships.at(position.index)
+        header = SnapshotHeader(position.index, position.term, membership, self._journal.state.chain)
         self._outbox.outputs.append(SaveSnapshot(header, frames))
 
-    def _hashed(self, written: LogPosition) -> Iterator[bytes]:
+    def _hashed_frames(self, position: LogPosition) -> Iterator[bytes]:
         frames = HashedFrames(snapshot_frames(self._journal.state))
         yield from frames
-        self._hashed_now = written, frames.digest
+        self._pending_digest = position, frames.digest
 
     # Only for committed records: one that is cut from the log leaves the hash of a state that never counted.
-    def _remember(self) -> None:
-        if self._hashed_now is None or not self._is_committed(self._hashed_now[0]):
+    def _store_digest(self) -> None:
+        if self._pending_digest is None or not self._is_committed(self._pending_digest[0]):
             return
-        (written, digest), self._hashed_now = self._hashed_now, None
-        self._digests[written.index] = digest
+        (position, digest), self._pending_digest = self._pending_digest, None
+        self._digests[position.index] = digest
         while len(self._digests) > HASHES_KEPT:
             del self._digests[next(iter(self._digests))]
 
     def reset(self) -> None:
         """The state is being rebuilt. Drop a snapshot whose record was cut from the log."""
-        if self._hashed_now is not None and not self._is_committed(self._hashed_now[0]):
-            self._hashed_now = None
-        if self._written is not None and not self._is_committed(self._written):
-            self._outbox.outputs.append(DiscardSnapshot(self._written.index))
-            self._written = None
+        if self._pending_digest is not None and not self._is_committed(self._pending_digest[0]):
+            self._pending_digest = None
+        if self._pending is not None and not self._is_committed(self._pending):
+            self._outbox.outputs.append(DiscardSnapshot(self._pending.index))
+            self._pending = None
 
     def on_snapshot_done(self, index: Index) -> None:
         """The disk has published or refused the snapshot of this index."""
-        if self._written is not None and self._written.index == index:
-            self._written = None
+        if self._pending is not None and self._pending.index == index:
+            self._pending = None

@@ -49,12 +49,12 @@ FULL_MEMBER_NS_PER_BYTE: Final = 1000
 URGENT_SHOWN_MS: Final = 1000
 """An ended run stays in the lists for this long even while new work waits for its space."""
 
-OTHERS_FULL_NS: Final = 5 * SECOND_NS
+QUORUM_FULL_NS: Final = 5 * SECOND_NS
 SMALL_STATE_BYTES: Final = 1 << 20
 """A state of this size fits every supported volume, so it is not what fills the disks of other nodes."""
 
 REFUSAL_REPORTED_NS: Final = 60 * SECOND_NS
-FETCH_FAILURE_REPORTED_NS: Final = 5 * SECOND_NS
+DOWNLOAD_FAILURE_REPORTED_NS: Final = 5 * SECOND_NS
 
 REMEDY: Final = "Let queued runs end or delete them, or enlarge the volume or SlimData__MaxBytes"
 
@@ -89,11 +89,11 @@ class Compaction:
         self._measure_ns = self._snapshot_ns = self._expire_ns = self._poll_ns = self._member_checkpoint_ns = 0
         self._snapshot_retry_ns = STEP_NS
         self._member_checkpoints_left = 0
-        self._fetch_failed_until_ns = 0
+        self._download_failed_until_ns = 0
         self._full_since_ns: int | None = None
-        self._others_full_since_ns: int | None = None
+        self._quorum_full_since_ns: int | None = None
 
-    def lead(self, now: Now) -> None:
+    def run_as_leader(self, now: Now) -> None:
         """As a leader, after all other records of the call: expire runs and append a checkpoint, if space needs it."""
         if (space := self._disk.space) is None:
             return
@@ -104,50 +104,50 @@ class Compaction:
             self._checkpoints.write(now)
             self._count_snapshot(now)
 
-    def watch(self, now: Now) -> None:
+    def check(self, now: Now) -> None:
         """On every node, after the state has changed for the last time in a call."""
         disk = self._disk
         if (space := disk.space) is None:
             return
-        if self._raft.role is not Role.LEADER or not self._journal.others_are_full or disk.is_full:
-            self._others_full_since_ns = None
-        elif self._others_full_since_ns is None:
-            self._others_full_since_ns = now.monotonic_ns
+        if self._raft.role is not Role.LEADER or not self._journal.quorum_lacks_space or disk.is_full:
+            self._quorum_full_since_ns = None
+        elif self._quorum_full_since_ns is None:
+            self._quorum_full_since_ns = now.monotonic_ns
         self._measure_state(space, now)
-        if self._raft.role is not Role.LEADER and self._may_snapshot(space, now) and self._checkpoints.save_own():
+        if self._raft.role is not Role.LEADER and self._may_snapshot(space, now) and self._checkpoints.save_local():
             self._count_snapshot(now)
         if self._is_measured or not self._is_tight(space):
             disk.is_out_of_space = disk.slack_after_snapshot < 0 or (disk.slack < 0 and not self._snapshot_fits(space))
-        disk.is_out_of_space |= now.monotonic_ns < self._fetch_failed_until_ns
+        disk.is_out_of_space |= now.monotonic_ns < self._download_failed_until_ns
         if not self._is_snapshot_useful(space):
             self.lacks_space_for_snapshot = False
         elif self._is_measured and not self._checkpoints.is_busy and not self._snapshot_fits(space):
             self.lacks_space_for_snapshot = True
-        settled = self._settle_demands(space, now)
+        resolved = self._resolve_demands(space, now)
         self._list_problems(space, now)
         is_waiting = disk.is_reclaiming or (self._is_tight(space) and bool(self._journal.state.finished))
         if not (is_waiting or self._is_tight(space) or self._full_since_ns is not None):
-            self.next_wake_ns = now.monotonic_ns if settled else None
+            self.next_wake_ns = now.monotonic_ns if resolved else None
             return
         # Others write to the volume too, and nothing announces that they have freed space.
         if disk.reserving is None and (disk.preallocation_demand.size or now.monotonic_ns >= self._poll_ns):
             disk.reserving = disk.preallocation_demand.size
             self._outbox.outputs.append(Reserve(disk.reserving))
             self._poll_ns = now.monotonic_ns + STEP_NS
-        self.next_wake_ns = now.monotonic_ns + (0 if settled else STEP_NS if is_waiting else SECOND_NS)
+        self.next_wake_ns = now.monotonic_ns + (0 if resolved else STEP_NS if is_waiting else SECOND_NS)
 
-    def fetch_failed(self, now: Now) -> None:
+    def on_download_failed(self, now: Now) -> None:
         """The disk refused the leader's snapshot. Reporting a full disk makes the leader write a newer one."""
-        self._fetch_failed_until_ns = now.monotonic_ns + FETCH_FAILURE_REPORTED_NS
+        self._download_failed_until_ns = now.monotonic_ns + DOWNLOAD_FAILURE_REPORTED_NS
 
     # The size of the state ------------------------------------------------------------------------------------------
 
     # A node that has been away must be able to receive any snapshot, and that takes up to half of the space.
     def _is_tight(self, space: VolumeUsage) -> bool:
         disk = self._disk
-        return disk.slack < space.margin + self._wanted_bytes(space) or disk.available < space.stored + space.margin
+        return disk.slack < space.margin + self._demanded_bytes(space) or disk.available < space.stored + space.margin
 
-    def _wanted_bytes(self, space: VolumeUsage) -> int:
+    def _demanded_bytes(self, space: VolumeUsage) -> int:
         """The space that new work waits for, unless it would not even fit into an empty directory."""
         size = self._disk.space_demand.size
         return size if _could_fit(size, space) else 0
@@ -159,7 +159,7 @@ class Compaction:
     def _measure_state(self, space: VolumeUsage, now: Now) -> None:
         """Replace the gauge's generous estimate with the exact size, if it matters."""
         disk, state = self._disk, self._journal.state
-        if self._is_measured or self._journal.is_loading or not (self._is_tight(space) or self._are_others_stuck(now)):
+        if self._is_measured or self._journal.is_loading or not (self._is_tight(space) or self._is_quorum_stuck(now)):
             return
         # Large records pay for an early measurement, so that they do not wait for the next one.
         has_grown = disk.grown_bytes - self._grown_at_measure >= space.margin // (8 if disk.space_demand.size else 2)
@@ -222,16 +222,16 @@ class Compaction:
     def _is_expiry_due(self, space: VolumeUsage, now: Now) -> bool:
         if not self._journal.state.finished:
             return False
-        is_short = self._disk.slack_after_snapshot < space.margin + self._wanted_bytes(space)
+        is_short = self._disk.slack_after_snapshot < space.margin + self._demanded_bytes(space)
         is_blocked = self._is_snapshot_useful(space) and not self._snapshot_fits(space)
         is_exact = self._is_measured and not self._checkpoints.is_busy  # a snapshot in progress takes space for now
-        is_for_others = self._are_others_stuck(now) and self._disk.state_bytes > SMALL_STATE_BYTES
+        is_for_others = self._is_quorum_stuck(now) and self._disk.state_bytes > SMALL_STATE_BYTES
         return is_exact and (is_short or is_blocked or is_for_others)
 
-    def _are_others_stuck(self, now: Now) -> bool:
+    def _is_quorum_stuck(self, now: Now) -> bool:
         """Whether only the disks of others have kept this leader from accepting work, despite their own compaction."""
-        since_ns = self._others_full_since_ns
-        return since_ns is not None and now.monotonic_ns - since_ns >= OTHERS_FULL_NS
+        since_ns = self._quorum_full_since_ns
+        return since_ns is not None and now.monotonic_ns - since_ns >= QUORUM_FULL_NS
 
     # How much the runner frees is only known afterwards, so a step takes a quarter of the ended runs.
     def _expire_oldest(self, now: Now) -> None:
@@ -246,10 +246,10 @@ class Compaction:
 
     # Records that wait ----------------------------------------------------------------------------------------------
 
-    def _settle_demands(self, space: VolumeUsage, now: Now) -> bool:
+    def _resolve_demands(self, space: VolumeUsage, now: Now) -> bool:
         """End each demand that is met or cannot be met. Returns whether one ended, so that its record is retried."""
         disk = self._disk
-        for_space, for_room = disk.space_demand, disk.preallocation_demand
+        for_space, for_preallocation = disk.space_demand, disk.preallocation_demand
         may_free = _could_fit(for_space.size, space) and (
             not self._is_measured
             or self._checkpoints.is_busy
@@ -257,9 +257,9 @@ class Compaction:
             or bool(self._journal.state.finished)
             or now.monotonic_ns < self._expire_ns + STEP_NS
         )
-        may_reserve = for_room.size > disk.take_refused_reservation()
-        settled = for_space.settle(disk.slack, may_free, now)
-        return for_room.settle(disk.writable_bytes, may_reserve, now) or settled
+        may_reserve = for_preallocation.size > disk.take_refused_reservation()
+        resolved = for_space.resolve(disk.slack, may_free, now)
+        return for_preallocation.resolve(disk.writable_bytes, may_reserve, now) or resolved
 
     # Problems -------------------------------------------------------------------------------------------------------
 

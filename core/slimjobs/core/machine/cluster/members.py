@@ -40,7 +40,7 @@ from slimjobs.eventlog.transport.hello import NO_VOTE, PROTOCOL, BackupMark, Hel
 CAUGHT_UP_ENTRIES: Final = 1_000
 """A learner that is at most this far behind becomes a voter."""
 
-NOBODY: Final = NodeId(0)
+NO_NODE: Final = NodeId(0)
 
 
 class Members:
@@ -64,11 +64,11 @@ class Members:
         self._settings = settings
         self._expected: Mapping[str, str] = settings.peers or {settings.name: ""}
         self._voters_needed = majority(len(self._expected))
-        self._met: dict[str, Hello] = {}
+        self._connected: dict[str, Hello] = {}
         self._cluster = cluster
         self._checks_addresses = checks_addresses or journal.state.checks_peer_addresses
         self._backup = backup
-        self.successor = NOBODY
+        self.successor = NO_NODE
 
     # Peers ----------------------------------------------------------------------------------------------------------
 
@@ -80,37 +80,37 @@ class Members:
         present, self._expected = self._count_voters() if self.has_enough_voters else len(peers), peers
         self._voters_needed = min(majority(len(peers)), present)
 
-    def on_connected(self, greeting: Hello) -> None:
+    def on_connected(self, hello: Hello) -> None:
         """There is a connection to this peer."""
-        self._met[greeting.name] = greeting
+        self._connected[hello.name] = hello
 
     def on_disconnected(self, lost: PeerDisconnected) -> None:
         """The connection to this peer has ended."""
-        met = self._met.get(lost.name)
-        if met is not None and met.node == lost.node:
-            del self._met[lost.name]
+        peer = self._connected.get(lost.name)
+        if peer is not None and peer.node == lost.node:
+            del self._connected[lost.name]
 
     def is_connected(self, node: NodeId) -> bool:
         """Whether there is a connection to that node."""
-        return any(greeting.node == node for greeting in self._met.values())
+        return any(hello.node == node for hello in self._connected.values())
 
     @property
     def supported_level(self) -> int:
         """The highest event level that this node and all connected ones support."""
-        return min([self._settings.event_level, *(greeting.level for greeting in self._met.values())])
+        return min([self._settings.event_level, *(hello.level for hello in self._connected.values())])
 
     def supported_levels(self) -> dict[str, int | None]:
         """The event level that each of the other members supports, by name; None if it is not connected."""
-        known = {*self._met, *self._journal.state.members} - {self._settings.name}
+        known = {*self._connected, *self._journal.state.members} - {self._settings.name}
         others = (name for name in self._names() if name in known)
-        return {name: self._met[name].level if name in self._met else None for name in others}
+        return {name: self._connected[name].level if name in self._connected else None for name in others}
 
     @property
     def hello(self) -> Hello:
         """How this node introduces itself."""
         raft, settings = self._raft, self._settings
         has_log = bool(raft.last_index)
-        empty = self._blank and not has_log and raft.term <= FOUNDING_TERM and raft.vote == NOBODY
+        empty = self._blank and not has_log and raft.term <= FOUNDING_TERM and raft.vote == NO_NODE
         return Hello(
             PROTOCOL,
             self.cluster,
@@ -137,72 +137,73 @@ class Members:
             self._checks_addresses = self._journal.state.checks_peer_addresses
         return self._cluster or founded
 
-    # A node without a cluster believes only the peers that it dialed itself, at their configured addresses: `_met` has
-    # no others. So it can join an upgraded cluster behind NAT, and no incoming connection can turn the check off.
+    # A node without a cluster believes only the peers that it dialed itself, at their configured addresses:
+    # `_connected` has no others. So it can join an upgraded cluster behind NAT, and no incoming connection can turn the
+    # check off.
     @property
     def checks_peer_addresses(self) -> bool:
         """Whether plaintext peers must connect from their own addresses, unless a setting decides that."""
         own = self.hello
         if own.cluster:
             return own.checks_addresses
-        met = self._met.values()
-        predates_check = any(each.cluster or each.level == FIRST_LEVEL for each in met)
-        return any(each.checks_addresses for each in met) or not predates_check
+        peer = self._connected.values()
+        predates_check = any(each.cluster or each.level == FIRST_LEVEL for each in peer)
+        return any(each.checks_addresses for each in peer) or not predates_check
 
-    def check_peer(self, greeting: Hello, wall_ms: int) -> str:
+    def check_peer(self, hello: Hello, wall_ms: int) -> str:
         """Why this node refuses to talk to that one; empty if it accepts. `wall_ms` is this node's clock."""
         own = self.cluster
-        if own and greeting.cluster and own != greeting.cluster:
-            return f"it belongs to another cluster, {greeting.cluster}, not to {own}"
-        if self._is_former(greeting.node) and not self._is_naming:
+        if own and hello.cluster and own != hello.cluster:
+            return f"it belongs to another cluster, {hello.cluster}, not to {own}"
+        if self._is_former(hello.node) and not self._has_uncommitted_naming:
             return "it was removed from this cluster; it can rejoin only with an empty data directory"
-        owner = self.name_of(greeting.node)
-        if greeting.name != owner and (owner in self._expected or self._is_here(greeting.node, owner)):
+        owner = self.name_of(hello.node)
+        if hello.name != owner and (owner in self._expected or self._is_present(hello.node, owner)):
             return f"it uses the data directory of '{owner}' or a copy; give it its own or an empty one"
-        if greeting.name not in self._expected:
+        if hello.name not in self._expected:
             expected = ", ".join(sorted(self._expected, key=_ordinal))
-            return f"'{greeting.name}' is not among the expected nodes: {expected}"
-        founds = not (own or greeting.cluster)
-        return self._objection_to_clock(greeting, wall_ms) if founds else ""
+            return f"'{hello.name}' is not among the expected nodes: {expected}"
+        is_founding = not (own or hello.cluster)
+        return self._check_clock(hello, wall_ms) if is_founding else ""
 
     # The log's time never goes back, and starts with the founder's clock. So nodes that would found a cluster refuse
     # each other until their clocks agree. They keep redialing, and notice when that is so.
-    def _objection_to_clock(self, greeting: Hello, wall_ms: int) -> str:
+    def _check_clock(self, hello: Hello, wall_ms: int) -> str:
         limit_seconds = self._settings.max_clock_skew_seconds
-        if abs(greeting.wall_ms - wall_ms) <= limit_seconds * 1000:
+        if abs(hello.wall_ms - wall_ms) <= limit_seconds * 1000:
             return ""
-        differ = f"the clocks of '{greeting.name}' and '{self._settings.name}' differ by more than {limit_seconds:g} s"
+        differ = f"the clocks of '{hello.name}' and '{self._settings.name}' differ by more than {limit_seconds:g} s"
         return f"{differ}; no cluster is founded until they agree"
 
     # A node may get another name, but not while one with its old name is expected: as copies, both would vote.
-    def _is_here(self, node: NodeId, name: str) -> bool:
+    def _is_present(self, node: NodeId, name: str) -> bool:
         """Whether that node, under this name, is this one or is connected."""
-        return any((each.node, each.name) == (node, name) for each in (self.hello, *self._met.values()))
+        return any((each.node, each.name) == (node, name) for each in (self.hello, *self._connected.values()))
 
     # Founding -------------------------------------------------------------------------------------------------------
 
     # A node that ever contained anything never says that it is empty, so a cluster with damaged disks is not founded
     # anew. All nodes must be asked: a missing one may be what is left of an older cluster.
-    def may_found(self) -> bool:
+    def can_found(self) -> bool:
         """Whether there certainly is no cluster, and this node is the one to found it."""
         if self._raft.last_index or not self.hello.empty or self._settings.name != min(self._expected, key=_ordinal):
             return False
-        return self.all_connected and all(met.empty for met in self._met.values())
+        return self.all_connected and all(peer.empty for peer in self._connected.values())
 
     @property
     def all_connected(self) -> bool:
         """Whether every other node that there should be is connected."""
-        return len([*self._others_met()]) == len(self._expected) - 1
+        return len([*self._connected_peers()]) == len(self._expected) - 1
 
     @property
     def enough_connected(self) -> bool:
         """Whether enough nodes are connected, this one included, for the votes that writes need."""
-        return 1 + len([*self._others_met()]) >= self._voters_needed
+        return 1 + len([*self._connected_peers()]) >= self._voters_needed
 
     @property
     def peer_has_cluster(self) -> bool:
         """Whether another node belongs to a cluster."""
-        return any(met.cluster for met in self._others_met())
+        return any(peer.cluster for peer in self._connected_peers())
 
     # By its own log this node is the only voter, but another one votes by later entries. Either this directory is an
     # old copy, or this node was about to give the other one its vote, which can then lead.
@@ -210,11 +211,11 @@ class Members:
     def peer_has_newer_log(self) -> bool:
         """Whether another node votes by a later log."""
         own = self.hello.votes_by
-        return any(met.votes_by > own for met in self._met.values())
+        return any(peer.votes_by > own for peer in self._connected.values())
 
-    def _others_met(self) -> Iterator[Hello]:
+    def _connected_peers(self) -> Iterator[Hello]:
         others = (name for name in self._expected if name != self._settings.name)
-        return (self._met[name] for name in others if name in self._met)
+        return (self._connected[name] for name in others if name in self._connected)
 
     def founding_events(self, cluster: str) -> tuple[Event, ...]:
         """The events that found a cluster with this id, at the highest event level that all its nodes support.
@@ -225,14 +226,14 @@ class Members:
         founded: tuple[Event, ...] = (first, MemberNamed(self._settings.name, self._raft.id))
         if self.supported_level > self._journal.state.level:
             founded += (LevelRaised(self.supported_level),)
-        newest = with_newest_backup((self.hello, *self._others_met()))
+        newest = with_newest_backup((self.hello, *self._connected_peers()))
         return founded if newest is None else (*founded, BackupExpected(newest.name, *newest.backup))
 
     # As a leader ----------------------------------------------------------------------------------------------------
 
     def on_elected(self) -> None:
         """Forget who was to lead next."""
-        self.successor = NOBODY
+        self.successor = NO_NODE
 
     @property
     def has_enough_voters(self) -> bool:
@@ -266,12 +267,12 @@ class Members:
     # no member takes another's name in place of its own: its directory would be in the wrong place.
     def _names_due(self) -> Iterator[Event]:
         members = self._journal.state.members
-        for greeting in (self.hello, *self._met.values()):
-            bearer = members.get(greeting.name, NOBODY)
-            is_new = not (greeting.cluster or greeting.has_log or self._is_former(greeting.node))
-            belongs = is_new or (greeting.node in members.values() and bearer == NOBODY)
-            if bearer != greeting.node and belongs and self._is_silent(bearer):
-                yield MemberNamed(greeting.name, greeting.node)
+        for hello in (self.hello, *self._connected.values()):
+            holder = members.get(hello.name, NO_NODE)
+            is_new = not (hello.cluster or hello.has_log or self._is_former(hello.node))
+            belongs = is_new or (hello.node in members.values() and holder == NO_NODE)
+            if holder != hello.node and belongs and self._is_silent(holder):
+                yield MemberNamed(hello.name, hello.node)
 
     # A removed node from which the cluster was recovered has a name again, and is no former member.
     def _is_former(self, node: NodeId) -> bool:
@@ -280,9 +281,9 @@ class Members:
 
     # An uncommitted removal may still be lost, and the node that was to be removed may lead by then.
     @property
-    def _is_naming(self) -> bool:
+    def _has_uncommitted_naming(self) -> bool:
         """Whether this node gave or removed a name, and that is not committed yet."""
-        return self._journal.named_at > self._raft.commit
+        return self._journal.member_change_index > self._raft.commit
 
     def _is_silent(self, node: NodeId) -> bool:
         if node == self._raft.id or self.is_connected(node):
@@ -292,12 +293,12 @@ class Members:
 
     def next_change(self) -> MembershipChange | None:
         """The next step towards the expected membership. None while a name is not committed yet."""
-        return None if self._is_naming else next(self._changes_due(), None)
+        return None if self._has_uncommitted_naming else next(self._changes_due(), None)
 
     def _changes_due(self) -> Iterator[MembershipChange]:
         membership, named = self._raft.membership, self._journal.state.members.values()
         for node in membership.voters:
-            if self._is_leaving(node) and self._can_decide_without({node}):
+            if self._is_leaving(node) and self._has_quorum_without({node}):
                 yield MembershipChange(ChangeKind.REMOVE, node)
         for node in membership.learners:
             if node not in named or (self._is_leaving(node) and not self.is_connected(node)):
@@ -318,8 +319,8 @@ class Members:
         progress = self._raft.progress.get(node)
         if progress is None or not self._reports.has_reported(node) or not self.is_connected(node):
             return False
-        understands = self._reports.received[node].report.level >= self._journal.state.level
-        return understands and 0 < progress.match >= self._raft.last_index - CAUGHT_UP_ENTRIES
+        supports_level = self._reports.received[node].report.level >= self._journal.state.level
+        return supports_level and 0 < progress.match >= self._raft.last_index - CAUGHT_UP_ENTRIES
 
     # Operators' requests --------------------------------------------------------------------------------------------
 
@@ -331,74 +332,74 @@ class Members:
         if members[name] == self._raft.id:
             return NotPossible(f"'{name}' is the leader; transfer leadership first (`slimjobs cluster transfer`).")
         leaving = {members[name], *filter(self._is_leaving, self._raft.membership.voters)}
-        if not self._can_decide_without(leaving):
+        if not self._has_quorum_without(leaving):
             return NotPossible(f"Without '{name}' no majority of voters could be reached; it was not removed.")
-        votes = name in self._expected and members[name] in self._raft.membership.voters
-        if votes and self._count_voters() <= self._voters_needed:
-            said = f"Without '{name}' too few nodes of SlimData__Peers would be voters to accept requests"
+        is_voter = name in self._expected and members[name] in self._raft.membership.voters
+        if is_voter and self._count_voters() <= self._voters_needed:
+            reason = f"Without '{name}' too few nodes of SlimData__Peers would be voters to accept requests"
             return NotPossible(
-                f"{said}; it was not removed. Start another one first, or remove '{name}' from SlimData__Peers."
+                f"{reason}; it was not removed. Start another one first, or remove '{name}' from SlimData__Peers."
             )
         return Decision(Removed(name), (MemberDropped(name),))
 
     # A voter that this leader has not heard may be gone. Then the change itself could never be committed.
-    def _can_decide_without(self, leaving: Collection[NodeId]) -> bool:
+    def _has_quorum_without(self, leaving: Collection[NodeId]) -> bool:
         """Whether a majority of the remaining voters follows this leader now."""
         raft = self._raft
         staying = [voter for voter in raft.membership.voters if voter not in leaving]
-        follow = [voter for voter in staying if voter == raft.id or self._follows(voter)]
-        return len(follow) > len(staying) // 2
+        following = [voter for voter in staying if voter == raft.id or self._is_following(voter)]
+        return len(following) > len(staying) // 2
 
-    def _follows(self, node: NodeId) -> bool:
+    def _is_following(self, node: NodeId) -> bool:
         progress = self._raft.progress.get(node)
         return progress is not None and progress.match > 0 and self.is_connected(node)
 
     def transfer(self, to: str) -> Transferred | NotPossible:
         """Choose the next leader. Leadership is transferred at the end of this call of the machine."""
-        node = self._journal.state.members.get(to, NOBODY) if to else self.best_successor()
+        node = self._journal.state.members.get(to, NO_NODE) if to else self.best_successor()
         if node == self._raft.id:
             return Transferred(to)
         if node not in self._raft.membership.voters or not self.is_connected(node):
-            wanted = f"'{to}' is not a voter" if to else "There is no other voter"
-            return NotPossible(f"{wanted} that can be reached; {self._settings.name} remains the leader.")
+            subject = f"'{to}' is not a voter" if to else "There is no other voter"
+            return NotPossible(f"{subject} that can be reached; {self._settings.name} remains the leader.")
         self.successor = node
         return Transferred(self.name_of(node))
 
     def best_successor(self) -> NodeId:
         """The connected voter with the longest log; NOBODY if there is none."""
-        return max(self._others(), key=lambda each: self._raft.progress[each].match, default=NOBODY)
+        return max(self._connected_voters(), key=lambda each: self._raft.progress[each].match, default=NO_NODE)
 
     # A StatefulSet ends its pods from the last to the first.
     def last_to_leave(self) -> NodeId:
         """The connected voter that stays longest while nodes are ended one after the other; NOBODY if there is none."""
-        return min(self._others(), key=lambda each: _ordinal(self.name_of(each)), default=NOBODY)
+        return min(self._connected_voters(), key=lambda each: _ordinal(self.name_of(each)), default=NO_NODE)
 
     # What is committed is on the disks of a majority, and each of them keeps some room for ends and deletions.
     def successor_with_space(self) -> NodeId:
         """The voter with the longest log and room on its disk, if a majority without this one has room; else NOBODY."""
-        roomy = self._roomy()
-        enough = len(roomy) >= majority(len(self._raft.membership.voters))
-        return max(roomy, key=lambda each: self._raft.progress[each].match) if enough else NOBODY
+        candidates = self._voters_with_space()
+        enough = len(candidates) >= majority(len(self._raft.membership.voters))
+        return max(candidates, key=lambda each: self._raft.progress[each].match) if enough else NO_NODE
 
     @property
     def quorum_lacks_space(self) -> bool:
         """Whether nothing can be committed without a disk that is full."""
         voters = self._raft.membership.voters
-        return any(map(self._reports.is_full, voters)) and 1 + len(self._roomy()) < majority(len(voters))
+        return any(map(self._reports.is_full, voters)) and 1 + len(self._voters_with_space()) < majority(len(voters))
 
-    def _roomy(self) -> list[NodeId]:
+    def _voters_with_space(self) -> list[NodeId]:
         """The other voters that answer and have not reported a full disk."""
         limit, progress = self._raft.options.election_ticks, self._raft.progress
-        answer = (each for each in self._others() if progress[each].silent_ticks < limit)
-        return [each for each in answer if not self._reports.is_full(each)]
+        responsive = (each for each in self._connected_voters() if progress[each].silent_ticks < limit)
+        return [each for each in responsive if not self._reports.is_full(each)]
 
     def successor_by_clock(self) -> NodeId:
         """Of the voters that keep up, the one whose clock is nearest to the median; NOBODY if none is connected."""
-        others = self._others()
-        keep_up = [each for each in others if self._raft.progress[each].match >= self._raft.commit]
-        return min(keep_up or others, key=self._reports.distance_from_median_ms, default=NOBODY)
+        others = self._connected_voters()
+        up_to_date = [each for each in others if self._raft.progress[each].match >= self._raft.commit]
+        return min(up_to_date or others, key=self._reports.distance_from_median_ms, default=NO_NODE)
 
-    def _others(self) -> list[NodeId]:
+    def _connected_voters(self) -> list[NodeId]:
         return [
             each for each in self._raft.membership.voters if each in self._raft.progress and self.is_connected(each)
         ]
@@ -413,11 +414,11 @@ class Members:
         """Why nothing is decided at present; empty if there is no particular reason."""
         if self._raft.leader == self._raft.id:
             return "" if self.has_enough_voters else "not enough nodes have joined the cluster yet"
-        not_met = sorted(self._expected.keys() - {*self._met, self._settings.name})
+        unconnected = sorted(self._expected.keys() - {*self._connected, self._settings.name})
         if not self._raft.last_index and not self._raft.leader:
             return (
-                f"the cluster is not formed yet; not connected: {', '.join(not_met)}"
-                if not_met
+                f"the cluster is not formed yet; not connected: {', '.join(unconnected)}"
+                if unconnected
                 else "the cluster is not formed yet"
             )
         if self._raft.leader:
@@ -427,47 +428,53 @@ class Members:
         if self._is_former(self._raft.id):
             return "this node was removed from the cluster; it can rejoin only with an empty data directory"
         others = [each for each in self._raft.membership.voters if each != self._raft.id]
-        away = sorted(self.name_of(each) for each in others if not self.is_connected(each))
-        if "" in away:  # after a restart, the log's names are applied only once a leader says that they are committed
-            away = not_met
-        return f"no leader is known; not reachable: {', '.join(away)}" if away else "no leader is known"
+        unreachable = sorted(self.name_of(each) for each in others if not self.is_connected(each))
+        if (
+            "" in unreachable
+        ):  # after a restart, the log's names are applied only once a leader says that they are committed
+            unreachable = unconnected
+        return f"no leader is known; not reachable: {', '.join(unreachable)}" if unreachable else "no leader is known"
 
     def view(self) -> ClusterView:
         """The members as this node sees them."""
         members, raft = self._journal.state.members, self._raft
-        rows = tuple(self._row(name, members.get(name, NOBODY)) for name in self._names())
+        rows = tuple(self._row(name, members.get(name, NO_NODE)) for name in self._names())
         leader = self.name_of(raft.leader)
         return ClusterView(self.cluster, leader, raft.term, rows, self._settings.name, self._journal.committed_level)
 
     def _names(self) -> list[str]:
         """The names of the members, and of the nodes that there should be."""
         membership = self._raft.membership
-        belong = map(self.name_of, (*membership.voters, *membership.learners))
-        return sorted({*filter(None, belong), *self._expected}, key=_ordinal)
+        named = map(self.name_of, (*membership.voters, *membership.learners))
+        return sorted({*filter(None, named), *self._expected}, key=_ordinal)
 
     def _row(self, name: str, node: NodeId) -> MemberRow:
-        raft, heard = self._raft, self._reports.received.get(node)
-        is_own, leads = node == raft.id, raft.role is Role.LEADER
+        raft, received = self._raft, self._reports.received.get(node)
+        is_own, is_leader = node == raft.id, raft.role is Role.LEADER
         progress = raft.progress.get(node)
         index = raft.last_index if is_own else progress.match if progress is not None else -1
-        seen = self._reports.own if is_own else _checkpoint_of(heard)
-        met = self._met.get(name)
+        checkpoint = self._reports.own if is_own else _checkpoint_of(received)
+        peer = self._connected.get(name)
         return MemberRow(
             name=name,
             address=self._expected.get(name, ""),
             role=self._role(node),
             voter=node in raft.membership.voters,
             index=index,
-            commit_index=raft.commit if is_own else heard.report.commit if heard is not None else -1,
-            lag_entries=raft.last_index - index if leads and index >= 0 else -1,
-            last_contact_ms=0 if is_own else self._silence_ms(heard),
-            version=self._settings.version if is_own else met.version if met is not None and met.node == node else "",
-            checkpoint_index=seen.at if seen.digest else -1,
-            checkpoint_hash=seen.digest.hex(),
+            commit_index=raft.commit if is_own else received.report.commit if received is not None else -1,
+            lag_entries=raft.last_index - index if is_leader and index >= 0 else -1,
+            last_contact_ms=0 if is_own else self._silence_ms(received),
+            version=self._settings.version
+            if is_own
+            else peer.version
+            if peer is not None and peer.node == node
+            else "",
+            checkpoint_index=checkpoint.at if checkpoint.digest else -1,
+            checkpoint_hash=checkpoint.digest.hex(),
         )
 
-    def _silence_ms(self, heard: ReceivedReport | None) -> int:
-        return -1 if heard is None else max(0, self._reports.now_ns - heard.at_ns) // 1_000_000
+    def _silence_ms(self, received: ReceivedReport | None) -> int:
+        return -1 if received is None else max(0, self._reports.now_ns - received.at_ns) // 1_000_000
 
     def _role(self, node: NodeId) -> MemberRole:
         membership = self._raft.membership
@@ -476,8 +483,8 @@ class Members:
         return MemberRole.LEADER if node == self._raft.leader else MemberRole.FOLLOWER
 
 
-def _checkpoint_of(heard: ReceivedReport | None) -> CheckpointHash:
-    return CheckpointHash() if heard is None else CheckpointHash(heard.report.checkpoint, heard.report.digest)
+def _checkpoint_of(received: ReceivedReport | None) -> CheckpointHash:
+    return CheckpointHash() if received is None else CheckpointHash(received.report.checkpoint, received.report.digest)
 
 
 def _ordinal(name: str) -> tuple[int, str]:

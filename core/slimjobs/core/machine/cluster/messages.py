@@ -173,7 +173,7 @@ def validate_message(message: PeerMessage) -> str:
     if type(message) is ForwardedRequest:
         if message.actor is not None and not is_valid_actor(message.actor):
             return "an actor with a field that is too long or not printable"
-        return validate_request(message.payload) or _too_long(message.cause, "cause", MAX_CAUSE_LENGTH)
+        return validate_request(message.payload) or _validate_text(message.cause, "cause", MAX_CAUSE_LENGTH)
     if type(message) is Append and message.entries:
         first, last = message.entries[0], message.entries[-1]
         if first.index != message.prev_index + 1 or last.index != message.prev_index + len(message.entries):
@@ -184,38 +184,40 @@ def validate_message(message: PeerMessage) -> str:
 
 
 # REST checks what it reads. But without TLS, anybody can speak to the port for peers.
-def validate_request(said: Command | Query) -> str:
+def validate_request(request: Command | Query) -> str:
     """Why no correct node forwards this; empty if it is well formed."""
-    if type(said) is Trigger:
-        return _malformed_trigger(said)
-    match said:
-        case DeleteRun(job=job, run=run) | ShowRun(job=job, run=run) if not _names_a_run(job, run):
+    if type(request) is Trigger:
+        return _validate_trigger(request)
+    match request:
+        case DeleteRun(job=job, run=run) | ShowRun(job=job, run=run) if not _is_valid_run(job, run):
             return "a request about what can be no run"
         case ShowRun(wait_seconds=seconds) if not 0 <= seconds <= MAX_WAIT_SECONDS:
             return f"a question that waits for {seconds} s"
         case RestoreBackup(backup=backup):
-            return next(filter(None, map(_malformed_backed, backup.schedules)), "")
-    return _malformed_about_schedule(said) if isinstance(said, ScheduleCommand | ListFires) else ""
+            return next(filter(None, map(_validate_backup_schedule, backup.schedules)), "")
+    return _validate_schedule_request(request) if isinstance(request, ScheduleCommand | ListFires) else ""
 
 
-def _malformed_about_schedule(said: ScheduleCommand | ListFires) -> str:
-    if not _names_a_run(said.job, RunId(said.schedule)):
+def _validate_schedule_request(request: ScheduleCommand | ListFires) -> str:
+    if not _is_valid_run(request.job, RunId(request.schedule)):
         return "a request about what can be no schedule"
-    if isinstance(said, RunSchedule) and not _names_a_run(said.job, said.run):
+    if isinstance(request, RunSchedule) and not _is_valid_run(request.job, request.run):
         return "a request for what can be no run"
-    wrong = _malformed_key(said.key) if isinstance(said, RunSchedule | AddSchedule) else ""
-    if isinstance(said, AddSchedule):
-        return wrong or _malformed_plan(said.plan) or _malformed_overrides(said.plan.overrides, bool(said.problems))
-    return wrong
+    error = _validate_key(request.key) if isinstance(request, RunSchedule | AddSchedule) else ""
+    if isinstance(request, AddSchedule):
+        return (
+            error or _validate_plan(request.plan) or _validate_overrides(request.plan.overrides, bool(request.problems))
+        )
+    return error
 
 
-def _malformed_backed(backed: BackupSchedule) -> str:
-    if not _names_a_run(backed.job, RunId(backed.schedule)):
+def _validate_backup_schedule(schedule: BackupSchedule) -> str:
+    if not _is_valid_run(schedule.job, RunId(schedule.schedule)):
         return "a backup of what can be no schedule"
-    return _malformed_plan(backed.plan) or _malformed_overrides(backed.plan.overrides, refused=False)
+    return _validate_plan(schedule.plan) or _validate_overrides(schedule.plan.overrides, refused=False)
 
 
-def _malformed_plan(plan: Plan) -> str:
+def _validate_plan(plan: Plan) -> str:
     try:
         parse_cron(plan.expression)
     except CronError as error:
@@ -223,32 +225,32 @@ def _malformed_plan(plan: Plan) -> str:
     return "" if is_time_zone(plan.time_zone) else "a schedule in what is no time zone"
 
 
-def _malformed_trigger(said: Trigger) -> str:
-    runs = said.runs
-    if not runs and not said.problems:
+def _validate_trigger(request: Trigger) -> str:
+    runs = request.runs
+    if not runs and not request.problems:
         return "a trigger of nothing"
     for each in runs:
-        if not _names_a_run(each.job, each.run):
+        if not _is_valid_run(each.job, each.run):
             return "a trigger of what is no job, or with what is no id"
-        if each.overrides != _NO_OVERRIDES and (wrong := _malformed_overrides(each.overrides, bool(said.problems))):
-            return wrong
-        if each.path and not said.problems and (wrong := _too_long(each.path, "path", MAX_PATH_CHARACTERS)):
-            return wrong
+        if each.overrides != _NO_OVERRIDES and (error := _validate_overrides(each.overrides, bool(request.problems))):
+            return error
+        if each.path and not request.problems and (error := _validate_text(each.path, "path", MAX_PATH_CHARACTERS)):
+            return error
     if len(runs) > 1 and len({each.run for each in runs}) < len(runs):
         return "a trigger with an id that it gives twice"
-    return _malformed_key(said.key)
+    return _validate_key(request.key)
 
 
-def _malformed_key(key: IdempotencyKey | None) -> str:
+def _validate_key(key: IdempotencyKey | None) -> str:
     well_formed = key is None or len(key.key) == len(key.body) == DIGEST_BYTES
     return "" if well_formed else "an idempotency key that is no digest"
 
 
 # A request in which its node has found problems will be refused, so its names and texts are forwarded as they came.
-def _malformed_overrides(overrides: Overrides, refused: bool) -> str:
+def _validate_overrides(overrides: Overrides, refused: bool) -> str:
     resources = overrides.resources
-    if resources is not None and (wrong := _malformed_resources(resources)):
-        return wrong
+    if resources is not None and (error := _validate_resources(resources)):
+        return error
     if refused:
         return ""
     if overrides.depends_on and any(map(dependency_name_error, overrides.depends_on)):
@@ -258,7 +260,7 @@ def _malformed_overrides(overrides: Overrides, refused: bool) -> str:
     return "a run with a NUL character" if "\0" in texts else ""
 
 
-def _malformed_resources(resources: Resources) -> str:
+def _validate_resources(resources: Resources) -> str:
     try:
         amounts = [*map(parse_quantity, (*resources.requests.values(), *resources.limits.values()))]
     except QuantityError as error:
@@ -266,11 +268,11 @@ def _malformed_resources(resources: Resources) -> str:
     return "a run with less than nothing of a resource" if any(amount.nanos < 0 for amount in amounts) else ""
 
 
-def _too_long(text: str, what: str, most: int) -> str:
-    return f"a {what} of {len(text)} characters" if len(text) > most or "\0" in text else ""
+def _validate_text(text: str, label: str, max_length: int) -> str:
+    return f"a {label} of {len(text)} characters" if len(text) > max_length or "\0" in text else ""
 
 
-def _names_a_run(job: str, run: RunId) -> bool:
+def _is_valid_run(job: str, run: RunId) -> bool:
     return len(run) == RUN_ID_BYTES and is_job_name(job)
 
 

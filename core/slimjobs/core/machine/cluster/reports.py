@@ -52,8 +52,8 @@ class MemberReports:
         self._raft = raft
         self._outbox = outbox
         self._settings = settings
-        self._told: tuple[NodeId, Term] = NodeId(0), Term(0)
-        self._tell_again_ns = 0
+        self._reported_to: tuple[NodeId, Term] = NodeId(0), Term(0)
+        self._next_report_ns = 0
         self._agreed = Index(0)
         self._clock_ms = 0
         self.own = CheckpointHash()
@@ -64,12 +64,12 @@ class MemberReports:
     # If clocks were compared only when others report, a change of this node's own clock would go unnoticed until then.
     def read_clock(self, now: Now) -> bool:
         """Read this node's clock. Returns whether it was set by more than clocks may differ."""
-        before, self._clock_ms = self._clock_ms, _beginning_ms(now.wall_ms, now)
+        before, self._clock_ms = self._clock_ms, _clock_origin_ms(now.wall_ms, now)
         return abs(self._clock_ms - before) > self._limit_ms
 
     def on_report(self, report: MemberReport, now: Now) -> None:
         """Take in a member's report. One from another term is ignored later (see `has_reported`)."""
-        self.received[report.sender] = ReceivedReport(report, now.monotonic_ns, _beginning_ms(report.wall_ms, now))
+        self.received[report.sender] = ReceivedReport(report, now.monotonic_ns, _clock_origin_ms(report.wall_ms, now))
 
     def send_report(
         self, checkpoint: CheckpointHash, is_full: bool, free_memory: int | None, level: int, now: Now
@@ -78,18 +78,18 @@ class MemberReports:
         self.own, self.now_ns = checkpoint, now.monotonic_ns
         since_ns = now.monotonic_ns - MEMORY_REPORT_ELECTIONS * self._settings.election_milliseconds * 1_000_000
         self.free_memory = {
-            node: heard.report.free_memory
-            for node, heard in self.received.items()
-            if heard.report.free_memory is not None and heard.at_ns > since_ns and self.has_reported(node)
+            node: received.report.free_memory
+            for node, received in self.received.items()
+            if received.report.free_memory is not None and received.at_ns > since_ns and self.has_reported(node)
         }
         raft = self._raft
         leader = raft.leader, raft.term
         if raft.role is not Role.FOLLOWER or not raft.leader:
             return
-        if leader == self._told and now.monotonic_ns < self._tell_again_ns:
+        if leader == self._reported_to and now.monotonic_ns < self._next_report_ns:
             return
-        self._told = leader
-        self._tell_again_ns = now.monotonic_ns + self._settings.election_milliseconds * 100_000
+        self._reported_to = leader
+        self._next_report_ns = now.monotonic_ns + self._settings.election_milliseconds * 100_000
         version = self._settings.version
         me, to, last_index, commit = raft.id, raft.leader, raft.last_index, raft.commit
         report = MemberReport(
@@ -99,7 +99,7 @@ class MemberReports:
         self._outbox.messages.append(msgspec.structs.replace(report, dropped=dropped, drop_reason=reason))
 
     @property
-    def _others(self) -> Sequence[ReceivedReport]:
+    def _voter_reports(self) -> Sequence[ReceivedReport]:
         """The reports of the other voters in this term."""
         return [self.received[voter] for voter in self._raft.membership.voters if self.has_reported(voter)]
 
@@ -108,20 +108,20 @@ class MemberReports:
         return node in self.received and self.received[node].report.term == self._raft.term
 
     # If two clocks differ, nobody can say which is wrong. So the other voters are awaited, up to an election timeout.
-    def has_quorum(self, reigned_ns: int) -> bool:
+    def has_quorum(self, leader_for_ns: int) -> bool:
         """Whether enough voters have reported for a leader to judge its clock: a majority, including itself."""
-        voters, others = len(self._raft.membership.voters), self._others
+        voters, others = len(self._raft.membership.voters), self._voter_reports
         if len(others) < voters // 2:
             return False
         offsets = [0, *map(self._offset_ms, others)]
         agree = max(offsets) - min(offsets) <= self._limit_ms
-        return agree or len(others) == voters - 1 or reigned_ns >= self._settings.election_milliseconds * 1_000_000
+        return agree or len(others) == voters - 1 or leader_for_ns >= self._settings.election_milliseconds * 1_000_000
 
     # The median of all clocks, including this one: of three, a single wrong one never decides.
     @property
     def clock_skew_ms(self) -> int:
         """How far the median of all voters' clocks is ahead of this node's."""
-        offsets = sorted([0, *map(self._offset_ms, self._others)])
+        offsets = sorted([0, *map(self._offset_ms, self._voter_reports)])
         low, high = offsets[(len(offsets) - 1) // 2], offsets[len(offsets) // 2]
         return min(low, high, key=abs)
 
@@ -138,9 +138,9 @@ class MemberReports:
         """How far that node's clock is from the median; infinite if it has not reported."""
         return abs(self._offset_ms(self.received[node]) - self.clock_skew_ms) if self.has_reported(node) else math.inf
 
-    def _offset_ms(self, heard: ReceivedReport) -> int:
+    def _offset_ms(self, received: ReceivedReport) -> int:
         """How far that clock is ahead of this node's."""
-        return heard.clock_ms - self._clock_ms
+        return received.clock_ms - self._clock_ms
 
     def is_full(self, node: NodeId) -> bool:
         """Whether that node has reported a full disk."""
@@ -150,26 +150,28 @@ class MemberReports:
         """How much of its log that node has dropped, as far as this one knows."""
         if node == self._raft.id:
             return self.log_start
-        heard = self.received.get(node)
-        return LogStart() if heard is None else LogStart(heard.report.dropped, heard.report.drop_reason)
+        received = self.received.get(node)
+        return LogStart() if received is None else LogStart(received.report.dropped, received.report.drop_reason)
 
     def agreement(self, own: CheckpointHash) -> CheckpointAgreed | None:
         """A new checkpoint at which a majority of the voters had the same state; None if there is none."""
         voters = self._raft.membership.voters
-        seen = [CheckpointHash(heard.report.checkpoint, heard.report.digest) for heard in self._others]
+        hashes = [
+            CheckpointHash(received.report.checkpoint, received.report.digest) for received in self._voter_reports
+        ]
         if self._raft.is_voter and len(voters) > 1:  # a lone voter would always agree with itself
-            seen.append(own)
-        news = [checkpoint for checkpoint in seen if checkpoint.digest and checkpoint.at > self._agreed]
-        for checkpoint, count in Counter(news).items() if news else ():
+            hashes.append(own)
+        candidates = [checkpoint for checkpoint in hashes if checkpoint.digest and checkpoint.at > self._agreed]
+        for checkpoint, count in Counter(candidates).items() if candidates else ():
             if count > len(voters) // 2:
                 return CheckpointAgreed(*checkpoint)
         return None
 
-    def agreed(self, index: Index) -> None:
+    def on_agreed(self, index: Index) -> None:
         """The agreement on this checkpoint is in the log."""
         self._agreed = max(self._agreed, index)
 
 
-def _beginning_ms(wall_ms: int, now: Now) -> int:
+def _clock_origin_ms(wall_ms: int, now: Now) -> int:
     """What a clock that shows `wall_ms` now showed when the monotonic clock started."""
     return wall_ms - now.monotonic_ns // 1_000_000

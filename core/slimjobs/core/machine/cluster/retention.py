@@ -64,11 +64,11 @@ class RetentionTimer:
         stored = journal.disk.space.stored if journal.disk.space else 0
         step_ms = 1000 * max(self._step_seconds, stored * SECONDS_PER_STORED_BYTE)
         # A clock reset may leave the beginning of the step in the future.
-        is_due = journal.checkpoints_owed and abs(now.wall_ms - journal.step_began_ms) >= step_ms
+        is_due = journal.checkpoints_needed and abs(now.wall_ms - journal.step_start_ms) >= step_ms
         if is_due and not self._checkpoints.is_busy:
             self._checkpoints.write(now)
 
-    def watch(self, now: Now) -> None:
+    def apply_if_due(self, now: Now) -> None:
         """On every node: let the disk apply the settings, at the start and then several times in each step."""
         if self._step_seconds is not None and now.monotonic_ns >= (self.next_wake_ns or now.monotonic_ns):
             self._outbox.outputs.append(ApplyRetention())

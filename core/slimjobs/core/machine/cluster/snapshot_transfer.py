@@ -37,70 +37,72 @@ class SnapshotTransfer:
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
-        self._fetch: _Download | None = None
-        self._asked: dict[tuple[Index, int], set[NodeId]] = {}
+        self._download: _Download | None = None
+        self._requesters: dict[tuple[Index, int], set[NodeId]] = {}
 
     # Fetching -------------------------------------------------------------------------------------------------------
 
     def on_offer(self, offer: SnapshotOffer) -> None:
         """The leader offers a snapshot that this node needs."""
-        fetch = self._fetch
-        if fetch is None:
-            self._fetch = _Download(offer.index, offer.sender)
-            self._want(self._fetch)
-        elif fetch.busy:
+        download = self._download
+        if download is None:
+            self._download = _Download(offer.index, offer.sender)
+            self._request_chunk(self._download)
+        elif download.busy:
             return
-        elif not fetch.progressed:
-            fetch.sender = offer.sender
-            self._want(fetch)
+        elif not download.progressed:
+            download.sender = offer.sender
+            self._request_chunk(download)
         else:
-            fetch.progressed = False
+            download.progressed = False
 
-    def _want(self, fetch: _Download) -> None:
-        self._outbox.messages.append(ChunkRequest(self._outbox.node, fetch.sender, fetch.index, fetch.received))
+    def _request_chunk(self, download: _Download) -> None:
+        self._outbox.messages.append(
+            ChunkRequest(self._outbox.node, download.sender, download.index, download.received)
+        )
 
-    def on_chunk(self, piece: SnapshotChunk) -> None:
+    def on_chunk(self, chunk: SnapshotChunk) -> None:
         """A piece has arrived. Without a size, the sender has no such file any more, and the next offer is newer."""
-        fetch = self._fetch
-        if fetch is None or piece.index != fetch.index or fetch.busy:
+        download = self._download
+        if download is None or chunk.index != download.index or download.busy:
             return
-        if not piece.size:
-            self._fetch = None
-        elif piece.offset == fetch.received:
-            fetch.size, fetch.busy, fetch.progressed = piece.size, True, True
-            self._outbox.outputs.append(SaveChunk(piece.index, piece.offset, piece.content))
+        if not chunk.size:
+            self._download = None
+        elif chunk.offset == download.received:
+            download.size, download.busy, download.progressed = chunk.size, True, True
+            self._outbox.outputs.append(SaveChunk(chunk.index, chunk.offset, chunk.content))
 
     def on_chunk_saved(self, saved: ChunkSaved) -> None:
         """A piece is written."""
-        fetch = self._fetch
-        if fetch is None or saved.index != fetch.index:
+        download = self._download
+        if download is None or saved.index != download.index:
             return
-        fetch.received, fetch.progressed = saved.received, True
-        if fetch.received >= fetch.size:
-            self._outbox.outputs.append(InstallSnapshot(fetch.index))
+        download.received, download.progressed = saved.received, True
+        if download.received >= download.size:
+            self._outbox.outputs.append(InstallSnapshot(download.index))
         else:
-            fetch.busy = False
-            self._want(fetch)
+            download.busy = False
+            self._request_chunk(download)
 
-    def is_fetching(self, index: Index) -> bool:
+    def is_downloading(self, index: Index) -> bool:
         """Whether this snapshot is being fetched."""
-        return self._fetch is not None and self._fetch.index == index
+        return self._download is not None and self._download.index == index
 
     def on_finished(self) -> None:
         """The snapshot is installed, or refused by the disk. After a refusal, the next offer starts again."""
-        self._fetch = None
+        self._download = None
 
     # Sending --------------------------------------------------------------------------------------------------------
 
-    def on_chunk_request(self, asked: ChunkRequest) -> None:
+    def on_chunk_request(self, request: ChunkRequest) -> None:
         """Another node requests a piece."""
-        askers = self._asked.setdefault((asked.index, asked.offset), set())
-        if not askers:
-            self._outbox.outputs.append(LoadChunk(asked.index, asked.offset, CHUNK_BYTES))
-        askers.add(asked.sender)
+        requesters = self._requesters.setdefault((request.index, request.offset), set())
+        if not requesters:
+            self._outbox.outputs.append(LoadChunk(request.index, request.offset, CHUNK_BYTES))
+        requesters.add(request.sender)
 
-    def on_chunk_loaded(self, piece: ChunkLoaded) -> None:
+    def on_chunk_loaded(self, chunk: ChunkLoaded) -> None:
         """A piece has been read, and is sent to all nodes that asked for it."""
-        for asker in sorted(self._asked.pop((piece.index, piece.offset), ())):
-            message = SnapshotChunk(self._outbox.node, asker, piece.index, piece.offset, piece.size, piece.content)
+        for requester in sorted(self._requesters.pop((chunk.index, chunk.offset), ())):
+            message = SnapshotChunk(self._outbox.node, requester, chunk.index, chunk.offset, chunk.size, chunk.content)
             self._outbox.messages.append(message)

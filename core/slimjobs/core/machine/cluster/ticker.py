@@ -32,17 +32,17 @@ class Ticker:
         """Pass the ticks that are due. Returns whether there were any."""
         if now.monotonic_ns < self.next_ns:
             return False
-        passed = 1 + (now.monotonic_ns - self.next_ns) // self.tick_ns
-        self.next_ns += passed * self.tick_ns
-        if self._counts:
-            tick = self._raft.tick_without_campaign if self._stands_back else self._raft.tick
-            for _ in range(min(passed, MAX_TICKS_PER_CALL)):
+        elapsed = 1 + (now.monotonic_ns - self.next_ns) // self.tick_ns
+        self.next_ns += elapsed * self.tick_ns
+        if self._needs_ticks:
+            tick = self._raft.tick_without_campaign if self._must_defer_campaign else self._raft.tick
+            for _ in range(min(elapsed, MAX_TICKS_PER_CALL)):
                 tick()
         return True
 
     def next_due_ns(self) -> int | None:
         """The time of the tick at which consensus has something to do; None if it waits for none."""
-        if not self._counts:
+        if not self._needs_ticks:
             return None
         # No more ticks than can be made up for at once. A node that hears a leader wakes as often anyway.
         ticks = min(self._raft.ticks_until_due, ELECTION_TICKS.heartbeat_ticks)
@@ -52,11 +52,11 @@ class Ticker:
     # vote is durable. If it stood again before a slow disk has written that vote, it would have to vote again, and so
     # on for ever.
     @property
-    def _counts(self) -> bool:
+    def _needs_ticks(self) -> bool:
         """Whether consensus needs ticks on this node."""
         membership = self._raft.membership
         if membership.voters == (self._raft.id,) and self._raft.role is not Role.LEADER:
-            return self._votes_alone
+            return self._is_sole_voter
         return bool(membership.voters or self._raft.leader) and membership != Membership((self._raft.id,))
 
     # With an old copy of its directory, a node only seems to be alone, and would undo in the world what it does not
@@ -64,23 +64,23 @@ class Ticker:
     # rest.
     def found_or_campaign(self) -> bool:
         """Found a cluster, or stand for election as its only voter, if it is time. Returns whether one was founded."""
-        if self._members.may_found():
+        if self._members.can_found():
             self._raft.found()
             return True
-        if self._votes_alone and not self._stands_back and self._members.all_connected:
+        if self._is_sole_voter and not self._must_defer_campaign and self._members.all_connected:
             self._raft.campaign()
         return False
 
     # A founder stands only when its first entry is durable. If it crashes before that, it has voted for nothing.
     @property
-    def _votes_alone(self) -> bool:
+    def _is_sole_voter(self) -> bool:
         """Whether this node is the only voter by its log, all of which is durable, and has not stood yet."""
         raft = self._raft
         is_alone = raft.role is Role.FOLLOWER and raft.membership.voters == (raft.id,)
         return is_alone and raft.log.persisted >= raft.last_index
 
     @property
-    def _stands_back(self) -> bool:
+    def _must_defer_campaign(self) -> bool:
         """Whether this node is the only voter by its log, but must not stand for election yet."""
         members = self._members
-        return self._votes_alone and (members.peer_has_newer_log or not members.enough_connected)
+        return self._is_sole_voter and (members.peer_has_newer_log or not members.enough_connected)

@@ -18,51 +18,51 @@ class DefinitionDiscovery:
     """The definitions found since this node leads; None before the first list."""
 
     def __init__(self, journal: Journal, timetables: TimetableCache, settings: MachineSettings) -> None:
-        self._trouble = ""
+        self._error = ""
         self._journal = journal
         self._timetables = timetables
         self._settings = settings
         self._found: tuple[FoundDefinition, ...] | None = None
-        self._decided: tuple[object, int, int, int] | None = None
+        self._decided_key: tuple[object, int, int, int] | None = None
 
     def on_elected(self) -> None:
         """Start to lead. Nothing has been found yet, so what is in force stays."""
-        self._found, self._decided, self._trouble = None, None, ""
+        self._found, self._decided_key, self._error = None, None, ""
 
-    def observe(self, sight: DiscoveryEvent) -> None:
+    def observe(self, event: DiscoveryEvent) -> None:
         """Take in an observation."""
-        match sight:
+        match event:
             case DefinitionsFound(found):
-                self._found, self._trouble = found, ""
+                self._found, self._error = found, ""
             case DiscoveryUnavailable("definitions", detail):
-                self._trouble = detail
+                self._error = detail
 
     @property
     def watch_error(self) -> str | None:
         """Why CronJobs cannot be seen; empty if they can, None if that is not known yet."""
-        return self._trouble or (None if self._found is None else "")
+        return self._error or (None if self._found is None else "")
 
     # A new or changed definition raises the number of the next version, and a removed one lowers the number of names.
     @property
-    def _basis(self) -> tuple[object, int, int, int]:
+    def _cache_key(self) -> tuple[object, int, int, int]:
         state = self._journal.state
         return self._found, state.next_version, len(state.current), state.level
 
     @property
     def has_changes(self) -> bool:
         """Whether anything may follow from what was found."""
-        return self._found is not None and self._journal.state.configured and self._basis != self._decided
+        return self._found is not None and self._journal.state.configured and self._cache_key != self._decided_key
 
     def decide(self, observed: Collection[str], now: Now) -> None:
         """Record what follows from what was found. If there is no room, it is decided again."""
         assert self._found is not None
         state, zone = self._journal.state, self._settings.default_time_zone
         events = decide_discovery(state, self._found, observed, self._timetables, zone, now.wall_ms)
-        if self._journal.record(events, "discovery", now.wall_ms, _cron_jobs_of(events)):
-            self._decided = self._basis
+        if self._journal.record(events, "discovery", now.wall_ms, _cron_job_actors(events)):
+            self._decided_key = self._cache_key
 
 
-def _cron_jobs_of(events: Sequence[Event]) -> RecordActors:
+def _cron_job_actors(events: Sequence[Event]) -> RecordActors:
     """The CronJob that caused each event. It has the name of the job; an admission follows from the event before it."""
     actors: list[tuple[int, Actor]] = []
     for position, event in enumerate(events):

@@ -37,17 +37,17 @@ class OutputKeeper:
 
     def reconcile(self, run: RunId, now: Now) -> None:
         """Queue a read for the run's next failed attempt, if it has one."""
-        seen = self._supervisor.cache.get(run)
-        if seen.job is None or seen.gone or seen.job.ttl_seconds is not None or self._reads.is_pending(run):
+        cached = self._supervisor.cache.get(run)
+        if cached.job is None or cached.gone or cached.job.ttl_seconds is not None or self._reads.is_pending(run):
             return
-        attempt = _next_failed_attempt(seen.job, self._reads.done.get(run, 0))
-        request = None if attempt is None else _read_for(self._journal.state, seen.job, attempt)
+        attempt = _next_failed_attempt(cached.job, self._reads.done.get(run, 0))
+        request = None if attempt is None else _read_for(self._journal.state, cached.job, attempt)
         if request is None:
             return
         if request.max_bytes:
             self._reads.add(request, now.monotonic_ns)
         else:
-            self._reads.finish(run, seen.job.attempts[-1].number)  # whatever a later version of the definition says
+            self._reads.finish(run, cached.job.attempts[-1].number)  # whatever a later version of the definition says
 
     def start_reads(self, now: Now) -> None:
         """Start as many reads as may be under way."""

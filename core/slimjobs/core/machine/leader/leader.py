@@ -14,7 +14,7 @@ from slimjobs.core.decide.runs.deadlines import expire_due, give_up_overdue_pull
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
 from slimjobs.core.machine.cluster.compaction import Compaction
 from slimjobs.core.machine.cluster.level_gate import LevelGate
-from slimjobs.core.machine.cluster.members import NOBODY, Members
+from slimjobs.core.machine.cluster.members import NO_NODE, Members
 from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.cluster.retention import RetentionTimer
 from slimjobs.core.machine.inputs import Now
@@ -52,7 +52,7 @@ INTENDED_SKIPS = frozenset({SkipReason.PAUSED, SkipReason.OVERLAP})
 
 NOT_LEADING = Term(0)
 
-_WELL = Condition("", -1)
+_HEALTHY = Condition("", -1)
 
 
 class Leader:
@@ -66,7 +66,7 @@ class Leader:
         members: Members,
         reports: MemberReports,
         gate: LevelGate,
-        callers: RequestDispatcher,
+        dispatcher: RequestDispatcher,
         checkpoints: Checkpoints,
         compaction: Compaction,
         retention: RetentionTimer,
@@ -80,11 +80,11 @@ class Leader:
         self._members = members
         self._reports = reports
         self._gate = gate
-        self._callers = callers
-        self._supervising = RunReconciler(
-            journal, supervisor, callers.responses, callers.problems, callers.memory, outbox
+        self._dispatcher = dispatcher
+        self._reconciler = RunReconciler(
+            journal, supervisor, dispatcher.responses, dispatcher.problems, dispatcher.memory, outbox
         )
-        self._scheduling = Scheduler(journal, timetables, callers.memory, settings)
+        self._scheduler = Scheduler(journal, timetables, dispatcher.memory, settings)
         self.services = ServiceTracker(journal, outbox)
         self.discovery = DefinitionDiscovery(journal, timetables, settings)
         self._checkpoints = checkpoints
@@ -93,12 +93,12 @@ class Leader:
         self._outbox = outbox
         self._founding_id = founding_id
         self._settings = settings
-        self._leading_term = NOT_LEADING
-        self._began_ns = 0
-        self._unsettled = False
+        self._term = NOT_LEADING
+        self._elected_ns = 0
+        self._needs_catch_up = False
         self._watching = False
-        self._may_stamp = self._has_enough_voters = False
-        self._blindness = WatchFailureTimer()
+        self._is_clock_trusted = self._has_enough_voters = False
+        self._watch_failure = WatchFailureTimer()
         self.is_leaving = False
         self.watch = 0
 
@@ -107,43 +107,43 @@ class Leader:
     @property
     def may_write(self) -> bool:
         """Whether this node leads, has applied everything written before, and may write."""
-        return bool(self._leading_term) and not self.has_ended and not self._raft.transferee
+        return bool(self._term) and not self.has_lost_leadership and not self._raft.transferee
 
     @property
-    def is_handing_over(self) -> bool:
+    def is_transferring(self) -> bool:
         """Whether this node led until it told another to, and may not write until the transfer succeeds or fails."""
-        return bool(self._leading_term) and not self.has_ended and bool(self._raft.transferee)
+        return bool(self._term) and not self.has_lost_leadership and bool(self._raft.transferee)
 
-    def notify_waiters(self, touched: Collection[RunId], now: Now) -> None:
+    def notify_waiters(self, changed_runs: Collection[RunId], now: Now) -> None:
         """Answer callers that wait for a run, so that nobody waits longer because of a transfer."""
-        self._callers.notify_waiters(touched, self.services.observed, now)
+        self._dispatcher.notify_waiters(changed_runs, self.services.observed, now)
 
     @property
-    def has_ended(self) -> bool:
-        """Whether this node has stopped leading, and `end` was not called yet."""
-        ended = self._raft.role is not Role.LEADER or self._raft.term != self._leading_term
-        return bool(self._leading_term) and ended
+    def has_lost_leadership(self) -> bool:
+        """Whether this node has stopped leading, and `on_step_down` was not called yet."""
+        ended = self._raft.role is not Role.LEADER or self._raft.term != self._term
+        return bool(self._term) and ended
 
     # When the no-op of its term commits, everything older is applied. From here on the state is complete.
-    def begin(self, now: Now) -> None:
+    def on_elected(self, now: Now) -> None:
         """Start to lead."""
-        self._leading_term = self._raft.term
-        self._began_ns = now.monotonic_ns
-        self._unsettled = True
-        self._watching = self._may_stamp = False
+        self._term = self._raft.term
+        self._elected_ns = now.monotonic_ns
+        self._needs_catch_up = True
+        self._watching = self._is_clock_trusted = False
         self.services.on_elected()
         self.discovery.on_elected()
         self._members.on_elected()
-        self._supervising.on_elected()
-        self._scheduling.on_elected(now)
-        self._blindness.on_elected(now)
-        self._journal.others_are_full = False  # that was about the last leadership
+        self._reconciler.on_elected()
+        self._scheduler.on_elected(now)
+        self._watch_failure.on_elected(now)
+        self._journal.quorum_lacks_space = False  # that was about the last leadership
 
-    def end(self) -> None:
+    def on_step_down(self) -> None:
         """Stop leading."""
-        self._leading_term = NOT_LEADING
-        self._callers.on_step_down()
-        self._supervising.on_step_down()
+        self._term = NOT_LEADING
+        self._dispatcher.on_step_down()
+        self._reconciler.on_step_down()
         if self._watching:
             self._watching = False
             self.watch += 1  # observations that are still on their way are too old
@@ -151,83 +151,83 @@ class Leader:
 
     # A call ---------------------------------------------------------------------------------------------------------
 
-    def lead(self, touched: Collection[RunId], is_full_turn: bool, now: Now) -> None:
-        """Do everything that is due. `touched`: the runs about which something was committed.
+    def run(self, changed_runs: Collection[RunId], is_full_pass: bool, now: Now) -> None:
+        """Do everything that is due. `changed_runs`: the runs about which something was committed.
 
-        `is_full_turn`: time has passed, or other inputs than requests and acknowledgements came in.
+        `is_full_pass`: time has passed, or other inputs than requests and acknowledgements came in.
         """
-        if is_full_turn or not self._may_stamp:
-            enough = self._reports.has_quorum(now.monotonic_ns - self._began_ns)
-            self._may_stamp = enough and not self._hands_over(now)
-        if not self._may_stamp:
-            self._callers.notify_waiters(touched, self.services.observed, now)
+        if is_full_pass or not self._is_clock_trusted:
+            has_quorum = self._reports.has_quorum(now.monotonic_ns - self._elected_ns)
+            self._is_clock_trusted = has_quorum and not self._step_down_if_skewed(now)
+        if not self._is_clock_trusted:
+            self._dispatcher.notify_waiters(changed_runs, self.services.observed, now)
             return
-        if not self._journal.state.cluster and not self._found(now):
+        if not self._journal.state.cluster and not self._found_cluster(now):
             return
-        if is_full_turn or not self._has_enough_voters:
+        if is_full_pass or not self._has_enough_voters:
             self._has_enough_voters = self._members.has_enough_voters
-        if is_full_turn:
+        if is_full_pass:
             self._raise_level(now)
-        self._watch_anew()
+        self._start_watch()
         if self.services.has_changes:
             self.services.reconcile(now)
         if self.discovery.has_changes:
             self.discovery.decide(self.services.observed, now)
-        if self._unsettled:
-            self._settle(now)
+        if self._needs_catch_up:
+            self._catch_up(now)
         if self._has_enough_voters:
-            self._callers.serve(self.services.observed, now)
+            self._dispatcher.serve(self.services.observed, now)
         else:
-            self._callers.serve_queries(self.services.observed, now)
+            self._dispatcher.serve_queries(self.services.observed, now)
         if self.services.has_changes:
             self.services.reconcile(now)  # a new run may need a service that nobody needed before
-        self._supervising.reconcile(self.services.observed, now)
-        if is_full_turn:
+        self._reconciler.reconcile(self.services.observed, now)
+        if is_full_pass:
             self._journal.record(expire_due(self._journal.state, now.wall_ms), "time", now.wall_ms)
-            if self._supervising.is_synced:  # otherwise its image may have arrived unseen
+            if self._reconciler.is_synced:  # otherwise its image may have arrived unseen
                 self._journal.record(give_up_overdue_pulls(self._journal.state, now.wall_ms), "time", now.wall_ms)
             if self._has_enough_voters:
-                self._scheduling.fire(self.services.observed, now)
+                self._scheduler.fire(self.services.observed, now)
             self.services.scale(now)
-            self._record_troubles(now)
-            self._let_another_see(now)
-            self._journal.others_are_full = self._members.quorum_lacks_space
-            self._let_another_write()
-            self._tend_members(now)
+            self._record_conditions(now)
+            self._transfer_if_watch_down(now)
+            self._journal.quorum_lacks_space = self._members.quorum_lacks_space
+            self._transfer_if_disk_full()
+            self._reconcile_members(now)
             self._retention.record_drops(now)
-        if is_full_turn or self._journal.disk.is_reclaiming:
-            self._compaction.lead(now)
+        if is_full_pass or self._journal.disk.is_reclaiming:
+            self._compaction.run_as_leader(now)
             self._retention.write_checkpoint_if_due(now)
         self._checkpoints.write_if_due(now)
-        self._callers.notify_waiters(touched, self.services.observed, now)
+        self._dispatcher.notify_waiters(changed_runs, self.services.observed, now)
         self._journal.propose()
-        if is_full_turn:
+        if is_full_pass:
             self._change_membership()
         self._transfer()
 
     # All nodes must be connected, or nobody knows which has the newest backup. A founder that was interrupted meets
     # them again. If others belong to a cluster by then, none is founded.
-    def _found(self, now: Now) -> bool:
+    def _found_cluster(self, now: Now) -> bool:
         if not self._members.all_connected or self._members.peer_has_cluster:
             return False
         return self._journal.record(self._members.founding_events(self._founding_id), "founding", now.wall_ms)
 
     # Records have the time of their leader, which goes back only by a reset. So a wrong clock must write nothing.
-    def _hands_over(self, now: Now) -> bool:
+    def _step_down_if_skewed(self, now: Now) -> bool:
         if not self._reports.is_skewed:
             return False
-        facts = {"milliseconds": self._reports.clock_skew_ms}
+        fields = {"milliseconds": self._reports.clock_skew_ms}
         self._outbox.outputs.append(
-            LogMessage("this node's clock differs from the others'; giving up leadership", facts, True)
+            LogMessage("this node's clock differs from the others'; giving up leadership", fields, True)
         )
         successor = self._members.successor_by_clock()
-        if successor == NOBODY or not self._raft.transfer(successor):
+        if successor == NO_NODE or not self._raft.transfer(successor):
             self._raft.resign()
         return True
 
     # An object that is missing in a list is gone only if it existed when the list began. So a leader trusts no list
     # that began before it knew every object that is bound by the log.
-    def _watch_anew(self) -> None:
+    def _start_watch(self) -> None:
         if not self._watching:
             self._watching = True
             self.watch += 1
@@ -235,11 +235,11 @@ class Leader:
 
     # The new leader may have other limits, so something may be due in any queue. So may anything for which there was no
     # room before.
-    def _settle(self, now: Now) -> None:
+    def _catch_up(self, now: Now) -> None:
         state = self._journal.state
-        settled = self._journal.record(admit_all(state, self.services.observed), "leader", now.wall_ms)
-        settled &= self._journal.record(expire_surplus(state, self._settings.limits), "leader", now.wall_ms)
-        self._unsettled = not settled
+        recorded = self._journal.record(admit_all(state, self.services.observed), "leader", now.wall_ms)
+        recorded &= self._journal.record(expire_surplus(state, self._settings.limits), "leader", now.wall_ms)
+        self._needs_catch_up = not recorded
 
     # The cluster itself ---------------------------------------------------------------------------------------------
 
@@ -249,14 +249,14 @@ class Leader:
             text = "raising the event level; older versions can no longer run in this cluster"
             self._outbox.outputs.append(LogMessage(text, {"event_level": level}))
 
-    def _tend_members(self, now: Now) -> None:
+    def _reconcile_members(self, now: Now) -> None:
         for name in self._members.take_nodes_with_lost_data():
-            said = "a node lost log entries that were on its disk; they are sent again. Check its disk"
-            self._outbox.outputs.append(LogMessage(said, {"node": name}, warning=True))
+            text = "a node lost log entries that were on its disk; they are sent again. Check its disk"
+            self._outbox.outputs.append(LogMessage(text, {"node": name}, warning=True))
         self._journal.record(self._members.next_naming_event(), "membership", now.wall_ms)
         agreement = self._reports.agreement(self._checkpoints.last)
         if agreement is not None and self._journal.record((agreement,), "checkpoint", now.wall_ms):
-            self._reports.agreed(agreement.index)
+            self._reports.on_agreed(agreement.index)
 
     def _change_membership(self) -> None:
         change = self._members.next_change()
@@ -265,73 +265,73 @@ class Leader:
             self._outbox.outputs.append(LogMessage("membership change", {"step": change.kind.value, "node": node}))
 
     def _transfer(self) -> None:
-        if self.is_leaving and self._members.successor == NOBODY:
+        if self.is_leaving and self._members.successor == NO_NODE:
             self.is_leaving = False  # only once: if all nodes are leaving, leadership would go round for ever
             self._members.successor = self._members.last_to_leave()
-        successor, self._members.successor = self._members.successor, NOBODY
-        if successor != NOBODY:
+        successor, self._members.successor = self._members.successor, NO_NODE
+        if successor != NO_NODE:
             self._raft.transfer(successor)
 
-    def _let_another_see(self, now: Now) -> None:
-        if self._blindness.should_step_down(self._supervising.is_synced, now):
-            said = "this node cannot reach the orchestrator; transferring leadership"
-            self._let_another_lead(self._members.best_successor(), said)
+    def _transfer_if_watch_down(self, now: Now) -> None:
+        if self._watch_failure.should_step_down(self._reconciler.is_synced, now):
+            text = "this node cannot reach the orchestrator; transferring leadership"
+            self._choose_successor(self._members.best_successor(), text)
 
     # New work needs room on the disks of a majority, and this node's need not be among them.
-    def _let_another_write(self) -> None:
-        if self._journal.disk.is_full and not self._journal.disk.is_behind and self._members.successor == NOBODY:
-            said = "this node's disk is full; transferring leadership to a node with free space"
-            self._let_another_lead(self._members.successor_with_space(), said)
+    def _transfer_if_disk_full(self) -> None:
+        if self._journal.disk.is_full and not self._journal.disk.is_behind and self._members.successor == NO_NODE:
+            text = "this node's disk is full; transferring leadership to a node with free space"
+            self._choose_successor(self._members.successor_with_space(), text)
 
-    def _let_another_lead(self, successor: NodeId, why: str) -> None:
+    def _choose_successor(self, successor: NodeId, text: str) -> None:
         self._members.successor = successor
-        if successor != NOBODY:
-            self._outbox.outputs.append(LogMessage(why, {"to": self._members.name_of(successor)}, warning=True))
+        if successor != NO_NODE:
+            self._outbox.outputs.append(LogMessage(text, {"to": self._members.name_of(successor)}, warning=True))
 
     # It is in the log so that every node can report it, and later readers know what could be seen at the time.
-    def _record_troubles(self, now: Now) -> None:
-        for event, due_ms in self._unsaid():
+    def _record_conditions(self, now: Now) -> None:
+        for event, due_ms in self._changed_conditions():
             if due_ms <= now.wall_ms:
                 self._journal.record((event,), "surroundings", now.wall_ms)
 
-    def _unsaid(self) -> Iterator[tuple[SightLost | EffectsFailing, int]]:
+    def _changed_conditions(self) -> Iterator[tuple[SightLost | EffectsFailing, int]]:
         """The troubles that have begun, changed or ended, and are not in the log yet; and when to record them (ms)."""
         reasons = {
-            "Jobs": self._supervising.watch_error,
+            "Jobs": self._reconciler.watch_error,
             "Services": self.services.watch_error,
             "CronJobs": self.discovery.watch_error,
-            EFFECTS: self.services.persistent_error or self._supervising.persistent_error,
+            EFFECTS: self.services.persistent_error or self._reconciler.persistent_error,
         }
-        for what, reason in reasons.items():
-            known = self._journal.state.conditions.get(what, _WELL)
+        for resource, reason in reasons.items():
+            known = self._journal.state.conditions.get(resource, _HEALTHY)
             if reason is not None and (detail := reason[:MAX_REASON_LENGTH]) != known.detail:
                 due_ms = known.since + REASON_MIN_AGE_MS if detail and known.detail else 0
-                yield EffectsFailing(detail) if what == EFFECTS else SightLost(what, detail), due_ms
+                yield EffectsFailing(detail) if resource == EFFECTS else SightLost(resource, detail), due_ms
 
     def log_failures(self, record: Record) -> None:
         """Log failed runs and missed instants. Only the leader does, so they appear in the messages of one node."""
         for event in record.events:
             if type(event) is RunFailed and (run := self._journal.state.left_queue(event.run)) is not None:
                 failed = f"{run.job}/{run_id_text(event.run)}"
-                facts = {"run": failed, "reason": event.reason, "detail": event.detail}
-                self._outbox.outputs.append(LogMessage("run failed", facts))
+                fields = {"run": failed, "reason": event.reason, "detail": event.detail}
+                self._outbox.outputs.append(LogMessage("run failed", fields))
             elif type(event) is ScheduleSkipped and event.reason not in INTENDED_SKIPS:
                 schedule = f"{event.job}/{schedule_id_text(event.schedule)}"
-                facts = {"schedule": schedule, "reason": event.reason.value, "detail": event.detail}
-                self._outbox.outputs.append(LogMessage("schedule did not fire", {**facts, "count": event.count}, True))
+                fields = {"schedule": schedule, "reason": event.reason.value, "detail": event.detail}
+                self._outbox.outputs.append(LogMessage("schedule did not fire", {**fields, "count": event.count}, True))
 
     # Time -----------------------------------------------------------------------------------------------------------
 
     def next_wake_ns(self, now: Now) -> int | None:
         """When something is due that no input will announce."""
-        if self._supervising.has_work or self._scheduling.has_more:
+        if self._reconciler.has_work or self._scheduler.has_more:
             return now.monotonic_ns
-        wakes = (self._supervising.next_due_ns(), self.services.next_wake_ns())
+        wakes = (self._reconciler.next_due_ns(), self.services.next_wake_ns())
         retry_ns = min((wake for wake in wakes if wake is not None), default=None)
         state = self._journal.state
-        giving_up = next_pull_deadline(state) if self._supervising.is_synced else None
-        times = (next_expiry(state), giving_up, self._scheduling.next_due_ms)
-        due = [each for each in times if each is not None] + [due_ms for _, due_ms in self._unsaid()]
+        pull_deadline = next_pull_deadline(state) if self._reconciler.is_synced else None
+        times = (next_expiry(state), pull_deadline, self._scheduler.next_due_ms)
+        due = [each for each in times if each is not None] + [due_ms for _, due_ms in self._changed_conditions()]
         if not due:
             return retry_ns
         until_ns = max(min(due) - now.wall_ms, 0) * 1_000_000

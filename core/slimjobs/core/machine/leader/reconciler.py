@@ -32,52 +32,52 @@ class RunReconciler:
         self,
         journal: Journal,
         supervisor: Supervisor,
-        answers: PendingResponses,
+        responses: PendingResponses,
         problems: KnownProblems,
         memory: MemoryGauge,
         outbox: Outbox,
     ) -> None:
         self._journal = journal
         self._supervisor = supervisor
-        self._answers = answers
+        self._responses = responses
         self._outbox = outbox
         self._memory = memory
         self._lookup = lookup_in(journal)
         self._predecessors = Predecessors(journal, supervisor, problems, outbox)
-        self._outputs = OutputKeeper(journal, supervisor, outbox)
+        self._output_keeper = OutputKeeper(journal, supervisor, outbox)
         self._orphans: dict[RunId, int] = {}
 
     def reconcile(self, dependencies_seen: Collection[str], now: Now) -> None:
         """Look at every run that needs it."""
         self._predecessors.reconcile(dependencies_seen, now)
-        self._outputs.record_results(now)
+        self._output_keeper.record_results(now)
         self._check_orphans(now)
         for run in self._supervisor.due(now.monotonic_ns):
             self._record(run, dependencies_seen, now)
-            self._outputs.reconcile(run, now)
+            self._output_keeper.reconcile(run, now)
             step = self._supervisor.step(run, now.monotonic_ns)
             if step is Step.CHECK_ORPHAN:
                 self._orphans.pop(run, None)  # so that it goes to the end, as barriers rise
                 if not self._supervisor.leave_to_expire(run, now.monotonic_ns):
-                    self._orphans[run] = self._answers.next_barrier()
+                    self._orphans[run] = self._responses.next_barrier()
             elif step is Step.EXPIRE:
                 self._supervisor.expire_later(run, self._lookup, now.monotonic_ns)
             elif step is not Step.NOTHING:
                 self._start(run, step, now)
-        self._outputs.start_reads(now)
+        self._output_keeper.start_reads(now)
         self._expire(now)
 
     @property
     def is_synced(self) -> bool:
         """Whether the orchestrator's objects can be seen now."""
-        mirror = self._supervisor.cache
-        return mirror.listed and not mirror.watch_error
+        cache = self._supervisor.cache
+        return cache.listed and not cache.watch_error
 
     @property
     def watch_error(self) -> str | None:
         """Why objects cannot be seen; empty if they can, None if that is not known yet."""
-        mirror = self._supervisor.cache
-        return mirror.watch_error or ("" if mirror.listed else None)
+        cache = self._supervisor.cache
+        return cache.watch_error or ("" if cache.listed else None)
 
     @property
     def persistent_error(self) -> str | None:
@@ -111,7 +111,7 @@ class RunReconciler:
 
     def _confirmed_orphan(self) -> RunId | None:
         for run, barrier in self._orphans.items():  # barriers rise, so the first is confirmed first
-            return run if self._answers.confirmed(barrier) else None
+            return run if self._responses.is_confirmed(barrier) else None
         return None
 
     def _record(self, run: RunId, dependencies_seen: Collection[str], now: Now) -> None:
@@ -119,8 +119,8 @@ class RunReconciler:
         events = self._events(state, run)
         if not events:
             return
-        everything = with_consequences(state, events, dependencies_seen, self._memory.limits_for_ended_runs())
-        if not self._journal.record(everything, "orchestrator", now.wall_ms):
+        all_events = with_consequences(state, events, dependencies_seen, self._memory.limits_for_ended_runs())
+        if not self._journal.record(all_events, "orchestrator", now.wall_ms):
             self._supervisor.requeue(run)
 
     def _events(self, state: State, run: RunId) -> tuple[Event, ...]:

@@ -44,15 +44,15 @@ class Scheduler:
         self._timetables = timetables
         self._memory = memory
         self._settings = settings
-        self._led_since_ms = 0
-        self._by_old_rules: list[ScheduleId] = []
+        self._leader_since_ms = 0
+        self._to_recheck: list[ScheduleId] = []
         self.has_more = False
 
     def on_elected(self, now: Now) -> None:
         """Start to lead. Instants before now had no leader to fire them."""
-        self._led_since_ms = now.wall_ms
+        self._leader_since_ms = now.wall_ms
         zones = ((each.schedule, each.plan.time_zone) for each in self._journal.state.schedules.by_id.values())
-        self._by_old_rules = [schedule for schedule, zone in zones if zone != "UTC" and is_time_zone(zone)]
+        self._to_recheck = [schedule for schedule, zone in zones if zone != "UTC" and is_time_zone(zone)]
 
     @property
     def next_due_ms(self) -> int | None:
@@ -64,30 +64,30 @@ class Scheduler:
         """Fire or skip everything that is due, up to a limit. If that is reached, it `has_more`."""
         state = self._journal.state
         record_ms = max(state.at, now.wall_ms)
-        self._led_since_ms = min(self._led_since_ms, record_ms)  # the clock may have been reset
-        at = FiringContext(state.cluster, record_ms, self._led_since_ms, state.clock.resets)
-        self._heed_rules(at.at, now)
-        self.has_more = bool(self._by_old_rules)
+        self._leader_since_ms = min(self._leader_since_ms, record_ms)  # the clock may have been reset
+        context = FiringContext(state.cluster, record_ms, self._leader_since_ms, state.clock.resets)
+        self._recheck_time_zones(context.at, now)
+        self.has_more = bool(self._to_recheck)
         for _ in range(MAX_FIRES_PER_BATCH):
             due = state.schedules.next_due()
-            if due is None or due[0] > at.at:
+            if due is None or due[0] > context.at:
                 return
             schedule = state.schedules.by_id[due[1]]
             if not is_time_zone(schedule.plan.time_zone):
                 state.schedules.ignore_next_due()
-            elif not self._fire(schedule, at, dependencies_seen, now):
+            elif not self._fire(schedule, context, dependencies_seen, now):
                 return
         self.has_more = True
 
-    def _heed_rules(self, at: int, now: Now) -> None:
+    def _recheck_time_zones(self, at: int, now: Now) -> None:
         """Correct next instants that were computed with older time zone data, by another leader or before a restart."""
-        for _ in range(min(MAX_FIRES_PER_BATCH, len(self._by_old_rules))):
-            schedule = self._journal.state.schedules.by_id.get(self._by_old_rules.pop())
+        for _ in range(min(MAX_FIRES_PER_BATCH, len(self._to_recheck))):
+            schedule = self._journal.state.schedules.by_id.get(self._to_recheck.pop())
             if schedule is not None:
                 events = correct_next_due(schedule, self._timetables(schedule.plan), at)
                 self._journal.record(events, "time zones", now.wall_ms)
 
-    def _fire(self, schedule: Schedule, at: FiringContext, seen: Collection[str], now: Now) -> bool:
+    def _fire(self, schedule: Schedule, context: FiringContext, seen: Collection[str], now: Now) -> bool:
         """Record the outcome of a schedule that is due. Returns whether that was possible."""
 
         def decide(requested: RunRequest, limits: Limits) -> Decision | Refusal:
@@ -97,19 +97,19 @@ class Scheduler:
             limits = limits.of(schedule.source is not Source.API) if trigger.internal else limits
             return decide_trigger(state, trigger, limits, seen, settings.image_required, now.wall_ms)
 
-        def ask(requested: RunRequest) -> Decision | Refusal:
+        def decide_run(requested: RunRequest) -> Decision | Refusal:
             return self._memory.decide_new_work(lambda limits: decide(requested, limits))
 
         timetable = self._timetables(schedule.plan)
         if schedule.needs_retiming:
             return self._journal.record((retiming(schedule, timetable),), "clock reset", now.wall_ms)
-        replaced = runs_to_replace(schedule, timetable, at, ask)
+        replaced = runs_to_replace(schedule, timetable, context, decide_run)
         cause = f"schedule {schedule_id_text(schedule.schedule)}"
-        instant = timetable.latest(at.at, schedule.next_due)
+        instant = timetable.latest(context.at, schedule.next_due)
         actors = sole_actor(Actor(ActorKind.SCHEDULE, schedule=schedule.schedule, instant=instant))
         if not all(self._delete(schedule.job, run, seen, cause, actors, now) for run in replaced):
             return False
-        events = decide_due(schedule, timetable, at, ask, replaced)
+        events = decide_due(schedule, timetable, context, decide_run, replaced)
         return self._journal.append(events, cause, now.wall_ms, new_work=True, actors=actors) is not None
 
     def _delete(self, job: str, run: RunId, seen: Collection[str], cause: str, actors: RecordActors, now: Now) -> bool:

@@ -23,77 +23,77 @@ class ServiceTracker:
         self.observed: set[str] = set()
         self._journal = journal
         self._outbox = outbox
-        self._picture = ServiceCache()
-        self._waking = Autoscaler()
-        self._is_news = False
+        self._cache = ServiceCache()
+        self._autoscaler = Autoscaler()
+        self._is_dirty = False
 
     def on_elected(self) -> None:
         """Start to lead. Nothing has been seen yet."""
         self.observed.clear()
-        self._picture = ServiceCache()
-        self._waking.on_elected()
-        self._is_news = False
+        self._cache = ServiceCache()
+        self._autoscaler.on_elected()
+        self._is_dirty = False
 
-    def observe(self, sight: DiscoveryEvent) -> None:
+    def observe(self, event: DiscoveryEvent) -> None:
         """Take in an observation."""
-        self._picture.observe(sight)
-        self._is_news = True
+        self._cache.observe(event)
+        self._is_dirty = True
 
     def on_scaled(self, number: int, outcome: Outcome, now: Now) -> None:
         """A request to scale has ended."""
-        self._waking.ended(number, outcome, now.monotonic_ns)
-        self._is_news = True
+        self._autoscaler.ended(number, outcome, now.monotonic_ns)
+        self._is_dirty = True
 
     @property
     def watch_error(self) -> str | None:
         """Why services cannot be seen; empty if they can, None if that is not known yet."""
-        return self._picture.watch_error or ("" if self._picture.listed else None)
+        return self._cache.watch_error or ("" if self._cache.listed else None)
 
     @property
     def persistent_error(self) -> str:
         """Why a request to scale keeps failing; empty if none does."""
-        return self._waking.persistent_error
+        return self._autoscaler.persistent_error
 
     @property
     def has_changes(self) -> bool:
         """Whether something must be recorded: an observation, or a name that was not looked up yet."""
-        if not self._picture.listed:
+        if not self._cache.listed:
             return False
-        return self._is_news or not self._journal.state.needed.keys() <= self.observed
+        return self._is_dirty or not self._journal.state.needed.keys() <= self.observed
 
     def reconcile(self, now: Now) -> None:
         """Record what is new, and admit the runs that waited for it. What found no room in the log is tried again."""
-        state, settled = self._journal.state, True
+        state, recorded = self._journal.state, True
         names = sorted({*state.needed, *state.named})
         self.observed.intersection_update(names)
         for name in names:
             ready, reason = self._readiness(name)
             if not self._journal.record(record_readiness(state, name, ready, reason), "surroundings", now.wall_ms):
                 self.observed.discard(name)
-                settled = False
+                recorded = False
                 continue
             is_new = name not in self.observed
             self.observed.add(name)
-            if ready and (is_new or self._is_news):
+            if ready and (is_new or self._is_dirty):
                 admitted = admit_waiting_for(state, name, self.observed)
-                settled &= self._journal.record(admitted, "surroundings", now.wall_ms)
-        self._is_news = not settled
+                recorded &= self._journal.record(admitted, "surroundings", now.wall_ms)
+        self._is_dirty = not recorded
 
     def _readiness(self, name: str) -> tuple[bool, str]:
-        ready, reason = self._picture.readiness(name)
-        if ready and self._waking.is_scaled_down(name, self._picture.services[name].version):
+        ready, reason = self._cache.readiness(name)
+        if ready and self._autoscaler.is_scaled_down(name, self._cache.services[name].version):
             return False, "it is being scaled down"
-        trouble = self._waking.error(name)
-        return ready, reason if ready or not trouble else f"{reason}, and could not be scaled up: {trouble}"
+        error = self._autoscaler.error(name)
+        return ready, reason if ready or not error else f"{reason}, and could not be scaled up: {error}"
 
     def scale(self, now: Now) -> None:
         """Wake the services that are needed, and put idle ones to sleep."""
-        if self._picture.listed:
+        if self._cache.listed:
             state = self._journal.state
-            for number, scale in self._waking.due(self._picture, state.needed, state.named, now.monotonic_ns):
+            for number, scale in self._autoscaler.due(self._cache, state.needed, state.named, now.monotonic_ns):
                 self._outbox.outputs.append(StartScaling(number, scale))
-                self._is_news = True  # a service that is put to sleep is no longer ready
+                self._is_dirty = True  # a service that is put to sleep is no longer ready
 
     def next_wake_ns(self) -> int | None:
         """When a service must be woken or put to sleep."""
-        return self._waking.next_wake_ns(self._picture, self._journal.state.needed) if self._picture.listed else None
+        return self._autoscaler.next_wake_ns(self._cache, self._journal.state.needed) if self._cache.listed else None

@@ -19,16 +19,16 @@ class TimetableCache:
     """The timetables of plans. Those that were used last are kept."""
 
     def __init__(self) -> None:
-        self._kept: dict[tuple[str, str], Timetable] = {}
+        self._cache: dict[tuple[str, str], Timetable] = {}
 
     def __call__(self, plan: Plan) -> Timetable:
         """The timetable of a plan, whose expression and time zone are already checked."""
         key = plan.expression, plan.time_zone
-        timetable = self._kept.pop(key, None)
+        timetable = self._cache.pop(key, None)
         if timetable is None:
             zone = plan.time_zone if is_time_zone(plan.time_zone) else "UTC"
             timetable = Timetable(parse_cron(plan.expression), zone)
-        self._kept[key] = timetable
-        if len(self._kept) > CACHE_SIZE:
-            del self._kept[next(iter(self._kept))]
+        self._cache[key] = timetable
+        if len(self._cache) > CACHE_SIZE:
+            del self._cache[next(iter(self._cache))]
         return timetable

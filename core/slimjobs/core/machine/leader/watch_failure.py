@@ -20,21 +20,21 @@ class WatchFailureTimer:
 
     def __init__(self) -> None:
         self._since_ns: int | None = None
-        self._patience_seconds = INITIAL_TIMEOUT_SECONDS
+        self._timeout_seconds = INITIAL_TIMEOUT_SECONDS
 
     def on_elected(self, now: Now) -> None:
         """The new leader has not seen anything yet."""
         self._since_ns = now.monotonic_ns
 
-    def should_step_down(self, sees: bool, now: Now) -> bool:
+    def should_step_down(self, is_synced: bool, now: Now) -> bool:
         """Whether the patience is exhausted. If so, it starts again and is longer."""
-        if sees:
-            self._since_ns, self._patience_seconds = None, INITIAL_TIMEOUT_SECONDS
+        if is_synced:
+            self._since_ns, self._timeout_seconds = None, INITIAL_TIMEOUT_SECONDS
             return False
         if self._since_ns is None:
             self._since_ns = now.monotonic_ns
-        if now.monotonic_ns - self._since_ns < self._patience_seconds * _SECOND_NS:
+        if now.monotonic_ns - self._since_ns < self._timeout_seconds * _SECOND_NS:
             return False
         self._since_ns = now.monotonic_ns
-        self._patience_seconds = min(2 * self._patience_seconds, MAX_TIMEOUT_SECONDS)
+        self._timeout_seconds = min(2 * self._timeout_seconds, MAX_TIMEOUT_SECONDS)
         return True

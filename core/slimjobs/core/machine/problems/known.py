@@ -25,13 +25,16 @@ class KnownProblems:
     """
 
     def __init__(
-        self, settings: MachineSettings, why_no_leader: Callable[[], str], of_memory: Callable[[], Iterator[str]]
+        self,
+        settings: MachineSettings,
+        unavailable_reason: Callable[[], str],
+        memory_problems: Callable[[], Iterator[str]],
     ) -> None:
         self._limits = settings.limits
         self.wall_ms = 0
         self.stalled = StalledWork(settings)
-        self._why_no_leader = why_no_leader
-        self._of_memory = of_memory
+        self._unavailable_reason = unavailable_reason
+        self._memory_problems = memory_problems
         self.of_configuration: tuple[str, ...] = ()
         self.of_backups = self.of_history = ""
         self.of_disks: tuple[str, ...] = ()
@@ -39,7 +42,7 @@ class KnownProblems:
         self.of_foreign_jobs: tuple[ForeignCluster, ...] = ()  # what the leader cannot record at event level 1
         self._is_log_ahead = False
 
-    def log_got_ahead(self, state: State, now: Now) -> bool:
+    def check_log_ahead(self, state: State, now: Now) -> bool:
         """Compare the log's time with this node's clock. True only when the log has just got ahead."""
         was_ahead = self._is_log_ahead
         self._is_log_ahead = time_ahead(state, now.wall_ms) is not None
@@ -47,19 +50,19 @@ class KnownProblems:
 
     def describe(self, state: State) -> tuple[str, ...]:
         """All problems of this node's configuration, and those that are in the log."""
-        return tuple(self._each(state))
+        return tuple(self._all(state))
 
-    def _each(self, state: State) -> Iterator[str]:
-        if reason := self._why_no_leader():
+    def _all(self, state: State) -> Iterator[str]:
+        if reason := self._unavailable_reason():
             yield f"No run is accepted or started: {reason}"
         yield from self.of_configuration
         yield from self.of_disks
-        yield from self._of_memory()
+        yield from self._memory_problems()
         yield from self.stalled.problems(state)
         yield from filter(None, (self.of_backups, self.of_history))
         if (ahead := time_ahead(state, self.wall_ms)) is not None:
             yield (
-                f"The log's time is ahead of this node's clock: {_instant(ahead)}. Until then no schedule is due and "
+                f"The log's time is ahead of this node's clock: {_format_time(ahead)}. Until then no schedule is due and "
                 "nothing expires. If the clocks of the nodes are right now, run 'slimjobs cluster reset-clock'"
             )
         yield from key_problems(state, self._limits, self.wall_ms)
@@ -71,11 +74,15 @@ class KnownProblems:
         yield from map(describe_foreign_jobs, state.foreign_clusters or self.of_foreign_jobs)
         for name, problems in sorted(state.refused.items()):
             yield from (f"CronJob '{name}': {problem}" for problem in problems)
-        for what, trouble in sorted(state.conditions.items()):
-            if trouble.detail:
-                said = "A write to the orchestrator has been failing" if what == EFFECTS else f"{what} cannot be read"
-                yield f"{said} since {_instant(trouble.since)}: {trouble.detail}"
+        for resource, condition in sorted(state.conditions.items()):
+            if condition.detail:
+                subject = (
+                    "A write to the orchestrator has been failing"
+                    if resource == EFFECTS
+                    else f"{resource} cannot be read"
+                )
+                yield f"{subject} since {_format_time(condition.since)}: {condition.detail}"
 
 
-def _instant(at: int) -> str:
+def _format_time(at: int) -> str:
     return datetime.fromtimestamp(at / 1000, UTC).isoformat(timespec="seconds")

@@ -35,7 +35,7 @@ class StalledWork:
         self._settings = settings
         self._now_ms = 0
         self._awaited_since: dict[str, int] = {}
-        self._checked: object = None
+        self._cache_key: object = None
         self._invalid: list[ScheduleId] = []
 
     def observe(self, state: State, now_ms: int) -> None:
@@ -83,7 +83,7 @@ class StalledWork:
         ]
         for schedule in stalled[:LISTED_PER_KIND]:
             subject = f"Schedule {schedule_id_text(schedule.schedule)} of job '{schedule.job}'"
-            if reason := self._why_invalid(state, schedule):
+            if reason := self._validate_schedule(state, schedule):
                 yield f"{subject} cannot fire: {reason}"
             else:
                 yield f"{subject} was refused when it was last due; 'slimjobs schedule audit' shows why"
@@ -92,14 +92,14 @@ class StalledWork:
 
     # A schedule was valid when it was added, so only a change of the definitions or a restore needs a new check.
     def _invalid_schedules(self, state: State) -> list[ScheduleId]:
-        basis = state.restored_from, state.next_version, len(state.current), state.schedules.restored
-        if basis != self._checked:
-            self._checked = basis
+        cache_key = state.restored_from, state.next_version, len(state.current), state.schedules.restored
+        if cache_key != self._cache_key:
+            self._cache_key = cache_key
             added = (each for each in state.schedules.by_id.values() if each.source is Source.API)
-            self._invalid = [each.schedule for each in added if self._why_invalid(state, each)]
+            self._invalid = [each.schedule for each in added if self._validate_schedule(state, each)]
         return self._invalid
 
-    def _why_invalid(self, state: State, schedule: Schedule) -> str:
+    def _validate_schedule(self, state: State, schedule: Schedule) -> str:
         version = state.definition_for(schedule.job)
         if version is None:
             return ""
@@ -111,7 +111,7 @@ class StalledWork:
         return "" if refusal is None else refusal.detail
 
 
-def _capped(problems: Iterator[str], of_the_rest: str) -> Iterator[str]:
+def _capped(problems: Iterator[str], summary: str) -> Iterator[str]:
     yield from islice(problems, LISTED_PER_KIND)
     if more := sum(1 for _ in problems):
-        yield f"{more} more {of_the_rest}"
+        yield f"{more} more {summary}"

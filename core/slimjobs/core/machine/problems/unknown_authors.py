@@ -20,16 +20,16 @@ class UnknownAuthors:
     """Caches the problems, since finding them reads every variable of every such schedule."""
 
     def __init__(self) -> None:
-        self._basis: object = None
+        self._cache_key: object = None
         self._problems: tuple[str, ...] = ()
 
     def problems(self, state: State) -> tuple[str, ...]:
         """The problems of the present definitions and schedules."""
         schedules = state.schedules.by_id
         newest = next(reversed(schedules), None)
-        basis = state.restored_from, state.next_version, len(state.current), len(schedules), newest
-        if basis != self._basis:
-            self._basis, self._problems = basis, tuple(_find_problems(state))
+        cache_key = state.restored_from, state.next_version, len(state.current), len(schedules), newest
+        if cache_key != self._cache_key:
+            self._cache_key, self._problems = cache_key, tuple(_find_problems(state))
         return self._problems
 
 

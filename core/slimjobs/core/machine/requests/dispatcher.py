@@ -69,9 +69,9 @@ MAX_RUNS_PER_BATCH = 2_000
 """After so many triggered runs (some 10 ms of work) a call ends. A single longer batch is still decided at once."""
 
 _FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
-_NOT_TOLD = Definition()
+_OMITTED_DEFINITION = Definition()
 _NO_NEW_WORK = frozenset({DeleteRun, RemoveSchedule, PauseSchedule, RemoveMember, ResetClock})
-_NOT_PROMISED = Deleted(promised=False)
+_DELETION_UNCONFIRMED = Deleted(promised=False)
 
 
 class _StatusWait(msgspec.Struct, frozen=True):
@@ -118,29 +118,29 @@ class RequestDispatcher:
         self._timetables = timetables
         self._outbox = outbox
         self._settings = settings
-        self._patience_ns = int(settings.request_timeout_seconds * 1e9)
-        self._arrivals = ForwardedOrder()
+        self._timeout_ns = int(settings.request_timeout_seconds * 1e9)
+        self._forwarded_order = ForwardedOrder()
         self._status_waits: RunWaiters[_StatusWait] = RunWaiters()
         self._deletion_waits: RunWaiters[_DeletionWait] = RunWaiters()
 
-    def submit(self, said: CommandRequest | QueryRequest, now: Now) -> None:
+    def submit(self, request: CommandRequest | QueryRequest, now: Now) -> None:
         """Let a caller wait for its turn, or refuse it if too many wait."""
         if len(self.waiting) >= MAX_WAITING:
-            self._outbox.respond(said.token, self._journal.committed, NoLeader("too many requests are waiting"))
+            self._outbox.respond(request.token, self._journal.committed, NoLeader("too many requests are waiting"))
         else:
-            self.waiting.append(PendingRequest(said, now.monotonic_ns + self._patience_ns))
+            self.waiting.append(PendingRequest(request, now.monotonic_ns + self._timeout_ns))
 
     def submit_forwarded(self, message: ForwardedRequest, now: Now) -> None:
         """The same for a caller of another node. A request that waits here already, or was overtaken, is ignored."""
-        if not self._arrivals.admit(message):
+        if not self._forwarded_order.admit(message):
             return
         token = self._outbox.register_forwarded(message.sender, message.token)
         if token is not None:
-            said = message.payload
-            if isinstance(said, Command):
-                self.submit(CommandRequest(token, said, message.cause, message.actor), now)
+            payload = message.payload
+            if isinstance(payload, Command):
+                self.submit(CommandRequest(token, payload, message.cause, message.actor), now)
             else:
-                self.submit(QueryRequest(token, said), now)
+                self.submit(QueryRequest(token, payload), now)
 
     def requeue(self, requests: Iterable[PendingRequest]) -> None:
         """Let these requests wait again, before all others."""
@@ -151,9 +151,9 @@ class RequestDispatcher:
         self._status_waits.drop(token)
         self._deletion_waits.drop(token)
 
-    def abandon_forwarded(self, sender: NodeId, guest_token: int) -> None:
+    def abandon_forwarded(self, sender: NodeId, remote_token: int) -> None:
         """A caller of another node has stopped waiting."""
-        token = self._outbox.forwarded_token(sender, guest_token)
+        token = self._outbox.forwarded_token(sender, remote_token)
         if token is not None and (token in self._status_waits or token in self._deletion_waits):
             self.abandon(token)
             self._outbox.unregister_forwarded(token)
@@ -172,68 +172,70 @@ class RequestDispatcher:
                 self.has_more = True
                 return
             request = self.waiting[0]
-            said = request.message
-            if isinstance(said, CommandRequest):
-                if not self._decide(request, said, dependencies_seen, now):
+            message = request.message
+            if isinstance(message, CommandRequest):
+                if not self._execute(request, message, dependencies_seen, now):
                     return
-                runs += len(said.command.runs) if type(said.command) is Trigger else 1
+                runs += len(message.command.runs) if type(message.command) is Trigger else 1
             else:
-                self._read(request, said.query, dependencies_seen, now, stale=said.stale)
+                self._read(request, message.query, dependencies_seen, now, stale=message.stale)
             self.waiting.popleft()
 
     def serve_queries(self, dependencies_seen: Collection[str], now: Now) -> None:
         """Answer queries only. Commands wait until more of the cluster is there."""
         self.has_more = False
         for request in self.waiting.take_all():
-            said = request.message
-            if isinstance(said, QueryRequest):
-                self._read(request, said.query, dependencies_seen, now, stale=said.stale)
+            message = request.message
+            if isinstance(message, QueryRequest):
+                self._read(request, message.query, dependencies_seen, now, stale=message.stale)
             else:
                 self.waiting.append(request)
 
-    def _decide(
-        self, request: PendingRequest, called: CommandRequest, dependencies_seen: Collection[str], now: Now
+    def _execute(
+        self, request: PendingRequest, message: CommandRequest, dependencies_seen: Collection[str], now: Now
     ) -> bool:
         """Decide a command. False if it must wait for the disk."""
-        command = called.command
+        command = message.command
         level = self._journal.state.level
         if (refusal := self._gate.refusal(command, level)) is not None:
             self._hold(request, refusal)
             return True
         if isinstance(command, TransferLeadership):
-            self._transfer(request, called, command.to, now)
+            self._transfer(request, message, command.to, now)
             return True
-        decision = self.memory.decide_new_work(lambda limits: self._decision(command, limits, dependencies_seen, now))
+        decision = self.memory.decide_new_work(
+            lambda limits: self._decide_command(command, limits, dependencies_seen, now)
+        )
         if isinstance(decision, Decision):
             decision = self._gate.refusal(command, level, decision.events) or decision
         if not isinstance(decision, Decision):
             self._hold(request, decision)
             return True
         if not decision.events:
-            if decision.result == _NOT_PROMISED:
+            if decision.result == _DELETION_UNCONFIRMED:
                 self._wait_for_deletion(request, command, self._journal.seal())
             else:
                 self._hold(request, decision.result)
             return True
         new_work = type(command) not in _NO_NEW_WORK
-        actors = _actors_of(called)
-        written = self._journal.append(decision.events, called.cause, now.wall_ms, new_work=new_work, actors=actors)
-        if written is None and self._may_wait_for_disk(request, now):
+        actors = _actors_of(message)
+        position = self._journal.append(decision.events, message.cause, now.wall_ms, new_work=new_work, actors=actors)
+        if position is None and self._may_wait_for_disk(request, now):
             return False
-        if written is None:
+        if position is None:
             self._hold(request, DiskFull())
-        elif type(command) is DeleteRun and decision.result == _NOT_PROMISED:
-            self._wait_for_deletion(request, command, written.index)
+        elif type(command) is DeleteRun and decision.result == _DELETION_UNCONFIRMED:
+            self._wait_for_deletion(request, command, position.index)
         else:
-            self.responses.hold_until_committed(request, written.index, written.term, decision.result)
+            self.responses.hold_until_committed(request, position.index, position.term, decision.result)
         return True
 
     # Later requests wait behind this one, reads too. So the wait for compaction ends well before they time out.
     def _may_wait_for_disk(self, request: PendingRequest, now: Now) -> bool:
-        disk, waited_ns = self._journal.disk, now.monotonic_ns + self._patience_ns - request.until_ns
+        disk, waited_ns = self._journal.disk, now.monotonic_ns + self._timeout_ns - request.until_ns
         return disk.is_behind or (disk.is_reclaiming and waited_ns < DEMAND_WAIT_NS)
 
-    def _decision(
+    def _decide_command(
         self,
         command: Trigger | DeleteRun | Configure | ScheduleCommand | RestoreBackup | RemoveMember | ResetClock,
         limits: Limits,
@@ -273,12 +275,12 @@ class RequestDispatcher:
 
     # Answered at once. If the answer were held, the next leader would get the same request, and transfer leadership
     # too. Its record reaches the successor before that takes over. A full disk costs the record, not the transfer.
-    def _transfer(self, request: PendingRequest, called: CommandRequest, to: str, now: Now) -> None:
+    def _transfer(self, request: PendingRequest, message: CommandRequest, to: str, now: Now) -> None:
         result = self._members.transfer(to)
         if isinstance(result, Transferred):
             event = LeaderTransferRequested(self._settings.name, result.to)
             if event.to != event.leader and not blocking(event, self._journal.state.level):
-                self._journal.record((event,), called.cause, now.wall_ms, _actors_of(called))
+                self._journal.record((event,), message.cause, now.wall_ms, _actors_of(message))
             self._outbox.respond(request.token, self._journal.committed, result)
         else:
             self._hold(request, result)
@@ -302,11 +304,11 @@ class RequestDispatcher:
                     request.token, query.run, until, _StatusWait(request, until, query, view.row.status)
                 )
                 return
-            view = _short(view)
+            view = _without_definition(view)
         self._hold_view(request, view, now, stale=stale)
 
     def _hold_view(self, request: PendingRequest, view: Value, now: Now, *, stale: bool) -> None:
-        fresh = PendingRequest(request.message, now.monotonic_ns + self._patience_ns, request.was_forwarded)
+        fresh = PendingRequest(request.message, now.monotonic_ns + self._timeout_ns, request.was_forwarded)
         if stale:
             self.responses.hold_stale_read(fresh, self._journal.seal(), view)
         else:
@@ -317,28 +319,30 @@ class RequestDispatcher:
             return self._members.view()
         view = self.memory.admit_view(read(self._journal.state, query, dependencies_seen, self.problems.describe))
         return (
-            self._with_trouble(query.run, view) if isinstance(query, ShowRun) and isinstance(view, RunDetail) else view
+            self._with_retry_reasons(query.run, view)
+            if isinstance(query, ShowRun) and isinstance(view, RunDetail)
+            else view
         )
 
     # An admitted run whose effects fail holds its slot while they are retried. Whoever asks about the run sees the
     # reason. Nobody can ask about a deleted run, so its reason is shown for the runs that wait for its slot.
-    def _with_trouble(self, run: RunId, view: RunDetail) -> RunDetail:
+    def _with_retry_reasons(self, run: RunId, view: RunDetail) -> RunDetail:
         if view.row.status in _FINAL:
             return view
-        return msgspec.structs.replace(view, why=(*view.why, *self._troubles(run, view)))
+        return msgspec.structs.replace(view, why=(*view.why, *self._retry_reasons(run, view)))
 
-    def _troubles(self, run: RunId, view: RunDetail) -> Iterator[Why]:
+    def _retry_reasons(self, run: RunId, view: RunDetail) -> Iterator[Why]:
         if (held_back := self._supervisor.held_back.get(run)) is not None:
             yield held_back
-        about: list[tuple[RunId, tuple[str, ...]]] = [(run, ())]
+        subjects: list[tuple[RunId, tuple[str, ...]]] = [(run, ())]
         for text in (text for why in view.why if why.kind is WhyKind.CAP for text in why.ids):
             holder = parse_run_id(text)
             if holder is not None and holder in self._journal.state.deleted:
-                about.append((holder, (text,)))
-        for each, ids in about:
-            trouble, since_ms = self._supervisor.error(each)
-            if trouble:
-                yield Why(WhyKind.RETRY, trouble, since_ms, ids)
+                subjects.append((holder, (text,)))
+        for each, ids in subjects:
+            error, since_ms = self._supervisor.error(each)
+            if error:
+                yield Why(WhyKind.RETRY, error, since_ms, ids)
 
     # Callers that wait for an event ---------------------------------------------------------------------------------
 
@@ -347,22 +351,22 @@ class RequestDispatcher:
         """Whether any caller waits for a change of a run's status."""
         return bool(self._status_waits)
 
-    def notify_waiters(self, touched: Collection[RunId], dependencies_seen: Collection[str], now: Now) -> None:
+    def notify_waiters(self, changed_runs: Collection[RunId], dependencies_seen: Collection[str], now: Now) -> None:
         """Answer the callers that waited for a change of these runs' status, and those whose time is over."""
         if not self._status_waits:
             return
         state = self._journal.state
-        for token, run, wait in self._status_waits.of(touched):
+        for token, run, wait in self._status_waits.for_runs(changed_runs):
             if status_of(state, run) is not wait.status:
                 self._end_status_wait(token, wait, dependencies_seen, now)
         for token, _, wait in self._status_waits.overdue(now.monotonic_ns):
             self._end_status_wait(token, wait, dependencies_seen, now)
 
-    def _end_status_wait(self, token: Token, wait: _StatusWait, seen: Collection[str], now: Now) -> None:
+    def _end_status_wait(self, token: Token, wait: _StatusWait, dependencies_seen: Collection[str], now: Now) -> None:
         self._status_waits.drop(token)
         query = msgspec.structs.replace(wait.query, wait_seconds=0.0)
         request = PendingRequest(QueryRequest(token, query), wait.request.until_ns)
-        self._hold_view(request, _short(self._view(query, seen)), now, stale=False)
+        self._hold_view(request, _without_definition(self._view(query, dependencies_seen)), now, stale=False)
 
     def complete_deletions(self, now: Now) -> None:
         """Answer callers whose deletion the orchestrator has accepted, and those whose time is over."""
@@ -383,21 +387,21 @@ class RequestDispatcher:
 
     def on_step_down(self) -> None:
         """Stop leading. Another node answers the callers, except for those that wait for a deletion: they stay here."""
-        self.requeue(self._asked_again(wait) for _, _, wait in self._status_waits.clear())
+        self.requeue(self._as_retry(wait) for _, _, wait in self._status_waits.clear())
         self.requeue(self.responses.on_step_down())
 
-    def _asked_again(self, wait: _StatusWait) -> PendingRequest:
-        until_ns = wait.until_ns + self._patience_ns
+    def _as_retry(self, wait: _StatusWait) -> PendingRequest:
+        until_ns = wait.until_ns + self._timeout_ns
         return msgspec.structs.replace(as_retry(wait.request), until_ns=until_ns)
 
     def reject_forwarded(self) -> None:
         """As a follower: tell the callers of other nodes that this one does not lead."""
-        guests = [request for request in self.waiting if self._outbox.is_forwarded(request.token)]
-        if guests:
+        forwarded = [request for request in self.waiting if self._outbox.is_forwarded(request.token)]
+        if forwarded:
             for request in self.waiting.take_all():
                 if not self._outbox.is_forwarded(request.token):
                     self.waiting.append(request)
-        for guest in guests:
+        for guest in forwarded:
             self._outbox.reject_not_leader(guest.token)
 
     # Only a guest's own node knows whether it still waits: another leader may have refused it meanwhile.
@@ -428,13 +432,13 @@ class RequestDispatcher:
         return min(deadlines, default=None)
 
 
-def _actors_of(called: CommandRequest) -> RecordActors:
+def _actors_of(message: CommandRequest) -> RecordActors:
     """The actor of a command, for its record. A run of a schedule that was started by hand also names the schedule."""
-    if called.actor is not None and type(called.command) is RunSchedule:
-        return sole_actor(msgspec.structs.replace(called.actor, schedule=called.command.schedule))
-    return sole_actor(called.actor)
+    if message.actor is not None and type(message.command) is RunSchedule:
+        return sole_actor(msgspec.structs.replace(message.actor, schedule=message.command.schedule))
+    return sole_actor(message.actor)
 
 
-def _short(view: Value) -> Value:
+def _without_definition(view: Value) -> Value:
     """The view for a caller that has waited for a change (see `ShowRun`)."""
-    return msgspec.structs.replace(view, definition=_NOT_TOLD) if isinstance(view, RunDetail) else view
+    return msgspec.structs.replace(view, definition=_OMITTED_DEFINITION) if isinstance(view, RunDetail) else view

@@ -59,24 +59,24 @@ def as_retry(request: PendingRequest) -> PendingRequest:
     """
     match request.message:
         case CommandRequest(token, command, cause, actor) if isinstance(command, Trigger | DeleteRun | ScheduleCommand):
-            said: CommandRequest | QueryRequest = CommandRequest(
+            message: CommandRequest | QueryRequest = CommandRequest(
                 token, msgspec.structs.replace(command, repeated=True), cause, actor
             )
         case QueryRequest(token, ShowRun() as query, stale):
-            said = QueryRequest(token, msgspec.structs.replace(query, wait_seconds=0.0), stale)
+            message = QueryRequest(token, msgspec.structs.replace(query, wait_seconds=0.0), stale)
         case _:
-            said = request.message
-    return PendingRequest(said, request.until_ns, was_forwarded=True)
+            message = request.message
+    return PendingRequest(message, request.until_ns, was_forwarded=True)
 
 
-def timeout_error(request: PendingRequest, why: str = "") -> Refusal:
+def timeout_error(request: PendingRequest, reason: str = "") -> Refusal:
     """What is certain at the deadline. Only a command that was forwarded may have been done."""
     if not request.was_forwarded or isinstance(request.message, QueryRequest):
-        return NoLeader(why) if why else NoLeader()
-    return OutcomeUnknown(_looked_up_by(request.message.command))
+        return NoLeader(reason) if reason else NoLeader()
+    return OutcomeUnknown(_run_ids_of(request.message.command))
 
 
-def _looked_up_by(command: Command) -> tuple[RunId, ...]:
+def _run_ids_of(command: Command) -> tuple[RunId, ...]:
     match command:
         case Trigger():
             return tuple(each.run for each in command.runs)
@@ -104,41 +104,41 @@ class RequestQueue(deque[H]):
     _is_sorted = True
     _last_until_ns = 0
 
-    def append(self, held: H) -> None:
+    def append(self, item: H) -> None:
         """Add a request at the end."""
-        until_ns = held.request.until_ns
+        until_ns = item.request.until_ns
         if until_ns < self._last_until_ns:
             self._is_sorted = False
         self._last_until_ns = until_ns
-        deque.append(self, held)  # `super()` takes twice as long, and every request is in two queues
+        deque.append(self, item)  # `super()` takes twice as long, and every request is in two queues
 
-    def prepend(self, held: Iterable[H]) -> None:
+    def prepend(self, items: Iterable[H]) -> None:
         """Put these before all others."""
-        before = list(held)
+        before = list(items)
         if before:
             self.extendleft(reversed(before))
             self._is_sorted = False
 
     def take_all(self) -> list[H]:
         """Remove and return all."""
-        everybody = list(self)
+        items = list(self)
         self.clear()
-        return everybody
+        return items
 
     def take_overdue(self, now_ns: int) -> list[H]:
         """Remove and return those whose deadline has passed."""
         deadline = self.deadline_ns()
         if deadline is None or deadline > now_ns:
             return []
-        everybody = self.take_all()
-        for held in everybody:
-            if held.request.until_ns > now_ns:
-                self.append(held)
-        return [held for held in everybody if held.request.until_ns <= now_ns]
+        items = self.take_all()
+        for item in items:
+            if item.request.until_ns > now_ns:
+                self.append(item)
+        return [item for item in items if item.request.until_ns <= now_ns]
 
     def deadline_ns(self) -> int | None:
         """The earliest deadline; None if the queue is empty."""
         if not self:
             self._is_sorted = True
             return None
-        return self[0].request.until_ns if self._is_sorted else min(held.request.until_ns for held in self)
+        return self[0].request.until_ns if self._is_sorted else min(item.request.until_ns for item in self)

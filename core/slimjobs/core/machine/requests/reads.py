@@ -46,8 +46,8 @@ def read(state: State, query: Readable, observed: Collection[str], problems: Pro
         return backup_view(state)
     if isinstance(query, ShowGauges):
         return gauges_of(state, internal=query.internal, problems=len(problems(state)))
-    if (hidden := forbid_if_private(state, query.job, query.internal)) is not None:
-        return hidden
+    if (refusal := forbid_if_private(state, query.job, query.internal)) is not None:
+        return refusal
     match query:
         case ListRuns():
             return _list(state, query)
@@ -70,8 +70,8 @@ def _list(state: State, query: ListRuns) -> View | Refusal:
     try:
         after = parse_cursor(query.cursor) if query.cursor is not None else first_page(state)
     except BadCursor:
-        said = "'continue' must be taken unchanged from the Link header of the previous page."
-        return Invalid((FieldError("", said),))
+        detail = "'continue' must be taken unchanged from the Link header of the previous page."
+        return Invalid((FieldError("", detail),))
     return page_of_runs(state, query.job, query.status, query.limit, after)
 
 
@@ -83,5 +83,5 @@ def _show(state: State, query: ShowRun, observed: Collection[str]) -> View | Ref
 
 
 def _status(state: State, query: ShowStatus, problems: Problems) -> Status:
-    may_see = (lambda _: True) if query.internal else partial(is_public, state)
-    return Status(status_of_definitions(state, may_see), tuple(problems(state)) if query.internal else ())
+    is_visible = (lambda _: True) if query.internal else partial(is_public, state)
+    return Status(status_of_definitions(state, is_visible), tuple(problems(state)) if query.internal else ())

@@ -37,16 +37,16 @@ class PendingResponses:
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
-        self._promises: RequestQueue[_PendingResult] = RequestQueue()
-        self._doubtful: list[_PendingResult] = []
+        self._results: RequestQueue[_PendingResult] = RequestQueue()
+        self._in_doubt: list[_PendingResult] = []
         self._reads: RequestQueue[_PendingRead] = RequestQueue()
         self._barrier = 1
-        self._used = False
+        self._is_barrier_needed = False
         self._confirmed = 0
 
     def hold_until_committed(self, request: PendingRequest, index: Index, term: Term, value: Value) -> None:
         """Give this answer once the entry at the index is committed."""
-        self._promises.append(_PendingResult(request, index, term, value))
+        self._results.append(_PendingResult(request, index, term, value))
 
     def hold_read(self, request: PendingRequest, index: Index, value: Value) -> None:
         """Give this answer once everything up to the index is committed and the next barrier is confirmed."""
@@ -60,14 +60,14 @@ class PendingResponses:
 
     def next_barrier(self) -> int:
         """The barrier that is requested at the end of this call of the machine."""
-        self._used = True
+        self._is_barrier_needed = True
         return self._barrier
 
     def barrier_to_request(self) -> int | None:
         """The barrier to request from consensus now, if an answer waits for it."""
-        if not self._used:
+        if not self._is_barrier_needed:
             return None
-        self._used = False
+        self._is_barrier_needed = False
         self._barrier += 1
         return self._barrier - 1
 
@@ -75,7 +75,7 @@ class PendingResponses:
         """A quorum has confirmed this barrier, and so all earlier ones."""
         self._confirmed = max(self._confirmed, barrier)
 
-    def confirmed(self, barrier: int) -> bool:
+    def is_confirmed(self, barrier: int) -> bool:
         """Whether this barrier is confirmed."""
         return barrier <= self._confirmed
 
@@ -83,52 +83,52 @@ class PendingResponses:
 
     def release_due(self, committed: Index, term_at: Callable[[Index], Term | None]) -> list[PendingRequest]:
         """Give the answers that are due. Returns the requests that certainly were not done, to be decided again."""
-        while self._promises and self._promises[0].index <= committed:
-            promise = self._promises.popleft()
-            self._outbox.respond(promise.request.token, promise.index, promise.value)
+        while self._results and self._results[0].index <= committed:
+            result = self._results.popleft()
+            self._outbox.respond(result.request.token, result.index, result.value)
         while self._reads and self._reads[0].barrier <= self._confirmed and self._reads[0].index <= committed:
             read = self._reads.popleft()
             self._outbox.respond(read.request.token, read.index, read.value)
-        return list(self._settle_doubts(committed, term_at)) if self._doubtful else []
+        return list(self._resolve_in_doubt(committed, term_at)) if self._in_doubt else []
 
     # An entry that was cut from this log is not gone: a later leader may have it, and commit it (Raft, figure 8). Only
     # another entry that is committed in its place proves that it never will be.
-    def _settle_doubts(self, committed: Index, term_at: Callable[[Index], Term | None]) -> Iterator[PendingRequest]:
-        doubtful, self._doubtful = self._doubtful, []
-        for promise in doubtful:
-            term = term_at(promise.index) if promise.index <= committed else None
+    def _resolve_in_doubt(self, committed: Index, term_at: Callable[[Index], Term | None]) -> Iterator[PendingRequest]:
+        in_doubt, self._in_doubt = self._in_doubt, []
+        for result in in_doubt:
+            term = term_at(result.index) if result.index <= committed else None
             if term is None:
-                self._doubtful.append(promise)
-            elif term == promise.term:
-                self._outbox.respond(promise.request.token, promise.index, promise.value)
+                self._in_doubt.append(result)
+            elif term == result.term:
+                self._outbox.respond(result.request.token, result.index, result.value)
             else:
-                yield promise.request
+                yield result.request
 
     def on_step_down(self) -> list[PendingRequest]:
         """Stop leading. What was promised may still be committed. Returns the held reads, to be made again."""
-        self._doubtful += self._promises.take_all()
-        self._used = False
+        self._in_doubt += self._results.take_all()
+        self._is_barrier_needed = False
         return [read.request for read in self._reads.take_all()]
 
     def expire_requests(self, committed: Index, now_ns: int) -> None:
         """Answer the requests whose deadline has passed."""
-        for promise in self._promises.take_overdue(now_ns):
-            self._doubt(promise, committed)
+        for result in self._results.take_overdue(now_ns):
+            self._respond_unknown(result, committed)
         for read in self._reads.take_overdue(now_ns):
             self._outbox.respond(read.request.token, committed, timeout_error(read.request, "the log does not respond"))
-        if self._doubtful:
-            late = [promise for promise in self._doubtful if promise.request.until_ns <= now_ns]
-            self._doubtful = [promise for promise in self._doubtful if promise.request.until_ns > now_ns]
-            for promise in late:
-                self._doubt(promise, committed)
+        if self._in_doubt:
+            expired = [result for result in self._in_doubt if result.request.until_ns <= now_ns]
+            self._in_doubt = [result for result in self._in_doubt if result.request.until_ns > now_ns]
+            for result in expired:
+                self._respond_unknown(result, committed)
 
-    def _doubt(self, promise: _PendingResult, committed: Index) -> None:
-        request = msgspec.structs.replace(promise.request, was_forwarded=True)
+    def _respond_unknown(self, result: _PendingResult, committed: Index) -> None:
+        request = msgspec.structs.replace(result.request, was_forwarded=True)
         self._outbox.respond(request.token, committed, timeout_error(request))
 
     def deadlines(self) -> Iterator[int]:
         """The deadlines of the requests. The earliest is among them."""
-        for line in (self._promises, self._reads):
-            if (deadline := line.deadline_ns()) is not None:
+        for queue in (self._results, self._reads):
+            if (deadline := queue.deadline_ns()) is not None:
                 yield deadline
-        yield from (promise.request.until_ns for promise in self._doubtful)
+        yield from (result.request.until_ns for result in self._in_doubt)

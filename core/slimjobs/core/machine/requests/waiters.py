@@ -24,9 +24,9 @@ class RunWaiters(Generic[T]):
     def __bool__(self) -> bool:
         return bool(self._by_token)
 
-    def add(self, token: Token, run: RunId, until_ns: int, what: T) -> None:
+    def add(self, token: Token, run: RunId, until_ns: int, wait: T) -> None:
         """Let a caller wait for a run."""
-        self._by_token[token] = run, until_ns, what
+        self._by_token[token] = run, until_ns, wait
         self._by_run.setdefault(run, {})[token] = None
 
     def drop(self, token: Token) -> None:
@@ -41,23 +41,23 @@ class RunWaiters(Generic[T]):
 
     def clear(self) -> list[tuple[Token, RunId, T]]:
         """Remove and return all callers."""
-        everybody = self.all()
+        waiters = self.all()
         self._by_token.clear()
         self._by_run.clear()
-        return everybody
+        return waiters
 
-    def of(self, runs: Iterable[RunId]) -> list[tuple[Token, RunId, T]]:
+    def for_runs(self, runs: Iterable[RunId]) -> list[tuple[Token, RunId, T]]:
         """The callers that wait for one of these runs."""
         found = [(token, run) for run in runs for token in self._by_run.get(run, ())]
         return [(token, run, self._by_token[token][2]) for token, run in found]
 
     def all(self) -> list[tuple[Token, RunId, T]]:
         """All callers that wait."""
-        return [(token, run, what) for token, (run, _, what) in self._by_token.items()]
+        return [(token, run, wait) for token, (run, _, wait) in self._by_token.items()]
 
     def overdue(self, now_ns: int) -> list[tuple[Token, RunId, T]]:
         """The callers whose time is over."""
-        return [(token, run, what) for token, (run, until_ns, what) in self._by_token.items() if until_ns <= now_ns]
+        return [(token, run, wait) for token, (run, until_ns, wait) in self._by_token.items() if until_ns <= now_ns]
 
     def deadlines(self) -> Iterator[int]:
         """When the time of each is over."""

@@ -121,3 +121,9 @@ async def test_flood_of_refusals_is_limited(mock_clock):
     assert others[0]["suppressed"] >= 1000 - ADDRESS_LINES_BURST
     assert len(others[0]["path"]) == 256
     assert len(refuse(["10.0.0.7"], internal=True)) == 1
+
+
+@pytest.mark.parametrize(("proxies", "user"), [("127.0.0.6/32", "ada"), ("10.1.0.0/16", "")])
+async def test_proxy_user_is_recorded_behind_a_sidecar(proxies, user):
+    policy = TrustPolicy((), [ip_network(proxies)], Pods(), local_token="secret", user_header="X-User")
+    assert await policy.classify("127.0.0.6", {b"x-user": b"ada"}, "10.0.0.9") == Caller("127.0.0.6", False, user=user)

@@ -12,6 +12,7 @@ import structlog.testing
 import trio
 import trio.testing
 from h2.errors import ErrorCodes
+from h2.settings import SettingCodes
 from hyperframe.frame import ContinuationFrame, HeadersFrame
 
 from slimjobs.core.decide.commands import Trigger
@@ -26,7 +27,7 @@ from tests.eventlog.transport.support.certificates import Authority, openssl
 from tests.http.conftest import LOOPBACK
 from tests.http.support.client import Client, exchange, until_closed
 from tests.http.support.http2_client import Http2Client
-from tests.http.test_server import HELLO, MANY, answer, endless, fails_midway, hello
+from tests.http.test_server import HELLO, MANY, answer, endless, fails_midway, hello, serving
 
 
 @pytest.fixture(scope="module")
@@ -64,7 +65,7 @@ def https(files):
     """Serves an application. No connection may fail with an exception."""
 
     @asynccontextmanager
-    async def serving(app, limits=MANY, certificate=None):
+    async def serve_https(app, limits=MANY, certificate=None):
         listeners, stop = await listen("127.0.0.1", 0), trio.Event()
         certificate = certificate or ServerCertificate(files.certificate, files.key)
         with structlog.testing.capture_logs() as logged:
@@ -79,7 +80,7 @@ def https(files):
                     stop.set()
         assert [line for line in logged if line["event"] == "a connection failed"] == []
 
-    return serving
+    return serve_https
 
 
 def routed(**apps):
@@ -380,3 +381,110 @@ async def test_callers_are_classified_alike_in_both_protocols(https, service, ho
             await stream.send_all(f"POST /job/fibonacci HTTP/1.1\r\n{lines}\r\n".encode())
             await stream.receive_some()
     assert [each.internal for each in service.commands if isinstance(each, Trigger)] == [internal, internal]
+
+
+@pytest.mark.parametrize("secure", [False, True])
+@pytest.mark.parametrize(
+    ("framing", "rest"),
+    [("transfer-encoding: chunked", b"zz\r\n"), ("transfer-encoding: chunked", b""), ("content-length: 5", b"")],
+)
+async def test_http1_body_error_during_response_disconnects(https, secure, framing, rest):
+    disconnected = trio.Event()
+
+    async def follow(scope, receive, send):
+        await send({"type": "http.response.start", "status": 200, "headers": []})
+        await until_disconnect(scope, receive, send)
+        disconnected.set()
+
+    async with (https if secure else serving)(follow) as client:
+        stream = await (client.secure() if secure else client.connect())
+        await stream.send_all(f"GET / HTTP/1.1\r\nhost: x\r\n{framing}\r\n\r\n".encode())
+        assert (await stream.receive_some()).startswith(b"HTTP/1.1 200 ")
+        if rest:
+            await stream.send_all(rest)
+        else:
+            await trio.aclose_forcefully(stream)
+        with trio.fail_after(3):
+            await disconnected.wait()
+        await trio.aclose_forcefully(stream)
+
+
+@pytest.mark.parametrize("framing", [b"transfer-encoding: chunked", b"content-length: 9000000"])
+async def test_http1_body_after_the_response_is_not_buffered(framing):
+    buffered, disconnected = [], trio.Event()
+
+    async def early(scope, receive, send):
+        await answer(send, HELLO)
+        await until_disconnect(scope, receive, send)  # as Quart does while the last part is being written
+        buffered.append(len(receive.__self__._parser.trailing_data[0]))
+        disconnected.set()
+
+    async with serving(early) as client, await client.connect() as stream:
+        await stream.send_all(b"POST / HTTP/1.1\r\nhost: x\r\n%s\r\n\r\n" % framing)
+        assert (await stream.receive_some()).endswith(HELLO)
+        await stream.send_all(b"1\r\nx\r\n" * 20_000)
+        await stream.send_eof()
+        with trio.fail_after(3):
+            await disconnected.wait()
+    assert buffered == [0]
+
+
+async def test_http2_last_part_has_a_write_timeout(https, clock):
+    async with https(hello) as client, client.http2() as http2:
+        http2.h2.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: 0})
+        assert (await http2.request()).reset == ErrorCodes.INTERNAL_ERROR
+        assert trio.current_time() == pytest.approx(WRITE_SECONDS, abs=0.5)
+
+
+async def test_http2_reset_ends_a_blocked_last_part(https):
+    ended = trio.Event()
+
+    async def app(scope, receive, send):
+        try:
+            await answer(send, HELLO)
+        finally:
+            ended.set()
+
+    async with https(app) as client, client.http2() as http2:
+        http2.h2.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: 0})
+        stream_id = http2.start()
+        while not http2.results[stream_id].headers:
+            await http2.read()
+        await trio.testing.wait_all_tasks_blocked()
+        http2.h2.reset_stream(stream_id)
+        await http2.flush()
+        with trio.fail_after(3):
+            await ended.wait()
+        http2.h2.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: 100})
+        assert (await http2.request()).body == HELLO
+
+
+async def test_http2_unread_body_does_not_block_window_updates(https):
+    async def early(scope, receive, send):
+        await trio.testing.wait_all_tasks_blocked()
+        await answer(send, HELLO)
+
+    async with https(early) as client, client.http2() as http2:
+        http2.h2.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: 0})
+        stream_id = http2.start("POST", end=False)
+        for _ in range(3):
+            http2.h2.send_data(stream_id, bytes(16_000))
+        http2.h2.increment_flow_control_window(100, stream_id)
+        with trio.fail_after(3):
+            assert (await http2.result(stream_id)).body == HELLO
+
+
+async def test_http2_refused_upload_keeps_the_connection(https):
+    async with https(hello) as client, client.http2() as http2:
+        stream_id = http2.start("POST", "/a b", end=False)
+        for _ in range(4):
+            http2.h2.send_data(stream_id, bytes(16_000))
+        assert (await http2.result(stream_id)).reset == ErrorCodes.PROTOCOL_ERROR
+        assert (await http2.request()).body == HELLO
+
+
+async def test_http2_oversized_frame_is_not_buffered(https):
+    async with https(hello) as client, client.http2() as http2:
+        await http2.flush()
+        await http2.stream.send_all(b"\xff\xff\xff\0\0\0\0\0\1" + bytes(48_000))  # DATA that announces 16 MiB
+        assert await http2.until_goaway() in (ErrorCodes.ENHANCE_YOUR_CALM, ErrorCodes.FRAME_SIZE_ERROR)

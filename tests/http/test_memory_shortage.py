@@ -1,7 +1,7 @@
 """What the server refuses, and what it still serves, while its memory budget is used up."""
 
 import json
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, asynccontextmanager
 
 import pytest
 import trio
@@ -10,9 +10,11 @@ from slimjobs.core.node.memory_budget import MemoryBudget
 from slimjobs.http.context import ApiSettings
 from slimjobs.http.metrics.process import MEMORY, ProcessMetrics
 from slimjobs.http.responses import PIECE_BYTES, HttpResponse, json_array_answer
+from slimjobs.http.server import ConnectionLimits, listen, port_of, serve
 from slimjobs.http.server.budgets import MINIMUM_BODY_BYTES, MINIMUM_CONNECTIONS, MINIMUM_UNSENT_BYTES, ResponseBudget
 from tests.http.conftest import LOOPBACK
 from tests.http.support.client import Client, exchange, running, until_closed
+from tests.http.test_server import hello
 
 PLENTY, NONE_LEFT = 1 << 50, 1
 
@@ -68,7 +70,9 @@ async def test_requests_above_the_minimum_are_refused_but_probes_are_not(client,
             await stream.send_all(b"POST /job/fibonacci HTTP/1.1\r\nHost: test\r\nContent-Length: 2\r\n\r\n")
         await trio.testing.wait_all_tasks_blocked(0.01)
         meters.memory.limit = NONE_LEFT
-        assert (await exchange(last, "GET", "/health")).status == 200
+        for path in ("/health", "/metrics"):
+            assert (await exchange(last, "GET", path)).status == 200
+        assert (await exchange(last, "DELETE", f"/job/fibonacci/{'0' * 32}")).status == 404
         assert_refused(await exchange(last, "GET", "/jobs/status"))
 
 
@@ -105,3 +109,49 @@ async def test_json_array_is_the_same_in_pieces(items):
     pieces = [answer.body] if isinstance(answer, HttpResponse) else [piece async for piece in answer.chunks]
     assert json.loads(b"".join(pieces)) == items
     assert max(map(len, pieces)) < PIECE_BYTES + 10
+
+
+@asynccontextmanager
+async def streaming(meters):
+    """A server whose `/stream` never ends. Yields a function that opens one, and a client."""
+
+    async def app(scope, receive, send):
+        if scope["path"] == "/stream":
+            await send({"type": "http.response.start", "status": 200, "headers": []})
+            await trio.sleep_forever()
+        await hello(scope, receive, send)
+
+    async def open_stream(address="127.0.0.1"):
+        stream = await stack.enter_async_context(await Client(client.port, client.stop, address=address).connect())
+        await stream.send_all(b"GET /stream HTTP/1.1\r\nhost: x\r\n\r\n")
+        assert (await stream.receive_some()).startswith(b"HTTP/1.1 200 ")
+        return stream
+
+    listeners = await listen("127.0.0.1", 0)
+    client = Client(port_of(listeners), trio.Event())
+    async with trio.open_nursery() as nursery, AsyncExitStack() as stack:
+        nursery.start_soon(serve, app, listeners, ConnectionLimits(), client.stop, meters)
+        yield open_stream, client
+        nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize("hosts", [1, MINIMUM_CONNECTIONS])
+@pytest.mark.parametrize(("method", "path"), [("GET", "/health"), ("GET", "/metrics"), ("DELETE", "/job/a/b")])
+async def test_streams_do_not_lock_out_probes(meters, monkeypatch, hosts, method, path):
+    monkeypatch.setattr("slimjobs.http.server.listener.SPARED_SECONDS", 0)
+    async with streaming(meters) as (open_stream, client):
+        streams = [await open_stream(f"127.0.0.{1 + at % hosts}") for at in range(MINIMUM_CONNECTIONS)]
+        assert (await client.request(method, path)).status == 200
+        assert await until_closed(streams[0]) == b""
+
+
+async def test_shedding_closes_idle_connections_before_streams(meters):
+    meters.memory.limit = PLENTY
+    async with streaming(meters) as (open_stream, client), AsyncExitStack() as stack:
+        for _ in range(MINIMUM_CONNECTIONS):
+            await open_stream()
+        [idle] = await open_connections(stack, client, 1)
+        await trio.testing.wait_all_tasks_blocked()
+        meters.memory.shed(PLENTY)
+        with trio.fail_after(3):
+            assert await until_closed(idle) == b""

@@ -102,7 +102,8 @@ class Application:
     async def _answer(
         self, scope: HTTPScope, headers: Headers, asked: RequestContext, receive: ASGIReceiveCallable, reply: _Responder
     ) -> None:
-        refusal = self._too_often(asked) or self._without_memory(asked) or reject_encoded(headers, asked.path)
+        refusal = self._too_often(asked) or self._without_memory(scope["method"], asked)
+        refusal = refusal or reject_encoded(headers, asked.path)
         if refusal is not None:
             await reply.send_response(refusal)
             return
@@ -122,9 +123,11 @@ class Application:
             self._in_progress -= 1
             body.release()
 
-    def _without_memory(self, asked: RequestContext) -> HttpResponse | None:
+    def _without_memory(self, method: str, asked: RequestContext) -> HttpResponse | None:
         """The 503 for a request above the minimum while memory is short; None if the request may go on."""
-        if self._in_progress < MINIMUM_CONNECTIONS * (2 if asked.path in PROBES else 1):
+        # Deletes free memory and metrics show the shortage, so they get a reserve. Probes get a larger one.
+        reserve = 1.0 if asked.path in PROBES else 0.5 if method == "DELETE" or asked.path == "/metrics" else 0.0
+        if self._in_progress < MINIMUM_CONNECTIONS * (1 + reserve):
             return None
         return None if self._surface.metrics.memory.allows(REQUEST_BYTES) else self._unavailable(MEMORY, asked)
 

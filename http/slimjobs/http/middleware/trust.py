@@ -117,11 +117,12 @@ class TrustPolicy:
         if scheme == "https" and headers.get(b"origin", b"").lower().startswith(b"http:"):
             headers = {**headers, b"origin": b"null"}  # port 80 of the same host is another origin, and easy to forge
         if self._in_pod and self._may_be_sidecar(peer, local):
-            return await self._behind_sidecar(self._by_network(peer).address, headers)
-        caller = await self._by_address(peer, headers)
-        pod = self._insiders.workload_at(caller.address)
-        if pod is not UNKNOWN_IDENTITY and caller.workload is UNKNOWN_IDENTITY:
-            caller = msgspec.structs.replace(caller, workload=pod)
+            caller = await self._behind_sidecar(self._by_network(peer).address, headers)
+        else:
+            caller = await self._by_address(peer, headers)
+            pod = self._insiders.workload_at(caller.address)
+            if pod is not UNKNOWN_IDENTITY and caller.workload is UNKNOWN_IDENTITY:
+                caller = msgspec.structs.replace(caller, workload=pod)
         if self._user_header is not None and self._user_header in headers and self._is_proxy(peer):
             user = actor_text(headers[self._user_header].decode(errors="replace"))
             caller = msgspec.structs.replace(caller, user=user)

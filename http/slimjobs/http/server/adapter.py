@@ -43,7 +43,8 @@ from slimjobs.http.server.strict_h11 import HEAD_BYTES, StrictParser, closing_re
 HEAD_SECONDS: Final = 75.0  # from the first byte of a head to its last, however long the keep-alive timeout is
 CHUNKED_BYTES: Final = 1024  # of a chunked body are parsed before other tasks run: 170 chunks at most
 SAFE_METHODS: Final = frozenset({"GET", "HEAD", "OPTIONS"})
-_PROBE: Final = re.compile(rb"GET /(?:health|ready) .{0,1000}", re.DOTALL)
+# Short heads that are read even while memory is short. The application bounds how many of these it serves.
+_ESSENTIAL: Final = re.compile(rb"(?:GET /(?:health|ready|metrics)[ ?]|DELETE /).{0,1000}", re.DOTALL)
 
 CONFIG: Final = Config.from_mapping(
     errorlog=None,
@@ -139,8 +140,7 @@ class AsgiRequest(TaskGroup, ABC):
                     responses.hold(self._cut_off, len(body) - start, trio.current_time())
                 self._is_last_part = not event["more_body"] and start + WRITE_BYTES >= len(body)
                 part = body[start : start + WRITE_BYTES]
-                await self._send({"type": "http.response.body", "body": part, "more_body": not self._is_last_part})
-                await self._flush()
+                await self._send_part({"type": "http.response.body", "body": part, "more_body": not self._is_last_part})
                 if not self._is_last_part:
                     await trio.lowlevel.checkpoint()  # for HEAD nothing is written, so nothing else would yield
             await trio.lowlevel.checkpoint_if_cancelled()  # as it is after a failed write
@@ -159,16 +159,17 @@ class AsgiRequest(TaskGroup, ABC):
         log.info("cut off a response that its client does not read, to free memory", address=self._client.peer[0])
         self.cancel_scope.cancel()
 
+    @abstractmethod
     async def _start_response(self, event: HTTPResponseStartEvent) -> None:
-        await self._send(event)
+        """Pass the head of the response to Hypercorn."""
 
     @abstractmethod
     async def _wait_for_input(self) -> None:
         """Wait until `_put` may have been called."""
 
     @abstractmethod
-    async def _flush(self) -> None:
-        """Wait until everything that Hypercorn was given is written, or cancel the request."""
+    async def _send_part(self, event: ASGISendEvent) -> None:
+        """Pass a part of the body to Hypercorn, and wait until it is written. On a timeout, cancel the request."""
 
 
 async def serve_http1(context: ServerContext, client: ClientStream) -> None:
@@ -181,7 +182,7 @@ async def serve_http1(context: ServerContext, client: ClientStream) -> None:
                 if not await client.fill():
                     return
                 # Checked here, since all connections may send at once, long before any could be shed.
-                if not _PROBE.fullmatch(client.buffer) and await context.refuse_for_memory(client):
+                if not _ESSENTIAL.fullmatch(client.buffer) and await context.refuse_for_memory(client):
                     return
         except h11.RemoteProtocolError as error:
             log.info("received an invalid request", status=error.error_status_hint, address=client.peer[0])
@@ -250,7 +251,7 @@ class _Http1Request(AsgiRequest):
             self._keeps_alive = event.idle
 
     async def _wait_for_input(self) -> None:
-        if self._has_whole_body:
+        if self._has_whole_body or self._is_last_part:  # after the response, Hypercorn would buffer input unparsed
             await self._client.wait_disconnected()
             self._is_disconnected = True
             return
@@ -267,7 +268,7 @@ class _Http1Request(AsgiRequest):
         if left is not None:
             self._parser.body_length = left - len(data)
         await self._protocol.handle(RawData(data))
-        self._is_disconnected = bool(self._protocol.error_status)
+        self._is_disconnected |= self._parser.their_state is h11.ERROR  # `error_status` is unset once a response began
 
     # No request may follow a chunked one, since proxies disagree on where it ends; nor a streamed response, since it
     # would hide that the client has left. In HTTP/1.0 closing ends a stream, so only a reset marks it as incomplete.
@@ -281,6 +282,10 @@ class _Http1Request(AsgiRequest):
         if is_stream:  # its first part may take long; other heads are written together with their body
             self._client.reset_on_close(self._scope["http_version"] == "1.0")
             await self._flush()
+
+    async def _send_part(self, event: ASGISendEvent) -> None:
+        await self._send(event)
+        await self._flush()
 
     async def _flush(self) -> None:
         data = b"".join(self._output)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import h2.events
 import trio
@@ -19,11 +19,14 @@ from hypercorn.app_wrappers import ASGIWrapper
 from hypercorn.events import Closed, Event, RawData
 from hypercorn.protocol.h2 import H2Protocol
 from hypercorn.trio.task_group import TaskGroup
-from hypercorn.typing import ASGIReceiveEvent, ConnectionState
+from hypercorn.typing import ASGIReceiveEvent, ASGISendEvent, ConnectionState, HTTPResponseStartEvent
 
 from slimjobs.http.server.adapter import CONFIG, WORKER, AsgiRequest, ServerContext
 from slimjobs.http.server.client_stream import READ_BYTES, WRITE_SECONDS, ClientStream
 from slimjobs.http.server.strict_h11 import HEAD_BYTES
+
+if TYPE_CHECKING:
+    from hyperframe.frame import Frame
 
 RESETS: Final = 200  # streams that may be reset or refused in a row; each complete response allows one more
 PARSED_BYTES: Final = 4096  # are parsed before other tasks run
@@ -36,6 +39,12 @@ _REQUEST_LINE: Final = re.compile(rb"(?!(?i:CONNECT) )[A-Za-z-]+ [/*][!-~]*")
 class _BoundedH2Connection(H2Connection):
     DEFAULT_MAX_HEADER_LIST_SIZE = HEAD_BYTES  # h2 enforces this one, whatever Hypercorn announces
     MAX_CLOSED_STREAMS = RESETS  # by default it remembers 65,536, in several MiB
+    unparsed_bytes = 0
+
+    # Called for each complete frame or header block, also if it yields no event, like DATA on a stream that we reset.
+    def _receive_frame(self, frame: Frame) -> list[h2.events.Event]:
+        self.unparsed_bytes = 0
+        return super()._receive_frame(frame)
 
 
 class Http2Connection(H2Protocol):
@@ -55,13 +64,12 @@ class Http2Connection(H2Protocol):
             self._on_event,
         )
         settings = self.connection.local_settings
-        self.connection = _BoundedH2Connection(self.connection.config)
+        self.connection = self._h2 = _BoundedH2Connection(self.connection.config)
         self.connection.local_settings = settings
         self._server, self._client = context, client
         self._requests: dict[int, _Http2Request] = {}
         self._write_lock = trio.StrictFIFOLock()
         self._resets_left = RESETS
-        self._unparsed = 0
 
     async def serve(self) -> None:
         """Serve until the connection ends, for whatever reason; then send GOAWAY and close the socket."""
@@ -71,9 +79,9 @@ class Http2Connection(H2Protocol):
                 await self.initiate()
                 while client.buffer or await client.fill():
                     data = client.take(PARSED_BYTES)
-                    self._unparsed += len(data)
+                    self._h2.unparsed_bytes += len(data)
                     await self.handle(RawData(data))
-                    if self._resets_left < 0 or self._unparsed > UNPARSED_BYTES:
+                    if self._resets_left < 0 or self._h2.unparsed_bytes > UNPARSED_BYTES:
                         code = ErrorCodes.ENHANCE_YOUR_CALM
                         break
                     await trio.lowlevel.checkpoint()
@@ -99,7 +107,6 @@ class Http2Connection(H2Protocol):
 
     async def _handle_events(self, events: list[h2.events.Event]) -> None:
         for event in events:
-            self._unparsed = 0
             if isinstance(event, h2.events.RequestReceived):
                 await self._accept(event)
             elif isinstance(event, h2.events.DataReceived) and event.stream_id not in self.streams:
@@ -182,17 +189,30 @@ class _Http2Request(AsgiRequest):
         return event
 
     # Hypercorn returns flow-control credit as soon as this returns, so waiting here is what bounds the body in memory.
+    # It blocks the connection's only reader, so the wait ends with the start of the response, which may need a
+    # WINDOW_UPDATE. The rest of the body is then dropped.
     async def _put(self, event: ASGIReceiveEvent) -> None:
+        is_body = event["type"] == "http.request"
+        if is_body and self.is_responding:
+            return
+        if not is_body and (buffer := self._buffers.get(self._stream_id)) is not None and buffer.buffer:
+            self.cancel_scope.cancel()  # the client has reset the stream while a part waits for the window
         await super()._put(event)
         self.changed.unpark_all()
-        while event["type"] == "http.request" and len(self._body) > READ_BYTES and not self._is_disconnected:
+        while is_body and len(self._body) > READ_BYTES and not (self._is_disconnected or self.is_responding):
             await self.changed.park()
+
+    async def _start_response(self, event: HTTPResponseStartEvent) -> None:
+        self.is_responding = True
+        self.changed.unpark_all()
+        await self._send(event)
 
     async def _wait_for_input(self) -> None:
         await self.changed.park()
 
-    async def _flush(self) -> None:
+    async def _send_part(self, event: ASGISendEvent) -> None:
         self.cancel_scope.relative_deadline = WRITE_SECONDS
+        await self._send(event)  # for the last part, Hypercorn itself waits for the window
         while (buffer := self._buffers.get(self._stream_id)) is not None and (buffer.buffer or buffer.complete):
             if self._is_disconnected:
                 self.cancel_scope.cancel()

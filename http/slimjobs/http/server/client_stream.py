@@ -116,7 +116,8 @@ class ClientStream:
             await trio.lowlevel.wait_readable(self.socket)
         try:
             received = await self._stream.receive_some(READ_BYTES - len(self.buffer))
-        except trio.BrokenResourceError:
+        except trio.BrokenResourceError:  # a broken TLS stream raises without yielding
+            await trio.lowlevel.checkpoint()
             return False
         self.buffer += received
         await trio.lowlevel.checkpoint_if_cancelled()  # if it was evicted meanwhile, act on nothing that arrived

@@ -175,6 +175,8 @@ class Server:
             evicted = self._evict(
                 lambda each: (each.is_idle and each.unchanged_since <= long_ago) or self._by_host[each.host] > own + 1
             )
+            if not evicted and limit == MEMORY:  # this limit is low enough for a few event streams to fill it
+                evicted = self._evict(lambda each: each.unchanged_since <= long_ago)
         else:
             return ""
         if not evicted or limit == MEMORY:
@@ -197,19 +199,23 @@ class Server:
         return True
 
     def _shed(self, excess: int) -> None:
-        """End connections to free so many bytes: the oldest of the hosts that have most, down to the minimum."""
+        """End connections to free this many bytes, in the order of eviction, down to the minimum."""
         surplus = min(len(self._connections) - MINIMUM_CONNECTIONS, 1 + excess // REQUEST_BYTES)
         found = (each for each in self._connections if each.is_evictable)
-        for each in nsmallest(surplus, found, key=lambda each: (-self._by_host[each.host], each.unchanged_since)):
+        for each in nsmallest(surplus, found, key=self._eviction_order):
             self._refusals[MEMORY] += 1
             each.abort()
 
     def _evict(self, is_candidate: Callable[[ClientStream], bool]) -> bool:
-        """End one candidate, of the host that has most connections; never one whose request may change something."""
+        """Close one candidate, but never one whose request may change something. Returns whether there was one."""
         found = [each for each in self._connections if is_candidate(each) and each.is_evictable]
         if found:
-            min(found, key=lambda each: (-self._by_host[each.host], not each.is_idle, each.unchanged_since)).abort()
+            min(found, key=self._eviction_order).abort()
         return bool(found)
+
+    def _eviction_order(self, client: ClientStream) -> tuple[int, bool, float]:
+        """The host with the most connections first; of its connections the idle ones, and then the oldest."""
+        return -self._by_host[client.host], not client.is_idle, client.unchanged_since
 
     async def _serve(self, client: ClientStream) -> None:
         try:

@@ -591,8 +591,8 @@ class Machine:
             self._leader.log_failures(applied.record)
         if self._dispatcher.has_status_waits:
             self._touched.update(dict.fromkeys(runs_of(applied.record)))
-        self._saving = self._checkpoints.committed(applied)
-        if difference := self._checkpoints.difference(applied):
+        self._saving = self._checkpoints.on_committed(applied)
+        if difference := self._checkpoints.check_divergence(applied):
             self._stop(StopReason.STATE_DIVERGED, difference)
 
     def _pass(self, entry: Entry) -> None:
@@ -600,7 +600,7 @@ class Machine:
         raft = self._raft
         if entry.kind is EntryKind.NO_OP and entry.term == raft.term and raft.role is Role.LEADER:
             self._forwarder.requeue_all()
-            self._leader.begin(self._now)
+            self._leader.on_elected(self._now)
         self._journal.applied_index = entry.index
         self._is_full_turn = True
 

@@ -66,7 +66,7 @@ def write_logs(directories: Sequence[Path]) -> None:
     while batch := list(islice(entries, BATCH)):
         for storage in storages.values():
             storage.append(None, batch)
-            if storage.wants_preallocation:
+            if storage.needs_preallocation:
                 storage.preallocate()
     for storage in storages.values():
         storage.write_hard_state(HardState(Term(1), NodeId(0)))

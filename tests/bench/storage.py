@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState, Index, NodeId, Term
-from slimjobs.eventlog.storage.disk import DiskThread
+from slimjobs.eventlog.storage.disk_thread import DiskThread
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.recovery import scan_log
 from slimjobs.eventlog.storage.requests import DiskResponse, Persist, Persisted, Ticket
@@ -53,7 +53,7 @@ def submit_to_callback(directory: Path) -> list[float]:
         if any(isinstance(answer, Persisted) for answer in answers):
             answered.put(time.perf_counter())
 
-    disk = DiskThread(opened(directory), deliver, failed=lambda failure: sys.exit(str(failure)))
+    disk = DiskThread(opened(directory), deliver, on_failure=lambda failure: sys.exit(str(failure)))
     disk.start()
     taken = []
     for number in range(ROUNDS):

@@ -77,13 +77,13 @@ def unframed(content):
     frames = FrameReader()
     frames.feed(content)
     [body] = frames.take_all()
-    assert not frames.held
+    assert not frames.buffered_bytes
     return body
 
 
 CODECS = {
     "peers": (encode_message, decode_message),
-    "greetings": (handshake._framed, lambda content: handshake._decoder.decode(unframed(content))),
+    "greetings": (handshake._encode_frame, lambda content: handshake._decoder.decode(unframed(content))),
     "runner_requests": (framed, lambda content: decode_request(unframed(content))),
     "runner_replies": (framed, lambda content: decode_reply(unframed(content))),
 }

@@ -16,14 +16,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "eventlog/storage/worker.py",
         "            self._storage.sync()",
         "            pass",
-        ("eventlog/storage/test_disk_thread.py::test_what_waits_is_one_sync_and_one_answer",),
+        ("eventlog/storage/test_disk_thread.py::test_queued_requests_share_one_sync",),
     ),
     Mutant(
         "hard-state-is-written-to-one-slot-only",
         "eventlog/storage/slots.py",
         "self._slots.write(position, Slot(self._number, state.term, state.vote))",
         "self._slots.write(0, Slot(self._number, state.term, state.vote))",
-        ("eventlog/storage/test_slots.py::test_an_acknowledged_vote_survives_the_loss_of_either_slot",),
+        ("eventlog/storage/test_slots.py::test_vote_survives_loss_of_either_slot",),
     ),
     Mutant(
         "slot-is-believed-without-its-checksum",
@@ -37,42 +37,42 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "eventlog/storage/slots.py",
         "        self._files.sync(self._file)",
         "        pass",
-        ("eventlog/storage/test_crashes.py::test_nothing_durable_is_lost_whenever_the_power_goes[0]",),
+        ("eventlog/storage/test_crashes.py::test_power_loss_keeps_durable_data[0]",),
     ),
     Mutant(
         "hard-state-older-than-its-log-is-believed",
         "eventlog/storage/recovery_point.py",
         "if last is not None and last.term > state.term:",
         "if False and last is not None:",
-        ("eventlog/storage/test_slots.py::test_a_hard_state_older_than_the_log_is_damage",),
+        ("eventlog/storage/test_slots.py::test_stale_hard_state_is_damage",),
     ),
     Mutant(
         "chain-of-batches-is-not-checked",
         "eventlog/storage/recovery.py",
         "if header.number != self.number + 1 or header.previous != self.checksum:",
         "if False:",
-        ("eventlog/storage/test_recovery.py::test_a_batch_written_over_another_is_damage",),
+        ("eventlog/storage/test_recovery.py::test_overwritten_batch_is_damage",),
     ),
     Mutant(
         "batch-is-believed-without-its-checksum",
         "eventlog/storage/segments.py",
-        "if not batch.verified(view, self._key, header.checksum):",
+        "if not batch.checksum_matches(view, self._key, header.checksum):",
         "if False:",
-        ("eventlog/storage/test_recovery.py::test_a_torn_last_batch_is_cut_and_reported",),
+        ("eventlog/storage/test_recovery.py::test_torn_tail_is_truncated_and_reported",),
     ),
     Mutant(
         "damage-is-cut-like-a-torn-tail",
         "eventlog/storage/recovery.py",
         "if proven <= self.chain.number:",
         "if True:",
-        ("eventlog/storage/test_recovery.py::test_a_bad_batch_with_a_later_one_behind_it_is_damage",),
+        ("eventlog/storage/test_recovery.py::test_corrupt_synced_batch_is_damage",),
     ),
     Mutant(
         "what-a-failed-sync-left-is-believed",
         "eventlog/storage/recovery.py",
         "if scanned.chain.number > scanned.proven:",
         "if False:",
-        ("eventlog/storage/test_crashes.py::test_nothing_durable_is_lost_whenever_the_power_goes[13]",),
+        ("eventlog/storage/test_crashes.py::test_power_loss_keeps_durable_data[13]",),
     ),
     Mutant(
         "failed-sync-is-passed-over",
@@ -83,45 +83,45 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "            except OSError:\n"
         "                pass\n"
         "            self.synced",
-        ("eventlog/storage/test_disk_thread.py::test_a_failing_sync_is_told_once_and_everything_after_is_refused",),
+        ("eventlog/storage/test_disk_thread.py::test_failed_sync_stops_thread",),
     ),
     Mutant(
         "full-disk-acknowledges-what-it-did-not-take",
         "eventlog/storage/worker.py",
         "            now = self._clock()\n            if now >= self._retry_at:",
-        "            self._written = self._held[-1].ticket\n            self._held.clear()\n"
-        "            now = self._clock()\n            if now >= self._retry_at:",
-        (
-            "eventlog/storage/test_disk_thread.py::test_what_finds_no_room_waits_while_reads_hard_states_and_snapshots_go_on",
-        ),
+        "            self._written = self._pending[-1].ticket\n"
+        "            self._pending.clear()\n"
+        "            now = self._clock()\n"
+        "            if now >= self._retry_at:",
+        ("eventlog/storage/test_disk_thread.py::test_full_disk_blocks_only_appends",),
     ),
     Mutant(
         "next-segment-is-begun-before-the-last-one-is-synced",
         "eventlog/storage/writer.py",
         "        self.sync()\n        if self._file is not None:",
         "        if self._file is not None:",
-        ("eventlog/storage/test_crashes.py::test_nothing_durable_is_lost_whenever_the_power_goes[0]",),
+        ("eventlog/storage/test_crashes.py::test_power_loss_keeps_durable_data[0]",),
     ),
     Mutant(
         "snapshot-is-published-ahead-of-its-log",
         "eventlog/storage/store.py",
         "if index > self.last_index:",
         "if False:",
-        ("eventlog/storage/test_snapshots.py::test_one_that_is_ahead_of_the_log_is_refused",),
+        ("eventlog/storage/test_snapshots.py::test_snapshot_ahead_of_log_is_refused",),
     ),
     Mutant(
         "snapshot-is-believed-without-its-checksums",
         "eventlog/storage/snapshots.py",
         "if len(block) < length or checksum != expected:",
         "if len(block) < length:",
-        ("eventlog/storage/test_snapshots.py::test_a_flipped_byte_ends_the_reading_with_its_place",),
+        ("eventlog/storage/test_snapshots.py::test_flipped_byte_is_located",),
     ),
     Mutant(
         "snapshot-gets-its-name-before-it-is-synced",
         "eventlog/storage/snapshots.py",
         "        _sync(files, name)\n    except",
         "        pass\n    except",
-        ("eventlog/storage/test_crashes.py::test_nothing_durable_is_lost_whenever_the_power_goes[0]",),
+        ("eventlog/storage/test_crashes.py::test_power_loss_keeps_durable_data[0]",),
     ),
     Mutant(
         "requests-put-off-the-making-of-room",

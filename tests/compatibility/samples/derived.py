@@ -11,7 +11,7 @@ from slimjobs.core.decide.schedules.management import decide_declared, run_id_fo
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.runs import ids_of_batch, packed_ids
+from slimjobs.eventlog.events.runs import ids_of_batch, pack_ids
 from slimjobs.http.context import ApiContext, ApiSettings, RequestContext
 from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.middleware.tracing import trace_of
@@ -75,5 +75,5 @@ DERIVED = {
     "schedule-id/identical-entries": lambda: declared_ids(Source.CONFIGURATION, DAILY, DAILY),
     "run-id/scheduled": lambda: run_id_for_instant("c1", SCHEDULE, AT),
     "run-id/batch": lambda: b"".join(ids_of_batch(RUN, 3)),
-    "run-id/batch/packed": lambda: packed_ids(ids_of_batch(RUN, 3)),
+    "run-id/batch/packed": lambda: pack_ids(ids_of_batch(RUN, 3)),
 }

@@ -39,7 +39,7 @@ from slimjobs.eventlog.events.runs import (
     RunsExpired,
     RunSucceeded,
     ids_of_batch,
-    packed_ids,
+    pack_ids,
 )
 from slimjobs.eventlog.events.schedules import (
     Author,
@@ -138,7 +138,7 @@ EVERY_TABLE = [
     [
         RunEnqueued(run(8), "fib", 2, OVERRIDES, "a/path"),
         RunEnqueued(run(9), "other", 1),
-        KeyUsed(b"k" * 16, b"b" * 16, packed_ids(ids_of_batch(RUN, 3))),
+        KeyUsed(b"k" * 16, b"b" * 16, pack_ids(ids_of_batch(RUN, 3))),
     ],
     [DefinitionDeclared(3, "fib", Source.ANNOTATION, Definition(image="image:3", max_queued_jobs=5))],
     # Schedules, with every outcome of an instant.
@@ -171,7 +171,7 @@ KEYS_OF_BOTH_LEVELS = [
     [KeyUsed(b"1" * 16, b"b" * 16, run(1))],
     [LevelRaised(2)],
     [KeyUsed(b"2" * 16, b"b" * 16, run(2), "fib")],
-    [KeyUsed(b"3" * 16, b"b" * 16, packed_ids(ids_of_batch(RUN, 3)), "fib")],
+    [KeyUsed(b"3" * 16, b"b" * 16, pack_ids(ids_of_batch(RUN, 3)), "fib")],
     [KeyUsed(b"4" * 16, b"b" * 16, run(4), "default", 60_000)],
 ]
 

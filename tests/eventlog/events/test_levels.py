@@ -62,7 +62,7 @@ def page(*items, **fields):
 
 
 @pytest.mark.parametrize("encoder", [encode, lambda value: msgspec.json.encode(canonical(value))])
-def test_value_without_additions_has_the_bytes_of_the_old_version(encoder):
+def test_value_without_additions_keeps_old_bytes(encoder):
     assert encoder(page(Item("x"), Item("y"))) == encoder(OldPage({"a": (OldItem("x"), OldItem("y"))}))
 
 
@@ -88,12 +88,12 @@ def test_encoding_loses_nothing(items, next_page):
         ([Cancel(), Item("x", max_priority=1)], ["cancelling", "MaxPriority"]),
     ],
 )
-def test_blocking_finds_required_additions_at_any_depth(value, names):
+def test_blocking_finds_nested_additions(value, names):
     assert [addition.name for addition in blocking(value, 1)] == names
     assert blocking(value, 2) == []
 
 
-def test_optional_fields_are_left_out_below_their_level_only():
+def test_optional_fields_are_omitted_below_level():
     value = page(Item("x", actor="ada", max_priority=3, cancelled_by=Cancel()), next_page="2")
     assert without_optional(value, 1) == page(Item("x", max_priority=3))
     assert without_optional(value, 2) == value
@@ -115,7 +115,7 @@ def test_added_field_must_come_last_with_a_default(fields, member):
 
 
 @pytest.mark.parametrize("level", [1, EVENT_LEVEL + 1])
-def test_addition_needs_a_level_between_the_first_and_the_supported_one(level):
+def test_addition_level_must_be_in_range(level):
     with pytest.raises(TypeError, match="at most EVENT_LEVEL"):
         added(level)(msgspec.defstruct("Wrong", []))
 

@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.runs import RunId, job_object_name
         ("x" * 30, "x" * 30),
     ],
 )
-def test_a_dns_label_of_3_to_30_characters_is_a_name_and_is_lower_cased(text: str, name: str) -> None:
+def test_valid_name_is_lower_cased(text: str, name: str) -> None:
     assert job_name(text) == name
 
 
@@ -29,12 +29,12 @@ def test_a_dns_label_of_3_to_30_characters_is_a_name_and_is_lower_cased(text: st
     ["", "ab", "x" * 31, "-ab", "ab-", "a_b", "a.b", "a b", "abc\n", "h\u00f6he", "\u212aelvin", "\u0661\u0662\u0663"],
     ids=ascii,
 )
-def test_anything_else_is_none(text: str) -> None:
+def test_invalid_name_is_rejected(text: str) -> None:
     assert job_name(text) is None
 
 
 @given(st.text())
-def test_whatever_is_a_name_makes_an_object_name_that_kubernetes_takes(text: str) -> None:
+def test_job_name_gives_valid_object_name(text: str) -> None:
     name = job_name(text)
     if name is not None:
         object_name = job_object_name(name, RunId(bytes(10)))

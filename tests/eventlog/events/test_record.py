@@ -237,21 +237,21 @@ def _plain(value: object) -> object:
 
 
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: str(event.__struct_config__.tag))
-def test_every_event_is_read_as_it_was_written(event: Event) -> None:
+def test_event_round_trips(event: Event) -> None:
     record = Record(AT, CAUSE, (event, event))
     assert decode_record(encode_record(record)) == record
 
 
-def test_every_event_of_the_vocabulary_is_tried() -> None:
+def test_every_event_has_a_sample() -> None:
     missing = missing_samples(Event, EVENTS)
     assert not missing, f"add events to EVENTS that use: {', '.join(missing)}"
 
 
 @pytest.mark.parametrize("line", golden_lines(), ids=lambda line: line.version + line.payload.hex()[:40])
-def test_what_a_released_version_wrote_is_read_for_ever(line: Line) -> None:
-    said = json.loads(_shown(decode_record(line.payload)))
+def test_golden_records_decode(line: Line) -> None:
+    decoded = json.loads(_shown(decode_record(line.payload)))
     assert isinstance(line.decoded, list)
-    for now, then in zip(said, line.decoded, strict=True):
+    for now, then in zip(decoded, line.decoded, strict=True):
         assert _restricted(now, then) == then, "fields may have been added since; none has changed"
 
 
@@ -263,7 +263,7 @@ def test_every_event_has_its_golden_line() -> None:
     assert not missing, "add these to golden.txt, with the version that will be released:\n" + "\n".join(missing)
 
 
-def test_no_tag_is_used_twice_and_golden_tags_keep_their_events() -> None:
+def test_tags_are_unique_and_stable() -> None:
     tags = {kind.__struct_config__.tag: TYPE_NAMES[kind] for kind in get_args(Event)}
     assert len(tags) == len(get_args(Event))
     for line in GOLDEN.read_text().splitlines():
@@ -272,25 +272,25 @@ def test_no_tag_is_used_twice_and_golden_tags_keep_their_events() -> None:
         assert tags[tag] == name
 
 
-def test_a_field_that_a_newer_version_appended_is_passed_over() -> None:
+def test_unknown_appended_field_is_ignored() -> None:
     at, cause, (event,) = msgspec.msgpack.decode(encode_record(Record(AT, CAUSE, (RunAdmitted(RUN),))))
     newer = msgspec.msgpack.encode([at, cause, [[*event, "news"]]])
     assert decode_record(newer) == Record(AT, CAUSE, (RunAdmitted(RUN),))
 
 
 @pytest.mark.parametrize("payload", [b"", b"\x93", b"\xff" * 20, msgspec.msgpack.encode([AT, CAUSE, [[9999, RUN]]])])
-def test_what_is_no_record_is_unreadable(payload: bytes) -> None:
+def test_garbage_is_unreadable(payload: bytes) -> None:
     with pytest.raises(UnreadableRecord):
         decode_record(payload)
 
 
-def test_a_record_says_which_runs_it_is_about() -> None:
+def test_runs_of_lists_named_runs() -> None:
     other = RunId(b"9876543210")
     record = Record(AT, CAUSE, (Checkpoint(), RunDeleted(RUN), RunsExpired((other,)), ClusterFounded("c1")))
     assert list(runs_of(record)) == [RUN, other]
 
 
-def test_the_chain_depends_on_every_payload_and_its_place() -> None:
+def test_chain_depends_on_payloads_and_order() -> None:
     one, other = (extend_chain(CHAIN_START, payload) for payload in (b"one", b"other"))
     assert len({CHAIN_START, one, other, extend_chain(one, b"other"), extend_chain(other, b"one")}) == 5
     assert all(len(chain) == 32 for chain in (CHAIN_START, one))
@@ -312,7 +312,7 @@ def test_record_with_actors_matches_golden_bytes() -> None:
     assert Record(1, "c", (Checkpoint(),)).actor_at(0) is None
 
 
-def test_founding_is_recognised_in_records_with_actors() -> None:
+def test_founded_by_handles_actors() -> None:
     actors = ((0, Actor(ActorKind.OFFLINE, user="root")),)
     assert founded_by(encode_record(Record(AT, "recover", (ClusterFounded("c2"),), actors))) == "c2"
     assert founded_by(encode_record(Record(AT, "internal", (RunDeleted(RUN),), actors))) is None
@@ -326,7 +326,7 @@ def test_actor_text_is_bounded_and_printable() -> None:
 # Ids ----------------------------------------------------------------------------------------------------------------
 
 
-def test_an_id_is_shown_as_16_characters_and_read_back() -> None:
+def test_run_id_text_round_trips() -> None:
     assert run_id_text(RUN) == "gaytemzugu3doobz"
     assert parse_run_id("gaytemzugu3doobz") == RUN
     assert job_object_name("fib", RUN) == "fib-slimfaas-job-gaytemzugu3doobz"
@@ -337,5 +337,5 @@ def test_an_id_is_shown_as_16_characters_and_read_back() -> None:
     "text",
     ["", "gaytemzugu3doob", "gaytemzugu3doobzz", "GAYTEMZUGU3DOOBZ", "1" * 16, "gaytemzugu3doob=", "é" * 16],
 )
-def test_no_other_text_is_an_id(text: str) -> None:
+def test_invalid_run_id_is_rejected(text: str) -> None:
     assert parse_run_id(text) is None

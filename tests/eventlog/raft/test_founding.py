@@ -22,10 +22,10 @@ from slimjobs.eventlog.raft.messages import Heartbeat, PreVoteRequest, PreVoteRe
 from tests.eventlog.raft.support.single_node import ME, A
 
 NOT_FOUNDED = Start(id=ME, seed=1, membership=Membership())
-FINE = Options(election_ticks=100, heartbeat_ticks=10)
+FINE_TICKS = Options(election_ticks=100, heartbeat_ticks=10)
 
 
-def readied(raft: Raft) -> list[Ready]:
+def drain(raft: Raft) -> list[Ready]:
     """Everything that the core returns, with each write made durable at once."""
     out = []
     while (ready := raft.ready()) is not None:
@@ -35,16 +35,16 @@ def readied(raft: Raft) -> list[Ready]:
     return out
 
 
-def test_a_node_without_a_log_belongs_to_nobody_and_never_stands() -> None:
+def test_node_without_log_never_campaigns() -> None:
     raft = Raft(NOT_FOUNDED, Options())
     for _ in range(100):
         raft.tick()
     raft.campaign()
     assert raft.role is Role.FOLLOWER
-    assert not readied(raft)
+    assert not drain(raft)
 
 
-def test_the_founder_writes_its_membership_first_and_then_leads_alone() -> None:
+def test_founder_writes_membership_then_leads() -> None:
     raft = Raft(NOT_FOUNDED, Options())
     raft.found()
     first = raft.ready()
@@ -54,74 +54,74 @@ def test_the_founder_writes_its_membership_first_and_then_leads_alone() -> None:
     assert decode_membership(first.entries[0].payload) == Membership((ME,))
     raft.persisted(first.ticket)
     raft.campaign()
-    readied(raft)
+    drain(raft)
     assert raft.role is Role.LEADER
     assert raft.term == 2
     assert raft.commit == 2
 
 
-def test_a_log_is_founded_once() -> None:
+def test_log_is_founded_once() -> None:
     raft = Raft(NOT_FOUNDED, Options())
     raft.found()
     with pytest.raises(AssertionError, match="once"):
         raft.found()
 
 
-def test_committed_entries_are_handed_out_again_behind_a_snapshot_that_is_begun_from_anew() -> None:
+def test_replay_returns_committed_entries_again() -> None:
     raft = Raft(NOT_FOUNDED, Options())
     raft.found()
-    readied(raft)
+    drain(raft)
     raft.campaign()
-    readied(raft)
+    drain(raft)
     raft.propose([(EntryKind.RECORD, b"a"), (EntryKind.RECORD, b"b")])
-    assert [entry.index for ready in readied(raft) for entry in ready.committed_entries] == [3, 4]
+    assert [entry.index for ready in drain(raft) for entry in ready.committed_entries] == [3, 4]
     raft.replay(Index(1))
-    assert [entry.index for ready in readied(raft) for entry in ready.committed_entries] == [2, 3, 4]
+    assert [entry.index for ready in drain(raft) for entry in ready.committed_entries] == [2, 3, 4]
 
 
 def follower() -> Raft:
     """One of three voters, which hears a leader."""
     start = Start(id=ME, seed=7, membership=Membership((ME, A, NodeId(3))), hard_state=HardState(Term(2), A))
-    raft = Raft(start, FINE)
+    raft = Raft(start, FINE_TICKS)
     raft.step(Heartbeat(A, ME, Term(2), Index(0)))
-    readied(raft)
+    drain(raft)
     return raft
 
 
-def test_who_knows_that_the_leader_is_gone_stands_within_two_heartbeats() -> None:
+def test_leader_gone_speeds_up_campaign() -> None:
     raft = follower()
     raft.leader_gone()
-    assert raft.ticks_until_due <= 2 * FINE.heartbeat_ticks
+    assert raft.ticks_until_due <= 2 * FINE_TICKS.heartbeat_ticks
     for _ in range(raft.ticks_until_due):
         raft.tick()
-    asked = [message for ready in readied(raft) for message in ready.messages]
-    assert {message.to for message in asked if isinstance(message, PreVoteRequest)} == {A, NodeId(3)}
+    sent = [message for ready in drain(raft) for message in ready.messages]
+    assert {message.to for message in sent if isinstance(message, PreVoteRequest)} == {A, NodeId(3)}
 
 
-def test_who_knows_that_the_leader_is_gone_is_not_loyal_to_it() -> None:
+def test_leader_gone_ends_lease() -> None:
     raft, other = follower(), NodeId(3)
-    question = PreVoteRequest(other, ME, Term(3), Index(0), Term(0))
-    raft.step(question)
-    assert not readied(raft)
+    request = PreVoteRequest(other, ME, Term(3), Index(0), Term(0))
+    raft.step(request)
+    assert not drain(raft)
     raft.leader_gone()
-    raft.step(question)
-    answers = [message for ready in readied(raft) for message in ready.messages]
-    assert answers == [PreVoteResponse(ME, other, Term(3), granted=True)]
+    raft.step(request)
+    responses = [message for ready in drain(raft) for message in ready.messages]
+    assert responses == [PreVoteResponse(ME, other, Term(3), granted=True)]
 
 
-def test_a_leader_that_is_heard_after_all_is_followed_on() -> None:
+def test_heartbeat_cancels_leader_gone() -> None:
     raft = follower()
     raft.leader_gone()
     raft.step(Heartbeat(A, ME, Term(2), Index(0)))
-    for _ in range(FINE.election_ticks - 1):
+    for _ in range(FINE_TICKS.election_ticks - 1):
         raft.tick()
     assert raft.role is Role.FOLLOWER
 
 
-def test_nothing_happens_between_the_ticks_that_are_due() -> None:
+def test_no_output_before_tick_is_due() -> None:
     raft = follower()
     while raft.ticks_until_due > 1:
         raft.tick()
-        assert not readied(raft)
+        assert not drain(raft)
     raft.tick()
-    assert readied(raft)
+    assert drain(raft)

@@ -16,5 +16,5 @@ SEEDS = 10_000 if os.environ.get("SLIMJOBS_SOAK") else 300
 
 
 @pytest.mark.parametrize("seed", seeds(SEEDS, fast=30))
-def test_is_safe_and_finds_together(seed: int) -> None:
+def test_random_schedule_is_safe_and_converges(seed: int) -> None:
     Schedule(seed).run()

@@ -10,13 +10,13 @@ import pytest
 
 from tests.eventlog.raft.support.scenario import Scenario
 
-STORIES = json.loads(Path(__file__).with_name("scenarios.json").read_text())["scenarios"]
+SCENARIOS = json.loads(Path(__file__).with_name("scenarios.json").read_text())["scenarios"]
 
 
-def test_there_are_63_of_them() -> None:
-    assert len(STORIES) == 63
+def test_scenario_count() -> None:
+    assert len(SCENARIOS) == 63
 
 
-@pytest.mark.parametrize("story", STORIES, ids=[story["id"] for story in STORIES])
-def test_holds(story: dict[str, Any]) -> None:  # parsed JSON has no narrower type
-    Scenario(story).play()
+@pytest.mark.parametrize("spec", SCENARIOS, ids=[spec["id"] for spec in SCENARIOS])
+def test_scenario_passes(spec: dict[str, Any]) -> None:  # parsed JSON has no narrower type
+    Scenario(spec).play()

@@ -20,21 +20,21 @@ def runs(plain: list[int]) -> Terms:
 
 
 @given(TERMS)
-def test_every_entry_has_its_term_and_nothing_else_has_one(plain: list[int]) -> None:
+def test_terms_match_plain_list(plain: list[int]) -> None:
     terms = runs(plain)
     assert [terms.at(Index(index)) for index in range(1, len(plain) + 1)] == plain
     assert terms.at(Index(len(plain) + 1)) is None
 
 
 @given(TERMS, st.data())
-def test_a_cut_log_ends_where_it_was_cut(plain: list[int], data: st.DataObject) -> None:
+def test_truncate_sets_last_entry(plain: list[int], data: st.DataObject) -> None:
     terms, after = runs(plain), data.draw(st.integers(0, len(plain)))
     terms.truncate(Index(after))
     assert (terms.last_index, terms.last_term) == (after, [0, *plain][after])
 
 
 @given(TERMS, st.data())
-def test_what_is_forgotten_is_unknown_and_the_rest_is_not(plain: list[int], data: st.DataObject) -> None:
+def test_forget_before_drops_only_prefix(plain: list[int], data: st.DataObject) -> None:
     terms, before = runs(plain), data.draw(st.integers(0, len(plain)))
     terms.forget_before(Index(before))
     seen = [terms.at(Index(index)) for index in range(len(plain) + 1)]
@@ -42,18 +42,18 @@ def test_what_is_forgotten_is_unknown_and_the_rest_is_not(plain: list[int], data
 
 
 @given(TERMS, st.integers(0, 40), st.integers(0, 7))
-def test_the_last_entry_of_a_term_at_most(plain: list[int], index: int, term: int) -> None:
+def test_last_at_most_matches_linear_search(plain: list[int], index: int, term: int) -> None:
     known = [0, *plain]
-    place = max(at for at, each in enumerate(known) if at <= index and each <= term)
-    assert runs(plain).last_at_most(Index(index), Term(term)) == (place, known[place])
+    expected = max(at for at, each in enumerate(known) if at <= index and each <= term)
+    assert runs(plain).last_at_most(Index(index), Term(term)) == (expected, known[expected])
 
 
-def test_millions_of_entries_of_one_term_are_one_run() -> None:
+def test_one_term_is_one_run() -> None:
     terms = Terms([(Index(0), Term(0))], Index(0))
     terms.extend(Index(5_000_000), Term(3))
     assert (terms.at(Index(4_999_999)), len(terms._starts)) == (3, 2)
 
 
-def test_the_generator_is_splitmix64() -> None:
-    entropy = SplitMix64(1234567)
-    assert [entropy.draw() for _ in range(3)] == [6457827717110365317, 3203168211198807973, 9817491932198370423]
+def test_splitmix64_matches_reference() -> None:
+    generator = SplitMix64(1234567)
+    assert [generator.draw() for _ in range(3)] == [6457827717110365317, 3203168211198807973, 9817491932198370423]

@@ -24,13 +24,13 @@ from tests.eventlog.raft.support.single_node import (
 )
 
 
-def test_a_level_target_is_told_to_stand_at_once() -> None:
+def test_caught_up_target_gets_timeout_now() -> None:
     node = lead(node_with())
     assert node.raft.transfer(A)
     assert only(TimeoutNow, step(node)) == [TimeoutNow(ME, A, node.raft.term)]
 
 
-def test_a_target_that_is_behind_is_brought_level_first() -> None:
+def test_lagging_target_catches_up_first() -> None:
     node = lead(node_with())
     propose(node, b"x")
     node.raft.transfer(A)
@@ -38,14 +38,14 @@ def test_a_target_that_is_behind_is_brought_level_first() -> None:
     assert len(only(TimeoutNow, step(node, ack(node, A)))) == 1
 
 
-def test_nothing_new_is_taken_meanwhile() -> None:
+def test_transfer_blocks_proposals() -> None:
     node = lead(node_with())
     node.raft.transfer(A)
     assert propose(node, b"x") is None
     assert node.raft.change_membership(MembershipChange(ChangeKind.ADD_LEARNER, C)) is None
 
 
-def test_a_transfer_that_takes_an_election_timeout_is_given_up() -> None:
+def test_transfer_times_out() -> None:
     node = lead(node_with())
     node.raft.transfer(A)
     for _ in range(node.options.election_ticks):
@@ -55,30 +55,30 @@ def test_a_transfer_that_takes_an_election_timeout_is_given_up() -> None:
 
 
 @pytest.mark.parametrize("to", [ME, NodeId(9), NodeId(4)])
-def test_nobody_but_another_voter_can_be_the_target(to: NodeId) -> None:
+def test_target_must_be_another_voter(to: NodeId) -> None:
     node = lead(node_with(learners=(4,)))
     assert not node.raft.transfer(to)
     assert propose(node, b"x")
 
 
-def test_only_a_leader_hands_over() -> None:
+def test_only_leader_transfers() -> None:
     assert not node_with().raft.transfer(A)
 
 
-def test_who_is_told_stands_without_asking_first_and_forces_the_vote() -> None:
+def test_timeout_now_skips_pre_vote() -> None:
     node = node_with(options=Options())
     step(node, append(1, (0, 0)))
-    asked = only(VoteRequest, step(node, TimeoutNow(A, ME, Term(1))))
-    assert [(request.to, request.term, request.forced) for request in asked] == [(A, 2, True), (B, 2, True)]
+    requests = only(VoteRequest, step(node, TimeoutNow(A, ME, Term(1))))
+    assert [(request.to, request.term, request.forced) for request in requests] == [(A, 2, True), (B, 2, True)]
 
 
-def test_who_may_not_stand_is_told_in_vain() -> None:
+def test_learner_ignores_timeout_now() -> None:
     node = node_with(membership=LEARNER)
     step(node, append(1, (0, 0)), TimeoutNow(A, ME, Term(1)))
     assert node.raft.role is Role.FOLLOWER
 
 
-def test_leadership_moves_within_one_exchange_although_everyone_is_loyal() -> None:
+def test_transfer_overrides_lease() -> None:
     cluster = cluster_of(3, options=Options())
     cluster.elect(1)
     cluster.tick(2)
@@ -88,13 +88,13 @@ def test_leadership_moves_within_one_exchange_although_everyone_is_loyal() -> No
     assert cluster.nodes[ME].raft.leader == B
 
 
-def test_a_leader_may_simply_resign() -> None:
+def test_leader_resigns() -> None:
     node = lead(node_with())
     node.raft.resign()
     assert (node.raft.role, node.raft.leader) == (Role.FOLLOWER, 0)
 
 
-def test_a_target_that_is_removed_is_none_any_more() -> None:
+def test_removed_voter_cannot_be_target() -> None:
     node = lead(node_with())
     node.raft.change_membership(MembershipChange(ChangeKind.REMOVE, A))
     assert not node.raft.transfer(A)

@@ -6,18 +6,18 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from slimjobs.eventlog.raft.types import Entry, Index
-from slimjobs.eventlog.storage.coalesce import coalesce
 from slimjobs.eventlog.storage.requests import Persist, Ticket
+from slimjobs.eventlog.storage.worker import coalesce
 from tests.eventlog.storage.support.entries import entries, state
 
 STORED = 5
-STOOD_FOR = 0
+SNAPSHOT_TERM = 0
 """The term that marks the entries for which a snapshot stands."""
 
 
 def after(log: list[Entry], request: Persist) -> list[Entry]:
     if request.restart_after is not None:
-        log = entries(1, request.restart_after, term=STOOD_FOR)
+        log = entries(1, request.restart_after, term=SNAPSHOT_TERM)
     kept = log if request.truncate_after is None else log[: request.truncate_after]
     return [*kept, *request.entries]
 
@@ -47,16 +47,16 @@ def requests(draw: st.DrawFn) -> list[Persist]:
 
 
 @given(requests())
-def test_one_write_comes_to_the_same_as_many(asked: list[Persist]) -> None:
+def test_coalesced_write_equals_sequence(persists: list[Persist]) -> None:
     log = entries(1, STORED)
-    for request in asked:
+    for request in persists:
         log = after(log, request)
-    write = coalesce(asked)
+    write = coalesce(persists)
     one = Persist(Ticket(1), write.entries, None, write.truncate_after, write.restart_after)
     assert after(entries(1, STORED), one) == log
 
 
-def test_what_was_asked_before_a_restart_is_never_written() -> None:
+def test_restart_drops_earlier_requests() -> None:
     write = coalesce(
         [
             Persist(Ticket(1), entries(6, 9), state(2), truncate_after=Index(3)),
@@ -68,7 +68,7 @@ def test_what_was_asked_before_a_restart_is_never_written() -> None:
     assert write.entries == [*entries(21, 21), *entries(22, 22, term=2)]
 
 
-def test_entries_that_a_later_request_cuts_are_never_written() -> None:
+def test_truncation_drops_earlier_entries() -> None:
     write = coalesce(
         [Persist(Ticket(1), entries(6, 9)), Persist(Ticket(2), entries(8, 8, term=2), truncate_after=Index(7))]
     )

@@ -24,15 +24,15 @@ from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedF
 from tests.seeds import seeds
 
 SEEDS = 12_000 if os.environ.get("SLIMJOBS_SOAK") else 300
-LIVES = 12
+RESTARTS = 12
 OPTIONS = StorageOptions(segment_bytes=1500, retention=Retention(days=30, bytes=4000))
 
 
-class Life:
+class CrashModel:
     """The disk of one node through many crashes, with everything that it may contain."""
 
     def __init__(self, seed: int) -> None:
-        self.chance = Random(seed)
+        self.rng = Random(seed)
         self.files = SimulatedFiles()
         self.logs: list[list[Entry]] = [[]]
         """The possible logs: as last synced, and after each later write."""
@@ -45,26 +45,26 @@ class Life:
         self.terms: dict[int, int] = {}
         """The term of the last entry of each snapshot."""
 
-    def live(self) -> None:
+    def run_until_crash(self) -> None:
         """Open the disk, check it, and work until something ends that."""
-        self.files.steps_to_power_loss = self.chance.choice((None, self.chance.randint(1, 120)))
-        self.files.syncs_to_failure = self.chance.choice((None, None, self.chance.randint(1, 40)))
+        self.files.steps_to_power_loss = self.rng.choice((None, self.rng.randint(1, 120)))
+        self.files.syncs_to_failure = self.rng.choice((None, None, self.rng.randint(1, 40)))
         try:
             storage = Storage.open(self.files, INCARNATION, OPTIONS)
             self.check(storage)
-            for _ in range(self.chance.randint(1, 25)):
+            for _ in range(self.rng.randint(1, 25)):
                 self.work(storage)
-            if self.chance.random() < 0.3:
+            if self.rng.random() < 0.3:
                 storage.close()
         except PowerLost:
             pass
         except OSError as error:
             if error.errno != errno.EIO:
                 raise
-            self.files.forget_unsynced(self.chance)
+            self.files.forget_unsynced(self.rng)
         self.files.syncs_to_failure = None
         self.files.capacity = None
-        self.files.kill() if self.chance.random() < 0.3 else self.files.crash(self.chance)
+        self.files.kill() if self.rng.random() < 0.3 else self.files.crash(self.rng)
 
     def check(self, storage: Storage) -> None:
         assert storage.hard_state in self.states
@@ -73,28 +73,28 @@ class Life:
         assert index in (self.snapshots or [0])
         assert list(storage.snapshot_frames()) == (frames_of(index) if index else [])
         self.snapshots = [index]
-        self.logs = [self.behind_snapshot(log, index) for log in self.logs]
+        self.logs = [self.after_snapshot(log, index) for log in self.logs]
         kept = list(storage.entries(storage.first_index))
         self.logs = [log for log in self.logs if log[index:] == kept][:1]
         assert self.logs, f"a log that never was: {[(e.index, e.term) for e in kept]}"
         assert storage.last_index == len(self.logs[0])
 
     def work(self, storage: Storage) -> None:
-        works = (self.append, self.append, self.append, self.sync, self.cut, self.vote, self.publish, self.install)
-        self.chance.choice(works)(storage)
+        works = (self.append, self.append, self.append, self.sync, self.truncate, self.vote, self.publish, self.install)
+        self.rng.choice(works)(storage)
 
     def append(self, storage: Storage) -> None:
         first = len(self.logs[-1]) + 1
-        size = self.chance.choice((0, 10, 100, 400, 2000))
+        size = self.rng.choice((0, 10, 100, 400, 2000))
         term = storage.hard_state.term
-        new = [entry(index, term, size) for index in range(first, first + self.chance.randint(1, 4))]
+        new = [entry(index, term, size) for index in range(first, first + self.rng.randint(1, 4))]
         self.logs.append(self.logs[-1] + new)
         self.note(new)
         storage.append(None, new)
 
-    def cut(self, storage: Storage) -> None:
-        keep = self.chance.randint(self.snapshots[-1] if self.snapshots else 0, len(self.logs[-1]))
-        new = [entry(keep + 1, storage.hard_state.term, 30)] if self.chance.random() < 0.7 else []
+    def truncate(self, storage: Storage) -> None:
+        keep = self.rng.randint(self.snapshots[-1] if self.snapshots else 0, len(self.logs[-1]))
+        new = [entry(keep + 1, storage.hard_state.term, 30)] if self.rng.random() < 0.7 else []
         self.logs.append(self.logs[-1][:keep] + new)
         self.note(new)
         storage.append(Index(keep), new)
@@ -106,8 +106,8 @@ class Life:
     def sync(self, storage: Storage) -> None:
         storage.sync()
         self.logs = self.logs[-1:]
-        if self.chance.random() < 0.3:
-            storage.mark()
+        if self.rng.random() < 0.3:
+            storage.update_marker()
 
     def vote(self, storage: Storage) -> None:
         storage.write_hard_state(self.next_state(storage))
@@ -118,10 +118,10 @@ class Life:
         synced = len(self.logs[0])
         if synced <= before or len(self.logs) > 1:
             return
-        index = self.chance.randint(before + 1, synced)
+        index = self.rng.randint(before + 1, synced)
         term = self.logs[0][index - 1].term
         snapshot(storage, index, term=term)
-        if self.chance.random() < 0.2:
+        if self.rng.random() < 0.2:
             storage.discard(Index(index))
             return
         self.snapshots = [before, index]
@@ -132,14 +132,14 @@ class Life:
     def install(self, storage: Storage) -> None:
         """Install another node's snapshot. It is ahead of this log, or agrees with it, or belongs to another branch."""
         before = self.snapshots[-1] if self.snapshots else 0
-        index = self.chance.randint(before + 1, max(before, len(self.logs[-1])) + 5)
+        index = self.rng.randint(before + 1, max(before, len(self.logs[-1])) + 5)
         term = self.term_of_a_snapshot(index, storage.hard_state.term)
         self.fetch(storage, index, term)
         self.snapshots = [before, index]
         self.terms[index] = term
         assert storage.install(Index(index)) == SnapshotInstalled(header(index, term))
         self.snapshots = [index]
-        restarted = self.behind_snapshot(self.logs[-1], index)
+        restarted = self.after_snapshot(self.logs[-1], index)
         if restarted is not self.logs[-1]:
             self.restart(storage, restarted)
 
@@ -152,27 +152,27 @@ class Life:
         agrees = {log[index - 1].term} if index <= len(log) else set[int]()
         known = self.written.get(index, set())
         terms = [term for term in range(lowest, current + 2) if term in agrees or term not in known]
-        return self.chance.choice(terms)
+        return self.rng.choice(terms)
 
     def fetch(self, storage: Storage, index: int, term: int) -> None:
         """Save the pieces as they may arrive: repeated, after a gap, or from the beginning again."""
-        content, held = snapshot_file(index, term), 0
-        while held < len(content):
-            offset = self.chance.choice((held, held, held, 0, 100, held + 50))
-            answer = storage.save_chunk(Index(index), offset, content[offset : offset + 100])
-            assert isinstance(answer, ChunkSaved)
-            held = answer.received
+        content, received = snapshot_file(index, term), 0
+        while received < len(content):
+            offset = self.rng.choice((received, received, received, 0, 100, received + 50))
+            response = storage.save_chunk(Index(index), offset, content[offset : offset + 100])
+            assert isinstance(response, ChunkSaved)
+            received = response.received
 
     def restart(self, storage: Storage, restarted: list[Entry]) -> None:
         """Begin the log anew, with or without first entries. If the disk is full, try again with more room."""
         storage.write_hard_state(self.next_state(storage))
         self.states = [storage.hard_state]
         first = len(restarted) + 1
-        new = [entry(at, storage.hard_state.term, 50) for at in range(first, first + self.chance.randint(0, 3))]
+        new = [entry(at, storage.hard_state.term, 50) for at in range(first, first + self.rng.randint(0, 3))]
         self.logs.append(restarted + new)
         self.note(new)
-        if self.chance.random() < 0.3:
-            self.files.capacity = self.files.used + self.chance.choice((0, 500, 1400))
+        if self.rng.random() < 0.3:
+            self.files.capacity = self.files.used + self.rng.choice((0, 500, 1400))
         try:
             storage.append(None, new, Index(len(restarted)))
         except OutOfSpace:
@@ -185,11 +185,11 @@ class Life:
 
     def next_state(self, storage: Storage) -> HardState:
         """The hard state that is written next. Its term is never lower."""
-        following = state(storage.hard_state.term + self.chance.randint(0, 1), self.chance.randint(1, 3))
+        following = state(storage.hard_state.term + self.rng.randint(0, 1), self.rng.randint(1, 3))
         self.states.append(following)
         return following
 
-    def behind_snapshot(self, log: list[Entry], index: int) -> list[Entry]:
+    def after_snapshot(self, log: list[Entry], index: int) -> list[Entry]:
         """The log once this snapshot is published: the same if both agree, otherwise what the snapshot stands for."""
         if index == 0 or (len(log) >= index and log[index - 1].term == self.terms[index]):
             return log
@@ -197,13 +197,13 @@ class Life:
 
 
 @pytest.mark.parametrize("seed", seeds(SEEDS, fast=60))
-def test_nothing_durable_is_lost_whenever_the_power_goes(seed: int) -> None:
-    life = Life(seed)
-    for _ in range(LIVES):
-        life.live()
+def test_power_loss_keeps_durable_data(seed: int) -> None:
+    model = CrashModel(seed)
+    for _ in range(RESTARTS):
+        model.run_until_crash()
 
 
-def test_a_killed_process_leaves_writes_that_are_made_durable_before_they_count() -> None:
+def test_recovery_syncs_writes_of_killed_process() -> None:
     files = SimulatedFiles()
     storage = Storage.open(files, INCARNATION, OPTIONS)
     storage.write_hard_state(state(1))
@@ -214,7 +214,7 @@ def test_a_killed_process_leaves_writes_that_are_made_durable_before_they_count(
     assert Storage.open(files, INCARNATION, OPTIONS).last_index == 1
 
 
-def test_what_is_read_although_its_sync_had_failed_is_made_durable_before_it_counts() -> None:
+def test_recovery_rewrites_after_failed_sync() -> None:
     files = SimulatedFiles()
     storage = Storage.open(files, INCARNATION, OPTIONS)
     storage.write_hard_state(state(1))
@@ -226,7 +226,7 @@ def test_what_is_read_although_its_sync_had_failed_is_made_durable_before_it_cou
 
 
 @pytest.mark.parametrize("seed", range(50))
-def test_a_vote_whose_second_sync_had_failed_outlives_a_power_loss_in_the_next_one(seed: int) -> None:
+def test_vote_survives_failed_sync_and_power_loss(seed: int) -> None:
     files = SimulatedFiles()
     storage = Storage.open(files, INCARNATION, OPTIONS)
     storage.write_hard_state(state(1, 3))
@@ -243,7 +243,7 @@ def test_a_vote_whose_second_sync_had_failed_outlives_a_power_loss_in_the_next_o
     assert Storage.open(files, INCARNATION, OPTIONS).hard_state in (state(2, 1), state(3))
 
 
-def test_a_full_disk_keeps_no_node_from_starting_after_a_kill() -> None:
+def test_recovery_works_on_full_disk() -> None:
     files = SimulatedFiles()
     storage = Storage.open(files, INCARNATION, OPTIONS)
     storage.write_hard_state(state(1))
@@ -253,8 +253,8 @@ def test_a_full_disk_keeps_no_node_from_starting_after_a_kill() -> None:
     assert Storage.open(files, INCARNATION, OPTIONS).last_index == 1
 
 
-def forget_after_a_failed_sync(files: SimulatedFiles, chance: Random | None = None) -> None:
+def forget_after_a_failed_sync(files: SimulatedFiles, rng: Random | None = None) -> None:
     """The process ends after a failed sync."""
     files.syncs_to_failure = None
-    files.forget_unsynced(chance or Random(3))
+    files.forget_unsynced(rng or Random(3))
     files.kill()

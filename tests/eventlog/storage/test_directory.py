@@ -38,7 +38,7 @@ def files(tmp_path: Path) -> DirectoryOnDisk:
     return DirectoryOnDisk(tmp_path / "not" / "there" / "yet")
 
 
-def test_everything_comes_back_after_a_stop(files: DirectoryOnDisk) -> None:
+def test_data_survives_clean_stop(files: DirectoryOnDisk) -> None:
     storage = opened(files, OPTIONS)
     assert storage.report.created
     storage.write_hard_state(state(3, 8))
@@ -59,7 +59,7 @@ def test_everything_comes_back_after_a_stop(files: DirectoryOnDisk) -> None:
     storage.close()
 
 
-def test_what_is_in_the_log_is_for_its_owner_alone(files: DirectoryOnDisk) -> None:
+def test_files_are_private(files: DirectoryOnDisk) -> None:
     storage = opened(files, OPTIONS)
     append(storage, entries(1, 100, size=100))
     snapshot(storage, 50)
@@ -68,7 +68,7 @@ def test_what_is_in_the_log_is_for_its_owner_alone(files: DirectoryOnDisk) -> No
     assert {file.stat().st_mode & 0o777 for file in written} == {0o600}
 
 
-def test_an_entry_larger_than_a_segment_gets_one_of_its_size(files: DirectoryOnDisk) -> None:
+def test_oversized_entry_gets_larger_segment(files: DirectoryOnDisk) -> None:
     storage = opened(files, OPTIONS)
     storage.write_hard_state(state(1))
     large = entry(3, size=1_000_000)
@@ -79,7 +79,7 @@ def test_an_entry_larger_than_a_segment_gets_one_of_its_size(files: DirectoryOnD
     storage.close()
 
 
-def test_a_directory_is_held_by_one_process_and_says_by_which(files: DirectoryOnDisk) -> None:
+def test_lock_error_names_holder(files: DirectoryOnDisk) -> None:
     storage = opened(files)
     with pytest.raises(DirectoryLocked, match=f"is held by process {os.getpid()}"):
         opened(files)
@@ -87,7 +87,7 @@ def test_a_directory_is_held_by_one_process_and_says_by_which(files: DirectoryOn
     opened(files).close()
 
 
-def test_a_child_that_inherits_the_lock_holds_the_directory_until_it_is_gone(files: DirectoryOnDisk) -> None:
+def test_child_inherits_lock(files: DirectoryOnDisk) -> None:
     storage = opened(files)
     child = hold(storage.lock_descriptor, seconds=60)
     storage.close()
@@ -103,7 +103,7 @@ def hold(descriptor: int, seconds: float) -> subprocess.Popen[bytes]:
     return subprocess.Popen([sys.executable, "-S", "-c", program], pass_fds=[descriptor])
 
 
-def test_a_newer_format_is_refused_clearly(tmp_path: Path) -> None:
+def test_newer_format_is_rejected(tmp_path: Path) -> None:
     files = DirectoryOnDisk(tmp_path)
     opened(files).close()
     line = b"slimjobs-log 2 something else"
@@ -113,7 +113,7 @@ def test_a_newer_format_is_refused_clearly(tmp_path: Path) -> None:
         opened(files)
 
 
-def test_what_was_not_finished_is_removed_at_the_start(tmp_path: Path) -> None:
+def test_temporary_files_are_removed_on_open(tmp_path: Path) -> None:
     files = DirectoryOnDisk(tmp_path)
     storage = opened(files)
     snapshot(storage, 3)
@@ -123,7 +123,7 @@ def test_what_was_not_finished_is_removed_at_the_start(tmp_path: Path) -> None:
     assert [name for name in files.names() if "tmp" in name] == []
 
 
-def test_where_no_file_may_grow_there_is_no_room_and_nothing_breaks(tmp_path: Path) -> None:
+def test_file_size_limit_is_out_of_space(tmp_path: Path) -> None:
     program = f"""
 import resource
 from pathlib import Path
@@ -163,7 +163,7 @@ def child_path() -> dict[str, str]:
     return {**os.environ, "PYTHONPATH": os.pathsep.join(path for path in sys.path if path)}
 
 
-def test_a_killed_writer_loses_nothing_that_it_said_was_durable(tmp_path: Path) -> None:
+def test_killed_writer_keeps_synced_entries(tmp_path: Path) -> None:
     program = f"""
 from pathlib import Path
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
@@ -187,9 +187,7 @@ for index in range(1, 1_000_000):
     storage.close()
 
 
-def test_a_file_outlives_a_power_loss_with_the_folders_that_were_made_for_it(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_atomic_write_syncs_new_directories(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     synced = []
 
     def sync(directory: Path) -> None:

@@ -17,7 +17,7 @@ import pytest
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage import worker as work_module
 from slimjobs.eventlog.storage.batch import footprint_of
-from slimjobs.eventlog.storage.disk import DiskThread
+from slimjobs.eventlog.storage.disk_thread import DiskThread
 from slimjobs.eventlog.storage.errors import DiskFailed
 from slimjobs.eventlog.storage.requests import (
     ChunkLoaded,
@@ -60,7 +60,7 @@ from tests.eventlog.storage.support.entries import (
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
 OPTIONS = StorageOptions(segment_bytes=4096)
-PATIENCE = 10
+TIMEOUT_SECONDS = 10
 
 
 class Gate:
@@ -80,7 +80,7 @@ class Gate:
 
     def __call__(self) -> None:
         self.reached.set()
-        assert self._open.wait(PATIENCE)
+        assert self._open.wait(TIMEOUT_SECONDS)
         self.passed += 1
 
 
@@ -91,26 +91,26 @@ class Node:
         self.files = SimulatedFiles()
         self.storage = Storage.open(self.files, INCARNATION, OPTIONS)
         self.storage.write_hard_state(state(1))
-        self.told: queue.SimpleQueue[DiskResponse] = queue.SimpleQueue()
+        self.responses: queue.SimpleQueue[DiskResponse] = queue.SimpleQueue()
         self.wakes = 0
         self.failures: queue.SimpleQueue[DiskFailed] = queue.SimpleQueue()
         self.disk = DiskThread(self.storage, self.deliver, self.failures.put)
 
-    def deliver(self, answers: Sequence[DiskResponse]) -> None:
+    def deliver(self, responses: Sequence[DiskResponse]) -> None:
         self.wakes += 1
-        for answer in answers:
-            if not isinstance(answer, VolumeUsage | LogStart):  # see test_space.py and test_retention.py
-                self.told.put(answer)
+        for response in responses:
+            if not isinstance(response, VolumeUsage | LogStart):  # see test_space.py and test_retention.py
+                self.responses.put(response)
 
-    def answer(self) -> DiskResponse:
+    def next_response(self) -> DiskResponse:
         """The next answer that does not only report room."""
-        while isinstance(answer := self.told.get(timeout=PATIENCE), FreeSpace):
+        while isinstance(response := self.responses.get(timeout=TIMEOUT_SECONDS), FreeSpace):
             pass
-        return answer
+        return response
 
     def started(self) -> Node:
         self.disk.start()
-        assert self.told.get(timeout=PATIENCE) == FreeSpace(OPTIONS.segment_bytes)
+        assert self.responses.get(timeout=TIMEOUT_SECONDS) == FreeSpace(OPTIONS.segment_bytes)
         return self
 
 
@@ -119,11 +119,11 @@ def node() -> Iterator[Node]:
     node = Node()
     yield node
     node.files.capacity = None
-    assert node.disk.stop(PATIENCE)
+    assert node.disk.stop(TIMEOUT_SECONDS)
 
 
 @pytest.fixture
-def retries_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+def fast_retries(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(work_module, "RETRY_SECONDS", 0.01)
 
 
@@ -131,48 +131,48 @@ def persist(ticket: int, first: int, last: int) -> Persist:
     return Persist(Ticket(ticket), entries(first, last))
 
 
-def test_what_waits_is_one_sync_and_one_answer(node: Node) -> None:
+def test_queued_requests_share_one_sync(node: Node) -> None:
     node.started()
     gate = Gate()
     node.files.on_sync = gate
     node.disk.submit(persist(1, 1, 2))
-    assert gate.reached.wait(PATIENCE)
+    assert gate.reached.wait(TIMEOUT_SECONDS)
     for ticket in range(2, 10):
         node.disk.submit(persist(ticket, ticket + 1, ticket + 1))
     gate.open()
-    first, second = node.answer(), node.answer()
+    first, second = node.next_response(), node.next_response()
     assert isinstance(first, Persisted)
     assert isinstance(second, Persisted)
     assert (first.ticket, second.ticket) == (1, 9)
     assert gate.passed == 2 + 2  # the next segment and its name
 
 
-def test_nothing_is_told_before_it_is_durable(node: Node) -> None:
+def test_response_follows_sync(node: Node) -> None:
     node.started()
     gate = Gate()
     node.files.on_sync = gate
     node.disk.submit(persist(1, 1, 1))
-    assert gate.reached.wait(PATIENCE)
-    assert node.told.empty()
+    assert gate.reached.wait(TIMEOUT_SECONDS)
+    assert node.responses.empty()
     gate.open()
-    assert isinstance(node.answer(), Persisted)
+    assert isinstance(node.next_response(), Persisted)
 
 
-def test_how_long_a_sync_took_is_measured_where_it_is_waited_for(node: Node) -> None:
+def test_sync_duration_is_measured(node: Node) -> None:
     node.started()
     gate = Gate()
     node.files.on_sync = gate
     node.disk.submit(persist(1, 1, 1))
-    assert gate.reached.wait(PATIENCE)
+    assert gate.reached.wait(TIMEOUT_SECONDS)
     time.sleep(0.02)
     gate.open()
-    assert isinstance(node.answer(), Persisted)
+    assert isinstance(node.next_response(), Persisted)
     syncs = node.storage.syncs
     assert sum(syncs.counts) == 1
     assert syncs.total >= 20_000  # us
 
 
-def test_a_load_sees_what_was_asked_to_be_written_before_it(node: Node) -> None:
+def test_load_sees_earlier_writes(node: Node) -> None:
     gate = Gate()
     node.files.on_sync = gate
     gate.open()
@@ -181,23 +181,23 @@ def test_a_load_sees_what_was_asked_to_be_written_before_it(node: Node) -> None:
     node.disk.submit(Persist(Ticket(2), (), None, Index(3)))
     node.disk.submit(Load(Index(2), Index(9), 10_000))
     node.disk.start()
-    told = [node.answer() for _ in range(3)]
-    assert told[:2] == [Loaded(entries(2, 4)), Loaded(entries(2, 3))]
-    assert isinstance(told[2], Persisted)
-    assert told[2].ticket == 2
+    responses = [node.next_response() for _ in range(3)]
+    assert responses[:2] == [Loaded(entries(2, 4)), Loaded(entries(2, 3))]
+    assert isinstance(responses[2], Persisted)
+    assert responses[2].ticket == 2
 
 
-def test_a_load_gives_at_least_one_entry_and_no_more_than_fits(node: Node) -> None:
+def test_load_respects_max_bytes(node: Node) -> None:
     node.disk.submit(persist(1, 1, 5))
     for max_bytes in (0, 40, 80, 119):
         node.disk.submit(Load(Index(1), Index(5), max_bytes))
     node.disk.submit(Load(Index(6), Index(9), 100))
     node.disk.start()
-    told = [node.answer() for _ in range(5)]
-    assert [len(answer.entries) for answer in told if isinstance(answer, Loaded)] == [1, 1, 2, 2, 0]
+    responses = [node.next_response() for _ in range(5)]
+    assert [len(response.entries) for response in responses if isinstance(response, Loaded)] == [1, 1, 2, 2, 0]
 
 
-def test_a_snapshot_is_published_after_what_was_asked_before_it(node: Node) -> None:
+def test_publish_follows_earlier_requests(node: Node) -> None:
     node.started()
     snapshot(node.storage, 2)
     snapshot(node.storage, 3)
@@ -205,13 +205,13 @@ def test_a_snapshot_is_published_after_what_was_asked_before_it(node: Node) -> N
     node.disk.submit(DiscardSnapshot(Index(3)))
     node.disk.submit(PublishSnapshot(Index(2)))
     node.disk.submit(PublishSnapshot(Index(3)))
-    told = [node.answer() for _ in range(3)]
-    assert isinstance(told[0], Persisted)
-    assert told[1] == SnapshotPublished(Index(2), Index(1))
-    assert told[2] == SnapshotRefused(Index(3), "no snapshot was written for this index")
+    responses = [node.next_response() for _ in range(3)]
+    assert isinstance(responses[0], Persisted)
+    assert responses[1] == SnapshotPublished(Index(2), Index(1))
+    assert responses[2] == SnapshotRefused(Index(3), "no snapshot was written for this index")
 
 
-def test_a_snapshot_of_another_node_is_fetched_installed_and_the_log_begun_anew_behind_it(node: Node) -> None:
+def test_downloaded_snapshot_restarts_log(node: Node) -> None:
     node.started()
     content = snapshot_file(100)
     node.disk.submit(persist(1, 1, 4))
@@ -219,25 +219,25 @@ def test_a_snapshot_of_another_node_is_fetched_installed_and_the_log_begun_anew_
     node.disk.submit(SaveChunk(Index(100), 70, content[70:]))
     node.disk.submit(InstallSnapshot(Index(100)))
     node.disk.submit(Persist(Ticket(2), entries(101, 102), state(2), restart_after=Index(100)))
-    told = [node.answer() for _ in range(5)]
-    assert [answer.ticket for answer in told if isinstance(answer, Persisted)] == [1, 2]
-    assert [answer for answer in told if not isinstance(answer, Persisted)] == [
+    responses = [node.next_response() for _ in range(5)]
+    assert [response.ticket for response in responses if isinstance(response, Persisted)] == [1, 2]
+    assert [response for response in responses if not isinstance(response, Persisted)] == [
         ChunkSaved(Index(100), 70),
         ChunkSaved(Index(100), len(content)),
         SnapshotInstalled(header(100)),
     ]
     node.disk.submit(LoadState())
-    loaded = node.answer()
+    loaded = node.next_response()
     assert isinstance(loaded, StateLoaded)
     assert (loaded.header, list(loaded.frames)) == (header(100), frames_of(100))
     node.disk.submit(LoadChunk(Index(100), 5, 10))
-    assert node.answer() == ChunkLoaded(Index(100), 5, len(content), content[5:15])
+    assert node.next_response() == ChunkLoaded(Index(100), 5, len(content), content[5:15])
     node.disk.submit(Load(Index(101), Index(102), 1000))
-    assert node.answer() == Loaded(entries(101, 102))
+    assert node.next_response() == Loaded(entries(101, 102))
 
 
 @pytest.mark.usefixtures("retries_at_once")
-def test_a_restart_gives_room_to_what_had_none_and_is_not_held_up_by_what_it_drops(node: Node) -> None:
+def test_restart_frees_space_and_drops_pending(node: Node) -> None:
     install(node.storage, 5000)
     node.storage.append(None, entries(1, 300))
     node.files.capacity = node.files.used
@@ -245,32 +245,32 @@ def test_a_restart_gives_room_to_what_had_none_and_is_not_held_up_by_what_it_dro
         node.disk.submit(Persist(Ticket(ticket), [entry(299 + ticket, size=2_000_000)]))
     node.disk.submit(Persist(Ticket(5), entries(5001, 5002), state(2), restart_after=Index(5000)))
     node.disk.start()
-    answer = node.answer()
-    assert isinstance(answer, Persisted)
-    assert answer.ticket == 5
+    response = node.next_response()
+    assert isinstance(response, Persisted)
+    assert response.ticket == 5
     assert log_of(node.storage, 1) == []
     assert log_of(node.storage, 5001) == entries(5001, 5002)
 
 
-def test_a_failing_sync_is_told_once_and_everything_after_is_refused() -> None:
+def test_failed_sync_stops_thread() -> None:
     node = Node().started()
     node.files.sync_error = OSError(errno.EIO, "Input/output error")
     node.disk.submit(persist(1, 1, 1))
-    failure = node.failures.get(timeout=PATIENCE)
+    failure = node.failures.get(timeout=TIMEOUT_SECONDS)
     assert isinstance(failure.__cause__, OSError)
-    assert node.disk.stop(PATIENCE)
-    assert node.told.empty()
+    assert node.disk.stop(TIMEOUT_SECONDS)
+    assert node.responses.empty()
     with pytest.raises(DiskFailed, match="Input/output error"):
         node.disk.submit(persist(2, 2, 2))
     assert node.failures.empty()
 
 
-def test_after_a_stop_all_is_durable_the_marker_says_so_and_the_directory_is_free() -> None:
+def test_stop_syncs_and_unlocks() -> None:
     node = Node()
     node.disk.submit(persist(1, 1, 7))
     node.disk.start()
-    assert node.disk.stop(PATIENCE)
-    assert isinstance(node.answer(), Persisted)
+    assert node.disk.stop(TIMEOUT_SECONDS)
+    assert isinstance(node.next_response(), Persisted)
     with pytest.raises(DiskFailed, match="was stopped"):
         node.disk.submit(persist(2, 8, 8))
     again = opened(node.files)
@@ -278,28 +278,28 @@ def test_after_a_stop_all_is_durable_the_marker_says_so_and_the_directory_is_fre
     assert not again.marker_behind
 
 
-def test_a_stop_does_not_wait_longer_than_it_may_for_a_stalled_disk() -> None:
+def test_stop_times_out_on_stalled_disk() -> None:
     node = Node().started()
     gate = Gate()
     node.files.on_sync = gate
     node.disk.submit(persist(1, 1, 1))
-    assert gate.reached.wait(PATIENCE)
+    assert gate.reached.wait(TIMEOUT_SECONDS)
     assert not node.disk.stop(timeout_seconds=0.01)
     gate.open()
-    assert node.disk.stop(PATIENCE)
+    assert node.disk.stop(TIMEOUT_SECONDS)
 
 
-def test_at_rest_the_marker_is_written(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_marker_is_updated_when_idle(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(work_module, "MARK_SECONDS", 0.0)
     node.started()
     before = node.files.contents(MARKER)
     node.disk.submit(persist(1, 1, 1))
-    assert isinstance(node.answer(), Persisted)
+    assert isinstance(node.next_response(), Persisted)
     assert until(lambda: node.files.contents(MARKER) != before)
 
 
 def until(condition: Callable[[], bool]) -> bool:
-    deadline = time.monotonic() + PATIENCE
+    deadline = time.monotonic() + TIMEOUT_SECONDS
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.001)
@@ -307,52 +307,52 @@ def until(condition: Callable[[], bool]) -> bool:
 
 
 @pytest.mark.usefixtures("retries_at_once")
-def test_room_shrinks_on_a_full_disk_and_comes_back_by_itself(node: Node) -> None:
+def test_writable_bytes_recover_after_full_disk(node: Node) -> None:
     node.started()
     node.files.capacity = 0
-    rooms, last = [], 0
+    writable, last = [], 0
     for ticket in range(1, 6):
         node.disk.submit(persist(ticket, last + 1, last + 10))
         last += 10
-        answer = node.answer()
-        assert isinstance(answer, Persisted)
-        rooms.append(answer.writable_bytes)
-    assert rooms == sorted(rooms, reverse=True)
-    assert 0 < rooms[-1] < OPTIONS.segment_bytes / 2
+        response = node.next_response()
+        assert isinstance(response, Persisted)
+        writable.append(response.writable_bytes)
+    assert writable == sorted(writable, reverse=True)
+    assert 0 < writable[-1] < OPTIONS.segment_bytes / 2
     node.files.capacity = None
-    assert node.told.get(timeout=PATIENCE) == FreeSpace(OPTIONS.segment_bytes)
+    assert node.responses.get(timeout=TIMEOUT_SECONDS) == FreeSpace(OPTIONS.segment_bytes)
 
 
 @pytest.mark.usefixtures("retries_at_once")
-def test_what_finds_no_room_waits_while_reads_hard_states_and_snapshots_go_on(node: Node) -> None:
+def test_full_disk_blocks_only_appends(node: Node) -> None:
     node.storage.append(None, entries(1, 50))
     node.files.capacity = 0
     node.disk.submit(persist(2, 51, 51 + node.storage.writable_bytes // 40))
     node.disk.submit(Persist(Ticket(3), (), state(9, 4)))
     node.disk.start()
     node.disk.submit(Load(Index(1), Index(2), 1000))
-    assert node.answer() == Loaded(entries(1, 2))
+    assert node.next_response() == Loaded(entries(1, 2))
     assert until(lambda: node.storage.hard_state == state(9, 4))
     node.disk.submit(PublishSnapshot(Index(5)))
-    assert isinstance(node.answer(), SnapshotRefused)
+    assert isinstance(node.next_response(), SnapshotRefused)
     node.files.capacity = None
-    answer = node.answer()
-    assert isinstance(answer, Persisted)
-    assert answer.ticket == 3
+    response = node.next_response()
+    assert isinstance(response, Persisted)
+    assert response.ticket == 3
 
 
 @pytest.mark.parametrize("seed", range(30))
-def test_room_is_surely_there_in_whatever_portions_it_is_taken(seed: int) -> None:
-    chance = Random(seed)
+def test_writable_bytes_are_guaranteed(seed: int) -> None:
+    rng = Random(seed)
     files = SimulatedFiles()
     storage = Storage.open(files, INCARNATION, OPTIONS)
-    storage.append(None, entries(1, chance.randint(1, 60)))
+    storage.append(None, entries(1, rng.randint(1, 60)))
     storage.preallocate()
-    files.capacity, room = 0, storage.writable_bytes
+    files.capacity, remaining = 0, storage.writable_bytes
     while True:
         first = storage.last_index + 1
-        portion = entries(first, first + chance.randint(0, 5), size=chance.choice((0, 50, 600)))
-        room -= footprint_of(portion)
-        if room < 0:
+        portion = entries(first, first + rng.randint(0, 5), size=rng.choice((0, 50, 600)))
+        remaining -= footprint_of(portion)
+        if remaining < 0:
             break
         storage.append(None, portion)  # never OutOfSpace

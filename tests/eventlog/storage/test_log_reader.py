@@ -30,7 +30,7 @@ def node(files: SimulatedFiles | DirectoryOnDisk) -> Storage:
     return storage
 
 
-def test_a_log_is_read_while_its_node_holds_it(tmp_path: Path) -> None:
+def test_locked_log_is_readable(tmp_path: Path) -> None:
     storage = node(DirectoryOnDisk(tmp_path))
     reader = read_log(tmp_path)
     assert list(reader.entries()) == entries(1, 200)
@@ -44,7 +44,7 @@ def test_a_log_is_read_while_its_node_holds_it(tmp_path: Path) -> None:
     storage.close()
 
 
-def test_a_new_log_is_empty_and_usable(tmp_path: Path) -> None:
+def test_new_log_is_empty_and_usable(tmp_path: Path) -> None:
     opened(DirectoryOnDisk(tmp_path)).close()
     reader = read_log(tmp_path)
     assert (reader.stat().first_index, reader.stat().last_index) == (1, 0)
@@ -52,34 +52,34 @@ def test_a_new_log_is_empty_and_usable(tmp_path: Path) -> None:
     assert list(reader.entries()) == []
 
 
-def test_a_directory_without_a_log_is_said_to_be_none(tmp_path: Path) -> None:
+def test_directory_without_log_is_rejected(tmp_path: Path) -> None:
     for directory in (tmp_path, tmp_path / "missing"):
         with pytest.raises(NotALog, match="holds no event log"):
             read_log(directory)
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_tail_that_is_being_written_is_not_there_yet() -> None:
+def test_partial_tail_is_ignored() -> None:
     files = SimulatedFiles()
     storage = node(files)
     last = storage.last_index
     storage.append(None, entries(last + 1, last + 3))
     name = [name for name in files.names() if name.startswith("segment")][-1]
     files.flip(name, len(files.contents(name).rstrip(b"\0")) - 1)
-    verdict = LogReader(files).verify()
-    assert verdict.usable
-    assert verdict.torn is not None
+    result = LogReader(files).verify()
+    assert result.usable
+    assert result.torn is not None
     assert list(LogReader(files).entries()) == entries(1, last)
 
 
-def test_damage_in_history_is_found_and_what_comes_before_it_is_read() -> None:
+def test_entries_before_damage_are_read() -> None:
     files = SimulatedFiles()
     node(files).close()
     files.flip("segment-000000000001.log", 3000)
     reader = LogReader(files)
-    verdict = reader.verify()
-    assert not verdict.usable
-    assert "segment-000000000001.log is damaged at byte" in str(verdict.damage[0])
+    result = reader.verify()
+    assert not result.usable
+    assert "segment-000000000001.log is damaged at byte" in str(result.damage[0])
     read: list[Entry] = []
     with pytest.raises(Damage):
         read.extend(reader.entries())
@@ -88,7 +88,7 @@ def test_damage_in_history_is_found_and_what_comes_before_it_is_read() -> None:
 
 
 @pytest.mark.parametrize("name", ["hard-state", "marker", "snapshot-00000000000000000150.snap"])
-def test_damage_beside_the_log_is_found(name: str) -> None:
+def test_damage_outside_segments_is_found(name: str) -> None:
     files = SimulatedFiles()
     node(files).close()
     files.replace(name, b"\1" * len(files.contents(name)))
@@ -97,7 +97,7 @@ def test_damage_beside_the_log_is_found(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ["hard-state", "marker"])
-def test_a_missing_file_beside_the_log_is_found(name: str) -> None:
+def test_missing_slot_file_is_found(name: str) -> None:
     files = SimulatedFiles()
     node(files).close()
     files.remove(name)
@@ -105,7 +105,7 @@ def test_a_missing_file_beside_the_log_is_found(name: str) -> None:
     assert f"{name} is damaged at byte 0: found no file" in str(damage)
 
 
-def test_the_amount_of_a_log_without_its_hard_state_is_not_told() -> None:
+def test_stat_needs_hard_state() -> None:
     files = SimulatedFiles()
     node(files).close()
     files.remove("hard-state")
@@ -113,7 +113,7 @@ def test_the_amount_of_a_log_without_its_hard_state_is_not_told() -> None:
         LogReader(files).stat()
 
 
-def test_a_log_that_does_not_reach_back_to_its_snapshot_cannot_be_used() -> None:
+def test_gap_before_log_is_damage() -> None:
     files = SimulatedFiles()
     node(files).close()
     files.remove("snapshot-00000000000000000150.snap")
@@ -122,7 +122,7 @@ def test_a_log_that_does_not_reach_back_to_its_snapshot_cannot_be_used() -> None
     assert "expected index 1, the first that no snapshot holds" in str(damage)
 
 
-def test_a_segment_that_is_shortened_between_two_reads_ends_where_it_ends_now(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_scan_tolerates_shrinking_segment(monkeypatch: pytest.MonkeyPatch) -> None:
     files = SimulatedFiles()
     node(files).close()
     name, key, size = segment_names(files)[0], read_identity(files).key, files.size
@@ -131,10 +131,10 @@ def test_a_segment_that_is_shortened_between_two_reads_ends_where_it_ends_now(mo
     monkeypatch.setattr(files, "size", lambda file: size(file) + 4096)  # as it was before the node closed it
     scan = SegmentScan(files, name, key)
     assert [batch.header for batch in scan] == found
-    assert scan.problem is None
+    assert scan.error is None
 
 
-def test_a_node_that_writes_between_any_two_reads_never_looks_damaged(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_interleaved_writes_are_not_damage(monkeypatch: pytest.MonkeyPatch) -> None:
     files = SimulatedFiles()
     storage, read = node(files), files.read
     reader, before = LogReader(files), storage.last_index
@@ -144,16 +144,16 @@ def test_a_node_that_writes_between_any_two_reads_never_looks_damaged(monkeypatc
         for index in (storage.last_index + 1, storage.last_index + 2):
             storage.append(None, entries(index, index))
             storage.sync()
-        storage.mark()
+        storage.update_marker()
         return content
 
     monkeypatch.setattr(files, "read", read_while_it_writes)
-    verdict = reader.verify()
-    assert verdict.damage == ()
-    assert before <= verdict.last_index <= storage.last_index
+    result = reader.verify()
+    assert result.damage == ()
+    assert before <= result.last_index <= storage.last_index
 
 
-def test_a_node_that_writes_all_the_time_never_looks_damaged(tmp_path: Path) -> None:
+def test_concurrent_writer_is_not_damage(tmp_path: Path) -> None:
     storage = node(DirectoryOnDisk(tmp_path))
     stop = threading.Event()
 
@@ -162,7 +162,7 @@ def test_a_node_that_writes_all_the_time_never_looks_damaged(tmp_path: Path) -> 
             first = storage.last_index + 1
             storage.append(None, entries(first, first + 4))
             storage.sync()
-            storage.mark()
+            storage.update_marker()
             if storage.last_index % 200 == 0:
                 snapshot(storage, storage.last_index)
                 storage.publish(storage.last_index)
@@ -178,5 +178,5 @@ def test_a_node_that_writes_all_the_time_never_looks_damaged(tmp_path: Path) -> 
     finally:
         stop.set()
         writer.join()
-    assert [verdict.damage for verdict in seen] == [()] * 30
+    assert [result.damage for result in seen] == [()] * 30
     storage.close()

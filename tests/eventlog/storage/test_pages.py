@@ -36,7 +36,7 @@ class Reader:
             yield from page.entries
 
 
-def test_pages_give_every_entry_once_and_in_order_across_segments() -> None:
+def test_pages_cross_segments_in_order() -> None:
     storage = opened(SimulatedFiles())
     for first in range(1, 100, 3):
         append(storage, entries(first, first + 2))
@@ -48,7 +48,7 @@ def test_pages_give_every_entry_once_and_in_order_across_segments() -> None:
     assert list(Reader(storage, 77).read(90)) == entries(77, 90)
 
 
-def test_what_is_not_settled_is_not_looked_at_and_what_took_its_place_is() -> None:
+def test_uncommitted_entries_are_not_read() -> None:
     storage = opened(SimulatedFiles())
     append(storage, entries(1, 20))
     reader = Reader(storage)
@@ -58,27 +58,27 @@ def test_what_is_not_settled_is_not_looked_at_and_what_took_its_place_is() -> No
     assert list(reader.read(40)) == [*entries(13, 14), *entries(15, 16, term=2), *entries(17, 40, term=3)]
 
 
-def test_the_log_is_followed_through_any_appends_and_cuts() -> None:
+def test_reader_follows_random_truncations() -> None:
     random = Random(7)
     storage = opened(SimulatedFiles())
-    reader, settled, truth, term = Reader(storage), 0, list[Entry](), 1
+    reader, committed, expected, term = Reader(storage), 0, list[Entry](), 1
     for _ in range(400):
-        cut = random.randint(settled, len(truth)) if random.random() < 0.2 else None
+        cut = random.randint(committed, len(expected)) if random.random() < 0.2 else None
         if cut is not None:
-            del truth[cut:]
+            del expected[cut:]
             term += 1
-        new = entries(len(truth) + 1, len(truth) + random.randint(1, 6), term, size=random.choice([8, 40, 500]))
+        new = entries(len(expected) + 1, len(expected) + random.randint(1, 6), term, size=random.choice([8, 40, 500]))
         append(storage, new, cut)
-        truth += new
+        expected += new
         if random.random() < 0.5:
-            settled = random.randint(settled, len(truth))
+            committed = random.randint(committed, len(expected))
         if random.random() < 0.3:
-            begun = reader.next
-            assert list(reader.read(settled, random.choice([1, 100, 5000]))) == truth[begun - 1 : settled]
-    assert len(list(Reader(storage).read(settled))) == settled > 500
+            start = reader.next
+            assert list(reader.read(committed, random.choice([1, 100, 5000]))) == expected[start - 1 : committed]
+    assert len(list(Reader(storage).read(committed))) == committed > 500
 
 
-def test_before_the_oldest_segment_that_retention_has_left_there_is_nothing() -> None:
+def test_dropped_entries_are_reported_compacted() -> None:
     storage = opened(SimulatedFiles(), StorageOptions(Retention(bytes=0), segment_bytes=900))
     append(storage, entries(1, 10))
     reader = Reader(storage)
@@ -88,13 +88,13 @@ def test_before_the_oldest_segment_that_retention_has_left_there_is_nothing() ->
     for index in (100, 150):
         snapshot(storage, index)
         storage.publish(Index(index))
-    gone = reader.pages.read(reader.next, reader.near, Index(200), 100)
-    assert isinstance(gone, Compacted)
-    assert (50 < gone.oldest <= 101, gone.from_snapshot) == (True, False)
-    assert list(Reader(storage, gone.oldest).read(200)) == entries(gone.oldest, 200)
+    compacted = reader.pages.read(reader.next, reader.near, Index(200), 100)
+    assert isinstance(compacted, Compacted)
+    assert (50 < compacted.oldest <= 101, compacted.from_snapshot) == (True, False)
+    assert list(Reader(storage, compacted.oldest).read(200)) == entries(compacted.oldest, 200)
 
 
-def test_a_log_that_began_anew_behind_a_snapshot_says_so() -> None:
+def test_restart_is_reported_as_snapshot() -> None:
     storage = opened(SimulatedFiles())
     append(storage, entries(1, 10))
     reader = Reader(storage)
@@ -105,7 +105,7 @@ def test_a_log_that_began_anew_behind_a_snapshot_says_so() -> None:
     assert list(Reader(storage, 51).read(60)) == entries(51, 60, term=2)
 
 
-def test_what_a_snapshot_stands_for_is_not_read_though_the_log_does_not_say_so_yet() -> None:
+def test_superseded_entries_are_not_read() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     storage.write_hard_state(state(2))
@@ -120,7 +120,7 @@ def test_what_a_snapshot_stands_for_is_not_read_though_the_log_does_not_say_so_y
     assert list(reader.read(60)) == entries(51, 60, term=2)
 
 
-def test_what_was_settled_and_cannot_be_read_is_damage() -> None:
+def test_unreadable_committed_entry_is_damage() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     for first in (1, 4):

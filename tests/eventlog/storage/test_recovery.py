@@ -23,13 +23,13 @@ from tests.eventlog.storage.support.entries import (
 )
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
-ROOMY = StorageOptions(segment_bytes=64 * 1024)
+LARGE_SEGMENTS = StorageOptions(segment_bytes=64 * 1024)
 FIRST = "segment-000000000001.log"
 SECOND = "segment-000000000002.log"
 THIRD = "segment-000000000003.log"
 
 
-def written(files: SimulatedFiles, *appends: tuple[int, int], options: StorageOptions = ROOMY) -> Storage:
+def written(files: SimulatedFiles, *appends: tuple[int, int], options: StorageOptions = LARGE_SEGMENTS) -> Storage:
     """A new log of these batches, each synced before the next."""
     storage = opened(files, options)
     storage.write_hard_state(state(1))
@@ -46,48 +46,48 @@ def end_of_batch(files: SimulatedFiles, name: str, number: int) -> int:
     return offset
 
 
-def test_a_torn_last_batch_is_cut_and_reported() -> None:
+def test_torn_tail_is_truncated_and_reported() -> None:
     files = SimulatedFiles()
     written(files, (1, 3), (4, 5))
     files.kill()
     start, end = end_of_batch(files, FIRST, 1), end_of_batch(files, FIRST, 2)
     files.flip(FIRST, end - 1)
-    storage = opened(files, ROOMY)
+    storage = opened(files, LARGE_SEGMENTS)
     torn = storage.report.torn
     assert log_of(storage) == entries(1, 3)
     assert torn is not None
     assert (torn.file, torn.offset, torn.dropped_bytes, torn.first_index) == (FIRST, start, end - start, 4)
     append(storage, entries(4, 9, size=70))
     files.kill()
-    storage = opened(files, ROOMY)
+    storage = opened(files, LARGE_SEGMENTS)
     assert storage.report.torn is None
     assert log_of(storage) == entries(1, 3) + entries(4, 9, size=70)
 
 
-def test_a_whole_batch_behind_a_torn_one_is_cut_too_if_both_waited_for_the_same_sync() -> None:
+def test_unsynced_batch_after_torn_one_is_dropped() -> None:
     files = SimulatedFiles()
     storage = written(files, (1, 3))
     storage.append(None, entries(4, 5))
     storage.append(None, entries(6, 7))
     files.kill()
     files.flip(FIRST, end_of_batch(files, FIRST, 2) - 1)
-    storage = opened(files, ROOMY)
+    storage = opened(files, LARGE_SEGMENTS)
     assert log_of(storage) == entries(1, 3)
     assert storage.report.torn is not None
 
 
-def test_a_bad_batch_with_a_later_one_behind_it_is_damage() -> None:
+def test_corrupt_synced_batch_is_damage() -> None:
     files = SimulatedFiles()
     written(files, (1, 3), (4, 5), (6, 7))
     files.kill()
     start, end = end_of_batch(files, FIRST, 1), end_of_batch(files, FIRST, 2)
     files.flip(FIRST, end - 1)
     with pytest.raises(Damage, match=r"batch 2 of 2 \(from index 4 on\), which was surely written") as refused:
-        opened(files, ROOMY)
+        opened(files, LARGE_SEGMENTS)
     assert refused.value.offset == start
 
 
-def test_a_batch_that_never_reached_the_disk_is_damage_when_a_later_one_did() -> None:
+def test_missing_synced_batch_is_damage() -> None:
     files = SimulatedFiles()
     written(files, (1, 3), (4, 5), (6, 7))
     files.kill()
@@ -95,10 +95,10 @@ def test_a_batch_that_never_reached_the_disk_is_damage_when_a_later_one_did() ->
     start, end = end_of_batch(files, FIRST, 1), end_of_batch(files, FIRST, 2)
     files.replace(FIRST, content[:start] + bytes(end - start) + content[end:])
     with pytest.raises(Damage):
-        opened(files, ROOMY)
+        opened(files, LARGE_SEGMENTS)
 
 
-def test_a_batch_written_over_another_is_damage() -> None:
+def test_overwritten_batch_is_damage() -> None:
     files = SimulatedFiles()
     written(files, (1, 2), (3, 4), (5, 6), (7, 8))
     files.kill()
@@ -107,21 +107,21 @@ def test_a_batch_written_over_another_is_damage() -> None:
     assert two - one == three - two
     files.replace(FIRST, content[:two] + content[one:two] + content[three:])
     with pytest.raises(Damage, match="batch 2 in a wrong place"):
-        opened(files, ROOMY)
+        opened(files, LARGE_SEGMENTS)
 
 
-def test_an_end_that_is_gone_is_damage_if_the_marker_knows_of_it() -> None:
+def test_marker_detects_missing_tail() -> None:
     files = SimulatedFiles()
     written(files, (1, 3), (4, 5)).close()
     content = files.contents(FIRST)
     start = end_of_batch(files, FIRST, 1)
     files.replace(FIRST, content[:start] + bytes(len(content) - start))
     with pytest.raises(Damage, match="found nothing, expected batch 2 of 2"):
-        opened(files, ROOMY)
+        opened(files, LARGE_SEGMENTS)
 
 
 @pytest.mark.parametrize("name", [FIRST, SECOND, THIRD])
-def test_a_missing_segment_is_damage(name: str) -> None:
+def test_missing_segment_is_damage(name: str) -> None:
     files = SimulatedFiles()
     written(files, (1, 10), (11, 20), (21, 30), options=SMALL).close()
     files.remove(name)
@@ -129,7 +129,7 @@ def test_a_missing_segment_is_damage(name: str) -> None:
         opened(files)
 
 
-def test_two_segments_that_changed_names_are_damage() -> None:
+def test_swapped_segments_are_damage() -> None:
     files = SimulatedFiles()
     written(files, (1, 10), (11, 20), (21, 30), options=SMALL).close()
     first, second = files.contents(FIRST), files.contents(SECOND)
@@ -139,18 +139,18 @@ def test_two_segments_that_changed_names_are_damage() -> None:
         opened(files)
 
 
-def test_a_segment_of_another_directory_is_damage() -> None:
+def test_foreign_segment_is_damage() -> None:
     files, other = SimulatedFiles(), SimulatedFiles()
     written(files, (1, 8)).close()
-    storage = Storage.open(other, "f" * 32, ROOMY)
+    storage = Storage.open(other, "f" * 32, LARGE_SEGMENTS)
     storage.write_hard_state(state(1))
     append(storage, entries(1, 8))
     files.replace(FIRST, other.contents(FIRST))
     with pytest.raises(Damage):
-        opened(files, ROOMY)
+        opened(files, LARGE_SEGMENTS)
 
 
-def test_a_payload_cannot_imitate_a_batch() -> None:
+def test_payload_cannot_imitate_batch() -> None:
     imitation = bytearray()
     batch.encode(imitation, b"a guessed key", entries(5, 6), first=5, number=9, synced=8, previous=batch.NO_CHECKSUM)
     files = SimulatedFiles()
@@ -158,10 +158,12 @@ def test_a_payload_cannot_imitate_a_batch() -> None:
     append(storage, [Entry(Index(3), Term(1), EntryKind.RECORD, bytes(imitation))])
     files.kill()
     files.flip(FIRST, end_of_batch(files, FIRST, 1))
-    assert opened(files, ROOMY).last_index == 2  # a torn tail; if the imitation were believed, it would prove damage
+    assert (
+        opened(files, LARGE_SEGMENTS).last_index == 2
+    )  # a torn tail; if the imitation were believed, it would prove damage
 
 
-def test_a_missing_identity_beside_a_log_is_damage_not_a_new_directory() -> None:
+def test_missing_identity_is_damage() -> None:
     files = SimulatedFiles()
     written(files, (1, 3)).close()
     files.remove("identity")
@@ -169,22 +171,22 @@ def test_a_missing_identity_beside_a_log_is_damage_not_a_new_directory() -> None
         opened(files)
 
 
-def test_a_suffix_is_cut_durably_with_or_without_new_entries() -> None:
+def test_truncation_is_durable() -> None:
     files = SimulatedFiles()
     storage = written(files, (1, 6))
     append(storage, [], truncate_after=4)
     files.kill()
-    storage = opened(files, ROOMY)
+    storage = opened(files, LARGE_SEGMENTS)
     assert log_of(storage) == entries(1, 4)
     append(storage, [entry(3)], truncate_after=2)
     append(storage, entries(4, 5, size=9))
     assert log_of(storage) == [*entries(1, 3), *entries(4, 5, size=9)]
     assert storage.load(Index(2), Index(4), 10_000) == [*entries(2, 3), entry(4, size=9)]
     files.kill()
-    assert log_of(opened(files, ROOMY)) == [*entries(1, 3), *entries(4, 5, size=9)]
+    assert log_of(opened(files, LARGE_SEGMENTS)) == [*entries(1, 3), *entries(4, 5, size=9)]
 
 
-def test_a_damaged_newest_snapshot_is_done_without_while_the_log_reaches_back() -> None:
+def test_damaged_snapshot_falls_back_to_older() -> None:
     files = SimulatedFiles()
     storage = written(files, (1, 8))
     for index in (3, 6):
@@ -192,7 +194,7 @@ def test_a_damaged_newest_snapshot_is_done_without_while_the_log_reaches_back() 
         storage.publish(Index(index))
     storage.close()
     files.flip("snapshot-00000000000000000006.snap", 40)
-    storage = opened(files, ROOMY)
+    storage = opened(files, LARGE_SEGMENTS)
     assert storage.snapshot == header(3)
     assert list(storage.snapshot_frames()) == frames_of(3)
     assert log_of(storage) == entries(4, 8)
@@ -206,7 +208,7 @@ def test_a_damaged_newest_snapshot_is_done_without_while_the_log_reaches_back() 
     ]
 
 
-def test_a_damaged_snapshot_that_the_log_cannot_replace_is_damage() -> None:
+def test_irreplaceable_snapshot_is_damage() -> None:
     files = SimulatedFiles()
     options = StorageOptions(segment_bytes=900, retention=Retention(bytes=0))
     storage = written(files, (1, 8), (9, 16), (17, 24), options=options)

@@ -55,7 +55,7 @@ def replayable_start(files):
 
 
 @pytest.mark.parametrize("size", range(0, 8000, 700))
-def test_size_limit_leaves_a_snapshot_at_the_start(size):
+def test_size_limit_keeps_start_snapshot(size):
     files = SimulatedFiles()
     storage = filled(files, bytes=size)
     first = replayable_start(files)
@@ -73,18 +73,18 @@ def test_one_old_snapshot_is_kept_for_each_segment():
 
 
 def test_age_applies_without_a_new_snapshot(monkeypatch):
-    files, answers = SimulatedFiles(), []
+    files, responses = SimulatedFiles(), []
     filled(files).close()
     start = sorted(snapshot_indices(files))[2]
     age_through(files, monkeypatch, start)
     storage = open_storage(files)
-    DiskWorker(storage, answers.extend).serve([ApplyRetention()])
+    DiskWorker(storage, responses.extend).serve([ApplyRetention()])
     assert replayable_start(files) == start + 1
-    assert answers[-2:] == [LogStart(start, DropReason.AGE), SnapshotPublished(100, 91)]
+    assert responses[-2:] == [LogStart(start, DropReason.AGE), SnapshotPublished(100, 91)]
     assert storage.pages().read(Index(1), None, Index(100), 1000) == Compacted(start + 1, False)
 
 
-def test_history_store_counts_for_half_of_the_size_limit():
+def test_history_store_counts_up_to_half_the_limit():
     starts = []
     for store_bytes in (0, 3000, 1_000_000):
         files = SimulatedFiles()
@@ -94,7 +94,7 @@ def test_history_store_counts_for_half_of_the_size_limit():
     assert starts[0] < starts[1] == starts[2] < 91
 
 
-def test_full_volume_leaves_a_snapshot_at_the_start():
+def test_full_volume_keeps_start_snapshot():
     files = SimulatedFiles()
     storage = filled(files)
     files.volume_bytes = files.capacity = files.used
@@ -104,7 +104,7 @@ def test_full_volume_leaves_a_snapshot_at_the_start():
 
 
 @pytest.mark.parametrize("steps", range(1, 12))
-def test_power_loss_while_dropping_leaves_a_snapshot_at_the_start(steps, monkeypatch):
+def test_power_loss_keeps_start_snapshot(steps, monkeypatch):
     for seed in range(8):
         files = SimulatedFiles()
         storage = filled(files)
@@ -130,7 +130,7 @@ def test_installed_snapshot_becomes_the_start():
     assert snapshot_indices(files) == [200]
 
 
-def test_released_directory_ages_by_segment_after_its_next_snapshot(monkeypatch):
+def test_released_directory_ages_by_segment(monkeypatch):
     files = SimulatedFiles()
     filled(files).close()
     for name in [*log_start_names(files), *map(snapshot_name, snapshot_indices(files)[2:])]:

@@ -23,14 +23,14 @@ def voted(votes: int) -> SimulatedFiles:
 
 @pytest.mark.parametrize("slot", SLOT_OFFSETS)
 @pytest.mark.parametrize("votes", [1, 2, 3])
-def test_an_acknowledged_vote_survives_the_loss_of_either_slot(votes: int, slot: int) -> None:
+def test_vote_survives_loss_of_either_slot(votes: int, slot: int) -> None:
     files = voted(votes)
     files.flip(HARD_STATE, slot)
     assert opened(files).hard_state == state(votes, votes)
 
 
 @pytest.mark.parametrize("slot", SLOT_OFFSETS)
-def test_a_lost_slot_is_repaired_when_the_directory_is_opened(slot: int) -> None:
+def test_lost_slot_is_repaired_on_open(slot: int) -> None:
     files = voted(2)
     files.flip(HARD_STATE, slot)
     opened(files)
@@ -49,21 +49,21 @@ def test_both_slots_unreadable_is_damage(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", [HARD_STATE, MARKER])
-def test_a_missing_file_is_damage(name: str) -> None:
+def test_missing_file_is_damage(name: str) -> None:
     files = voted(1)
     files.remove(name)
     with pytest.raises(Damage, match=f"{name} is damaged at byte 0: found no file"):
         opened(files)
 
 
-def test_the_slots_of_one_file_do_not_pass_in_another() -> None:
+def test_slots_of_other_file_are_invalid() -> None:
     files = voted(1)
     files.replace(MARKER, files.contents(HARD_STATE))
     with pytest.raises(Damage, match=MARKER):
         opened(files)
 
 
-def test_a_hard_state_older_than_the_log_is_damage() -> None:
+def test_stale_hard_state_is_damage() -> None:
     files = voted(1)
     old = files.contents(HARD_STATE)
     storage = opened(files)
@@ -76,19 +76,19 @@ def test_a_hard_state_older_than_the_log_is_damage() -> None:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_a_slot_that_a_killed_process_left_unsynced_is_never_the_only_good_one(seed: int) -> None:
+def test_unsynced_slot_is_synced_on_open(seed: int) -> None:
     files = SimulatedFiles()
     storage = opened(files)
     storage.write_hard_state(state(1))
     append(storage, entries(1, 2))
     files.steps_to_power_loss = 1  # the marker is written, not synced
     with pytest.raises(PowerLost):
-        storage.mark()
+        storage.update_marker()
     files.kill()
     storage = opened(files)
     append(storage, entries(3, 4))
     files.steps_to_power_loss = 1
     with pytest.raises(PowerLost):
-        storage.mark()
+        storage.update_marker()
     files.crash(Random(seed))
     assert opened(files).last_index == 4

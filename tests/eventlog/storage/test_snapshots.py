@@ -36,7 +36,7 @@ def segments(files: SimulatedFiles) -> list[str]:
     return [name for name in files.names() if name.startswith("segment")]
 
 
-def test_equal_states_are_equal_bytes_on_every_node() -> None:
+def test_equal_states_give_equal_bytes() -> None:
     one, other = SimulatedFiles(), SimulatedFiles()
     digests = [snapshot(opened(files), 5) for files in (one, other)]
     assert digests[0] == digests[1]
@@ -44,7 +44,7 @@ def test_equal_states_are_equal_bytes_on_every_node() -> None:
     assert snapshot(opened(SimulatedFiles()), 5, frames=[b"something else"]) != digests[0]
 
 
-def test_a_state_of_no_frames_and_one_of_full_frames_come_back() -> None:
+def test_empty_and_full_frames_round_trip() -> None:
     for frames in ([], [bytes(FRAME_BYTES), b"", b"x" * FRAME_BYTES]):
         files = SimulatedFiles()
         storage = opened(files)
@@ -56,12 +56,12 @@ def test_a_state_of_no_frames_and_one_of_full_frames_come_back() -> None:
         assert list(reader.frames()) == frames
 
 
-def test_a_frame_above_the_limit_is_a_mistake_of_the_caller() -> None:
+def test_oversized_frame_is_rejected() -> None:
     with pytest.raises(ValueError, match="a frame of 65537 bytes, at most 65536"):
         snapshot(opened(SimulatedFiles()), 5, [bytes(FRAME_BYTES + 1)])
 
 
-def test_a_flipped_byte_ends_the_reading_with_its_place() -> None:
+def test_flipped_byte_is_located() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     append(storage, entries(1, 5))
@@ -75,14 +75,14 @@ def test_a_flipped_byte_ends_the_reading_with_its_place() -> None:
         next(frames)
 
 
-def test_bytes_behind_the_footer_are_damage() -> None:
+def test_bytes_after_footer_are_damage() -> None:
     files = published()
     files.replace(NAME, files.contents(NAME) + b"\0")
     with pytest.raises(Damage):
         SnapshotReader(files, Index(5)).verify()
 
 
-def test_a_full_disk_refuses_the_snapshot_and_leaves_nothing_behind() -> None:
+def test_full_disk_refuses_snapshot() -> None:
     files = published()
     files.kill()
     storage = opened(files)
@@ -96,9 +96,7 @@ def test_a_full_disk_refuses_the_snapshot_and_leaves_nothing_behind() -> None:
 
 
 @pytest.mark.parametrize("method", ["open_writable", "rename"])
-def test_a_process_without_descriptors_or_a_disk_without_names_refuses_it(
-    method: str, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_lack_of_descriptors_refuses_snapshot(method: str, monkeypatch: pytest.MonkeyPatch) -> None:
     files = published()
     files.kill()
     storage = opened(files)
@@ -114,13 +112,13 @@ def test_a_process_without_descriptors_or_a_disk_without_names_refuses_it(
     assert isinstance(storage.publish(Index(6)), SnapshotRefused)
 
 
-def test_one_that_is_not_finished_is_not_published() -> None:
+def test_unfinished_snapshot_is_not_published() -> None:
     storage = opened(SimulatedFiles())
     storage.snapshot_writer(header(5)).write(b"half")
     assert isinstance(storage.publish(Index(5)), SnapshotRefused)
 
 
-def test_one_that_is_ahead_of_the_log_is_refused() -> None:
+def test_snapshot_ahead_of_log_is_refused() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     snapshot(storage, 5)
@@ -128,7 +126,7 @@ def test_one_that_is_ahead_of_the_log_is_refused() -> None:
     assert not [name for name in files.names() if "snapshot" in name]
 
 
-def test_one_that_is_discarded_is_gone() -> None:
+def test_discarded_snapshot_is_not_published() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     snapshot(storage, 5)
@@ -136,16 +134,16 @@ def test_one_that_is_discarded_is_gone() -> None:
     assert isinstance(storage.publish(Index(5)), SnapshotRefused)
 
 
-def test_the_newest_two_snapshots_and_the_log_from_the_older_on_are_kept() -> None:
+def test_newest_two_snapshots_are_kept() -> None:
     files = SimulatedFiles()
     storage = opened(files, StorageOptions(segment_bytes=900, retention=Retention(bytes=0)))
     storage.write_hard_state(state(1))
-    answers = []
+    responses = []
     for last in range(10, 51, 10):
         append(storage, entries(last - 9, last))
         snapshot(storage, last)
-        answers.append(storage.publish(Index(last)))
-    firsts = [answer.first_index for answer in answers if isinstance(answer, SnapshotPublished)]
+        responses.append(storage.publish(Index(last)))
+    firsts = [response.first_index for response in responses if isinstance(response, SnapshotPublished)]
     assert firsts == [1, 11, 21, 31, 41]
     assert [name for name in files.names() if "snap" in name] == [f"snapshot-{index:020}.snap" for index in (40, 50)]
     assert list(storage.entries(Index(41))) == entries(41, 50)
@@ -168,7 +166,7 @@ def with_history(files: SimulatedFiles, retention: Retention = KEPT) -> Storage:
     ("retention", "age_days", "kept"),
     [(Retention(days=30, bytes=10_000), 29, 5), (Retention(30, 10_000), 31, 2), (Retention(30, 1000), 29, 2)],
 )
-def test_history_goes_by_age_and_by_size(retention: Retention, age_days: float, kept: int) -> None:
+def test_history_is_dropped_by_age_and_size(retention: Retention, age_days: float, kept: int) -> None:
     files = SimulatedFiles()
     files.age = age_days * DAY
     with_history(files, retention)
@@ -176,7 +174,7 @@ def test_history_goes_by_age_and_by_size(retention: Retention, age_days: float, 
 
 
 @pytest.mark.parametrize(("age_days", "kept"), [(29, 5), (31, 2)])
-def test_segment_dated_in_the_future_is_as_old_as_the_next(age_days, kept, monkeypatch):
+def test_future_dated_segment_ages_with_next(age_days, kept, monkeypatch):
     files = SimulatedFiles()
     monkeypatch.setattr(
         files, "age_seconds", lambda name: 0.0 if name == "segment-000000000001.log" else age_days * DAY
@@ -185,7 +183,7 @@ def test_segment_dated_in_the_future_is_as_old_as_the_next(age_days, kept, monke
     assert len(segments(files)) == kept
 
 
-def test_history_gives_way_where_the_disk_is_full_and_nothing_else_does() -> None:
+def test_full_disk_drops_only_history() -> None:
     files = SimulatedFiles()
     storage = with_history(files)
     files.capacity = files.used

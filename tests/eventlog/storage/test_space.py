@@ -65,9 +65,9 @@ def with_history():
 
 
 def serve(storage, request):
-    answers = []
-    DiskWorker(storage, answers.extend).serve([request])
-    return answers
+    responses = []
+    DiskWorker(storage, responses.extend).serve([request])
+    return responses
 
 
 def test_segments_start_small_and_grow_with_the_log():
@@ -79,7 +79,7 @@ def test_segments_start_small_and_grow_with_the_log():
     assert files.size_of(segment_names(files)[-1]) == SEGMENT_BYTES
 
 
-def test_segments_take_a_twentieth_of_a_small_volume():
+def test_segment_size_fits_small_volume():
     files = SimulatedFiles()
     files.volume_bytes = 10 * MIB
     write(open_storage(files), 40)
@@ -93,7 +93,7 @@ def test_history_stays_on_a_large_volume():
     assert next(storage.entries(Index(1))).index == 1
 
 
-def test_shrinking_volume_loses_audit_history_first_and_never_the_needed_log():
+def test_shrinking_volume_drops_only_history():
     files, storage = with_history()
     seen = []
     for size in range(40 * MIB, 4 * MIB, -MIB // 4):
@@ -109,7 +109,7 @@ def test_shrinking_volume_loses_audit_history_first_and_never_the_needed_log():
 
 
 @pytest.mark.parametrize("steps", range(1, 8))
-def test_power_loss_while_history_is_removed_loses_nothing(steps):
+def test_power_loss_during_reclaim_loses_nothing(steps):
     files, storage = with_history()
     files.volume_bytes, files.steps_to_power_loss = files.used, steps
     with pytest.raises(PowerLost):  # noqa: PT012 - the point of failure varies
@@ -121,16 +121,16 @@ def test_power_loss_while_history_is_removed_loses_nothing(steps):
     assert [entry.index for entry in reopened.entries(Index(41))][:5] == [41, 42, 43, 44, 45]
 
 
-def test_fetched_snapshot_takes_the_space_of_history():
+def test_download_reclaims_history():
     files, storage = with_history()
     files.volume_bytes = files.used
-    answers = serve(storage, SaveChunk(Index(90), 0, bytes(MIB)))
-    assert any(isinstance(answer, SnapshotPublished) for answer in answers)
-    assert answers[-1].received == MIB
+    responses = serve(storage, SaveChunk(Index(90), 0, bytes(MIB)))
+    assert any(isinstance(response, SnapshotPublished) for response in responses)
+    assert responses[-1].received == MIB
 
 
 @pytest.mark.parametrize(("volume_bytes", "is_granted"), [(100 * MIB, True), (4 * MIB, False)])
-def test_reserve_is_answered_with_the_room_that_it_got(volume_bytes, is_granted):
+def test_reserve_reports_writable_bytes(volume_bytes, is_granted):
     files = SimulatedFiles()
     files.volume_bytes = volume_bytes
     space = serve(open_storage(files), Reserve(5 * MIB))[-1]
@@ -139,7 +139,7 @@ def test_reserve_is_answered_with_the_room_that_it_got(volume_bytes, is_granted)
     assert (space.writable_bytes >= 5 * MIB) is is_granted
 
 
-def test_limited_directory_counts_folders_and_refuses_growth(tmp_path):
+def test_limit_counts_folders_and_refuses_growth(tmp_path):
     (tmp_path / "runner" / "outputs").mkdir(parents=True)
     (tmp_path / "runner" / "outputs" / "run").write_bytes(bytes(3 * MIB))
     files = LimitedDirectory(tmp_path, 4 * MIB)
@@ -154,7 +154,7 @@ def test_limited_directory_counts_folders_and_refuses_growth(tmp_path):
     files.close(file)
 
 
-def test_directory_above_its_limit_has_space_to_compact_until_it_has_shrunk(tmp_path):
+def test_oversized_directory_gets_allowance(tmp_path):
     (tmp_path / "old").write_bytes(bytes(6 * MIB))
     files = LimitedDirectory(tmp_path, 4 * MIB)
     assert files.volume() == (8 * MIB, 2 * MIB, 4 * MIB)
@@ -167,7 +167,7 @@ def persist(index):
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_segment_is_not_removed_before_its_successor_is_durable(seed, monkeypatch):
+def test_segment_removal_waits_for_durable_successor(seed, monkeypatch):
     files = SimulatedFiles()
     files.volume_bytes = 10 * MIB
     storage = open_storage(files)
@@ -202,21 +202,21 @@ def test_history_above_a_large_limit_is_removed(tmp_path):
 
 
 def test_append_needs_no_free_file_descriptor(tmp_path):
-    storage, answers = open_storage(DirectoryOnDisk(tmp_path)), []
+    storage, responses = open_storage(DirectoryOnDisk(tmp_path)), []
     write(storage, 1)
     storage.space()
     limits = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (3, limits[1]))
     try:
-        answers += serve(storage, persist(2)) + serve(storage, Reserve(1))
+        responses += serve(storage, persist(2)) + serve(storage, Reserve(1))
     finally:
         resource.setrlimit(resource.RLIMIT_NOFILE, limits)
         storage.close()
-    assert [each.reserved for each in answers if type(each) is VolumeUsage] == [None, 1]
-    assert Persisted in map(type, answers)
+    assert [each.reserved for each in responses if type(each) is VolumeUsage] == [None, 1]
+    assert Persisted in map(type, responses)
 
 
-def test_abandoned_transfer_is_removed_with_a_newer_snapshot():
+def test_newer_snapshot_removes_stale_download():
     files, storage = with_history()
     serve(storage, SaveChunk(Index(42), 0, PAYLOAD))
     assert any(".fetched" in name for name in files.names())

@@ -14,7 +14,7 @@ from slimjobs.eventlog.storage.usage import usage_of
 from tests.eventlog.storage.support.entries import entries
 
 
-def test_segments_and_snapshots_are_told_apart_as_they_lie_on_the_disk(tmp_path: Path) -> None:
+def test_usage_counts_segments_and_snapshots(tmp_path: Path) -> None:
     storage = Storage.open(DirectoryOnDisk(tmp_path), secrets.token_hex(16), StorageOptions(segment_bytes=1 << 16))
     assert usage_of(tmp_path)[:2] == (0, 0)
     storage.append(None, entries(1, 3))

@@ -22,7 +22,7 @@ def persist(index: int) -> Persist:
     return Persist(Ticket(index), entries(index, index, size=EACH_BYTES))
 
 
-def test_history_gives_way_to_what_found_no_room_though_something_else_is_asked_all_the_time(
+def test_requests_do_not_postpone_reclaim(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(worker, "GROUP_BYTES", 8000)

@@ -8,7 +8,12 @@ import msgspec
 import pytest
 import trio
 
-from slimjobs.eventlog.transport.connection_warnings import EVERYONE, MAX_ADDRESSES, REPEAT_SECONDS, ConnectionWarnings
+from slimjobs.eventlog.transport.connection_warnings import (
+    MAX_ADDRESSES,
+    OTHER_ADDRESSES,
+    REPEAT_SECONDS,
+    ConnectionWarnings,
+)
 from slimjobs.eventlog.transport.frames import frame
 from slimjobs.eventlog.transport.hello import PROTOCOL
 from slimjobs.eventlog.transport.limits import TransportLimits
@@ -18,18 +23,18 @@ from tests.eventlog.transport.support.nodes import SHORT_TIMEOUTS, TransportNode
 HELLO = frame(msgspec.msgpack.encode([PROTOCOL, "c", "b", 2, False, False, 1, "1"]))
 
 
-async def answer_of(address: PeerAddress, said: bytes) -> bytes:
+async def exchange(address: PeerAddress, data: bytes) -> bytes:
     """Everything that comes back until the other side closes."""
     stream = await trio.open_tcp_stream(address.host, address.port)
     async with stream:
         try:
-            await stream.send_all(said)
+            await stream.send_all(data)
             return b"".join([chunk async for chunk in stream])
         except trio.BrokenResourceError:  # closed with unread data
             return b""
 
 
-async def dawdle(stream: trio.SocketStream) -> None:
+async def send_slowly(stream: trio.SocketStream) -> None:
     for byte in HELLO:
         await stream.send_all(bytes([byte]))
         await trio.sleep(0.05)
@@ -40,7 +45,7 @@ def warnings(caplog: pytest.LogCaptureFixture) -> list[str]:
 
 
 @pytest.mark.parametrize(
-    ("said", "reason"),
+    ("data", "reason"),
     [
         (b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", "a frame of 1,195,725,856 bytes, where 2,048 are the limit"),
         (b"\x16\x03\x01\x02\x00\x01\x00\x01", "a frame of 369,295,618 bytes, where 2,048 are the limit"),
@@ -54,35 +59,35 @@ def warnings(caplog: pytest.LogCaptureFixture) -> list[str]:
     ],
     ids=["HTTP", "TLS", "empty", "no MessagePack", "no greeting", "nested", "refusal", "no message", "too long"],
 )
-async def test_garbage_closes_its_connection_with_one_warning_and_nothing_else_happens(
-    said: bytes, reason: str, caplog: pytest.LogCaptureFixture
+async def test_garbage_closes_connection_with_one_warning(
+    data: bytes, reason: str, caplog: pytest.LogCaptureFixture
 ) -> None:
     here = await new_listener("a")
     a = TransportNode("a", 1, [here.address, PeerAddress("b", "127.0.0.1", 1)])
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             for _ in range(20):
-                await answer_of(here.address, said)
+                await exchange(here.address, data)
     (warning,) = warnings(caplog)
     assert warning.startswith(f"a connection from 127.0.0.1 was closed: {reason}")
     assert a.events == []
 
 
-async def test_a_node_talks_on_with_its_peers_while_strangers_knock() -> None:
+async def test_garbage_does_not_disturb_peers() -> None:
     here, there = await new_listener("a"), await new_listener("b")
     a, b = TransportNode("a", 1, [there.address]), TransportNode("b", 2, [here.address])
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)), trio.open_nursery() as nursery:
             await a.connected(b)
             for _ in range(20):
-                nursery.start_soon(answer_of, there.address, b"\xff" * 100_000)
+                nursery.start_soon(exchange, there.address, b"\xff" * 100_000)
             for number in range(100):
                 a.send(b, str(number))
                 await trio.lowlevel.checkpoint()
             assert await b.received(100) == [str(number) for number in range(100)]
 
 
-async def test_who_does_not_introduce_itself_in_time_is_closed_however_it_dawdles(
+async def test_slow_handshake_times_out(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     here = await new_listener("a")
@@ -90,22 +95,22 @@ async def test_who_does_not_introduce_itself_in_time_is_closed_however_it_dawdle
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             stream = await trio.open_tcp_stream(here.address.host, here.address.port)
-            begun = trio.current_time()
+            started = trio.current_time()
             with pytest.raises(trio.BrokenResourceError):
-                await dawdle(stream)
-            assert trio.current_time() - begun < 1
+                await send_slowly(stream)
+            assert trio.current_time() - started < 1
             await stream.aclose()
     assert warnings(caplog) == ["a connection from 127.0.0.1 was closed: no greeting within 0.2 s"]
 
 
-async def test_those_that_have_said_nothing_for_longest_make_room() -> None:
+async def test_oldest_handshake_is_evicted() -> None:
     here = await new_listener("a")
     a = TransportNode("a", 1, [], limits=TransportLimits(handshakes=3))
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             silent = [await trio.open_tcp_stream(here.address.host, here.address.port) for _ in range(6)]
             for stream in silent[:3]:
-                assert await ending_of(stream) == b""
+                assert await read_until_closed(stream) == b""
             for stream in silent[3:]:
                 with trio.move_on_after(0.1) as waited:
                     await stream.receive_some()
@@ -114,7 +119,7 @@ async def test_those_that_have_said_nothing_for_longest_make_room() -> None:
                 await stream.aclose()
 
 
-async def ending_of(stream: trio.SocketStream) -> bytes:
+async def read_until_closed(stream: trio.SocketStream) -> bytes:
     """What comes before the other side ends the connection, in whatever way."""
     try:
         return bytes(await stream.receive_some())
@@ -122,7 +127,7 @@ async def ending_of(stream: trio.SocketStream) -> bytes:
         return b""
 
 
-async def test_another_cluster_is_refused_with_the_reason_told_once_on_both_sides(
+async def test_other_cluster_is_rejected_and_logged_once(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     here, there = await new_listener("a"), await new_listener("b")
@@ -142,7 +147,7 @@ async def test_another_cluster_is_refused_with_the_reason_told_once_on_both_side
     assert len(warnings(caplog)) == 4
 
 
-async def test_another_protocol_is_refused(caplog: pytest.LogCaptureFixture) -> None:
+async def test_other_protocol_is_rejected(caplog: pytest.LogCaptureFixture) -> None:
     here, there = await new_listener("a"), await new_listener("b")
     a, b = TransportNode("a", 1, [there.address]), TransportNode("b", 2, [here.address], protocol=PROTOCOL + 1)
     with trio.fail_after(5):
@@ -152,7 +157,7 @@ async def test_another_protocol_is_refused(caplog: pytest.LogCaptureFixture) -> 
     assert a.events == b.events == []
 
 
-async def test_a_dialer_refuses_an_address_where_another_name_answers(caplog: pytest.LogCaptureFixture) -> None:
+async def test_dialer_rejects_unexpected_name(caplog: pytest.LogCaptureFixture) -> None:
     here, there = await new_listener("a"), await new_listener("b")
     mistaken = PeerAddress("c", there.address.host, there.address.port)
     a, b = TransportNode("a", 1, [mistaken]), TransportNode("b", 2, [here.address])
@@ -162,7 +167,7 @@ async def test_a_dialer_refuses_an_address_where_another_name_answers(caplog: py
     assert a.events == []
 
 
-async def test_unknown_name_is_refused(caplog: pytest.LogCaptureFixture) -> None:
+async def test_unknown_name_is_rejected(caplog: pytest.LogCaptureFixture) -> None:
     here = await new_listener("a")
     a, x = TransportNode("a", 1, []), TransportNode("x", 9, [here.address])
     with trio.fail_after(5):
@@ -172,14 +177,14 @@ async def test_unknown_name_is_refused(caplog: pytest.LogCaptureFixture) -> None
 
 
 @pytest.mark.parametrize("peers", [[], [PeerAddress("b", "127.0.0.1", 1)]], ids=["no peers", "name of a peer"])
-async def test_guest_greeting_is_refused(peers):
+async def test_guest_hello_is_rejected(peers):
     here = await new_listener("a")
     a = TransportNode("a", 1, peers)
-    greeting = frame(msgspec.msgpack.encode([PROTOCOL, "c", "b", 2, False, True, 1, "1"]))
+    hello = frame(msgspec.msgpack.encode([PROTOCOL, "c", "b", 2, False, True, 1, "1"]))
     with trio.fail_after(5):
         async with running((a, here.listeners)):
-            answer = await answer_of(here.address, greeting + frame(msgspec.msgpack.encode([1, "a request"])))
-    assert answer == frame(msgspec.msgpack.encode("this port is for peers only; clients use HTTP"))
+            response = await exchange(here.address, hello + frame(msgspec.msgpack.encode([1, "a request"])))
+    assert response == frame(msgspec.msgpack.encode("this port is for peers only; clients use HTTP"))
     assert a.events == []
 
 
@@ -187,12 +192,12 @@ async def test_guest_greeting_is_refused(peers):
 async def test_node_without_peers_accepts_none(name):
     here = await new_listener("a")
     a = TransportNode("a", 1, [here.address, PeerAddress("b", "127.0.0.1", 1)])
-    a.transport.expect([here.address])
-    greeting = frame(msgspec.msgpack.encode([PROTOCOL, "c", name, 2, False, False, 1, "1"]))
+    a.transport.set_peers([here.address])
+    hello = frame(msgspec.msgpack.encode([PROTOCOL, "c", name, 2, False, False, 1, "1"]))
     with trio.fail_after(5):
         async with running((a, here.listeners)):
-            answer = await answer_of(here.address, greeting + frame(msgspec.msgpack.encode([1, "a request"])))
-    assert answer == frame(msgspec.msgpack.encode(f"no peer is named {name!r}"))
+            response = await exchange(here.address, hello + frame(msgspec.msgpack.encode([1, "a request"])))
+    assert response == frame(msgspec.msgpack.encode(f"no peer is named {name!r}"))
     assert a.events == []
 
 
@@ -203,13 +208,13 @@ def test_warnings_about_claimed_peers_are_bounded(caplog):
     assert len(warnings(caplog)) == MAX_ADDRESSES + 1
 
 
-def test_warnings_about_an_address_come_once_a_minute_with_a_count(caplog: pytest.LogCaptureFixture) -> None:
+def test_address_warnings_are_rate_limited(caplog: pytest.LogCaptureFixture) -> None:
     now = 0.0
-    complaints = ConnectionWarnings(lambda: now)
+    log = ConnectionWarnings(lambda: now)
     for _ in range(1000):
-        complaints.warn_address("10.0.0.1", "garbage")
+        log.warn_address("10.0.0.1", "garbage")
     now = REPEAT_SECONDS
-    complaints.warn_address("10.0.0.1", "garbage\nof two lines")
+    log.warn_address("10.0.0.1", "garbage\nof two lines")
     assert warnings(caplog) == [
         "a connection from 10.0.0.1 was closed: garbage",
         "a connection from 10.0.0.1 was closed: garbage?of two lines"
@@ -217,9 +222,9 @@ def test_warnings_about_an_address_come_once_a_minute_with_a_count(caplog: pytes
     ]
 
 
-def test_more_addresses_than_are_remembered_count_as_one(caplog: pytest.LogCaptureFixture) -> None:
-    complaints = ConnectionWarnings(lambda: 0.0)
+def test_excess_addresses_share_one_warning(caplog: pytest.LogCaptureFixture) -> None:
+    log = ConnectionWarnings(lambda: 0.0)
     for number in range(10 * MAX_ADDRESSES):
-        complaints.warn_address(f"10.0.{number // 256}.{number % 256}", "garbage")
+        log.warn_address(f"10.0.{number // 256}.{number % 256}", "garbage")
     assert len(warnings(caplog)) == MAX_ADDRESSES + 1
-    assert warnings(caplog)[-1].startswith(f"a connection from {EVERYONE} was closed")
+    assert warnings(caplog)[-1].startswith(f"a connection from {OTHER_ADDRESSES} was closed")

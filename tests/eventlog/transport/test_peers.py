@@ -20,19 +20,19 @@ from tests.eventlog.transport.support.nodes import (
     Note,
     Notes,
     TransportNode,
-    greet,
+    accept_with_hello,
     new_listener,
     rebind,
     running,
 )
 
 
-async def test_three_nodes_meet_each_other_and_each_letter_reaches_its_addressee() -> None:
-    places = [await new_listener(name) for name in "abc"]
-    addresses = [each.address for each in places]
+async def test_messages_reach_their_recipients() -> None:
+    listeners = [await new_listener(name) for name in "abc"]
+    addresses = [each.address for each in listeners]
     a, b, c = (TransportNode(name, node, addresses) for node, name in enumerate("abc", 1))
     with trio.fail_after(5):
-        async with running(*((node, each.listeners) for node, each in zip((a, b, c), places, strict=True))):
+        async with running(*((node, each.listeners) for node, each in zip((a, b, c), listeners, strict=True))):
             for node in (a, b, c):
                 for other in {a, b, c} - {node}:
                     await node.connected(other)
@@ -46,7 +46,7 @@ async def test_three_nodes_meet_each_other_and_each_letter_reaches_its_addressee
     assert a.transport.dropped == 0
 
 
-async def test_order_is_kept_when_the_socket_takes_some_of_it_at_once_and_the_rest_later() -> None:
+async def test_partial_writes_keep_order() -> None:
     here, there = await new_listener("a"), await new_listener("b")
     a, b = (TransportNode(name, node, [here.address, there.address]) for node, name in enumerate("ab", 1))
     long = "x" * 1000
@@ -57,13 +57,13 @@ async def test_order_is_kept_when_the_socket_takes_some_of_it_at_once_and_the_re
                 a.send(b, *(f"{number} {long}" for number in range(100 * turn, 100 * turn + 100)))
                 if turn % 10 == 0:
                     await trio.lowlevel.checkpoint()
-            got = await b.received(10_000 - a.transport.dropped)
-    numbers = [int(text.split()[0]) for text in got]
+            received = await b.received(10_000 - a.transport.dropped)
+    numbers = [int(text.split()[0]) for text in received]
     assert numbers == sorted(numbers)
     assert len(numbers) + a.transport.dropped == 10_000
 
 
-async def test_a_short_letter_takes_little_memory() -> None:
+async def test_short_message_allocates_little() -> None:
     here, there = await new_listener("a"), await new_listener("b")
     a, b = (TransportNode(name, node, [here.address, there.address]) for node, name in enumerate("ab", 1))
     with trio.fail_after(10):
@@ -74,19 +74,19 @@ async def test_a_short_letter_takes_little_memory() -> None:
                 for number in range(1, 10):
                     a.send(b, "short")
                     await b.received(number)
-                _, most = tracemalloc.get_traced_memory()
+                _, peak = tracemalloc.get_traced_memory()
             finally:
                 tracemalloc.stop()
-    assert most < READ_BYTES // 2
+    assert peak < READ_BYTES // 2
 
 
-async def test_a_letter_without_a_link_is_dropped_and_counted() -> None:
+async def test_message_without_link_is_dropped() -> None:
     a = TransportNode("a", 1, [])
     a.transport.send([Note(a.node, "to itself"), Note(a.node, "again")])
     assert a.transport.dropped == 2
 
 
-async def test_a_peer_that_restarts_as_another_node_is_met_again_under_its_new_id() -> None:
+async def test_peer_reconnects_with_new_id() -> None:
     here, there = await new_listener("a"), await new_listener("b")
     addresses = [here.address, there.address]
     a, b, later = TransportNode("a", 1, addresses), TransportNode("b", 2, addresses), TransportNode("b", 3, addresses)
@@ -103,7 +103,7 @@ async def test_a_peer_that_restarts_as_another_node_is_met_again_under_its_new_i
     assert a.transport.dropped == 1
 
 
-async def test_a_loss_is_told_at_once_and_the_refusal_of_the_redial_after_it_once() -> None:
+async def test_disconnect_and_refusal_are_reported_once() -> None:
     here, there = await new_listener("a"), await new_listener("b")
     addresses = [here.address, there.address]
     a, b = TransportNode("a", 1, addresses), TransportNode("b", 2, addresses)
@@ -120,30 +120,30 @@ async def test_a_loss_is_told_at_once_and_the_refusal_of_the_redial_after_it_onc
     ]
 
 
-async def test_who_becomes_a_peer_is_dialed_and_let_in() -> None:
+async def test_added_peer_is_dialed_and_accepted() -> None:
     here, there = await new_listener("a"), await new_listener("b")
     a, b = TransportNode("a", 1, [here.address]), TransportNode("b", 2, [here.address, there.address])
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
             await trio.sleep(3 * SHORT_TIMEOUTS.max_redial_seconds)
             assert (a.events, b.events) == ([], []), "strangers do not meet"
-            a.transport.expect([here.address, there.address])
+            a.transport.set_peers([here.address, there.address])
             await a.connected(b)
             await b.connected(a)
 
 
-async def test_a_peer_that_has_another_address_is_dialed_there() -> None:
+async def test_changed_address_is_dialed() -> None:
     here, old, new = await new_listener("a"), await new_listener("b"), await new_listener("b")
     for listener in old.listeners:
         await listener.aclose()
     a, b = TransportNode("a", 1, [here.address, old.address]), TransportNode("b", 2, [here.address, new.address])
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, new.listeners)):
-            a.transport.expect([here.address, new.address])
+            a.transport.set_peers([here.address, new.address])
             await a.connected(b)
 
 
-async def test_who_is_no_peer_any_more_is_heard_until_it_goes_and_not_dialed_again() -> None:
+async def test_removed_peer_is_not_redialed() -> None:
     here, there = await new_listener("a"), await new_listener("b")
     addresses = [here.address, there.address]
     a, b, later = TransportNode("a", 1, addresses), TransportNode("b", 2, addresses), TransportNode("b", 3, addresses)
@@ -153,7 +153,7 @@ async def test_who_is_no_peer_any_more_is_heard_until_it_goes_and_not_dialed_aga
                 await a.connected(b)
                 await b.connected(a)
                 await trio.sleep(2 * SHORT_TIMEOUTS.max_redial_seconds)
-                a.transport.expect([here.address])
+                a.transport.set_peers([here.address])
                 b.send(a, "on my way")
                 assert await a.received(1) == ["on my way"]
             await a.disconnected(b)
@@ -161,14 +161,14 @@ async def test_who_is_no_peer_any_more_is_heard_until_it_goes_and_not_dialed_aga
             async with running((later, (await rebind(there.address)).listeners)):
                 await trio.sleep(3 * SHORT_TIMEOUTS.max_redial_seconds)
                 assert PeerConnected(later.hello) not in a.events
-                a.transport.expect(addresses)
+                a.transport.set_peers(addresses)
                 await a.connected(later)
 
 
-async def test_a_link_that_stood_is_dialed_again_at_once() -> None:
-    patient = TransportLimits(initial_redial_seconds=0.2, max_redial_seconds=0.2)
+async def test_stable_link_is_redialed_immediately() -> None:
+    limits = TransportLimits(initial_redial_seconds=0.2, max_redial_seconds=0.2)
     here, there = await new_listener("a"), await new_listener("b")
-    a, b = TransportNode("a", 1, [there.address], limits=patient), TransportNode("b", 2, [here.address])
+    a, b = TransportNode("a", 1, [there.address], limits=limits), TransportNode("b", 2, [here.address])
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             async with running((b, there.listeners)):
@@ -180,7 +180,7 @@ async def test_a_link_that_stood_is_dialed_again_at_once() -> None:
     assert trio.current_time() - lost_at < 0.1
 
 
-async def test_what_came_in_one_read_is_delivered_together() -> None:
+async def test_one_read_is_one_delivery() -> None:
     here, there = await new_listener("a"), await new_listener("b")
     a, b = TransportNode("a", 1, [there.address]), TransportNode("b", 2, [here.address])
     with trio.fail_after(5):
@@ -194,13 +194,13 @@ async def test_what_came_in_one_read_is_delivered_together() -> None:
     assert b.reads[-2:] == [3, 2]
 
 
-async def test_what_waits_for_a_peer_that_does_not_read_is_bounded_and_what_was_kept_arrives_in_order() -> None:
+async def test_send_buffer_is_bounded() -> None:
     tight = TransportLimits(buffered_bytes=100_000)
     here, there = await new_listener("a"), await new_listener("b")
     a, b = TransportNode("a", 1, [there.address], limits=tight), TransportNode("b", 2, [])
     message = "x" * 10_000
     with trio.fail_after(10):
-        async with running((a, here.listeners)), await greet(there.listeners[0], b.hello) as deaf:
+        async with running((a, here.listeners)), await accept_with_hello(there.listeners[0], b.hello) as stream:
             await a.connected(b)
             sent = 0
             while not a.transport.dropped:
@@ -209,14 +209,14 @@ async def test_what_waits_for_a_peer_that_does_not_read_is_bounded_and_what_was_
                 await trio.lowlevel.checkpoint()
             a.send(b, *(f"late {message}" for _ in range(100)))
             assert a.transport.dropped == 101
-            came, got = FrameReader(), list[str]()
-            while len(got) < sent - 1:
-                came.feed(bytes(await deaf.receive_some()))
-                got += (Notes().decode(body, a.hello).text for body in came.take_all())
-    assert [int(text.split()[0]) for text in got] == list(range(sent - 1))
+            reader, received = FrameReader(), list[str]()
+            while len(received) < sent - 1:
+                reader.feed(bytes(await stream.receive_some()))
+                received += (Notes().decode(body, a.hello).text for body in reader.take_all())
+    assert [int(text.split()[0]) for text in received] == list(range(sent - 1))
 
 
-async def test_a_letter_longer_than_a_frame_may_be_is_dropped_and_the_link_stands(
+async def test_oversized_message_is_dropped(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     here, there = await new_listener("a"), await new_listener("b")
@@ -231,16 +231,16 @@ async def test_a_letter_longer_than_a_frame_may_be_is_dropped_and_the_link_stand
     assert "is too long to be sent: Note" in caplog.text
 
 
-async def test_cancellation_ends_everything_promptly_even_while_a_peer_does_not_read() -> None:
+async def test_cancellation_is_prompt_with_blocked_peer() -> None:
     here, there = await new_listener("a"), await new_listener("b")
     a, b = TransportNode("a", 1, [there.address, PeerAddress("c", "127.0.0.1", 1)]), TransportNode("b", 2, [])
     with trio.fail_after(5):
-        async with running((a, here.listeners)), await greet(there.listeners[0], b.hello):
+        async with running((a, here.listeners)), await accept_with_hello(there.listeners[0], b.hello):
             await a.connected(b)
             a.send(b, *("x" * 100_000 for _ in range(70)))
             await trio.lowlevel.checkpoint()
-            begun = trio.current_time()
-    assert trio.current_time() - begun < 0.5
+            started = trio.current_time()
+    assert trio.current_time() - started < 0.5
 
 
 Resolved = tuple[Literal[socket.AddressFamily.AF_INET], socket.SocketKind, int, str, tuple[str, int]]
@@ -253,12 +253,12 @@ Resolved6 = tuple[
 ]
 
 
-class Directory(trio.abc.HostnameResolver):
+class FakeResolver(trio.abc.HostnameResolver):
     """Resolves names to a given address, and records the queries."""
 
     def __init__(self, address: str) -> None:
         self.address = address
-        self.asked: list[str] = []
+        self.queries: list[str] = []
 
     async def getaddrinfo(
         self,
@@ -270,24 +270,24 @@ class Directory(trio.abc.HostnameResolver):
         flags: int = 0,
     ) -> list[Resolved | Resolved6]:
         assert host is not None
-        self.asked.append(host.decode())
+        self.queries.append(host.decode())
         return [(socket.AddressFamily.AF_INET, socket.SOCK_STREAM, 6, "", (self.address, int(port or 0)))]
 
     async def getnameinfo(self, sockaddr: object, flags: int) -> tuple[str, str]:
         raise NotImplementedError
 
 
-async def test_a_host_is_resolved_at_each_dial_so_that_a_peer_that_moves_is_found() -> None:
+async def test_host_is_resolved_at_each_dial() -> None:
     here, there = await new_listener("a"), await new_listener("b")
     addresses = [here.address, PeerAddress("b", "b.jobs", there.address.port)]
     a, b, moved = TransportNode("a", 1, addresses), TransportNode("b", 2, addresses), TransportNode("b", 3, addresses)
-    directory = Directory("127.0.0.1")
-    trio.socket.set_custom_hostname_resolver(directory)
+    resolver = FakeResolver("127.0.0.1")
+    trio.socket.set_custom_hostname_resolver(resolver)
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             async with running((b, there.listeners)):
                 await a.connected(b)
-            directory.address = "127.0.0.2"
+            resolver.address = "127.0.0.2"
             async with running((moved, await listen("127.0.0.2", there.address.port))):
                 await a.connected(moved)
-    assert directory.asked.count("b.jobs") >= 2
+    assert resolver.queries.count("b.jobs") >= 2

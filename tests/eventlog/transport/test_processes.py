@@ -47,7 +47,7 @@ async def peer_process(own: PeerAddress) -> AsyncIterator[tuple[trio.Process, Pe
             process.kill()
 
 
-async def test_a_killed_process_is_lost_at_once_and_known_to_be_gone() -> None:
+async def test_killed_peer_is_reported_refused() -> None:
     here = await new_listener("a")
     with trio.fail_after(10):
         async with peer_process(here.address) as (process, there):
@@ -65,7 +65,7 @@ async def test_a_killed_process_is_lost_at_once_and_known_to_be_gone() -> None:
     ]
 
 
-async def test_a_stopped_process_is_not_taken_for_gone_and_costs_no_more_than_its_buffer() -> None:
+async def test_stopped_peer_stays_connected() -> None:
     here = await new_listener("a")
     with trio.fail_after(10):
         async with peer_process(here.address) as (process, there):

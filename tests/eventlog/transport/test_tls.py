@@ -13,7 +13,7 @@ from slimjobs.eventlog.transport.sockets import PeerAddress
 from slimjobs.eventlog.transport.tls import Certificate, TlsFiles, TlsUnusable, certifies
 from tests.eventlog.transport.support.certificates import Authority
 from tests.eventlog.transport.support.nodes import Listener, TransportNode, logged, new_listener, rebind, running
-from tests.eventlog.transport.test_invalid_peers import HELLO, answer_of, warnings
+from tests.eventlog.transport.test_invalid_peers import HELLO, exchange, warnings
 
 
 @pytest.fixture(scope="module")
@@ -22,12 +22,12 @@ def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
 
 
 @pytest.fixture(scope="module")
-def of_a(authority: Authority) -> TlsFiles:
+def a_files(authority: Authority) -> TlsFiles:
     return authority.files("a")
 
 
 @pytest.fixture(scope="module")
-def of_b(authority: Authority) -> TlsFiles:
+def b_files(authority: Authority) -> TlsFiles:
     return authority.files("b")
 
 
@@ -40,17 +40,17 @@ async def pair(
     return TransportNode("a", 1, addresses, tls=first), TransportNode("b", 2, addresses, tls=second), here, there
 
 
-async def test_peers_with_certificates_of_one_authority_talk_in_order(of_a: TlsFiles, of_b: TlsFiles) -> None:
-    a, b, here, there = await pair(of_a, of_b)
-    said = [f"{number} {'x' * 1000}" for number in range(2000)]
+async def test_tls_delivers_in_order(a_files: TlsFiles, b_files: TlsFiles) -> None:
+    a, b, here, there = await pair(a_files, b_files)
+    messages = [f"{number} {'x' * 1000}" for number in range(2000)]
     with trio.fail_after(10):
         async with running((a, here.listeners), (b, there.listeners)):
             await a.connected(b)
             await b.connected(a)
             for turn in range(0, 2000, 100):
-                a.send(b, *said[turn : turn + 100])
+                a.send(b, *messages[turn : turn + 100])
             b.send(a, "and back")
-            assert await b.received(2000) == said
+            assert await b.received(2000) == messages
             assert await a.received(1) == ["and back"]
 
 
@@ -59,10 +59,10 @@ async def refuse_address(peer, source):
 
 
 @pytest.mark.parametrize("other", ["no certificate", "wrong certificate", "optional", "required"])
-async def test_optional_tls_falls_back_only_if_tls_fails(other, of_a, of_b, authority, caplog):
+async def test_optional_tls_falls_back_only_if_tls_fails(other, a_files, b_files, authority, caplog):
     here, there = await new_listener("a"), await new_listener("b")
-    files = {"no certificate": None, "wrong certificate": authority.files("c")}.get(other, of_b)
-    a = TransportNode("a", 1, [there.address], tls=of_a, allow_plaintext=True)
+    files = {"no certificate": None, "wrong certificate": authority.files("c")}.get(other, b_files)
+    a = TransportNode("a", 1, [there.address], tls=a_files, allow_plaintext=True)
     b = TransportNode("b", 2, [here.address], tls=files, allow_plaintext=other != "required")
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
@@ -71,12 +71,12 @@ async def test_optional_tls_falls_back_only_if_tls_fails(other, of_a, of_b, auth
             a.send(b, "there")
             b.send(a, "back")
             assert (await b.received(1), await a.received(1)) == (["there"], ["back"])
-    assert (f"the connection to {there.address} is plaintext" in caplog.text) == (files is not of_b)
+    assert (f"the connection to {there.address} is plaintext" in caplog.text) == (files is not b_files)
 
 
-async def test_required_tls_never_falls_back(of_a, caplog):
+async def test_required_tls_never_falls_back(a_files, caplog):
     there = await new_listener("b")
-    a = TransportNode("a", 1, [there.address], tls=of_a)
+    a = TransportNode("a", 1, [there.address], tls=a_files)
     plain = TransportNode("b", 2, [PeerAddress("a", "127.0.0.1", 1)])
     with trio.fail_after(5):
         async with running((a, []), (plain, there.listeners)):
@@ -85,21 +85,21 @@ async def test_required_tls_never_falls_back(of_a, caplog):
     assert a.events == []
 
 
-async def test_address_check_applies_to_plaintext_only(of_a, of_b):
+async def test_address_check_applies_to_plaintext_only(a_files, b_files):
     here = await new_listener("a")
     peers = [here.address, PeerAddress("b", "127.0.0.1", 1)]
-    a = TransportNode("a", 1, peers, tls=of_a, allow_plaintext=True, check_address=refuse_address)
-    b = TransportNode("b", 2, peers, tls=of_b)
+    a = TransportNode("a", 1, peers, tls=a_files, allow_plaintext=True, check_address=refuse_address)
+    b = TransportNode("b", 2, peers, tls=b_files)
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, [])):
             await b.connected(a)
-            assert b"127.0.0.1 is not an address of b" in await answer_of(here.address, HELLO)
+            assert b"127.0.0.1 is not an address of b" in await exchange(here.address, HELLO)
 
 
-async def test_guest_greeting_is_refused_despite_a_certificate(of_a, of_b, caplog):
+async def test_guest_hello_is_rejected_with_certificate(a_files, b_files, caplog):
     here = await new_listener("a")
-    a = TransportNode("a", 1, [PeerAddress("b", "127.0.0.1", 1)], tls=of_a)
-    b = TransportNode("b", 2, [here.address], tls=of_b)
+    a = TransportNode("a", 1, [PeerAddress("b", "127.0.0.1", 1)], tls=a_files)
+    b = TransportNode("b", 2, [here.address], tls=b_files)
     b.hello = msgspec.structs.replace(b.hello, guest=True)
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, [])):
@@ -107,33 +107,33 @@ async def test_guest_greeting_is_refused_despite_a_certificate(of_a, of_b, caplo
     assert b.events == []
 
 
-async def test_a_dialer_refuses_a_certificate_of_another_authority(
-    of_a: TlsFiles, tmp_path: Path, caplog: pytest.LogCaptureFixture
+async def test_client_rejects_other_authority(
+    a_files: TlsFiles, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    a, b, here, there = await pair(of_a, Authority(tmp_path, "another").files("b"))
+    a, b, here, there = await pair(a_files, Authority(tmp_path, "another").files("b"))
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
             await logged(caplog, f"no connection to {there.address}: TLS: self-signed certificate")
     assert a.events == b.events == []
 
 
-async def test_who_is_dialed_refuses_a_certificate_of_another_authority(
-    of_a: TlsFiles, tmp_path: Path, caplog: pytest.LogCaptureFixture
+async def test_server_rejects_other_authority(
+    a_files: TlsFiles, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     here = await new_listener("a")
     forged = Authority(tmp_path, "another").files("b")
-    a = TransportNode("a", 1, [PeerAddress("b", "127.0.0.1", 1)], tls=of_a)
-    b = TransportNode("b", 2, [here.address], tls=TlsFiles(forged.certificate, forged.key, of_a.authority))
+    a = TransportNode("a", 1, [PeerAddress("b", "127.0.0.1", 1)], tls=a_files)
+    b = TransportNode("b", 2, [here.address], tls=TlsFiles(forged.certificate, forged.key, a_files.authority))
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, [])):
             await logged(caplog, "a connection from 127.0.0.1 was closed: TLS: unable to get local issuer certificate")
     assert a.events == b.events == []
 
 
-async def test_the_certificate_of_one_peer_cannot_greet_as_another(
-    of_a: TlsFiles, authority: Authority, caplog: pytest.LogCaptureFixture
+async def test_certificate_of_other_peer_is_rejected(
+    a_files: TlsFiles, authority: Authority, caplog: pytest.LogCaptureFixture
 ) -> None:
-    a, b, here, there = await pair(of_a, authority.files("c"))
+    a, b, here, there = await pair(a_files, authority.files("c"))
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
             await logged(caplog, f"no connection to {there.address}: its certificate is not for 'b'")
@@ -141,20 +141,20 @@ async def test_the_certificate_of_one_peer_cannot_greet_as_another(
     assert a.events == b.events == []
 
 
-async def test_plaintext_on_a_tls_port_is_closed_and_logged(of_a: TlsFiles, caplog: pytest.LogCaptureFixture) -> None:
-    a, plain, here, there = await pair(of_a, None)
+async def test_plaintext_on_tls_port_is_rejected(a_files: TlsFiles, caplog: pytest.LogCaptureFixture) -> None:
+    a, plain, here, there = await pair(a_files, None)
     with trio.fail_after(5):
         async with running((a, here.listeners), (plain, there.listeners)):
-            await answer_of(here.address, HELLO)
-            await answer_of(here.address, b"GET / HTTP/1.1\r\n\r\n")
+            await exchange(here.address, HELLO)
+            await exchange(here.address, b"GET / HTTP/1.1\r\n\r\n")
             await logged(caplog, "a connection from 127.0.0.1 was closed: TLS: ")
             await logged(caplog, f"no connection to {there.address}: ")
     assert a.events == plain.events == []
 
 
-async def test_a_client_without_any_certificate_is_refused(of_a: TlsFiles, caplog: pytest.LogCaptureFixture) -> None:
+async def test_client_without_certificate_is_rejected(a_files: TlsFiles, caplog: pytest.LogCaptureFixture) -> None:
     here = await new_listener("a")
-    a = TransportNode("a", 1, [PeerAddress("b", "127.0.0.1", 1)], tls=of_a)
+    a = TransportNode("a", 1, [PeerAddress("b", "127.0.0.1", 1)], tls=a_files)
     arguments = ["openssl", "s_client", "-connect", f"127.0.0.1:{here.address.port}", "-quiet"]
     with trio.fail_after(5):
         async with running((a, here.listeners)):
@@ -163,11 +163,11 @@ async def test_a_client_without_any_certificate_is_refused(of_a: TlsFiles, caplo
     assert warnings(caplog) == ["a connection from 127.0.0.1 was closed: TLS: PEER_DID_NOT_RETURN_A_CERTIFICATE"]
 
 
-async def test_changed_files_are_used_for_the_next_connection_and_a_half_changed_pair_is_not(
-    authority: Authority, of_a: TlsFiles, caplog: pytest.LogCaptureFixture
+async def test_certificates_reload_once_consistent(
+    authority: Authority, a_files: TlsFiles, caplog: pytest.LogCaptureFixture
 ) -> None:
     wrong, right = authority.files("elsewhere", called="rotating"), authority.files("b", called="right")
-    a, b, here, there = await pair(of_a, wrong)
+    a, b, here, there = await pair(a_files, wrong)
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
             await logged(caplog, "its certificate is not for 'b'")
@@ -179,9 +179,9 @@ async def test_changed_files_are_used_for_the_next_connection_and_a_half_changed
             await b.connected(a)
 
 
-async def test_a_restarted_peer_is_met_again(of_a: TlsFiles, of_b: TlsFiles) -> None:
-    a, b, here, there = await pair(of_a, of_b)
-    later = TransportNode("b", 3, [here.address], tls=of_b)
+async def test_restarted_peer_reconnects(a_files: TlsFiles, b_files: TlsFiles) -> None:
+    a, b, here, there = await pair(a_files, b_files)
+    later = TransportNode("b", 3, [here.address], tls=b_files)
     with trio.fail_after(5):
         async with running((a, here.listeners)):
             async with running((b, there.listeners)):
@@ -192,23 +192,19 @@ async def test_a_restarted_peer_is_met_again(of_a: TlsFiles, of_b: TlsFiles) -> 
 
 
 @pytest.mark.parametrize("missing", ["certificate", "key", "authority"])
-def test_a_file_that_cannot_be_read_is_an_error_at_the_start_that_names_it(
-    missing: str, of_a: TlsFiles, tmp_path: Path
-) -> None:
-    paths = {name: getattr(of_a, name) for name in ("certificate", "key", "authority")}
+def test_unreadable_file_fails_at_start(missing: str, a_files: TlsFiles, tmp_path: Path) -> None:
+    paths = {name: getattr(a_files, name) for name in ("certificate", "key", "authority")}
     with pytest.raises(TlsUnusable, match=rf"^the TLS file {tmp_path}/absent cannot be read: No such file"):
         TransportNode("a", 1, [], tls=TlsFiles(**paths | {missing: tmp_path / "absent"}))
 
 
-def test_files_that_do_not_fit_or_are_no_certificates_are_an_error_at_the_start(
-    of_a: TlsFiles, of_b: TlsFiles, tmp_path: Path
-) -> None:
+def test_invalid_files_fail_at_start(a_files: TlsFiles, b_files: TlsFiles, tmp_path: Path) -> None:
     with pytest.raises(TlsUnusable, match="is not usable: KEY_VALUES_MISMATCH"):
-        TransportNode("a", 1, [], tls=TlsFiles(of_a.certificate, of_b.key, of_a.authority))
+        TransportNode("a", 1, [], tls=TlsFiles(a_files.certificate, b_files.key, a_files.authority))
     empty = tmp_path / "empty"
     empty.touch()
     with pytest.raises(TlsUnusable, match=f"the TLS authority {empty} is not usable"):
-        TransportNode("a", 1, [], tls=TlsFiles(of_a.certificate, of_a.key, empty))
+        TransportNode("a", 1, [], tls=TlsFiles(a_files.certificate, a_files.key, empty))
 
 
 def certificate(*alternatives: tuple[str, str], common_name: str = "n") -> Certificate:
@@ -216,7 +212,7 @@ def certificate(*alternatives: tuple[str, str], common_name: str = "n") -> Certi
 
 
 @pytest.mark.parametrize(
-    ("shown", "may"),
+    ("presented", "allowed"),
     [
         (certificate(("DNS", "jobs-0")), True),
         (certificate(("DNS", "JOBS-0.Jobs.default.svc")), True),
@@ -231,11 +227,11 @@ def certificate(*alternatives: tuple[str, str], common_name: str = "n") -> Certi
         ({}, False),
     ],
 )
-def test_a_name_or_its_host_must_be_in_the_certificate(shown: Certificate, may: bool) -> None:
-    assert certifies(shown, "jobs-0", "jobs-0.jobs.default.svc.") is may
+def test_certificate_must_cover_name_or_host(presented: Certificate, allowed: bool) -> None:
+    assert certifies(presented, "jobs-0", "jobs-0.jobs.default.svc.") is allowed
 
 
-def test_an_address_of_the_certificate_counts_where_peers_are_configured_by_address() -> None:
-    shown = certificate(("IP Address", "10.0.0.7"))
-    assert certifies(shown, "jobs-0", "10.0.0.7")
-    assert not certifies(shown, "jobs-0", "10.0.0.70")
+def test_certificate_may_cover_ip_address() -> None:
+    presented = certificate(("IP Address", "10.0.0.7"))
+    assert certifies(presented, "jobs-0", "10.0.0.7")
+    assert not certifies(presented, "jobs-0", "10.0.0.70")

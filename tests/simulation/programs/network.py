@@ -15,7 +15,7 @@ from typing import Final
 import trio
 
 from slimjobs.eventlog.transport.limits import DEFAULT_LIMITS, TransportLimits
-from slimjobs.eventlog.transport.sockets import PeerAddress, Unreachable
+from slimjobs.eventlog.transport.sockets import DialError, PeerAddress
 from tests.simulation.programs.process import current_process
 from tests.simulation.programs.trace import Trace
 
@@ -64,13 +64,13 @@ class SimulatedNetwork:
         return trio.SocketListener(trio.socket.from_stdlib_socket(door))
 
     async def dial(self, near: str, far: str, limits: TransportLimits) -> trio.SocketStream:
-        """Connect to a host. Raises `Unreachable` as dialing over TCP does."""
+        """Connect to a host. Raises `DialError` as dialing over TCP does."""
         with trio.move_on_after(limits.connect_seconds):
             await trio.sleep(self._random.uniform(*self.latency))
             while self._is_cut(near, far) or {near, far} & self.blackholed:
                 await self._changed.wait()
             return self._connect(near, far)
-        raise Unreachable(f"no connection within {limits.connect_seconds:g} s")
+        raise DialError(f"no connection within {limits.connect_seconds:g} s")
 
     def _connect(self, near: str, far: str) -> trio.SocketStream:
         door, end = self._doors.get(far), socket.socket(socket.AF_UNIX)
@@ -79,7 +79,7 @@ class SimulatedNetwork:
             end.connect(door.getsockname() if door is not None and door.fileno() >= 0 else b"\0nobody")
         except ConnectionRefusedError:
             end.close()
-            raise Unreachable("Connection refused", refused=True) from None
+            raise DialError("Connection refused", refused=True) from None
         own, begin = socket.socketpair()
         if self.narrow:
             own.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, NARROW_BYTES)

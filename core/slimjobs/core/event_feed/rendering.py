@@ -22,7 +22,7 @@ from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.record import Event, Record
-from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunId, RunsExpired, run_id_text, unpacked_ids
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunId, RunsExpired, run_id_text, unpack_ids
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.events.type_names import type_name
 
@@ -130,7 +130,7 @@ def _output(value: bytes, _: bool) -> str:
 
 
 def _ids(value: tuple[RunId, ...] | bytes, _: bool) -> list[str]:
-    return list(map(run_id_text, unpacked_ids(value) if isinstance(value, bytes) else value))
+    return list(map(run_id_text, unpack_ids(value) if isinstance(value, bytes) else value))
 
 
 def _document(value: bytes | None, _: bool) -> msgspec.Raw | None:

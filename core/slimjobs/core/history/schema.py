@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.eventlog.storage.files import SECRET
+from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE
 from slimjobs.projections.history.views import HistoryStatus
 
 SCHEMA_VERSION: Final = 1
@@ -70,7 +70,7 @@ def open_for_writing(path: Path) -> sqlite3.Connection:
     """Open the file, and create it if it is missing or empty. The connection may move between threads."""
     if not path.exists():  # closing a descriptor of a file in use would release SQLite's locks on it
         remove_store(path)
-        os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, SECRET))
+        os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE_MODE))
     connection = _connect(path, "mode=rw")
     try:
         # A power failure may lose the last transactions, which are then read from the log again.

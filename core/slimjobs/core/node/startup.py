@@ -21,7 +21,7 @@ from slimjobs.eventlog.events.cluster import ClusterFounded
 from slimjobs.eventlog.events.record import decode_record, founded_by
 from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.raft import EntryKind, Index, Membership, NodeId, Start, Term, decode_membership
-from slimjobs.eventlog.storage.disk import DiskThread
+from slimjobs.eventlog.storage.disk_thread import DiskThread
 from slimjobs.eventlog.storage.errors import DiskFailed, StorageError
 from slimjobs.eventlog.storage.files import Files, Volume
 from slimjobs.eventlog.storage.requests import DiskResponse

@@ -100,7 +100,7 @@ def transport(node: Node, settings: Settings, pods: Authenticator | None) -> Tra
 
 def expect_peers(node: Node, way: Transport[PeerMessage], peers: tuple[Peer, ...]) -> None:
     """Tell a running node that these are its peers from now on."""
-    way.expect(_addresses(peers))
+    way.set_peers(_addresses(peers))
     node.expect(peers_by_name(peers))
 
 

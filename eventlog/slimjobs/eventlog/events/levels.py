@@ -55,8 +55,8 @@ def added(level: int, *members: str, optional: bool = False, name: str = "") -> 
         if not members:
             _added_types[kind] = Addition(level, name or kind.__name__)
         for member in members:
-            shown = name or member.title().replace("_", "")
-            _added_members.setdefault(kind, {})[member] = Addition(level, shown, optional)
+            label = name or member.title().replace("_", "")
+            _added_members.setdefault(kind, {})[member] = Addition(level, label, optional)
         return kind
 
     return declare

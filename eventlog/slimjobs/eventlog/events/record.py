@@ -110,7 +110,7 @@ Event = (
 CHAIN_START = bytes(32)
 """The hash chain before the first record."""
 
-_NOTHING_HASHED = hashlib.blake2b(digest_size=len(CHAIN_START))
+_EMPTY_HASH = hashlib.blake2b(digest_size=len(CHAIN_START))
 
 
 @added(2, "actors", optional=True)
@@ -198,6 +198,6 @@ def founded_by(payload: bytes) -> str | None:
 
 def extend_chain(chain: bytes, payload: bytes) -> bytes:
     """Returns the hash chain after one more record. Equal chains mean equal records up to there."""
-    extended = _NOTHING_HASHED.copy()  # takes a quarter less time than creating a new hash
+    extended = _EMPTY_HASH.copy()  # takes a quarter less time than creating a new hash
     extended.update(chain + payload)
     return extended.digest()

@@ -30,9 +30,11 @@ DEFAULT_KEY_LIFETIME_MS: Final = 24 * 3600 * 1000
 
 _RUN_ID: Final = re.compile(r"[a-z2-7]{16}")
 
-_ALL: Final = 1 << 8 * RUN_ID_BYTES
+_ID_MODULUS: Final = 1 << 8 * RUN_ID_BYTES
 _STEP: Final = 0x9E37_79B9_7F4A_7C15_F39D
-"""Between the ids of a batch, modulo `_ALL`. It is odd, so none comes twice, and namespace_pods look nothing alike."""
+"""Between the ids of a batch, modulo `_ID_MODULUS`. It is odd, so none comes twice, and namespace_pods look nothing
+alike.
+"""
 
 
 def run_id_text(run: RunId) -> str:
@@ -48,19 +50,19 @@ def parse_run_id(text: str) -> RunId | None:
 def ids_of_batch(first: bytes, count: int) -> list[RunId]:
     """The ids of a batch's runs, all of which follow from the first."""
     start = int.from_bytes(first)
-    return [RunId(((start + at * _STEP) % _ALL).to_bytes(RUN_ID_BYTES)) for at in range(count)]
+    return [RunId(((start + at * _STEP) % _ID_MODULUS).to_bytes(RUN_ID_BYTES)) for at in range(count)]
 
 
 # An idempotency key is remembered with its ids, and a batch may have ten thousand runs.
-def packed_ids(runs: list[RunId]) -> bytes:
+def pack_ids(runs: list[RunId]) -> bytes:
     """Ids in order: one after the other, or of a whole batch the first and how many they are (4 bytes)."""
     if len(runs) > 1 and runs == ids_of_batch(runs[0], len(runs)):
         return b"".join((runs[0], len(runs).to_bytes(4)))
     return b"".join(runs)
 
 
-def unpacked_ids(packed: bytes) -> list[RunId]:
-    """The ids that `packed_ids` has packed."""
+def unpack_ids(packed: bytes) -> list[RunId]:
+    """The ids that `pack_ids` has packed."""
     if len(packed) == RUN_ID_BYTES + 4:
         return ids_of_batch(packed[:RUN_ID_BYTES], int.from_bytes(packed[RUN_ID_BYTES:]))
     return [RunId(packed[at : at + RUN_ID_BYTES]) for at in range(0, len(packed), RUN_ID_BYTES)]
@@ -183,7 +185,7 @@ class RunsExpired(msgspec.Struct, frozen=True, array_like=True, tag=30, gc=False
 class KeyUsed(msgspec.Struct, frozen=True, array_like=True, tag=31, gc=False):
     """An idempotency key was used. A repeated request gets the same runs as its answer.
 
-    `key` is the digest of the key with its scope, `body` that of the parsed body. `runs` are the ids (`packed_ids`).
+    `key` is the digest of the key with its scope, `body` that of the parsed body. `runs` are the ids (`pack_ids`).
     The key counts towards the limit of `definition`, and is forgotten after `lifetime_ms`.
     """
 

@@ -30,18 +30,18 @@ from slimjobs.eventlog.raft.types import Entry, EntryKind, Index, Membership, Me
 
 FOUNDING_TERM: Final = Term(1)
 
-HANDLERS: Final = frozenset[type[Message]]({PreVoteRequest, VoteRequest, ReadRequest, ReadResponse})
-LEADER_HANDLERS: Final = frozenset[type[Message]]({Append, Heartbeat, CommitNotice, SnapshotOffer})
+COMMON_MESSAGES: Final = frozenset[type[Message]]({PreVoteRequest, VoteRequest, ReadRequest, ReadResponse})
+LEADER_MESSAGES: Final = frozenset[type[Message]]({Append, Heartbeat, CommitNotice, SnapshotOffer})
 
-HANDLED: Final[Mapping[Role, frozenset[type[Message]]]] = {
-    Role.FOLLOWER: HANDLERS | LEADER_HANDLERS | {TimeoutNow},
-    Role.PRE_CANDIDATE: HANDLERS | LEADER_HANDLERS | {PreVoteResponse},
-    Role.CANDIDATE: HANDLERS | LEADER_HANDLERS | {VoteResponse},
-    Role.LEADER: HANDLERS | {AppendResponse, HeartbeatResponse},
+MESSAGES_BY_ROLE: Final[Mapping[Role, frozenset[type[Message]]]] = {
+    Role.FOLLOWER: COMMON_MESSAGES | LEADER_MESSAGES | {TimeoutNow},
+    Role.PRE_CANDIDATE: COMMON_MESSAGES | LEADER_MESSAGES | {PreVoteResponse},
+    Role.CANDIDATE: COMMON_MESSAGES | LEADER_MESSAGES | {VoteResponse},
+    Role.LEADER: COMMON_MESSAGES | {AppendResponse, HeartbeatResponse},
 }
 """The messages that each role handles. Others are late or no longer matter, and are ignored."""
 
-_TAKES: Final[Mapping[type[Message], Callable[[RaftState, Any], None]]] = {
+_HANDLERS: Final[Mapping[type[Message], Callable[[RaftState, Any], None]]] = {
     Append: follower.on_append,
     AppendResponse: replication.on_append_response,
     Heartbeat: follower.on_heartbeat,
@@ -67,8 +67,8 @@ class Raft(RaftState):
 
     def __init__(self, start: Start, options: Options) -> None:
         super().__init__(start, options)
-        self._told_commit = Index(0)
-        self._has_news = True
+        self._reported_commit = Index(0)
+        self._dirty = True
 
     @property
     def commit(self) -> Index:
@@ -94,7 +94,7 @@ class Raft(RaftState):
 
     def tick(self) -> None:
         """Call this at every tick of the clock."""
-        self._has_news = True
+        self._dirty = True
         if self.role is Role.LEADER:
             leader.tick(self)
         else:
@@ -102,7 +102,7 @@ class Raft(RaftState):
 
     def tick_without_campaign(self) -> None:
         """Call this instead of `tick` while this follower must not stand for election, whatever its log says."""
-        self._has_news = True
+        self._dirty = True
         election.tick_without_campaign(self)
 
     tick_without_standing = tick_without_campaign  # the released name
@@ -112,7 +112,7 @@ class Raft(RaftState):
         """The number of ticks until something is due. Until then, the caller may deliver ticks late and all at once."""
         if self.role is Role.LEADER:
             until_heartbeat = self.options.heartbeat_ticks - self.heartbeat_elapsed
-            return 1 if replication.owes_notice(self) else until_heartbeat
+            return 1 if replication.notice_pending(self) else until_heartbeat
         if not election.promotable(self):
             return self.options.election_ticks
         until_election = self.election_timeout - self.election_elapsed
@@ -123,7 +123,7 @@ class Raft(RaftState):
     # The first entry has the first membership, so that the log contains all of them. Nobody leads in its term.
     def found(self) -> None:
         """Starts an empty log with this node as its only voter, which can stand for election once that is durable."""
-        self._has_news = True
+        self._dirty = True
         if self.last_index or self.term > FOUNDING_TERM:
             raise AssertionError("a log is founded once")
         self.enter_term(FOUNDING_TERM)
@@ -132,30 +132,30 @@ class Raft(RaftState):
 
     def campaign(self) -> None:
         """Stands for election now, without waiting for the timeout."""
-        self._has_news = True
+        self._dirty = True
         election.campaign(self)
 
     def resign(self) -> None:
         """Stops leading, without a successor."""
-        self._has_news = True
+        self._dirty = True
         if self.role is Role.LEADER:
             self.become_follower(self.term, NOBODY)
 
     def transfer(self, to: NodeId) -> bool:
         """Hands leadership to that voter. Returns False if this node does not lead, or that one cannot."""
-        self._has_news = True
+        self._dirty = True
         return leader.transfer(self, to)
 
     def propose(self, payloads: Sequence[tuple[EntryKind, bytes]]) -> Index | None:
         """Appends entries other than memberships. Returns the index of the first, or None if this node accepts none."""
-        self._has_news = True
+        self._dirty = True
         if self.role is not Role.LEADER or self.transferee:
             return None
         return leader.append(self, payloads)
 
     def change_membership(self, change: MembershipChange) -> Index | None:
         """Appends the changed membership. Returns None if this is not possible now, or would change nothing."""
-        self._has_news = True
+        self._dirty = True
         if self.role is not Role.LEADER or self.transferee:
             return None
         return leader.change_membership(self, change)
@@ -165,27 +165,27 @@ class Raft(RaftState):
 
         The answer comes in `Ready.reads` or `Ready.lost_reads`, or is lost with a message, so ask again after a while.
         """
-        self._has_news = True
-        if self.role is Role.LEADER and leader.has_committed(self):
-            self.reads.add(self.id, self.reads.number(token), self.log.commit)
+        self._dirty = True
+        if self.role is Role.LEADER and leader.has_committed_in_term(self):
+            self.reads.add(self.id, self.reads.register(token), self.log.commit)
             return True
         if self.role is Role.LEADER or self.leader == NOBODY:
             return False
-        self.send(ReadRequest(self.id, self.leader, self.term, self.reads.number(token)))
+        self.send(ReadRequest(self.id, self.leader, self.term, self.reads.register(token)))
         return True
 
     def step(self, message: Message) -> None:
         """Handles a message from a peer."""
-        self._has_news = True
-        if message.to == self.id and self._heeds_term(message) and type(message) in HANDLED[self.role]:
-            _TAKES[type(message)](self, message)
+        self._dirty = True
+        if message.to == self.id and self._check_term(message) and type(message) in MESSAGES_BY_ROLE[self.role]:
+            _HANDLERS[type(message)](self, message)
 
     # Figure 2, all servers: a node adopts a higher term, and answers a lower one with its own, so that the sender
     # learns of it. The term of a pre-vote is one that nobody has entered yet (thesis §9.6).
-    def _heeds_term(self, message: Message) -> bool:
+    def _check_term(self, message: Message) -> bool:
         """Compares the terms, and adopts a higher one. Returns whether to handle the message."""
         if message.term < self.term:
-            self._refuse_old_term(message)
+            self._reject_stale_term(message)
             return False
         if message.term == self.term:
             return True
@@ -194,21 +194,21 @@ class Raft(RaftState):
         if isinstance(message, VoteRequest) and not message.forced and election.in_lease(self):
             return False
         if not (isinstance(message, PreVoteResponse) and message.granted):
-            self.become_follower(message.term, message.sender if type(message) in LEADER_HANDLERS else NOBODY)
+            self.become_follower(message.term, message.sender if type(message) in LEADER_MESSAGES else NOBODY)
         return True
 
-    def _refuse_old_term(self, message: Message) -> None:
+    def _reject_stale_term(self, message: Message) -> None:
         """Tells a candidate or leader of an older term about the current one."""
         if isinstance(message, PreVoteRequest):
             self.send(PreVoteResponse(self.id, message.sender, self.term, granted=False))
         elif isinstance(message, VoteRequest):
             self.send(VoteResponse(self.id, message.sender, self.term, granted=False))
-        elif type(message) in LEADER_HANDLERS:
+        elif type(message) in LEADER_MESSAGES:
             self.send(AppendResponse(self.id, message.sender, self.term, accepted=False, index=Index(0)))
 
     def persisted(self, ticket: int) -> None:
         """Everything that `ready()` gave to persist is durable, up to this ticket."""
-        self._has_news = True
+        self._dirty = True
         last, released = self.disk.persisted(ticket)
         self.log.saved(last)
         if self.role is Role.LEADER:
@@ -221,31 +221,31 @@ class Raft(RaftState):
 
     def loaded(self, entries: Sequence[Entry]) -> None:
         """Answers `Ready.load` with entries from its low index on, maybe not all; none if they are gone."""
-        self._has_news = True
+        self._dirty = True
         self.loading = False
         self.log.loaded(entries)
 
     def replay(self, after: Index) -> None:
         """Hands out the committed entries after `after` again, for a caller with the state of a snapshot of there."""
-        self._has_news = True
+        self._dirty = True
         self.log.applied = after
 
     def reconnected(self, node: NodeId) -> None:
         """This node may have restarted with less than it had. A leader then asks where its log ends."""
         progress = self.progress.get(node)
         if progress is not None:
-            progress.forget_match()
-            self._has_news = True
+            progress.reset_match()
+            self._dirty = True
 
     def leader_gone(self) -> None:
         """The process of the current leader has ended."""
-        self._has_news = True
+        self._dirty = True
         if self.role is Role.FOLLOWER and self.leader != NOBODY:
             election.shorten_election_timeout(self)
 
     def compacted(self, index: Index, first_index: Index) -> None:
         """A snapshot of `index` is durable, and the log before `first_index` may be gone."""
-        self._has_news = True
+        self._dirty = True
         self.log.compact(index, first_index)
         self.memberships.compact(self.log.snapshot_index)
 
@@ -254,26 +254,26 @@ class Raft(RaftState):
 
         If False, the log already reaches as far, and the caller keeps its state.
         """
-        self._has_news = True
+        self._dirty = True
         return follower.restore(self, index, term, membership)
 
     def ready(self) -> Ready | None:
         """Returns all new outputs, each of them once; None if there are none."""
-        if not self._has_news:
+        if not self._dirty:
             return None
-        self._has_news = False
+        self._dirty = False
         if self.role is Role.LEADER:
             replication.broadcast(self)
         committed_entries, load, messages = self.log.take_committed(), self._next_load(), self.disk.take_outbox()
         reads, lost_reads = self.reads.take()
         snapshot, self.snapshot = self.snapshot, None
         to_persist = self.log.has_unsaved or self.hard_state != self.disk.hard_state
-        committed_more = self.log.commit > self._told_commit
+        commit_advanced = self.log.commit > self._reported_commit
         if not (
-            to_persist or messages or committed_more or committed_entries or reads or lost_reads or load or snapshot
+            to_persist or messages or commit_advanced or committed_entries or reads or lost_reads or load or snapshot
         ):
             return None
-        self._told_commit = self.log.commit
+        self._reported_commit = self.log.commit
         hard_state = self.disk.start_write(self.hard_state, self.log.last_index, self.log.has_unsaved)
         restart_after, truncate_after, entries = self.log.take_unsaved()
         return Ready(
@@ -293,13 +293,13 @@ class Raft(RaftState):
 
     def _next_load(self) -> tuple[Index, Index] | None:
         """The next range to read from the disk, one at a time: first what is to be applied, then the lowest wanted."""
-        wanted, self.wanted = self.wanted, []
-        if self.log.holds_loaded:
+        ranges, self.pending_loads = self.pending_loads, []
+        if self.log.has_loaded:
             needed_from = min([Index(self.applied + 1), *(progress.next for progress in self.progress.values())])
             self.log.forget_loaded_before(needed_from)
         if self.loading:
             return None
         if self.applied < self.commit:
-            wanted = [self.log.to_load(Index(self.applied + 1), self.commit)]
-        self.loading = bool(wanted)
-        return min(wanted) if wanted else None
+            ranges = [self.log.to_load(Index(self.applied + 1), self.commit)]
+        self.loading = bool(ranges)
+        return min(ranges) if ranges else None

@@ -47,7 +47,7 @@ class Durability:
         else:
             # Keep only the latest of equivalent answers. A disk may accept nothing for hours, and the leader asks at
             # each heartbeat.
-            self._held = [each for each in self._held if not (each[0] == needed and _says_it_all(message, each[1]))]
+            self._held = [each for each in self._held if not (each[0] == needed and _supersedes(message, each[1]))]
             self._held.append((needed, message))
 
     # An acknowledgement of an older term may be about removed entries. Other messages of that term are useless.
@@ -86,10 +86,10 @@ class Durability:
         return outbox
 
 
-def _says_it_all(later: Message, before: Message) -> bool:
+def _supersedes(later: Message, earlier: Message) -> bool:
     """Whether the later answer makes the earlier one to the same node redundant."""
-    if later.to != before.to:
+    if later.to != earlier.to:
         return False
-    if isinstance(later, AppendResponse) and isinstance(before, AppendResponse):
-        return (later.accepted, later.index) >= (before.accepted, before.index)
-    return type(later) is type(before) is HeartbeatResponse
+    if isinstance(later, AppendResponse) and isinstance(earlier, AppendResponse):
+        return (later.accepted, later.index) >= (earlier.accepted, earlier.index)
+    return type(later) is type(earlier) is HeartbeatResponse

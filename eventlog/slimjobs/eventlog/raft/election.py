@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from slimjobs.eventlog.raft import leader
+from slimjobs.eventlog.raft.membership import VoteResult, vote_result
 from slimjobs.eventlog.raft.messages import PreVoteRequest, PreVoteResponse, TimeoutNow, VoteRequest, VoteResponse
-from slimjobs.eventlog.raft.quorum import VoteResult, vote_result
 from slimjobs.eventlog.raft.state import NOBODY, RaftState
 from slimjobs.eventlog.raft.types import NodeId, Role, Term
 
@@ -35,8 +35,8 @@ def tick_without_campaign(state: RaftState) -> None:
 def shorten_election_timeout(state: RaftState) -> None:
     """Stands for election within some heartbeats, unless a leader is heard."""
     successors = sorted(voter for voter in state.membership.voters if voter != state.leader)
-    turn = successors.index(state.id) if state.id in successors else len(successors)
-    wait = 1 + turn * state.options.heartbeat_ticks + state.random.below(2)
+    rank = successors.index(state.id) if state.id in successors else len(successors)
+    wait = 1 + rank * state.options.heartbeat_ticks + state.random.below(2)
     state.election_elapsed = max(state.election_elapsed, state.options.election_ticks)
     state.election_timeout = state.election_elapsed + wait
 
@@ -110,27 +110,27 @@ def other_voters(state: RaftState) -> tuple[NodeId, ...]:
 # unless the leader itself asked for the election.
 def in_lease(state: RaftState) -> bool:
     """Whether this node hears its leader, and so ignores elections."""
-    hears_it = state.role is Role.LEADER or state.election_elapsed < state.options.election_ticks
-    return state.options.check_quorum and state.leader != NOBODY and hears_it
+    leader_is_recent = state.role is Role.LEADER or state.election_elapsed < state.options.election_ticks
+    return state.options.check_quorum and state.leader != NOBODY and leader_is_recent
 
 
-def on_pre_vote_request(state: RaftState, asked: PreVoteRequest) -> None:
+def on_pre_vote_request(state: RaftState, request: PreVoteRequest) -> None:
     """Answers as it would to a vote request in that term, but promises nothing."""
-    free = asked.term > state.term or can_vote(state, asked.sender)
-    granted = free and state.log.is_behind_or_equal(asked.last_index, asked.last_term)
-    term = asked.term if granted else state.term
-    state.send(PreVoteResponse(state.id, asked.sender, term, granted))
+    may_vote = request.term > state.term or can_vote(state, request.sender)
+    granted = may_vote and state.log.is_up_to_date(request.last_index, request.last_term)
+    term = request.term if granted else state.term
+    state.send(PreVoteResponse(state.id, request.sender, term, granted))
 
 
 # Figure 2, RequestVote: the first candidate gets the vote, if its log is at least as up to date as this one.
-def on_vote_request(state: RaftState, asked: VoteRequest) -> None:
+def on_vote_request(state: RaftState, request: VoteRequest) -> None:
     """Votes at most once in a term."""
-    up_to_date = state.log.is_behind_or_equal(asked.last_index, asked.last_term)
-    granted = up_to_date and can_vote(state, asked.sender)
+    up_to_date = state.log.is_up_to_date(request.last_index, request.last_term)
+    granted = up_to_date and can_vote(state, request.sender)
     if granted:
-        state.vote = asked.sender
+        state.vote = request.sender
         state.election_elapsed = 0
-    state.send(VoteResponse(state.id, asked.sender, state.term, granted))
+    state.send(VoteResponse(state.id, request.sender, state.term, granted))
 
 
 def can_vote(state: RaftState, candidate: NodeId) -> bool:
@@ -138,8 +138,8 @@ def can_vote(state: RaftState, candidate: NodeId) -> bool:
     return state.vote == candidate or (state.vote == NOBODY and state.leader == NOBODY)
 
 
-def on_vote_response(state: RaftState, answer: PreVoteResponse | VoteResponse) -> None:
-    record_vote(state, answer.sender, granted=answer.granted)
+def on_vote_response(state: RaftState, response: PreVoteResponse | VoteResponse) -> None:
+    record_vote(state, response.sender, granted=response.granted)
 
 
 # Raft §5.2: a majority of the voters decides, and each of them counts once.

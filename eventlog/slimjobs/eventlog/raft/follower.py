@@ -106,6 +106,6 @@ def restore(state: RaftState, index: Index, term: Term, membership: Membership) 
     return is_needed
 
 
-def on_read_response(state: RaftState, answer: ReadResponse) -> None:
+def on_read_response(state: RaftState, response: ReadResponse) -> None:
     """Receives the index that a read of this node must see."""
-    state.reads.finish(answer.read, answer.index)
+    state.reads.finish(response.read, response.index)

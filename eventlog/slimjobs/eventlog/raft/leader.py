@@ -6,10 +6,9 @@ from collections.abc import Iterator, Sequence
 from itertools import count
 from typing import cast
 
-from slimjobs.eventlog.raft.membership import changed, encode_membership
+from slimjobs.eventlog.raft.membership import apply_change, encode_membership, majority, quorum_value
 from slimjobs.eventlog.raft.messages import ReadRequest, ReadResponse, TimeoutNow
 from slimjobs.eventlog.raft.progress import Progress
-from slimjobs.eventlog.raft.quorum import majority, quorum_value
 from slimjobs.eventlog.raft.state import NOBODY, RaftState
 from slimjobs.eventlog.raft.types import Entry, EntryKind, Index, MembershipChange, NodeId, Role
 
@@ -47,15 +46,15 @@ def append(state: RaftState, payloads: Sequence[tuple[EntryKind, bytes]]) -> Ind
 # entry of this term is committed. Otherwise two majorities that do not overlap could both decide.
 def change_membership(state: RaftState, change: MembershipChange) -> Index | None:
     """Appends the changed membership. Returns its index, or None if it cannot be now or would change nothing."""
-    if state.memberships.changed_at > state.log.commit or not has_committed(state):
+    if state.memberships.changed_at > state.log.commit or not has_committed_in_term(state):
         return None
-    membership = changed(state.membership, change)
+    membership = apply_change(state.membership, change)
     if membership is None:
         return None
     return append(state, [(EntryKind.CONFIGURATION, encode_membership(membership))])
 
 
-def has_committed(state: RaftState) -> bool:
+def has_committed_in_term(state: RaftState) -> bool:
     """Whether an entry of this leader's term is committed, so that it knows what is."""
     return state.log.term_at(state.log.commit) == state.term
 
@@ -65,8 +64,8 @@ def has_committed(state: RaftState) -> bool:
 # counts like any other (thesis §10.2.1), and not at all if the leader is not a voter (§4.2.2).
 def advance_commit(state: RaftState) -> None:
     """Commits what a majority has durably."""
-    marks = [match_index(state, voter) for voter in state.membership.voters]
-    index = Index(quorum_value(marks))
+    matches = [match_index(state, voter) for voter in state.membership.voters]
+    index = Index(quorum_value(matches))
     if index > state.log.commit and state.log.term_at(index) == state.term:
         state.commit_to(index)
 
@@ -78,7 +77,7 @@ def match_index(state: RaftState, voter: NodeId) -> Index:
 
 def on_read_request(state: RaftState, request: ReadRequest) -> None:
     """Notes a follower's read. Only a leader that knows what is committed can answer it."""
-    if state.role is Role.LEADER and has_committed(state):
+    if state.role is Role.LEADER and has_committed_in_term(state):
         state.reads.add(request.sender, request.read, state.log.commit)
     else:
         state.send(ReadResponse(state.id, request.sender, state.term, request.read, Index(0)))
@@ -88,16 +87,16 @@ def on_read_request(state: RaftState, request: ReadRequest) -> None:
 # term, it still led when the read arrived.
 def confirm_reads(state: RaftState) -> None:
     """Answers the reads whose round of heartbeats a majority has answered."""
-    if not state.reads.are_waiting:
+    if not state.reads.has_pending:
         return
     rounds = [
         state.reads.round if voter == state.id else state.progress[voter].round for voter in state.membership.voters
     ]
-    for asked in state.reads.confirmed(quorum_value(rounds)):
-        if asked.origin == state.id:
-            state.reads.finish(asked.read, asked.index)
+    for pending in state.reads.take_confirmed(quorum_value(rounds)):
+        if pending.origin == state.id:
+            state.reads.finish(pending.read, pending.index)
         else:
-            state.send(ReadResponse(state.id, asked.origin, state.term, asked.read, asked.index))
+            state.send(ReadResponse(state.id, pending.origin, state.term, pending.read, pending.index))
 
 
 # Thesis §6.2: a leader that a majority does not answer within an election timeout steps down, so that its callers go
@@ -105,8 +104,8 @@ def confirm_reads(state: RaftState) -> None:
 def has_quorum(state: RaftState) -> bool:
     """Whether a majority of the voters answered within the shortest election timeout."""
     limit = state.options.election_ticks
-    heard = [v == state.id or state.progress[v].silent_ticks < limit for v in state.membership.voters]
-    return sum(heard) >= majority(len(heard))
+    active = [v == state.id or state.progress[v].silent_ticks < limit for v in state.membership.voters]
+    return sum(active) >= majority(len(active))
 
 
 # A leader without a working disk is of little use, and another node could lead. A single voter has no successor.

@@ -55,8 +55,8 @@ class Log:
     @property
     def has_unsaved(self) -> bool:
         """Whether there are changes that the disk has not been given."""
-        cut = self.restart_after is not None or self.truncate_after is not None
-        return cut or self.submitted < self.terms.last_index
+        truncates = self.restart_after is not None or self.truncate_after is not None
+        return truncates or self.submitted < self.terms.last_index
 
     def term_at(self, index: Index) -> Term | None:
         """The term at `index`; None if there is no entry, or it is no longer known."""
@@ -67,7 +67,7 @@ class Log:
         return self.terms.at(index) == term
 
     # Raft §5.4.1: the log with the later last term is more up to date; with equal last terms, the longer one is.
-    def is_behind_or_equal(self, last_index: Index, last_term: Term) -> bool:
+    def is_up_to_date(self, last_index: Index, last_term: Term) -> bool:
         """Whether a log that ends like this is at least as up to date as this one."""
         return (last_term, last_index) >= (self.terms.last_term, self.last_index)
 
@@ -143,7 +143,7 @@ class Log:
         self._window = entries if entries and self.matches(entries[-1].index, entries[-1].term) else ()
 
     @property
-    def holds_loaded(self) -> bool:
+    def has_loaded(self) -> bool:
         return bool(self._window)
 
     def forget_loaded_before(self, index: Index) -> None:

@@ -2,11 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import enum
+from collections.abc import Collection, Mapping, Sequence
 
 import msgspec
 
-from slimjobs.eventlog.raft.types import ChangeKind, Entry, EntryKind, Index, Membership, MembershipChange
+from slimjobs.eventlog.raft.types import ChangeKind, Entry, EntryKind, Index, Membership, MembershipChange, NodeId
+
+
+class VoteResult(enum.Enum):
+    """How an election stands."""
+
+    WON = "won"
+    LOST = "lost"
+    PENDING = "open"
+
+
+def majority(voters: int) -> int:
+    """The smallest number of voters that is more than half."""
+    return voters // 2 + 1
+
+
+def quorum_value(values: Sequence[int]) -> int:
+    """The highest mark that a majority has reached, given one mark per voter; 0 without voters."""
+    return sorted(values, reverse=True)[len(values) // 2] if values else 0
+
+
+def vote_result(voters: Collection[NodeId], votes: Mapping[NodeId, bool]) -> VoteResult:
+    """Counts the votes of current voters (Raft §5.2)."""
+    needed = majority(len(voters))
+    granted = sum(votes.get(voter, False) for voter in voters)
+    rejected = sum(not votes.get(voter, True) for voter in voters)
+    if granted >= needed:
+        return VoteResult.WON
+    return VoteResult.LOST if len(voters) - rejected < needed else VoteResult.PENDING
+
 
 _encoder = msgspec.msgpack.Encoder()
 _decoder = msgspec.msgpack.Decoder(Membership)
@@ -23,7 +53,7 @@ def decode_membership(payload: bytes) -> Membership:
 
 
 # Thesis §4.1: majorities of memberships that differ by one voter overlap, so each change may take effect at once.
-def changed(membership: Membership, change: MembershipChange) -> Membership | None:
+def apply_change(membership: Membership, change: MembershipChange) -> Membership | None:
     """The membership after this change; None if it would change nothing, demote a voter or remove the last one."""
     node, voters, learners = change.node, membership.voters, membership.learners
     others = tuple(learner for learner in learners if learner != node)
@@ -63,7 +93,7 @@ class Memberships:
         """The membership in force at `index`, and all later ones."""
         return [self.at(index), *(each for at, each in self._known if at > index)]
 
-    def learn(self, entries: Sequence[Entry]) -> bool:
+    def append(self, entries: Sequence[Entry]) -> bool:
         """Adds the memberships among newly appended entries. Returns whether there were any."""
         found = [entry for entry in entries if entry.kind is EntryKind.CONFIGURATION]
         self._known += [(entry.index, decode_membership(entry.payload)) for entry in found]

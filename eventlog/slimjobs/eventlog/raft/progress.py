@@ -29,7 +29,7 @@ TRANSITIONS: Final = {
 class Progress:
     """`match` and `next` are matchIndex and nextIndex of figure 2.
 
-    `previous_match` is the highest `match` before `forget_match`. `lost_entries` means that the follower now has less
+    `previous_match` is the highest `match` before `reset_match`. `lost_entries` means that the follower now has less
     than that.
     """
 
@@ -52,20 +52,20 @@ class Progress:
         self.silent_ticks += 1
         self.notice_sent = False
 
-    def become(self, sending: ProgressState) -> None:
+    def become(self, state: ProgressState) -> None:
         """Changes the way of sending, and forgets the appends in flight."""
-        if sending not in TRANSITIONS[self.state]:
-            raise AssertionError(f"{self.state.name} cannot become {sending.name}")
-        self.state = sending
+        if state not in TRANSITIONS[self.state]:
+            raise AssertionError(f"{self.state.name} cannot become {state.name}")
+        self.state = state
         self.next = Index(self.match + 1)
-        self.probe_due = sending is not ProgressState.REPLICATE
+        self.probe_due = state is not ProgressState.REPLICATE
         self.sent_commit = Index(0)
         self._inflight.clear()
         self._inflight_bytes = 0
 
     # The follower may have restarted with less than it had, or with an old copy of its directory. A copy may have
     # entries that others have replaced, and the follower must not be told that those are committed.
-    def forget_match(self) -> None:
+    def reset_match(self) -> None:
         """Ignores earlier acknowledgements until the follower says again where its log ends."""
         if self.state is ProgressState.REPLICATE:
             self.become(ProgressState.PROBE)
@@ -99,13 +99,13 @@ class Progress:
 
     # Figure 2, leaders: a refusal lowers nextIndex, unless it is stale, below what is known to match. If a follower was
     # asked anew and refuses entries that it had, its disk lost them, or it has another disk.
-    def rejected(self, prev_index: Index, agreed: Index) -> None:
-        """The logs differ at `prev_index`, and can agree up to `agreed` at most."""
+    def rejected(self, prev_index: Index, hint: Index) -> None:
+        """The logs differ at `prev_index`, and can agree up to `hint` at most."""
         if self.state is ProgressState.REPLICATE and prev_index > self.match:
             self.become(ProgressState.PROBE)
-            self.next = max(Index(self.match + 1), min(prev_index, Index(agreed + 1)))
+            self.next = max(Index(self.match + 1), min(prev_index, Index(hint + 1)))
         elif self.state is ProgressState.PROBE and prev_index == self.next - 1:
             self.probe_due = True
-            if agreed < self.previous_match:
-                self.previous_match, self.lost_entries = agreed, True
-            self.next = max(Index(self.match + 1), min(prev_index, Index(agreed + 1)))
+            if hint < self.previous_match:
+                self.previous_match, self.lost_entries = hint, True
+            self.next = max(Index(self.match + 1), min(prev_index, Index(hint + 1)))

@@ -36,15 +36,15 @@ class ReadIndexQueue:
         self._waiting: deque[PendingRead] = deque()
 
     @property
-    def are_waiting(self) -> bool:
+    def has_pending(self) -> bool:
         return bool(self._waiting)
 
     @property
     def round_due(self) -> bool:
         """Whether a read waits for a round of heartbeats that has not begun."""
-        return self.are_waiting and self._waiting[-1].round > self.round
+        return self.has_pending and self._waiting[-1].round > self.round
 
-    def number(self, token: int) -> int:
+    def register(self, token: int) -> int:
         """Registers a read of this node's caller. Returns its number."""
         self._number += 1
         self._tokens[self._number] = token
@@ -54,7 +54,7 @@ class ReadIndexQueue:
         """Thesis §6.4, step 2: notes the commit index at this moment, and waits for the next round."""
         self._waiting.append(PendingRead(self.round + 1, commit, origin, read))
 
-    def confirmed(self, reached: int) -> Sequence[PendingRead]:
+    def take_confirmed(self, reached: int) -> Sequence[PendingRead]:
         """Removes and returns the reads whose round a majority has answered."""
         confirmed = []
         while self._waiting and self._waiting[0].round <= reached:
@@ -71,7 +71,7 @@ class ReadIndexQueue:
         else:
             self.lost.append(token)
 
-    def lose_all(self) -> None:
+    def fail_all(self) -> None:
         """Marks all reads as lost, because their leader no longer leads."""
         self._waiting.clear()
         self.lost += self._tokens.values()

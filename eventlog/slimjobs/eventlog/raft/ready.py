@@ -48,5 +48,5 @@ class Ready(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def needs_disk(self) -> bool:
-        cut = self.restart_after is not None or self.truncate_after is not None
-        return self.hard_state is not None or cut or len(self.entries) > 0
+        truncates = self.restart_after is not None or self.truncate_after is not None
+        return self.hard_state is not None or truncates or len(self.entries) > 0

@@ -56,7 +56,7 @@ def has_new_commit(state: RaftState, progress: Progress) -> bool:
     return min(state.log.commit, progress.match) > progress.sent_commit
 
 
-def owes_notice(state: RaftState) -> bool:
+def notice_pending(state: RaftState) -> bool:
     """Whether a follower is due a commit notice at the next tick."""
     return any(has_new_commit(state, progress) for progress in state.progress.values())
 
@@ -81,7 +81,7 @@ def request_load(state: RaftState, progress: Progress) -> None:
     if progress.next < state.log.first_index:
         progress.probe_due = True
     elif progress.state is ProgressState.REPLICATE:
-        state.wanted.append(state.log.to_load(progress.next, state.log.last_index))
+        state.pending_loads.append(state.log.to_load(progress.next, state.log.last_index))
 
 
 # Raft §5.3: an append names the entry before its first one. §7: if that entry is gone, the follower needs a snapshot.
@@ -109,46 +109,46 @@ def offer_snapshot(state: RaftState, node: NodeId, progress: Progress) -> None:
     state.send(SnapshotOffer(state.id, node, state.term, log.snapshot_index, log.snapshot_term, membership))
 
 
-def on_append_response(state: RaftState, answer: AppendResponse) -> None:
+def on_append_response(state: RaftState, response: AppendResponse) -> None:
     """Records how far a follower's log is, or where to probe next."""
-    progress = state.progress.get(answer.sender)
+    progress = state.progress.get(response.sender)
     if progress is None:
         return
     progress.silent_ticks = 0
-    if answer.accepted:
-        on_accepted(state, answer, progress)
+    if response.accepted:
+        on_accepted(state, response, progress)
     else:
-        progress.rejected(answer.index, find_conflict(state, answer))
+        progress.rejected(response.index, find_conflict(state, response))
 
 
-def find_conflict(state: RaftState, refusal: AppendResponse) -> Index:
+def find_conflict(state: RaftState, rejection: AppendResponse) -> Index:
     """The last place where both logs may agree.
 
     If the follower knows no term there, its log is compacted up to there, and so committed.
     """
-    if refusal.hint_term == 0:
-        return refusal.hint_index
-    return state.log.terms.last_at_most(refusal.hint_index, refusal.hint_term)[0]
+    if rejection.hint_term == 0:
+        return rejection.hint_index
+    return state.log.terms.last_at_most(rejection.hint_index, rejection.hint_term)[0]
 
 
-def on_accepted(state: RaftState, answer: AppendResponse, progress: Progress) -> None:
+def on_accepted(state: RaftState, response: AppendResponse, progress: Progress) -> None:
     """The follower has everything up to that index durably."""
-    progress.accepted(answer.index)
+    progress.accepted(response.index)
     if progress.state is not ProgressState.REPLICATE and state.log.term_at(progress.match) is not None:
         progress.become(ProgressState.REPLICATE)
     leader.advance_commit(state)
-    if answer.sender == state.transferee:
+    if response.sender == state.transferee:
         leader.transfer_if_caught_up(state)
 
 
 # An append may be lost, and all that were streamed after it are then useless. So a follower that answers and is behind
 # gets a probe. If it is only slow, the probe does no harm.
-def on_heartbeat_response(state: RaftState, answer: HeartbeatResponse) -> None:
+def on_heartbeat_response(state: RaftState, response: HeartbeatResponse) -> None:
     """The follower still follows. A majority of such answers confirms reads."""
-    progress = state.progress.get(answer.sender)
+    progress = state.progress.get(response.sender)
     if progress is None:
         return
     progress.silent_ticks = 0
-    progress.round = max(progress.round, answer.round)
+    progress.round = max(progress.round, response.round)
     progress.probe_due = progress.match < state.log.last_index or progress.state is not ProgressState.REPLICATE
     leader.confirm_reads(state)

@@ -48,10 +48,10 @@ class RaftState:
         self.transferee = NOBODY
         self.heartbeat_due = False
         self.snapshot: SnapshotOffer | None = None
-        self.wanted: list[tuple[Index, Index]] = []
+        self.pending_loads: list[tuple[Index, Index]] = []
         self.loading = False
         self.stalled_write = self.stalled_ticks = 0
-        self.reset_clocks()
+        self.reset_timers()
 
     @property
     def membership(self) -> Membership:
@@ -73,7 +73,7 @@ class RaftState:
         self.disk.send(message, self.hard_state, self.log.has_unsaved)
 
     # Raft §5.2: each election timeout is random, so that split votes are rare and do not repeat.
-    def reset_clocks(self) -> None:
+    def reset_timers(self) -> None:
         """Restarts the clocks, with a new random election timeout."""
         self.election_elapsed = self.heartbeat_elapsed = self.transfer_elapsed = 0
         self.election_timeout = self.options.election_ticks + self.random.below(self.options.election_ticks)
@@ -83,9 +83,9 @@ class RaftState:
         if role not in ROLE_CHANGES[self.role]:
             raise AssertionError(f"a {self.role.value} cannot become a {role.value}")
         self.role, self.leader = role, leader
-        self.reads.lose_all()
+        self.reads.fail_all()
         self.votes, self.requests, self.progress, self.transferee = {}, (), {}, NOBODY
-        self.reset_clocks()
+        self.reset_timers()
 
     # Figure 2: a term only increases, and begins without a vote.
     def enter_term(self, term: Term) -> None:
@@ -102,7 +102,7 @@ class RaftState:
     def append(self, entries: Sequence[Entry]) -> bool:
         """Appends entries to the log. Returns whether that changed the membership."""
         self.log.append(entries)
-        return self.memberships.learn(entries)
+        return self.memberships.append(entries)
 
     def truncate(self, after: Index) -> None:
         """Removes the entries after this index, which another leader's replace."""

@@ -12,6 +12,6 @@ Read in this order:
 - `recovery` (what a crash can leave, and how it is repaired), `recovery_point`, `directory`
 - `retention` (drops history up to a snapshot), `log_start` (marks that place)
 - `space` (fits the log to its volume), `limited` (a size limit that the volume does not show)
-- `store` (all of it, synchronous), `coalesce` and `worker` (what a running node needs), `disk` (the thread for that)
+- `store` (all of it, synchronous), `worker` and `worker` (what a running node needs), `disk_thread` (the thread for that)
 - `pages` (reads the log beside that thread), `log_reader` (reads it beside another process), `usage` (disk space)
 """

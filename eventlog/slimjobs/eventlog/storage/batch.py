@@ -113,7 +113,7 @@ def header_at(block: bytes, offset: int) -> BatchHeader:
     return BatchHeader._make(_HEADER.unpack_from(block, offset))
 
 
-def verified(view: memoryview, key: bytes, checksum: bytes) -> bool:
+def checksum_matches(view: memoryview, key: bytes, checksum: bytes) -> bool:
     """Whether the checksum of these bytes, a whole batch, is right."""
     return _checksum(view[CHECKSUM_BYTES:], key) == checksum
 

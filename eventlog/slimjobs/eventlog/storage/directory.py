@@ -22,7 +22,7 @@ from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, HardStateFile, MarkerFile, create_slots
 from slimjobs.eventlog.storage.snapshots import mark_damaged, snapshot_indices
 
-_ASIDE: Final = re.compile(r"damaged-(\d+)")
+_DAMAGED_FOLDER: Final = re.compile(r"damaged-(\d+)")
 
 
 @contextlib.contextmanager
@@ -68,7 +68,7 @@ def clean_up(files: Files, start: RecoveryPoint, hard_state: HardStateFile, mark
 
 def set_aside_folders(files: Files) -> list[str]:
     """The folders with files of damaged directories."""
-    return [name for name in files.folders() if _ASIDE.fullmatch(name)]
+    return [name for name in files.folders() if _DAMAGED_FOLDER.fullmatch(name)]
 
 
 # If a crash interrupts this, there is an identity without a hard state, which is damage, so the next start sets the

@@ -26,9 +26,9 @@ OUT_OF_DESCRIPTORS: Final = frozenset({errno.EMFILE, errno.ENFILE})
 TEMPORARY_SUFFIX: Final = ".new"
 """The suffix of a file that `write_atomically` has not renamed yet."""
 
-OWNERS_ONLY: Final = 0o700
+PRIVATE_DIRECTORY_MODE: Final = 0o700
 
-SECRET: Final = 0o600
+PRIVATE_FILE_MODE: Final = 0o600
 """The mode of files that may contain environment variables, and so secrets."""
 
 LOCK: Final = "lock"
@@ -145,7 +145,7 @@ class DirectoryOnDisk:
         return os.open(self._directory / name, os.O_RDONLY | os.O_CLOEXEC)
 
     def open_writable(self, name: str) -> int:
-        return os.open(self._directory / name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, SECRET)
+        return os.open(self._directory / name, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, PRIVATE_FILE_MODE)
 
     def close(self, file: int) -> None:
         os.close(file)
@@ -235,9 +235,9 @@ def write_atomically(path: Path, content: bytes | Iterable[bytes]) -> None:
     Raises OSError. A crash leaves the old or the new file, and perhaps a temporary one whose name ends in
     `TEMPORARY_SUFFIX`; the next write replaces it.
     """
-    make_directory(path.parent, OWNERS_ONLY)
+    make_directory(path.parent, PRIVATE_DIRECTORY_MODE)
     new = path.with_name(f".{path.name}{TEMPORARY_SUFFIX}")
-    descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, SECRET)
+    descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, PRIVATE_FILE_MODE)
     with open(descriptor, "wb") as file:
         file.writelines([content] if isinstance(content, bytes) else content)
         file.flush()

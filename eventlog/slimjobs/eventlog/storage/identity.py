@@ -19,7 +19,7 @@ FORMAT: Final = 1
 TEMPORARY: Final = ".tmp"
 """The suffix of an unfinished file, which is worthless after a crash."""
 
-_MOST_BYTES: Final = 4096
+_MAX_BYTES: Final = 4096
 _LINE: Final = re.compile(rb"(slimjobs-log (\d{1,6})(?: .*)?) ([0-9a-f]{16})\n")
 _INCARNATION: Final = re.compile(r"[0-9a-f]{32}")
 
@@ -54,7 +54,7 @@ def read_identity(files: Files) -> Identity:
     """Reads the identity. Raises `FileNotFoundError` if there is none, `NewerFormat`, or `Damage`."""
     file = files.open(IDENTITY)
     try:
-        content = files.read(file, _MOST_BYTES, 0)
+        content = files.read(file, _MAX_BYTES, 0)
     finally:
         files.close(file)
     line = _LINE.fullmatch(content)

@@ -140,22 +140,22 @@ class LogReader:
         return read_log_start(self._files).dropped if snapshot_indices(self._files) else 0
 
     def _scan(self, low: int = 0) -> ScannedLog:
-        scanned = self._look(low)
+        scanned = self._scan_once(low)
         for _ in range(READ_ATTEMPTS - 1):
             if scanned.damage is None:
                 break
-            before, scanned = scanned.damage, self._look(low)
+            before, scanned = scanned.damage, self._scan_once(low)
             if _is_same(before, scanned.damage):
                 return scanned
         return scanned._replace(damage=None)
 
-    def _look(self, low: int) -> ScannedLog:
+    def _scan_once(self, low: int) -> ScannedLog:
         for _ in range(READ_ATTEMPTS - 1):
             with suppress(FileNotFoundError):  # retention removed a segment between listing and reading
-                return scan_log(self._files, self._identity.key, max(low, self._dropped() + 1), self._proven())
-        return scan_log(self._files, self._identity.key, max(low, self._dropped() + 1), self._proven())
+                return scan_log(self._files, self._identity.key, max(low, self._dropped() + 1), self._durable_batch())
+        return scan_log(self._files, self._identity.key, max(low, self._dropped() + 1), self._durable_batch())
 
-    def _proven(self) -> int:
+    def _durable_batch(self) -> int:
         """The number in the marker. Read before the log, which therefore reaches at least as far."""
         try:
             return read_slots(self._files, MARKER, self._identity.key).one
@@ -165,21 +165,21 @@ class LogReader:
     def _slot_damage(self, name: str) -> Damage | None:
         if name not in self._files.names():
             return Damage(f"{self._files.location}/{name}", 0, "no file", "two slots")
-        return _lasting_damage(lambda: read_slots(self._files, name, self._identity.key))
+        return _persistent_damage(lambda: read_slots(self._files, name, self._identity.key))
 
     def _snapshot_damage(self, index: Index) -> Damage | None:
-        return _lasting_damage(lambda: SnapshotReader(self._files, index).verify())
+        return _persistent_damage(lambda: SnapshotReader(self._files, index).verify())
 
     def _start_damage(self) -> Damage | None:
-        return _lasting_damage(lambda: find_recovery_point(self._files, self._identity.key, 0))
+        return _persistent_damage(lambda: find_recovery_point(self._files, self._identity.key, 0))
 
 
-def _lasting_damage(look: Callable[[], object]) -> Damage | None:
+def _persistent_damage(check: Callable[[], object]) -> Damage | None:
     """Returns damage that two looks find in the same place. Retention removed a file that is missing."""
     before: Damage | None = None
     for _ in range(READ_ATTEMPTS):
         try:
-            look()
+            check()
         except Damage as damage:
             if _is_same(before, damage):
                 return damage

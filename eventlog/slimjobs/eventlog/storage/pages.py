@@ -74,7 +74,7 @@ class PageReader:
             return Compacted(self._first, True)
         # A reader that is under way gets dropped entries while their segment exists: a snapshot should not overtake it.
         if index == 1 and (start := read_log_start(self._files)).dropped:
-            self._look_around()
+            self._refresh_segments()
             oldest = max(start.dropped + 1, self._segments.first_index or 1)
             return Compacted(Index(oldest), start.reason is DropReason.REPLACED)
         for _ in range(READ_ATTEMPTS - 1):
@@ -83,32 +83,32 @@ class PageReader:
         return self._read(index, near, through, max_bytes)
 
     def _read(self, index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
-        self._look_around()
-        holding = self._segments.holding(index)
-        if holding is None:
-            return self._gone(through)
-        segment, following = holding
+        self._refresh_segments()
+        location = self._segments.locate(index)
+        if location is None:
+            return self._compacted(through)
+        segment, following = location
         last = through if following is None else min(through, Index(following - 1))
         offset = near.offset if near is not None and near.segment == segment.name else segment.offset_before(index)
-        return self._page(segment, offset, index, last, max_bytes)
+        return self._read_page(segment, offset, index, last, max_bytes)
 
-    def _gone(self, through: Index) -> Compacted:
+    def _compacted(self, through: Index) -> Compacted:
         first = self._segments.first_index
-        if first is None or (holding := self._segments.holding(first)) is None:
+        if first is None or (location := self._segments.locate(first)) is None:
             return Compacted(Index(through + 1), False)
-        return Compacted(Index(first), holding[0].restarts)
+        return Compacted(Index(first), location[0].restarts)
 
-    def _look_around(self) -> None:
+    def _refresh_segments(self) -> None:
         """Updates the list of segments with those that were created or removed."""
         names = segment_names(self._files)
         for segment in [each for each in self._segments if each.name not in names]:
             self._segments.forget(segment)
         known = {segment.name for segment in self._segments}
         for name in names:
-            if name not in known and (begun := self._begun(name)) is not None:
-                self._segments.append(begun)
+            if name not in known and (new_segment := self._read_segment_start(name)) is not None:
+                self._segments.append(new_segment)
 
-    def _begun(self, name: str) -> Segment | None:
+    def _read_segment_start(self, name: str) -> Segment | None:
         """The segment in this file; None if it is only preallocated, or its first batch is still being written."""
         file = self._files.open(name)
         try:
@@ -119,7 +119,7 @@ class PageReader:
         first = next(iter(SegmentScan(self._files, name, self._key)), None)
         return None if first is None else Segment(sequence_of(name), first.header.first, 0, first.header.restarts)
 
-    def _page(self, segment: Segment, offset: int, index: Index, last: Index, max_bytes: int) -> Page:
+    def _read_page(self, segment: Segment, offset: int, index: Index, last: Index, max_bytes: int) -> Page:
         entries: list[Entry] = []
         size = 0
         scan = SegmentScan(self._files, segment.name, self._key, offset)
@@ -138,6 +138,6 @@ class PageReader:
                 break
         if entries:
             return Page(entries, BatchPosition(segment.name, scan.offset))
-        there = scan.problem.found if scan.problem is not None else "the end of what was written"
-        wanted = f"the entry at index {index}, which was surely written"
-        raise Damage(f"{self._files.location}/{segment.name}", scan.offset, there, wanted)
+        found_text = scan.error.found if scan.error is not None else "the end of what was written"
+        expected = f"the entry at index {index}, which was surely written"
+        raise Damage(f"{self._files.location}/{segment.name}", scan.offset, found_text, expected)

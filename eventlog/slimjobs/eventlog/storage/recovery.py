@@ -102,7 +102,7 @@ class ScannedLog(NamedTuple):
 class _BadBatch(NamedTuple):
     name: str
     offset: int
-    problem: BatchError
+    error: BatchError
 
 
 def scan_log(files: Files, key: bytes, low: int, proven: int) -> ScannedLog:
@@ -143,13 +143,13 @@ def truncate_torn_tail(files: Files, scanned: ScannedLog) -> None:
         finally:
             files.close(file)
         if scanned.chain.number > scanned.proven:
-            _write_once_more(files, last)
+            _rewrite_segment(files, last)
     remove_superseded(files, scanned.segments)
 
 
 # A full disk must not prevent a node from starting. In that case the segment stays as it is, and its batches are lost
 # only if a sync had failed and the power fails too.
-def _write_once_more(files: Files, segment: Segment) -> None:
+def _rewrite_segment(files: Files, segment: Segment) -> None:
     """Replaces the segment with a synced copy, since syncs of the original may have failed."""
     name = segment.name + TEMPORARY
     try:
@@ -203,14 +203,14 @@ class _Scan:
         self._files, self._key = files, key
         self.segments = Segments()
         self.chain = Chain()
-        self._stops: dict[str, _BadBatch] = {}
+        self._bad_batches: dict[str, _BadBatch] = {}
 
     def list_unread(self, name: str) -> None:
         """Adds an old segment by its first batch. The rest of it is read when somebody asks for it."""
         scan = SegmentScan(self._files, name, self._key)
         first = next(iter(scan), None)
         if first is None:
-            raise self._damage(name, 0, scan.problem or BatchError("zeros", "a batch"))
+            raise self._damage(name, 0, scan.error or BatchError("zeros", "a batch"))
         restarts = first.header.restarts
         self.segments.append(Segment(sequence_of(name), first.header.first, _size(self._files, name), restarts))
 
@@ -219,33 +219,33 @@ class _Scan:
         scan = SegmentScan(self._files, name, self._key)
         segment: Segment | None = None
         for found in scan:
-            refusal = self.chain.mismatch(found.header, segment is None)
-            if refusal is not None:
-                self._stops[name] = _BadBatch(name, found.offset, refusal)
+            mismatch = self.chain.mismatch(found.header, segment is None)
+            if mismatch is not None:
+                self._bad_batches[name] = _BadBatch(name, found.offset, mismatch)
                 return segment is not None
             if segment is None:
                 segment = Segment(sequence_of(name), found.header.first, 0, found.header.restarts)
                 self.segments.append(segment)
             self.chain.accept(found.header)
             segment.grow(found.header.first, found.offset, scan.offset)
-        if scan.problem is not None:
-            self._stops[name] = _BadBatch(name, scan.offset, scan.problem)
+        if scan.error is not None:
+            self._bad_batches[name] = _BadBatch(name, scan.offset, scan.error)
         return segment is not None
 
     def first_bad_batch(self, leftovers: list[str]) -> _BadBatch | None:
         """The first place after the good part that is not zeros."""
         last = self.segments.last
-        places = [(last.name, last.size)] if last is not None else []
-        for name, offset in places + [(name, 0) for name in leftovers]:
+        regions = [(last.name, last.size)] if last is not None else []
+        for name, offset in regions + [(name, 0) for name in leftovers]:
             if _written_bytes(self._files, name, offset):
                 unknown = BatchError("bytes without the start of a batch", "a batch, or zeros")
-                return self._stops.get(name, _BadBatch(name, offset, unknown))
+                return self._bad_batches.get(name, _BadBatch(name, offset, unknown))
         return None
 
     def find_damage(self, bad: _BadBatch | None, leftovers: list[str], proven: int) -> Damage | None:
         """Returns damage if something that is bad or missing is proven to have been durable."""
         last = self.segments.last
-        for name, offset in _places(bad, last, leftovers):
+        for name, offset in _tail_regions(bad, last, leftovers):
             proven = max(proven, _proven_by(self._files, self._key, name, offset))
         if proven <= self.chain.number:
             return None
@@ -254,20 +254,21 @@ class _Scan:
         else:
             end = bad
         missing = f"batch {self.chain.number + 1} of {proven} (from index {self.chain.next_index} on)"
-        return self._damage(end.name, end.offset, BatchError(end.problem.found, f"{missing}, which was surely written"))
+        return self._damage(end.name, end.offset, BatchError(end.error.found, f"{missing}, which was surely written"))
 
     def torn_tail(self, bad: _BadBatch, leftovers: list[str]) -> TornTail:
         """Describes what is to be cut."""
         dropped = sum(
-            _written_bytes(self._files, name, offset) for name, offset in _places(bad, self.segments.last, leftovers)
+            _written_bytes(self._files, name, offset)
+            for name, offset in _tail_regions(bad, self.segments.last, leftovers)
         )
-        return TornTail(bad.name, bad.offset, dropped, self.chain.next_index, bad.problem.found)
+        return TornTail(bad.name, bad.offset, dropped, self.chain.next_index, bad.error.found)
 
-    def _damage(self, name: str, offset: int, problem: BatchError) -> Damage:
-        return Damage(f"{self._files.location}/{name}", offset, *problem)
+    def _damage(self, name: str, offset: int, error: BatchError) -> Damage:
+        return Damage(f"{self._files.location}/{name}", offset, *error)
 
 
-def _places(bad: _BadBatch | None, last: Segment | None, leftovers: list[str]) -> list[tuple[str, int]]:
+def _tail_regions(bad: _BadBatch | None, last: Segment | None, leftovers: list[str]) -> list[tuple[str, int]]:
     if bad is None:
         return []
     return ([(last.name, last.size)] if last is not None else []) + [(name, 0) for name in leftovers]
@@ -278,12 +279,14 @@ def _proven_by(files: Files, key: bytes, name: str, offset: int) -> int:
     file = files.open(name)
     try:
         size = files.size(file)
-        return max((_synced_at(files, file, key, at, size) for at in _marks(files, file, offset, size)), default=0)
+        return max(
+            (_synced_at(files, file, key, at, size) for at in _magic_offsets(files, file, offset, size)), default=0
+        )
     finally:
         files.close(file)
 
 
-def _marks(files: Files, file: int, offset: int, size: int) -> list[int]:
+def _magic_offsets(files: Files, file: int, offset: int, size: int) -> list[int]:
     """The offsets at which a batch could start, judged only by its magic bytes."""
     found = []
     overlap = batch.HEADER_BYTES
@@ -305,7 +308,7 @@ def _synced_at(files: Files, file: int, key: bytes, offset: int, size: int) -> i
     if length > size - offset:
         return 0
     whole = files.read(file, length, offset)
-    return header.synced if batch.verified(memoryview(whole), key, header.checksum) else 0
+    return header.synced if batch.checksum_matches(memoryview(whole), key, header.checksum) else 0
 
 
 def _written_bytes(files: Files, name: str, offset: int) -> int:

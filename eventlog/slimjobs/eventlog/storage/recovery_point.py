@@ -43,8 +43,8 @@ def find_recovery_point(files: Files, key: bytes, proven: int) -> RecoveryPoint:
     scanned = scan_log(files, key, low, proven)
     if scanned.damage is not None:
         raise scanned.damage
-    _check_reach(files, scanned, low, damaged)
-    restarts = snapshot is not None and _goes_astray(files, key, scanned, snapshot.header)
+    _check_no_gap(files, scanned, low, damaged)
+    restarts = snapshot is not None and _has_diverged(files, key, scanned, snapshot.header)
     return RecoveryPoint(snapshot, scanned, damaged, restarts)
 
 
@@ -61,9 +61,9 @@ def _newest_readable(files: Files) -> tuple[SnapshotReader | None, list[tuple[In
     return None, damaged
 
 
-def _check_reach(files: Files, scanned: ScannedLog, low: int, damaged: list[tuple[Index, Damage]]) -> None:
+def _check_no_gap(files: Files, scanned: ScannedLog, low: int, damaged: list[tuple[Index, Damage]]) -> None:
     """Checks that the log continues the snapshot, and that it replaces newer snapshots that are damaged."""
-    holds_low = scanned.segments.holding(low) is not None
+    holds_low = scanned.segments.locate(low) is not None
     if damaged and not (holds_low and scanned.chain.next_index > damaged[0][0]):
         raise damaged[0][1]
     if scanned.chain.next_index > low and not holds_low:
@@ -72,7 +72,7 @@ def _check_reach(files: Files, scanned: ScannedLog, low: int, damaged: list[tupl
         raise Damage(f"{files.location}/{oldest.name}", 0, found, f"index {low}, the first that no snapshot holds")
 
 
-def _goes_astray(files: Files, key: bytes, scanned: ScannedLog, snapshot: SnapshotHeader) -> bool:
+def _has_diverged(files: Files, key: bytes, scanned: ScannedLog, snapshot: SnapshotHeader) -> bool:
     if scanned.chain.next_index <= snapshot.index:
         return True
     entry = next(read_entries(files, key, scanned.segments, snapshot.index), None)

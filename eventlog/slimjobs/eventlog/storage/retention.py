@@ -75,7 +75,7 @@ class RetainedLog:
 
     def apply_settings(self) -> None:
         """Drops what is too old or takes too much space, and removes the snapshots that are no use as a start."""
-        first = self._segments.holding(self._segments.first_index or 0)
+        first = self._segments.locate(self._segments.first_index or 0)
         if first is not None and first[0].restarts and first[0].first - 1 > self.start.dropped:
             self._move_start(LogStart(Index(first[0].first - 1), DropReason.REPLACED))
         self._remove_dropped()
@@ -84,8 +84,10 @@ class RetainedLog:
         # stays until the next one, so that an upgrade does not remove it at once.
         if not (self._is_marked or self._has_published):
             return
-        cuts = self._cuts(self.droppable)
-        if old := [cut for cut, name in cuts if self._files.age_seconds(name) > self._retention.days * _DAY_SECONDS]:
+        points = self._drop_points(self.droppable)
+        if old := [
+            point for point, name in points if self._files.age_seconds(name) > self._retention.days * _DAY_SECONDS
+        ]:
             self._drop(old[-1], DropReason.AGE)
         while self._history_bytes() > self._retention.bytes and self.drop_oldest(self.droppable, DropReason.SIZE):
             pass
@@ -100,9 +102,9 @@ class RetainedLog:
         if self._remove_dropped():
             return True
         oldest = min(snapshot_indices(self._files), default=limit)
-        for cut, _ in self._cuts(limit):
-            if cut > oldest or self._segments.behind(cut + 1):
-                self._drop(cut, reason)
+        for point, _ in self._drop_points(limit):
+            if point > oldest or self._segments.before(point + 1):
+                self._drop(point, reason)
                 return True
         return False
 
@@ -114,16 +116,16 @@ class RetainedLog:
         """Whether the log starts at a snapshot, or from the beginning with a snapshot in every step since."""
         return self._dropped in snapshots or (self._is_marked and self._dropped == 0)
 
-    def _cuts(self, limit: Index) -> list[tuple[Index, str]]:
+    def _drop_points(self, limit: Index) -> list[tuple[Index, str]]:
         """The indices up to which history may be dropped, ascending, each with a file that is newer than that."""
         snapshots = sorted(index for index in snapshot_indices(self._files) if index >= self._dropped)
-        cuts = [(index, snapshot_name(index)) for index in snapshots]
+        points = [(index, snapshot_name(index)) for index in snapshots]
         if snapshots and not self._starts_with_state(snapshots):
-            for segment in self._segments.behind(snapshots[0] + 1):
-                holding = self._segments.holding(segment.first)
-                if holding is not None and holding[0] is segment and holding[1] is not None:
-                    cuts.append((Index(holding[1] - 1), segment.name))
-        return sorted(cut for cut in cuts if self._dropped < cut[0] <= limit)
+            for segment in self._segments.before(snapshots[0] + 1):
+                location = self._segments.locate(segment.first)
+                if location is not None and location[0] is segment and location[1] is not None:
+                    points.append((Index(location[1] - 1), segment.name))
+        return sorted(point for point in points if self._dropped < point[0] <= limit)
 
     def _drop(self, through: Index, reason: DropReason) -> None:
         start = LogStart(through, reason)
@@ -148,7 +150,7 @@ class RetainedLog:
     def _remove_dropped(self) -> bool:
         """Removes the files before the start. Returns whether there were any."""
         dropped = min(self._dropped, self.base)
-        segments = self._segments.behind(dropped + 1)
+        segments = self._segments.before(dropped + 1)
         snapshots = [index for index in snapshot_indices(self._files) if index < dropped]
         if segments:
             self._writer.sync()
@@ -162,12 +164,12 @@ class RetainedLog:
     def _thin_snapshots(self) -> None:
         """Keeps only the first snapshot of each segment, besides the newest two: a later one frees no more."""
         snapshots = sorted(snapshot_indices(self._files))
-        previous = self._segments.holding(self._dropped + 1) if self._starts_with_state(snapshots) else None
+        previous = self._segments.locate(self._dropped + 1) if self._starts_with_state(snapshots) else None
         for index in snapshots[:-SNAPSHOTS_KEPT]:
-            holding = self._segments.holding(index + 1)
-            if holding is not None and holding == previous and self._dropped < index < self.base:
+            location = self._segments.locate(index + 1)
+            if location is not None and location == previous and self._dropped < index < self.base:
                 self._files.remove(snapshot_name(index))
-            previous = holding
+            previous = location
 
     def _history_bytes(self) -> int:
         droppable, store = self.droppable, 0
@@ -176,7 +178,7 @@ class RetainedLog:
                 with contextlib.suppress(FileNotFoundError):
                     store += self._files.size_of(name)
         snapshots = (snapshot_name(index) for index in snapshot_indices(self._files) if index < droppable)
-        log = sum(segment.size for segment in self._segments.behind(droppable + 1))
+        log = sum(segment.size for segment in self._segments.before(droppable + 1))
         return log + sum(map(self._files.size_of, snapshots)) + min(store, self._retention.bytes // 2)
 
     def _close_old_segment(self) -> None:

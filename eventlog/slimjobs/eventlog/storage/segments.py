@@ -25,7 +25,7 @@ from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import Files
 
 READ_BYTES: Final = 256 * 1024
-MARK_BYTES: Final = 64 * 1024
+INDEX_INTERVAL_BYTES: Final = 64 * 1024
 """The distance between remembered offsets: 2 KiB of memory per segment, and a short search."""
 
 _NAME: Final = re.compile(r"segment-(\d{12})\.log")
@@ -58,7 +58,7 @@ class FoundBatch(NamedTuple):
 
 
 class SegmentScan:
-    """The verified batches of a segment from an offset on. Afterwards, `offset` is where they ended and `problem` why.
+    """The verified batches of a segment from an offset on. Afterwards, `offset` is where they ended and `error` why.
 
     No problem means the end of the file, or zeros. At any time, memory holds one batch and up to 256 KiB after it.
     """
@@ -66,7 +66,7 @@ class SegmentScan:
     def __init__(self, files: Files, name: str, key: bytes, offset: int = 0, end: int | None = None) -> None:
         self._files, self._name, self._key, self._end = files, name, key, end
         self.offset = offset
-        self.problem: BatchError | None = None
+        self.error: BatchError | None = None
 
     def __iter__(self) -> Iterator[FoundBatch]:
         file = self._files.open(self._name)
@@ -87,20 +87,20 @@ class SegmentScan:
             header = batch.header_at(block, at)
             length = HEADER_BYTES + header.length
             if header.magic != batch.MAGIC or length > size - self.offset:
-                self.problem = _no_batch(block[at : at + HEADER_BYTES], header, size - self.offset)
+                self.error = _header_error(block[at : at + HEADER_BYTES], header, size - self.offset)
                 return
             if at + length > len(block):
                 block, base, at = self._files.read(file, max(READ_BYTES, length), self.offset), self.offset, 0
             view = memoryview(block)[at : at + length]
-            if not batch.verified(view, self._key, header.checksum):
-                self.problem = BatchError("bytes that do not match their checksum", f"batch {header.number}")
+            if not batch.checksum_matches(view, self._key, header.checksum):
+                self.error = BatchError("bytes that do not match their checksum", f"batch {header.number}")
                 return
             found = FoundBatch(header, self.offset, view)
             self.offset += length
             yield found
 
 
-def _no_batch(header_bytes: bytes, header: BatchHeader, left: int) -> BatchError | None:
+def _header_error(header_bytes: bytes, header: BatchHeader, left: int) -> BatchError | None:
     if not any(header_bytes):
         return None
     if header.magic != batch.MAGIC:
@@ -123,7 +123,7 @@ class Segment:
     def grow(self, first: int, offset: int, end: int) -> None:
         """Adds a batch that starts with the index `first` and takes the bytes from `offset` to `end`."""
         self.size = end
-        if offset - (self._offsets[-1] if self._offsets else 0) >= MARK_BYTES:
+        if offset - (self._offsets[-1] if self._offsets else 0) >= INDEX_INTERVAL_BYTES:
             self._indices.append(first)
             self._offsets.append(offset)
 
@@ -168,7 +168,7 @@ class Segments:
         """The segments written before the oldest one that counts, oldest first; empty if none counts."""
         return self._written[: self._written.index(self._effective[0])] if self._effective else []
 
-    def holding(self, index: int) -> tuple[Segment, int | None] | None:
+    def locate(self, index: int) -> tuple[Segment, int | None] | None:
         """The segment that would contain `index`, and the first index of the next one."""
         position = bisect.bisect_right(self._effective, index, key=lambda segment: segment.first)
         if position == 0:
@@ -176,10 +176,10 @@ class Segments:
         following = self._effective[position].first if position < len(self._effective) else None
         return self._effective[position - 1], following
 
-    def behind(self, index: int) -> list[Segment]:
+    def before(self, index: int) -> list[Segment]:
         """The segments without any valid entry from `index` on, oldest first."""
-        holding = self.holding(index)
-        return self._written[: self._written.index(holding[0])] if holding else []
+        location = self.locate(index)
+        return self._written[: self._written.index(location[0])] if location else []
 
     def forget(self, segment: Segment) -> None:
         """Removes a segment from the list, after its file was removed."""
@@ -194,8 +194,8 @@ def read_entries(files: Files, key: bytes, segments: Segments, low: int) -> Iter
     Raises `Damage` for one that cannot be read.
     """
     index = low
-    while (holding := segments.holding(index)) is not None:
-        segment, following = holding
+    while (location := segments.locate(index)) is not None:
+        segment, following = location
         for entry in _entries_of(files, key, segment, index, following):
             yield entry
             index = entry.index + 1
@@ -212,8 +212,8 @@ def _entries_of(files: Files, key: bytes, segment: Segment, low: int, following:
             for entry in entries_in(files, segment.name, found):
                 if entry.index >= low and (following is None or entry.index < following):
                     yield entry
-    if scan.problem is not None:
-        raise Damage(f"{files.location}/{segment.name}", scan.offset, *scan.problem)
+    if scan.error is not None:
+        raise Damage(f"{files.location}/{segment.name}", scan.offset, *scan.error)
 
 
 def entries_in(files: Files, name: str, found: FoundBatch) -> list[Entry]:

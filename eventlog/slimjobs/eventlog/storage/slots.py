@@ -59,7 +59,7 @@ class Slots:
         return max(slot for slot in self._slots if slot is not None)
 
     @property
-    def behind(self) -> int:
+    def stale(self) -> int:
         """The position of the older or unreadable slot; 0 if both are the same."""
         return 1 if self._slots[0] == self.newest and self._slots[1] != self.newest else 0
 
@@ -149,7 +149,7 @@ class HardStateFile:
     # Slot 1 is normally written last. If it is older, the last write was to slot 0, and is repeated first.
     def repair(self) -> None:
         """Makes both slots durable with the newest value, after a crash, a failed sync or rot."""
-        newest, behind = self._slots.newest, self._slots.behind if self._slots.differ else 1
+        newest, behind = self._slots.newest, self._slots.stale if self._slots.differ else 1
         if self._slots.differ and behind == 1 and self._slots.both_readable:
             self._slots.write(0, newest)
         self._slots.write(behind, newest)
@@ -174,12 +174,12 @@ class MarkerFile:
 
     def repair(self) -> None:
         """Rewrites the newest slot, whose sync may have failed, or the one that is unreadable."""
-        behind = self._slots.behind
+        behind = self._slots.stale
         self._slots.write(1 - behind if self._slots.both_readable else behind, self._slots.newest)
 
     def write(self, number: int, index: int) -> None:
         self._written += 1
-        self._slots.write(self._slots.behind, Slot(self._written, number, index))
+        self._slots.write(self._slots.stale, Slot(self._written, number, index))
         self.number, self.index = number, index
 
     def close(self) -> None:

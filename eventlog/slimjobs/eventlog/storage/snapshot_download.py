@@ -16,38 +16,38 @@ from slimjobs.eventlog.storage.requests import ChunkSaved, SnapshotInstalled, Sn
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, publish_file, snapshot_name
 
 _FETCHED: Final = ".fetched" + TEMPORARY
-_MAY_PASS: Final = OUT_OF_SPACE | OUT_OF_DESCRIPTORS
+_TRANSIENT_ERRORS: Final = OUT_OF_SPACE | OUT_OF_DESCRIPTORS
 
 
-class FetchedSnapshot:
+class SnapshotDownload:
     """The pieces of one snapshot; there is at most one such file at a time."""
 
     def __init__(self, files: Files) -> None:
         self._files = files
         self._index: Index | None = None
-        self._held = 0
+        self._received = 0
 
     def save(self, index: Index, offset: int, content: bytes) -> ChunkSaved | SnapshotRefused:
         """Writes a piece at its offset, the first one into a new file. Returns a refusal if there is no space."""
         if offset == 0:
-            self._forget()
-        elif offset != self._held_of(index):
-            return ChunkSaved(index, self._held_of(index))
+            self._discard()
+        elif offset != self._received_for(index):
+            return ChunkSaved(index, self._received_for(index))
         try:
             self._write(_name(index), offset, content)
         except OSError as error:
-            if error.errno not in _MAY_PASS:
+            if error.errno not in _TRANSIENT_ERRORS:
                 raise
             self._index = index
-            self._forget()
+            self._discard()
             return SnapshotRefused(index, f"a piece of the snapshot could not be written: {error.strerror}")
-        self._index, self._held = index, offset + len(content)
-        return ChunkSaved(index, self._held)
+        self._index, self._received = index, offset + len(content)
+        return ChunkSaved(index, self._received)
 
     def install(self, index: Index) -> SnapshotInstalled | SnapshotRefused:
         """Publishes the fetched snapshot if it is valid, otherwise removes it and says why. This may be repeated."""
         if snapshot_name(index) in self._files.names():
-            self._forget()
+            self._discard()
             return SnapshotInstalled(SnapshotReader(self._files, index).header)
         if self._index != index:
             return SnapshotRefused(index, "no snapshot was fetched for this index")
@@ -55,7 +55,7 @@ class FetchedSnapshot:
             fetched = SnapshotReader(self._files, index, _name(index))
             fetched.verify()
         except Damage as damage:
-            self._forget()
+            self._discard()
             return SnapshotRefused(index, f"what was fetched is not a whole snapshot: {damage.finding}")
         refused = publish_file(self._files, _name(index), index)
         self._index = None
@@ -64,10 +64,10 @@ class FetchedSnapshot:
     def drop_up_to(self, index: Index) -> None:
         """Removes an unfinished transfer that the snapshot of this index has made useless."""
         if self._index is not None and self._index <= index:
-            self._forget()
+            self._discard()
 
-    def _held_of(self, index: Index) -> int:
-        return self._held if self._index == index else 0
+    def _received_for(self, index: Index) -> int:
+        return self._received if self._index == index else 0
 
     def _write(self, name: str, offset: int, content: bytes) -> None:
         file = self._files.open_writable(name)
@@ -76,10 +76,10 @@ class FetchedSnapshot:
         finally:
             self._files.close(file)
 
-    def _forget(self) -> None:
+    def _discard(self) -> None:
         if self._index is not None and _name(self._index) in self._files.names():
             self._files.remove(_name(self._index))
-        self._index, self._held = None, 0
+        self._index, self._received = None, 0
 
 
 def _name(index: Index) -> str:

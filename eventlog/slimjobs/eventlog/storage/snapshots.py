@@ -56,7 +56,7 @@ def snapshot_indices(files: Files) -> list[Index]:
     return sorted((Index(int(match[1])) for match in map(_NAME.fullmatch, files.names()) if match), reverse=True)
 
 
-def holds_snapshots(files: Files) -> bool:
+def has_snapshots(files: Files) -> bool:
     """Whether any snapshot was ever published here, readable or not."""
     return any(name.startswith("snapshot-") and not name.endswith(TEMPORARY) for name in files.names())
 
@@ -75,10 +75,10 @@ class SnapshotWriter:
         self._offset = 0
         self._refused: SnapshotRefused | None = None
         self._file: int | None = None
-        with self._refusing():
+        with self._abort_on_error():
             self._file = files.open_writable(self._name)
             files.truncate(self._file, 0)
-        self._put(_MAGIC)
+        self._append_bytes(_MAGIC)
         self.write(msgspec.msgpack.encode(header))
 
     @property
@@ -103,10 +103,10 @@ class SnapshotWriter:
     def finish(self) -> SnapshotRefused | None:
         """Completes the file, which `PublishSnapshot` makes durable. Returns a refusal if there was no space."""
         self._write_block()
-        self._put(_FOOTER.pack(_FOOTER_MARK, self._count, self.digest))
+        self._append_bytes(_FOOTER.pack(_FOOTER_MARK, self._count, self.digest))
         self._close()
         if self._refused is None:
-            with self._refusing():
+            with self._abort_on_error():
                 self._files.rename(self._name, snapshot_name(self._index) + TEMPORARY)
         return self._refused
 
@@ -118,20 +118,20 @@ class SnapshotWriter:
     def _write_block(self) -> None:
         with memoryview(self._block)[: self._filled] as block:
             frames = block[_BLOCK.size :]
-            self._checksum = _chained(self._checksum, frames)
+            self._checksum = _chain_checksum(self._checksum, frames)
             _BLOCK.pack_into(block, 0, len(frames), self._checksum)
-            self._put(block)
+            self._append_bytes(block)
         self._filled = _BLOCK.size
 
-    def _put(self, content: Buffer) -> None:
+    def _append_bytes(self, content: Buffer) -> None:
         if self._file is None:
             return
-        with self._refusing():
+        with self._abort_on_error():
             self._files.write(self._file, content, self._offset)
         self._offset += len(content)
 
     @contextlib.contextmanager
-    def _refusing(self) -> Iterator[None]:
+    def _abort_on_error(self) -> Iterator[None]:
         """Gives up this snapshot on a temporary error: a full disk, or no free descriptor. Others are fatal."""
         try:
             yield
@@ -159,7 +159,7 @@ class SnapshotReader:
         self._name = name or snapshot_name(index)
         frames = self._frames()
         try:
-            self.header = self._decoded(next(frames), index)
+            self.header = self._decode_header(next(frames), index)
         finally:
             frames.close()
 
@@ -199,7 +199,7 @@ class SnapshotReader:
                     raise self._damage(offset, "a footer that does not match", f"the hash of {count} frames")
                 return
             block = memoryview(content)[_BLOCK.size : _BLOCK.size + length]
-            checksum = _chained(checksum, block)
+            checksum = _chain_checksum(checksum, block)
             if len(block) < length or checksum != expected:
                 raise self._damage(offset, "bytes that do not match their checksum", f"a block from frame {count} on")
             for frame in self._frames_in(block, offset):
@@ -218,7 +218,7 @@ class SnapshotReader:
             at += _FRAME.size + length
             yield frame
 
-    def _decoded(self, frame: bytes, index: Index) -> SnapshotHeader:
+    def _decode_header(self, frame: bytes, index: Index) -> SnapshotHeader:
         try:
             header = msgspec.msgpack.decode(frame, type=SnapshotHeader)
         except msgspec.DecodeError as error:
@@ -294,9 +294,9 @@ def remove_damaged_snapshots(files: Files) -> None:
             files.remove(name)
 
 
-def _chained(before: bytes, block: Buffer) -> bytes:
+def _chain_checksum(before: bytes, block: Buffer) -> bytes:
     return hashlib.blake2b(block, digest_size=32, key=before).digest()
 
 
 def _digest(checksum: bytes, frames: int) -> bytes:
-    return _chained(checksum, frames.to_bytes(8, "little"))
+    return _chain_checksum(checksum, frames.to_bytes(8, "little"))

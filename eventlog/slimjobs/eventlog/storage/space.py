@@ -64,9 +64,9 @@ class SpaceManager:
             volume = self._files.volume()
         # A run's overrides are once in the log and twice in a snapshot, and runs may be admitted at any time.
         log_bytes = sum(segment.size for segment in self._needed_segments()) + extra_bytes
-        wanted = 2 * snapshots.get(self._log.base, 0) + 3 * log_bytes + 8 * limit + volume.allowance
+        target = 2 * snapshots.get(self._log.base, 0) + 3 * log_bytes + 8 * limit + volume.allowance
         free = volume.free
-        while free < wanted:
+        while free < target:
             before = self._written_bytes(snapshots)
             if not self._log.drop_oldest(self._log.base, DropReason.SPACE):
                 break
@@ -106,7 +106,7 @@ class SpaceManager:
 
     def _needed_segments(self) -> list[Segment]:
         segments = self._writer.segments
-        return list(segments)[len(segments.behind(self._log.base + 1)) :]
+        return list(segments)[len(segments.before(self._log.base + 1)) :]
 
     def _segment_limit(self, volume: Volume, snapshots: dict[Index, int]) -> int:
         own = self._writer.unused_bytes + self._written_bytes(snapshots)

@@ -1,7 +1,7 @@
 """A data directory as a whole, synchronous: opened once, recovered, then written by one thread at a time.
 
 `Storage.open` locks the directory, and creates it if it is missing. The state is rebuilt from `snapshot_frames` and
-`entries`. After that, the disk thread (`disk`) or a simulator owns the storage.
+`entries`. After that, the disk thread (`disk_thread`) or a simulator owns the storage.
 """
 
 from __future__ import annotations
@@ -41,12 +41,12 @@ from slimjobs.eventlog.storage.retention import (
 )
 from slimjobs.eventlog.storage.segments import load, read_entries
 from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, HardStateFile, MarkerFile, open_slots
-from slimjobs.eventlog.storage.snapshot_download import FetchedSnapshot
+from slimjobs.eventlog.storage.snapshot_download import SnapshotDownload
 from slimjobs.eventlog.storage.snapshots import (
     SnapshotReader,
     SnapshotWriter,
     discard_snapshot,
-    holds_snapshots,
+    has_snapshots,
     load_chunk,
     publish_snapshot,
     snapshot_indices,
@@ -80,7 +80,7 @@ class RecoveryReport(msgspec.Struct, frozen=True):
     """The damage that was found in them."""
 
 
-class _Origin(NamedTuple):
+class _OpenContext(NamedTuple):
     """How the directory was opened."""
 
     lock: int
@@ -100,23 +100,23 @@ class Storage:
         start: RecoveryPoint,
         hard_state: HardStateFile,
         marker: MarkerFile,
-        origin: _Origin,
+        context: _OpenContext,
     ) -> None:
         self._files, self._key, self._hard_state, self._marker = files, key, hard_state, marker
         self._snapshot = start.snapshot
-        self._lock = origin.lock
-        self._fetched = FetchedSnapshot(files)
+        self._lock = context.lock
+        self._download = SnapshotDownload(files)
         self.incarnation = key.hex()
         self.syncs = histogram(SYNC_BOUNDS_US)
         """The duration of syncs that somebody waited for, in us. The caller measures them."""
-        self._writer = LogWriter(files, key, start.scanned, origin.options.segment_bytes)
+        self._writer = LogWriter(files, key, start.scanned, context.options.segment_bytes)
         self._superseded_before = self.first_index if start.restarts else Index(1)
         if start.restarts:
             self._writer.restart_after(self.first_index - 1)
-        self._retained = RetainedLog(files, self._writer, origin.options.retention, Index(self.first_index - 1))
-        self._space = SpaceManager(files, self._writer, self._retained, origin.options.segment_bytes)
+        self._retained = RetainedLog(files, self._writer, context.options.retention, Index(self.first_index - 1))
+        self._space = SpaceManager(files, self._writer, self._retained, context.options.segment_bytes)
         damaged = tuple(str(damage) for _, damage in start.damaged)
-        self.report = RecoveryReport(origin.created, start.scanned.torn, damaged, origin.set_aside, origin.damage)
+        self.report = RecoveryReport(context.created, start.scanned.torn, damaged, context.set_aside, context.damage)
 
     @classmethod
     def open(cls, files: Files, new_incarnation: str, options: StorageOptions = DEFAULTS) -> Storage:
@@ -126,7 +126,7 @@ class Storage:
         `NewerFormat` or `Damage`, after changing nothing.
         """
         with locked(files) as lock:
-            return cls._recovered(files, new_incarnation, _Origin(lock, options))
+            return cls._recover(files, new_incarnation, _OpenContext(lock, options))
 
     @classmethod
     def open_or_set_aside(cls, files: Files, new_incarnation: str, options: StorageOptions = DEFAULTS) -> Storage:
@@ -136,15 +136,15 @@ class Storage:
         Raises `DirectoryLocked` or `NewerFormat`, after changing nothing.
         """
         with locked(files) as lock:
-            origin = _Origin(lock, options)
+            context = _OpenContext(lock, options)
             try:
-                return cls._recovered(files, new_incarnation, origin)
+                return cls._recover(files, new_incarnation, context)
             except Damage as damage:
-                origin = origin._replace(damage=damage.finding, set_aside=set_aside(files))
-            return cls._recovered(files, new_incarnation, origin)
+                context = context._replace(damage=damage.finding, set_aside=set_aside(files))
+            return cls._recover(files, new_incarnation, context)
 
     @classmethod
-    def _recovered(cls, files: Files, new_incarnation: str, origin: _Origin) -> Storage:
+    def _recover(cls, files: Files, new_incarnation: str, context: _OpenContext) -> Storage:
         with contextlib.ExitStack() as undo:
             created = create_if_missing(files, new_incarnation)
             key = read_identity(files).key
@@ -155,7 +155,7 @@ class Storage:
             start = find_recovery_point(files, key, marker.number)
             check_terms(files, key, start.scanned, hard_state.state)
             clean_up(files, start, hard_state, marker)
-            storage = cls(files, key, start, hard_state, marker, origin._replace(created=created))
+            storage = cls(files, key, start, hard_state, marker, context._replace(created=created))
             undo.pop_all()
         return storage
 
@@ -194,8 +194,8 @@ class Storage:
         Term 1 alone does not count: the founder of a cluster writes it before its first entry.
         """
         state = self._hard_state.state
-        held = self._writer.number > 0 or holds_snapshots(self._files) or len(set_aside_folders(self._files)) > 0
-        return not held and state.term <= 1 and not state.vote
+        has_data = self._writer.number > 0 or has_snapshots(self._files) or len(set_aside_folders(self._files)) > 0
+        return not has_data and state.term <= 1 and not state.vote
 
     @property
     def writable_bytes(self) -> int:
@@ -203,7 +203,7 @@ class Storage:
         return self._writer.writable_bytes
 
     @property
-    def wants_preallocation(self) -> bool:
+    def needs_preallocation(self) -> bool:
         return not self._writer.has_spare
 
     @property
@@ -238,12 +238,12 @@ class Storage:
         """
         if restart_after is not None:
             return self._restart(restart_after, entries)
-        cuts = truncate_after is not None and truncate_after < self.last_index
-        if not cuts and not entries:
+        truncates = truncate_after is not None and truncate_after < self.last_index
+        if not truncates and not entries:
             return None
-        self._check_follows(self.last_index if truncate_after is None or not cuts else truncate_after, entries)
-        self._writer.reserve(footprint_of(entries), anew=cuts)
-        if cuts and truncate_after is not None:
+        self._check_follows(self.last_index if truncate_after is None or not truncates else truncate_after, entries)
+        self._writer.reserve(footprint_of(entries), new_segment=truncates)
+        if truncates and truncate_after is not None:
             self._writer.truncate_after(truncate_after)
         self._writer.append(entries)
         return None
@@ -263,7 +263,7 @@ class Storage:
 
     def reserve(self, size: int) -> None:
         """Preallocates until `writable_bytes` is at least `size`. Raises `OutOfSpace`."""
-        self._writer.reserve(size, anew=False)
+        self._writer.reserve(size, new_segment=False)
 
     def reclaim(self, extra_bytes: int = 0) -> SnapshotPublished | None:
         """Adapts the segments to the volume, and removes history if space is low or would be after `extra_bytes`.
@@ -293,7 +293,7 @@ class Storage:
         """Measures the volume. `reserved` is the size of the `Reserve` that the result answers."""
         return self._space.measure(reserved)
 
-    def mark(self) -> None:
+    def update_marker(self) -> None:
         """Updates the marker of what is durable."""
         if self.marker_behind:
             self._marker.write(self._writer.synced, self.last_index)
@@ -312,11 +312,11 @@ class Storage:
             self.discard(index)
             return SnapshotRefused(index, "the log is not yet written up to there")
         self.sync()
-        self.mark()
+        self.update_marker()
         refused = publish_snapshot(self._files, index)
         if refused is not None:
             return refused
-        self._fetched.drop_up_to(index)
+        self._download.drop_up_to(index)
         self._retained.published(index)
         self._space.reclaim(0)
         first = first_index_for_replication(self._files, self._writer.segments)
@@ -340,16 +340,16 @@ class Storage:
 
     def save_chunk(self, index: Index, offset: int, content: bytes) -> ChunkSaved | SnapshotRefused:
         """Saves a piece of another node's snapshot. A restart loses it."""
-        return self._fetched.save(index, offset, content)
+        return self._download.save(index, offset, content)
 
     def install(self, index: Index) -> SnapshotInstalled | SnapshotRefused:
         """Publishes the fetched snapshot if it is complete. The log stays as it was until `append` restarts it."""
-        return self._fetched.install(index)
+        return self._download.install(index)
 
     def close(self) -> None:
         """Stops cleanly: makes everything durable and updates the marker."""
         self.sync()
-        self.mark()
+        self.update_marker()
         self.abandon()
 
     def abandon(self) -> None:
@@ -365,10 +365,10 @@ class Storage:
         self._check_follows(index, entries)
         size = footprint_of(entries) + RESTART_BYTES
         try:
-            self._writer.reserve(size, anew=True)
+            self._writer.reserve(size, new_segment=True)
         except OutOfSpace:
-            self._give_room(index)
-            self._writer.reserve(size, anew=True)
+            self._free_space_for_restart(index)
+            self._writer.reserve(size, new_segment=True)
         self._writer.restart_after(index)
         self._writer.append(entries)
         self.sync()
@@ -378,10 +378,10 @@ class Storage:
 
     # After a crash between this and the restart, the next start needs to know whether the log agrees with the snapshot
     # at `index`, and where the chain of batches ends. So what remains must be durable first.
-    def _give_room(self, index: Index) -> None:
+    def _free_space_for_restart(self, index: Index) -> None:
         """Removes segments without valid entries from `index` on, and releases the unused space of the current one."""
         self._writer.close_segment()
-        for segment in self._writer.segments.behind(index):
+        for segment in self._writer.segments.before(index):
             self._files.remove(segment.name)
             self._writer.segments.forget(segment)
 

@@ -1,4 +1,4 @@
-"""The work of a node's disk, run by the thread of `disk` or by a simulator: requests in order, answers in lists.
+"""The work of a node's disk, run by the thread of `disk_thread` or by a simulator: requests in order, answers in lists.
 
 All requests that wait share one write and one fdatasync. In between, the next segment is preallocated, so that the
 available space is known in advance, and the marker is updated once a second. The volume is measured after writes, the
@@ -14,12 +14,13 @@ from __future__ import annotations
 import contextlib
 import math
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from slimjobs.eventlog.raft.types import Index
+import msgspec
+
+from slimjobs.eventlog.raft.types import Entry, Index
 from slimjobs.eventlog.storage.batch import footprint_of
-from slimjobs.eventlog.storage.coalesce import coalesce
 from slimjobs.eventlog.storage.errors import OutOfSpace
 from slimjobs.eventlog.storage.requests import (
     ApplyRetention,
@@ -41,6 +42,33 @@ from slimjobs.eventlog.storage.requests import (
     Ticket,
 )
 from slimjobs.eventlog.storage.store import Storage
+
+
+class Write(msgspec.Struct, frozen=True):
+    """The combined effect of several `Persist`, except hard states. Written in this order: restart or cut, entries."""
+
+    restart_after: Index | None
+    truncate_after: Index | None
+    entries: list[Entry]
+
+
+def coalesce(requests: Iterable[Persist]) -> Write:
+    """Returns one write that leaves the disk as these requests would, one after the other."""
+    restart_after: Index | None = None
+    truncate_after: Index | None = None
+    entries: list[Entry] = []
+    for request in requests:
+        if request.restart_after is not None:
+            restart_after, truncate_after, entries = request.restart_after, None, []
+        if request.truncate_after is not None:
+            reaches_back = not entries or request.truncate_after < entries[0].index - 1
+            entries = [entry for entry in entries if entry.index <= request.truncate_after]
+            if reaches_back and restart_after is None:  # else the restart drops what was written anyway
+                before = request.truncate_after if truncate_after is None else truncate_after
+                truncate_after = min(before, request.truncate_after)
+        entries.extend(request.entries)
+    return Write(restart_after, truncate_after, entries)
+
 
 GROUP_BYTES: Final = 4 * 1024 * 1024
 """The size up to which requests share a write, well below that of a segment."""
@@ -65,8 +93,8 @@ class DiskWorker:
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         self._storage, self._deliver, self._clock = storage, deliver, clock
-        self._answers: list[DiskResponse] = []
-        self._held: list[Persist] = []
+        self._responses: list[DiskResponse] = []
+        self._pending: list[Persist] = []
         self._written = 0
         self._persisted = 0
         self._retry_at = self._marked_at = self._due_at = self._measure_at = clock()
@@ -77,7 +105,7 @@ class DiskWorker:
         """Does what is due of `run_background`, then these requests, which waited together."""
         self.run_background()
         for request in requests:
-            self._carry_out(request)
+            self._handle(request)
         self._persist()
 
     def run_background(self) -> None:
@@ -85,14 +113,14 @@ class DiskWorker:
         now = self._clock()
         if now < self._due_at:
             return
-        if self._storage.wants_preallocation and now >= self._retry_at:
+        if self._storage.needs_preallocation and now >= self._retry_at:
             self._preallocate(now)
-        if self._held and now >= self._retry_at:
+        if self._pending and now >= self._retry_at:
             self._persist()
         if self._storage.marker_behind and now >= self._marked_at + MARK_SECONDS:
-            self._storage.mark()
+            self._storage.update_marker()
             self._marked_at = now
-        self._look_ahead()
+        self._schedule_background()
 
     @property
     def idle_timeout(self) -> float | None:
@@ -100,33 +128,33 @@ class DiskWorker:
         return None if self._due_at == math.inf else max(0.0, self._due_at - self._clock())
 
     # This runs before answers are delivered. After that the loop is busy, and two Python threads slow each other down.
-    def _look_ahead(self) -> None:
+    def _schedule_background(self) -> None:
         """Computes when `run_background` will have something to do."""
         self._due_at = math.inf
-        if self._held or self._storage.wants_preallocation:
+        if self._pending or self._storage.needs_preallocation:
             self._due_at = self._retry_at
         if self._storage.marker_behind:
             self._due_at = min(self._due_at, self._marked_at + MARK_SECONDS)
 
-    def _carry_out(self, request: DiskRequest) -> None:
+    def _handle(self, request: DiskRequest) -> None:
         match request:
             case Persist():
-                self._held.append(request)
+                self._pending.append(request)
             case Load(low, high, max_bytes):
-                self._write_held()
-                self._answers.append(Loaded(self._storage.load(low, high, max_bytes)))
+                self._write_pending()
+                self._responses.append(Loaded(self._storage.load(low, high, max_bytes)))
             case PublishSnapshot(index):
                 self._persist()
                 self._publish(index)
             case DiscardSnapshot(index):
                 self._storage.discard(index)
             case LoadState():
-                self._answers.append(self._storage.load_state())
+                self._responses.append(self._storage.load_state())
             case LoadChunk(index, offset, max_bytes):
-                self._answers.append(self._storage.load_chunk(index, offset, max_bytes))
+                self._responses.append(self._storage.load_chunk(index, offset, max_bytes))
             case SaveChunk(index, offset, content):
                 self._reclaim(len(content))
-                self._answers.append(self._storage.save_chunk(index, offset, content))
+                self._responses.append(self._storage.save_chunk(index, offset, content))
             case Reserve(size):
                 self._reclaim(size)
                 with contextlib.suppress(OutOfSpace):  # the answer shows how much room there is
@@ -134,57 +162,57 @@ class DiskWorker:
                 self._report_space(size)
             case ApplyRetention():
                 if (compacted := self._storage.apply_retention()) is not None:
-                    self._answers.append(compacted)
+                    self._responses.append(compacted)
             case InstallSnapshot(index):
                 self._persist()
-                self._answers.append(self._storage.install(index))
+                self._responses.append(self._storage.install(index))
 
     def _persist(self) -> None:
         """Writes the requests that wait, makes them durable and answers them."""
-        self._write_held()
+        self._write_pending()
         if self._persisted < self._written:
-            began = self._clock()
+            started = self._clock()
             self._storage.sync()
-            self._storage.syncs.add(round((self._clock() - began) * 1e6))
+            self._storage.syncs.add(round((self._clock() - started) * 1e6))
             self._persisted = self._written
-            if self._bytes_to_measure <= 0 or began >= self._measure_at:
+            if self._bytes_to_measure <= 0 or started >= self._measure_at:
                 self._reclaim()
                 self._report_space()
-            self._answers.append(Persisted(Ticket(self._persisted), self._storage.writable_bytes))
-        self._look_ahead()
-        self._tell()
+            self._responses.append(Persisted(Ticket(self._persisted), self._storage.writable_bytes))
+        self._schedule_background()
+        self._flush_responses()
 
     def _publish(self, index: Index) -> None:
         published = self._storage.publish(index)
         self._report_space()
-        self._answers.append(published)
-        self._tell()
+        self._responses.append(published)
+        self._flush_responses()
 
     def _reclaim(self, extra_bytes: int = 0) -> None:
-        room = self._storage.writable_bytes
+        writable = self._storage.writable_bytes
         if (compacted := self._storage.reclaim(extra_bytes)) is not None:
-            self._answers.append(compacted)
-        if self._storage.writable_bytes != room:
-            self._answers.append(FreeSpace(self._storage.writable_bytes))
+            self._responses.append(compacted)
+        if self._storage.writable_bytes != writable:
+            self._responses.append(FreeSpace(self._storage.writable_bytes))
 
     def _report_space(self, reserved: int | None = None) -> None:
         space = self._storage.space(reserved)
-        self._answers.append(space)
+        self._responses.append(space)
         self._bytes_to_measure = space.free // MEASURE_SHARE
         self._measure_at = self._clock() + (AMPLE_MEASURE_SECONDS if space.free >= AMPLE_BYTES else MEASURE_SECONDS)
 
     # The newest hard state may become durable before entries that were requested earlier. This is harmless, since
     # nothing that depends on either is sent before both are durable.
-    def _write_held(self) -> None:
+    def _write_pending(self) -> None:
         """Writes the waiting requests that have space. The newest hard state needs none, so it never waits."""
-        if not self._held:
+        if not self._pending:
             return
-        hard_states = [request.hard_state for request in self._held if request.hard_state is not None]
+        hard_states = [request.hard_state for request in self._pending if request.hard_state is not None]
         if hard_states:
             self._storage.write_hard_state(hard_states[-1])
         try:
-            while self._held:
-                self._write_group(_group(self._held))
+            while self._pending:
+                self._write_group(_group(self._pending))
         except OutOfSpace:
             # New requests do not postpone this, since `run_background` has to make room.
             now = self._clock()
@@ -204,7 +232,7 @@ class DiskWorker:
         self._bytes_to_measure -= footprint_of(write.entries)
         if write.restart_after is not None:
             self._bytes_to_measure = 0
-        del self._held[: len(group)]
+        del self._pending[: len(group)]
         return None
 
     def _preallocate(self, now: float) -> None:
@@ -214,17 +242,17 @@ class DiskWorker:
         except OutOfSpace:
             self._retry_at = now + RETRY_SECONDS
         else:
-            self._answers.append(FreeSpace(self._storage.writable_bytes))
+            self._responses.append(FreeSpace(self._storage.writable_bytes))
         self._report_space()
-        self._tell()
+        self._flush_responses()
 
-    def _tell(self) -> None:
+    def _flush_responses(self) -> None:
         if (start := self._storage.log_start).dropped != self._reported_start.dropped:
             self._reported_start = start
-            self._answers.insert(0, start)
-        if self._answers:
-            answers, self._answers = self._answers, []
-            self._deliver(answers)
+            self._responses.insert(0, start)
+        if self._responses:
+            responses, self._responses = self._responses, []
+            self._deliver(responses)
 
 
 def _group(requests: Sequence[Persist]) -> Sequence[Persist]:

@@ -57,13 +57,13 @@ class LogWriter:
     @property
     def writable_bytes(self) -> int:
         """How many bytes, counted as by `footprint`, certainly have space, in whatever portions they are written."""
-        room = max(self._left, self._spare.capacity if self._spare else 0)
-        return max(0, room - RESTART_BYTES) if self._restarting else room
+        available = max(self._remaining_bytes, self._spare.capacity if self._spare else 0)
+        return max(0, available - RESTART_BYTES) if self._restarting else available
 
     @property
     def unused_bytes(self) -> int:
         """The space that is allocated and not written yet."""
-        return self._left + (self._spare.capacity if self._spare else 0)
+        return self._remaining_bytes + (self._spare.capacity if self._spare else 0)
 
     @property
     def has_spare(self) -> bool:
@@ -73,18 +73,18 @@ class LogWriter:
     @property
     def can_close_segment(self) -> bool:
         """Whether `close_segment` would leave `writable_bytes` as it is."""
-        return self._spare is not None and self._spare.capacity >= self._left
+        return self._spare is not None and self._spare.capacity >= self._remaining_bytes
 
-    def reserve(self, size: int, anew: bool) -> None:
-        """Reserves space for this many bytes, with `anew` in a new segment. Raises `OutOfSpace`."""
+    def reserve(self, size: int, new_segment: bool) -> None:
+        """Reserves space for this many bytes, with `new_segment` in a new segment. Raises `OutOfSpace`."""
         if self._restarting:
             size += RESTART_BYTES
-        if not anew and size <= self._left:
+        if not new_segment and size <= self._remaining_bytes:
             return
         if self._spare is None:
             self.preallocate(size)
         elif self._spare.capacity < size:
-            self._spare = self._spare._replace(capacity=self._allocated(self._spare.file, size))
+            self._spare = self._spare._replace(capacity=self._allocate(self._spare.file, size))
 
     def preallocate(self, size: int = 0) -> None:
         """Prepares the next segment, with at least this size. Raises `OutOfSpace`."""
@@ -93,7 +93,7 @@ class LogWriter:
         name = segment_name(sequence)
         file = self._files.open_writable(name)
         try:
-            capacity = self._allocated(file, max(size, self.segment_bytes))
+            capacity = self._allocate(file, max(size, self.segment_bytes))
         except OutOfSpace:
             self._files.close(file)
             self._files.remove(name)
@@ -138,17 +138,17 @@ class LogWriter:
         self._file = self._spare = None
 
     @property
-    def _left(self) -> int:
+    def _remaining_bytes(self) -> int:
         last = self.segments.last
         return self.capacity - last.size if self._file is not None and last is not None else 0
 
     def _write_batch(self, entries: Sequence[Entry] | None) -> None:
         first = self.next_index
         checksum = batch.encode(self._buffer, self._key, entries, first, self.number + 1, self.synced, self._previous)
-        if len(self._buffer) > self._left:
+        if len(self._buffer) > self._remaining_bytes:
             self._start_spare(first)
             return self._write_batch(entries)  # again, because `synced` has changed
-        file, segment = self._present()
+        file, segment = self._current()
         self._files.write(file, self._buffer, segment.size)
         segment.grow(first, segment.size, segment.size + len(self._buffer))
         self.number, self._previous = self.number + 1, checksum
@@ -157,7 +157,7 @@ class LogWriter:
             self._buffer = bytearray()
         return None
 
-    def _present(self) -> tuple[int, Segment]:
+    def _current(self) -> tuple[int, Segment]:
         last = self.segments.last
         if self._file is None or last is None:
             raise AssertionError("a batch without a segment: nothing was reserved for it")
@@ -178,12 +178,12 @@ class LogWriter:
         """
         self.sync()
         if self._file is not None:
-            file, segment = self._present()
+            file, segment = self._current()
             self._files.truncate(file, segment.size)
             self._files.close(file)
             self._file, self.capacity = None, 0
 
-    def _allocated(self, file: int, size: int) -> int:
+    def _allocate(self, file: int, size: int) -> int:
         try:
             self._files.allocate(file, size)
         except OSError as error:

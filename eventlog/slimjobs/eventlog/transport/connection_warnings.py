@@ -10,7 +10,7 @@ from typing import Final
 REPEAT_SECONDS: Final = 60.0
 MAX_ADDRESSES: Final = 256
 MAX_REASONS: Final = 16
-EVERYONE: Final = "other addresses"
+OTHER_ADDRESSES: Final = "other addresses"
 
 logger: Final = logging.getLogger(__name__)
 
@@ -20,44 +20,44 @@ class ConnectionWarnings:
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
-        self._said: dict[str, float] = {}
-        self._unsaid: dict[str, int] = {}
+        self._logged_at: dict[str, float] = {}
+        self._suppressed: dict[str, int] = {}
         self._reasons: dict[str, set[str]] = {}
 
     def warn_address(self, host: str, reason: str) -> None:
         """Warns once a minute for each address, with the number of warnings that were suppressed."""
         now = self._clock()
-        if host not in self._said and len(self._said) >= MAX_ADDRESSES:
+        if host not in self._logged_at and len(self._logged_at) >= MAX_ADDRESSES:
             self._forget_old(now)
-            host = host if len(self._said) < MAX_ADDRESSES else EVERYONE
-        if now - self._said.get(host, -REPEAT_SECONDS) < REPEAT_SECONDS:
-            self._unsaid[host] = self._unsaid.get(host, 0) + 1
+            host = host if len(self._logged_at) < MAX_ADDRESSES else OTHER_ADDRESSES
+        if now - self._logged_at.get(host, -REPEAT_SECONDS) < REPEAT_SECONDS:
+            self._suppressed[host] = self._suppressed.get(host, 0) + 1
             return
-        self._said[host] = now
-        unsaid = self._unsaid.pop(host, 0)
-        more = f" (and {unsaid:,} more from there since the last such message)" if unsaid else ""
-        logger.warning("a connection from %s was closed: %s%s", host, _plain(reason), more)
+        self._logged_at[host] = now
+        suppressed = self._suppressed.pop(host, 0)
+        more = f" (and {suppressed:,} more from there since the last such message)" if suppressed else ""
+        logger.warning("a connection from %s was closed: %s%s", host, _printable(reason), more)
 
     def _forget_old(self, now: float) -> None:
-        for host in [host for host, said_at in self._said.items() if now - said_at >= REPEAT_SECONDS]:
-            del self._said[host]
-            self._unsaid.pop(host, None)
+        for host in [host for host, logged_at in self._logged_at.items() if now - logged_at >= REPEAT_SECONDS]:
+            del self._logged_at[host]
+            self._suppressed.pop(host, None)
 
     def warn_peer(self, peer: str, reason: str, level: int = logging.WARNING) -> None:
         """Warns once for each reason until `forget`, since a peer is dialed again and again."""
         if peer not in self._reasons and len(self._reasons) >= MAX_ADDRESSES:  # any address can claim a peer's name
-            self.warn_address(EVERYONE, f"{peer}: {reason}")
+            self.warn_address(OTHER_ADDRESSES, f"{peer}: {reason}")
             return
         reasons = self._reasons.setdefault(peer, set())
         if reason not in reasons and len(reasons) < MAX_REASONS:
             reasons.add(reason)
-            logger.log(level, "no connection %s: %s", peer, _plain(reason))
+            logger.log(level, "no connection %s: %s", peer, _printable(reason))
 
     def forget(self, peer: str) -> None:
         """The connection works now."""
         self._reasons.pop(peer, None)
 
 
-def _plain(reason: str) -> str:
+def _printable(reason: str) -> str:
     """Replaces unprintable characters, so that a stranger cannot forge lines of the log."""
-    return "".join(message if message.isprintable() else "?" for message in reason)
+    return "".join(character if character.isprintable() else "?" for character in reason)

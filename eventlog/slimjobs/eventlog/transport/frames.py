@@ -56,7 +56,7 @@ class FrameReader:
         if len(self._bytes) < begin:
             return None
         (length,) = _LENGTH.unpack_from(self._bytes, self._position)
-        self._judge(length)
+        self._check_length(length)
         if len(self._bytes) < begin + length:
             return None
         self._position = begin + length
@@ -75,11 +75,11 @@ class FrameReader:
         return bodies
 
     @property
-    def held(self) -> int:
+    def buffered_bytes(self) -> int:
         """The number of bytes that wait for the rest of their frame."""
         return len(self._bytes) - self._position
 
-    def _judge(self, length: int) -> None:
+    def _check_length(self, length: int) -> None:
         if length == 0:
             raise ProtocolError("an empty frame")
         if length > self.max_bytes:

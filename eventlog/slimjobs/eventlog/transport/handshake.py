@@ -50,79 +50,83 @@ class Handshake:
 
     def __init__(
         self,
-        greeting: Callable[[], Hello],
-        judge: PeerCheck,
+        own_hello: Callable[[], Hello],
+        check_peer: PeerCheck,
         peers: Mapping[str, PeerAddress],
         contexts: TlsContexts | None,
         limits: TransportLimits,
         allow_plaintext: bool,
         check_address: AddressCheck | None,
     ) -> None:
-        self._greeting, self._judge, self._peers = greeting, judge, peers
+        self._own_hello, self._check_peer, self._peers = own_hello, check_peer, peers
         self._contexts, self._limits = contexts, limits
         self._check_address = check_address
         self.is_tls_optional = contexts is not None and allow_plaintext
 
-    async def connect(self, socket: trio.SocketStream, judge: PeerCheck, plaintext: bool) -> tuple[Link, Hello]:
+    async def connect(self, socket: trio.SocketStream, check_target: PeerCheck, plaintext: bool) -> tuple[Link, Hello]:
         """Greets first, on a connection that this node dialed. `plaintext`: without TLS, even if it is configured."""
-        with _in_time(self._limits.handshake_seconds):
-            link, certificate = await self._link(socket, plaintext, server_side=False)
-            await link.send_frame(_framed(self._greeting()))
-            answer = await _hear(link)
-            if isinstance(answer, str):
-                raise HandshakeRejected(f"it says {answer!r}")
-            if reason := self._objection(answer, certificate) or judge(answer) or self._judge(answer):
-                raise HandshakeRejected(reason, answer.name)
-        return link, answer
+        with _handshake_timeout(self._limits.handshake_seconds):
+            link, certificate = await self._open_link(socket, plaintext, server_side=False)
+            await link.send_frame(_encode_frame(self._own_hello()))
+            response = await _receive_hello(link)
+            if isinstance(response, str):
+                raise HandshakeRejected(f"it says {response!r}")
+            if (
+                reason := self._check_hello(response, certificate)
+                or check_target(response)
+                or self._check_peer(response)
+            ):
+                raise HandshakeRejected(reason, response.name)
+        return link, response
 
     async def accept(self, socket: trio.SocketStream) -> tuple[Link, Hello]:
         """Waits for the dialer's greeting, then greets back or says why not."""
-        with _in_time(self._limits.handshake_seconds):
+        with _handshake_timeout(self._limits.handshake_seconds):
             plaintext = self.is_tls_optional and not await starts_with_tls(socket)
-            link, certificate = await self._link(socket, plaintext, server_side=True)
-            dialer = await _hear(link)
+            link, certificate = await self._open_link(socket, plaintext, server_side=True)
+            dialer = await _receive_hello(link)
             if isinstance(dialer, str):
                 raise ProtocolError("a refusal where a greeting was due")
-            if reason := await self._objection_to_dialer(dialer, certificate, remote_host(socket)):
-                await link.send_frame(_framed(reason[:MAX_REASON_LENGTH]))
+            if reason := await self._check_dialer(dialer, certificate, remote_host(socket)):
+                await link.send_frame(_encode_frame(reason[:MAX_REASON_LENGTH]))
                 raise HandshakeRejected(reason, dialer.name)
-            await link.send_frame(_framed(self._greeting()))
+            await link.send_frame(_encode_frame(self._own_hello()))
         return link, dialer
 
-    async def _link(
+    async def _open_link(
         self, socket: trio.SocketStream, plaintext: bool, server_side: bool
     ) -> tuple[Link, Certificate | None]:
         if self._contexts is None or plaintext:
             return Link(socket, socket), None
-        context = self._contexts.accepting() if server_side else self._contexts.dialing()
+        context = self._contexts.server_context() if server_side else self._contexts.client_context()
         secured = await secure(socket, context, server_side)
         return Link(socket, secured), certificate_of(secured)
 
-    def _objection(self, greeting: Hello, certificate: Certificate | None) -> str:
-        if greeting.protocol != PROTOCOL:
-            return f"{greeting.name!r} speaks protocol {greeting.protocol}, {self._greeting().name!r} {PROTOCOL}"
-        if greeting.guest:
+    def _check_hello(self, hello: Hello, certificate: Certificate | None) -> str:
+        if hello.protocol != PROTOCOL:
+            return f"{hello.name!r} speaks protocol {hello.protocol}, {self._own_hello().name!r} {PROTOCOL}"
+        if hello.guest:
             return "this port is for peers only; clients use HTTP"
         if certificate is not None:
-            peer = self._peers.get(greeting.name)
+            peer = self._peers.get(hello.name)
             if peer is None or not certifies(certificate, peer.name, peer.host):
-                return f"its certificate is not for {greeting.name!r}"
+                return f"its certificate is not for {hello.name!r}"
         return ""
 
     # The node's own objections come last, since they reveal the cluster's id and its members.
-    async def _objection_to_dialer(self, greeting: Hello, certificate: Certificate | None, source: str) -> str:
-        if reason := self._objection(greeting, certificate):
+    async def _check_dialer(self, hello: Hello, certificate: Certificate | None, source: str) -> str:
+        if reason := self._check_hello(hello, certificate):
             return reason
-        peer = self._peers.get(greeting.name)
+        peer = self._peers.get(hello.name)
         if peer is None:
-            return f"no peer is named {greeting.name!r}"
+            return f"no peer is named {hello.name!r}"
         if certificate is None and self._check_address is not None:
             reason = await self._check_address(peer, source)
-        return reason or self._judge(greeting)
+        return reason or self._check_peer(hello)
 
 
 @contextmanager
-def _in_time(seconds: float) -> Iterator[None]:
+def _handshake_timeout(seconds: float) -> Iterator[None]:
     try:
         with trio.fail_after(seconds):
             yield
@@ -130,11 +134,11 @@ def _in_time(seconds: float) -> Iterator[None]:
         raise ProtocolError(f"no greeting within {seconds:g} s") from None
 
 
-def _framed(said: Hello | str) -> bytes:
-    return frame(encode(said))
+def _encode_frame(message: Hello | str) -> bytes:
+    return frame(encode(message))
 
 
-async def _hear(link: Link) -> Hello | str:
+async def _receive_hello(link: Link) -> Hello | str:
     while (body := link.frames.take()) is None:
         await link.read()
     try:

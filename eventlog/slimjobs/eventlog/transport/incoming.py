@@ -24,7 +24,7 @@ from slimjobs.eventlog.transport.sockets import enable_keepalive, remote_host
 logger: Final = logging.getLogger(__name__)
 
 
-class Incoming(Generic[M]):
+class InboundConnections(Generic[M]):
     """Accepts connections from the peers with these names."""
 
     def __init__(
@@ -38,8 +38,8 @@ class Incoming(Generic[M]):
         self._names, self._handshake, self._router = peers, handshake, router
         self._warnings, self._limits = warnings, limits
         self._peers: dict[str, Link] = {}
-        self._strangers: dict[int, trio.CancelScope] = {}
-        self._last_stranger = 0
+        self._handshakes: dict[int, trio.CancelScope] = {}
+        self._last_handshake = 0
 
     async def serve(self, socket: trio.SocketStream) -> None:
         """Serves one connection until it ends. Raises nothing that the other side causes."""
@@ -56,48 +56,48 @@ class Incoming(Generic[M]):
 
     async def _serve(self, socket: trio.SocketStream, host: str) -> None:
         try:
-            met = await self._meet(socket)
-        except HandshakeRejected as refused:
-            self._tell(refused, host)
+            met = await self._accept(socket)
+        except HandshakeRejected as rejection:
+            self._warn_rejected(rejection, host)
         else:
-            link, greeting = met
-            self._warnings.forget(_whom(greeting.name, host))
-            await self._serve_peer(link, greeting)
+            link, hello = met
+            self._warnings.forget(_describe_peer(hello.name, host))
+            await self._serve_peer(link, hello)
 
     # A peer introduces itself at once. So when too many connections are silent, the one silent for longest is closed,
     # and strangers cannot keep a peer out.
-    async def _meet(self, socket: trio.SocketStream) -> tuple[Link, Hello]:
-        while len(self._strangers) >= self._limits.handshakes:
-            self._strangers.pop(next(iter(self._strangers))).cancel()
-        self._last_stranger += 1
-        number = self._last_stranger
+    async def _accept(self, socket: trio.SocketStream) -> tuple[Link, Hello]:
+        while len(self._handshakes) >= self._limits.handshakes:
+            self._handshakes.pop(next(iter(self._handshakes))).cancel()
+        self._last_handshake += 1
+        number = self._last_handshake
         with trio.CancelScope() as scope:
-            self._strangers[number] = scope
+            self._handshakes[number] = scope
             try:
                 return await self._handshake.accept(socket)
             finally:
-                self._strangers.pop(number, None)
+                self._handshakes.pop(number, None)
         raise ProtocolError(f"{self._limits.handshakes} newer connections arrived before it introduced itself")
 
-    def _tell(self, refused: HandshakeRejected, host: str) -> None:
-        if refused.name in self._names:
-            self._warnings.warn_peer(_whom(refused.name, host), str(refused))
+    def _warn_rejected(self, rejection: HandshakeRejected, host: str) -> None:
+        if rejection.name in self._names:
+            self._warnings.warn_peer(_describe_peer(rejection.name, host), str(rejection))
         else:
-            self._warnings.warn_address(host, str(refused))
+            self._warnings.warn_address(host, str(rejection))
 
-    async def _serve_peer(self, link: Link, greeting: Hello) -> None:
-        older = self._peers.get(greeting.name)
+    async def _serve_peer(self, link: Link, hello: Hello) -> None:
+        older = self._peers.get(hello.name)
         if older is not None:
             older.close()
-        self._peers[greeting.name] = link
+        self._peers[hello.name] = link
         link.open(self._limits.frame_bytes, buffered_bytes=0)
         try:
-            await self._router.receive(link, greeting)
+            await self._router.receive(link, hello)
         finally:
-            if self._peers.get(greeting.name) is link:
-                del self._peers[greeting.name]
+            if self._peers.get(hello.name) is link:
+                del self._peers[hello.name]
             link.close()
 
 
-def _whom(name: str, host: str) -> str:
+def _describe_peer(name: str, host: str) -> str:
     return f"from {name} at {host}"

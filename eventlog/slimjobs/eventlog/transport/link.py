@@ -40,9 +40,9 @@ class Link:
     def __init__(self, plain: trio.SocketStream, stream: ByteStream) -> None:
         self._socket, self._stream = plain.socket, stream
         self._direct = plain is stream
-        self._room = 0
-        self._waiting: deque[bytes] = deque()
-        self._size = 0
+        self._buffer_limit = 0
+        self._queue: deque[bytes] = deque()
+        self._queued_bytes = 0
         self._wake = trio.Event()
         self._closed = False
         self.frames = FrameReader(MAX_HELLO_BYTES)
@@ -50,31 +50,32 @@ class Link:
 
     def open(self, frame_bytes: int, buffered_bytes: int) -> None:
         """Sets the limits for received frames and for the send buffer, once the other side is known."""
-        self.frames.max_bytes, self._room = frame_bytes, buffered_bytes
+        self.frames.max_bytes, self._buffer_limit = frame_bytes, buffered_bytes
 
     def offer(self, frames: Sequence[bytes]) -> int:
         """Sends these frames, and returns how many were dropped. If nothing waits, one may exceed the limit."""
         if self._closed:
             return len(frames)
-        taken: list[bytes] = []
-        size = self._size
+        accepted: list[bytes] = []
+        size = self._queued_bytes
         for frame in frames:
-            if not size or size + len(frame) <= self._room:
-                taken.append(frame)
+            if not size or size + len(frame) <= self._buffer_limit:
+                accepted.append(frame)
                 size += len(frame)
-        self._send(b"".join(taken))
-        return len(frames) - len(taken)
+        self._send(b"".join(accepted))
+        return len(frames) - len(accepted)
 
     def _send(self, chunk: bytes) -> None:
-        # Write directly only if nothing waits, to keep the order. `_size` includes the chunk that is being written.
-        if chunk and self._direct and not self._size:
-            chunk = chunk[self._written(chunk) :]
+        # Write directly only if nothing waits, to keep the order. `_queued_bytes` includes the chunk that is being
+        # written.
+        if chunk and self._direct and not self._queued_bytes:
+            chunk = chunk[self._try_write(chunk) :]
         if chunk:
-            self._waiting.append(chunk)
-            self._size += len(chunk)
+            self._queue.append(chunk)
+            self._queued_bytes += len(chunk)
             self._wake.set()
 
-    def _written(self, chunk: bytes) -> int:
+    def _try_write(self, chunk: bytes) -> int:
         """Returns how many bytes the socket accepted."""
         try:
             return os.write(self._socket.fileno(), chunk)
@@ -89,16 +90,16 @@ class Link:
             while not self._closed:
                 await self._wake.wait()
                 self._wake = trio.Event()
-                while self._waiting:
+                while self._queue:
                     await self._write(self._next_chunk())
         except (OSError, trio.BrokenResourceError, trio.ClosedResourceError):
             self.close()
 
     def _next_chunk(self) -> bytes:
-        chunks = [self._waiting.popleft()]
+        chunks = [self._queue.popleft()]
         size = len(chunks[0])
-        while self._waiting and size + len(self._waiting[0]) <= WRITE_BYTES:
-            chunks.append(self._waiting.popleft())
+        while self._queue and size + len(self._queue[0]) <= WRITE_BYTES:
+            chunks.append(self._queue.popleft())
             size += len(chunks[-1])
         return b"".join(chunks) if len(chunks) > 1 else chunks[0]
 
@@ -106,7 +107,7 @@ class Link:
         # In parts: TLS copies what it is given twice, and keeps a buffer of that size.
         for start in range(0, len(chunk), WRITE_BYTES):
             await self._stream.send_all(chunk[start : start + WRITE_BYTES])
-        self._size -= len(chunk)
+        self._queued_bytes -= len(chunk)
 
     async def send_frame(self, frame: bytes) -> None:
         """Writes a frame and waits until it is sent; only before the first `offer`. Raises like `read`."""
@@ -140,7 +141,7 @@ class Link:
         """Ends the connection now, and wakes the tasks that use it. This may be repeated."""
         self._closed = True
         self._socket.close()
-        self._waiting.clear()
+        self._queue.clear()
         self._wake.set()
 
 

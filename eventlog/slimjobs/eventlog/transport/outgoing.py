@@ -16,12 +16,12 @@ from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconne
 from slimjobs.eventlog.transport.limits import TransportLimits
 from slimjobs.eventlog.transport.link import Link, LinkClosed
 from slimjobs.eventlog.transport.router import M, MessageRouter
-from slimjobs.eventlog.transport.sockets import PeerAddress, Unreachable, dial
+from slimjobs.eventlog.transport.sockets import DialError, PeerAddress, dial
 
 logger: Final = logging.getLogger(__name__)
 
 
-class Outgoing(Generic[M]):
+class OutboundConnection(Generic[M]):
     """Keeps a connection to this peer."""
 
     def __init__(
@@ -34,41 +34,41 @@ class Outgoing(Generic[M]):
     ) -> None:
         self._peer, self._handshake, self._router = peer, handshake, router
         self._warnings, self._limits = warnings, limits
-        self._last: Hello | None = None
+        self._last_hello: Hello | None = None
         """The last greeting of a peer whose connection was lost, until its process is known to have ended."""
 
     async def run(self, nursery: trio.Nursery, peers: Mapping[str, PeerAddress]) -> None:
         """Dials as long as the peer is among `peers`. Links write in tasks of the nursery."""
-        pause = self._limits.initial_redial_seconds
+        delay = self._limits.initial_redial_seconds
         while True:
             self._peer = peers.get(self._peer.name, self._peer)
-            if await self._visit(nursery) >= self._limits.max_redial_seconds:
-                pause = self._limits.initial_redial_seconds
+            if await self._connect(nursery) >= self._limits.max_redial_seconds:
+                delay = self._limits.initial_redial_seconds
                 continue  # at once: a refusal now shows that the process has ended, long before a timeout would
             if self._peer.name not in peers:
                 return
-            await trio.sleep(random.uniform(pause / 2, pause))
-            pause = min(2 * pause, self._limits.max_redial_seconds)
+            await trio.sleep(random.uniform(delay / 2, delay))
+            delay = min(2 * delay, self._limits.max_redial_seconds)
 
     @property
-    def _whom(self) -> str:
+    def _description(self) -> str:
         return f"to {self._peer}"
 
-    async def _visit(self, nursery: trio.Nursery, tls_error: str = "") -> float:
+    async def _connect(self, nursery: trio.Nursery, tls_error: str = "") -> float:
         """Makes one connection, and returns how many seconds it lasted.
 
         If TLS is optional and fails, a second attempt in plaintext follows, which gets that `tls_error`.
         """
         try:
             socket = await dial(self._peer, self._limits)
-        except Unreachable as error:
-            await self._unreachable(error)
+        except DialError as error:
+            await self._on_unreachable(error)
             return 0.0
         try:
-            link, greeting = await self._handshake.connect(socket, self._objection, plaintext=bool(tls_error))
+            link, hello = await self._handshake.connect(socket, self._check_target, plaintext=bool(tls_error))
             if tls_error:
-                logger.warning("the connection %s is plaintext, since TLS failed: %r", self._whom, tls_error)
-            return await self._keep(link, greeting, nursery)
+                logger.warning("the connection %s is plaintext, since TLS failed: %r", self._description, tls_error)
+            return await self._serve(link, hello, nursery)
         except (HandshakeRejected, ProtocolError, LinkClosed) as error:
             reason = str(error) or type(error).__name__
         finally:
@@ -76,39 +76,39 @@ class Outgoing(Generic[M]):
         if tls_error:
             reason = f"{tls_error}; in plaintext: {reason}"
         elif self._handshake.is_tls_optional:
-            return await self._visit(nursery, tls_error=reason)
-        self._warnings.warn_peer(self._whom, reason)
+            return await self._connect(nursery, tls_error=reason)
+        self._warnings.warn_peer(self._description, reason)
         return 0.0
 
-    async def _unreachable(self, error: Unreachable) -> None:
-        self._warnings.warn_peer(self._whom, str(error), logging.INFO)
-        if error.refused and self._last is not None:
-            lost, self._last = self._last, None
+    async def _on_unreachable(self, error: DialError) -> None:
+        self._warnings.warn_peer(self._description, str(error), logging.INFO)
+        if error.refused and self._last_hello is not None:
+            lost, self._last_hello = self._last_hello, None
             self._router.deliver([PeerDisconnected(lost.name, lost.node, refused=True)])
 
-    def _objection(self, greeting: Hello) -> str:
-        if greeting.name != self._peer.name:
-            return f"{greeting.name!r} answers there"
-        if self._router.is_connected(greeting.node):
-            return f"its node id {greeting.node} is that of another peer"
+    def _check_target(self, hello: Hello) -> str:
+        if hello.name != self._peer.name:
+            return f"{hello.name!r} answers there"
+        if self._router.is_connected(hello.node):
+            return f"its node id {hello.node} is that of another peer"
         return ""
 
-    async def _keep(self, link: Link, greeting: Hello, nursery: trio.Nursery) -> float:
+    async def _serve(self, link: Link, hello: Hello, nursery: trio.Nursery) -> float:
         """Serves a link until it ends, and returns how many seconds it lasted."""
-        met_at = trio.current_time()
+        connected_at = trio.current_time()
         link.open(self._limits.frame_bytes, self._limits.buffered_bytes)
-        self._router.add(greeting.node, link)
+        self._router.add(hello.node, link)
         nursery.start_soon(link.write_forever)
-        self._warnings.forget(self._whom)
-        self._last = greeting
-        logger.info("connected %s", self._whom)
+        self._warnings.forget(self._description)
+        self._last_hello = hello
+        logger.info("connected %s", self._description)
         try:
-            self._router.deliver([PeerConnected(greeting)])
-            await self._router.receive(link, greeting)
+            self._router.deliver([PeerConnected(hello)])
+            await self._router.receive(link, hello)
         except (ProtocolError, LinkClosed) as error:
-            logger.warning("lost the connection %s: %s", self._whom, error)
+            logger.warning("lost the connection %s: %s", self._description, error)
         finally:
-            self._router.remove(greeting.node, link)
+            self._router.remove(hello.node, link)
             link.close()
-        self._router.deliver([PeerDisconnected(greeting.name, greeting.node)])
-        return trio.current_time() - met_at
+        self._router.deliver([PeerDisconnected(hello.name, hello.node)])
+        return trio.current_time() - connected_at

@@ -85,11 +85,11 @@ class MessageRouter(Generic[M]):
     async def receive(self, link: Link, sender: Hello) -> None:
         """Delivers received messages, all of one read together. Raises `Lost` or `ProtocolError`."""
         while True:
-            if messages := [self._decoded(body, sender) for body in link.frames.take_all()]:
+            if messages := [self._decode(body, sender) for body in link.frames.take_all()]:
                 self.deliver(messages)
             await link.read()
 
-    def _decoded(self, body: bytes, sender: Hello) -> M:
+    def _decode(self, body: bytes, sender: Hello) -> M:
         try:
             return self._codec.decode(body, sender)
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:

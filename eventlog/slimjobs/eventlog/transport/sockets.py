@@ -27,7 +27,7 @@ class PeerAddress(msgspec.Struct, frozen=True):
         return f"{self.name} at {self.host}:{self.port}"
 
 
-class Unreachable(LinkClosed):
+class DialError(LinkClosed):
     """A dial failed. `refused`: every address refused the connection."""
 
     def __init__(self, reason: str, refused: bool = False) -> None:
@@ -49,26 +49,26 @@ async def listen(host: str | None, port: int, backlog: int = BACKLOG) -> list[tr
 
 
 async def dial(peer: PeerAddress, limits: TransportLimits) -> trio.SocketStream:
-    """Connects to the peer, and resolves its host first. Raises `Unreachable`."""
+    """Connects to the peer, and resolves its host first. Raises `DialError`."""
     try:
         with trio.fail_after(limits.connect_seconds):
             stream = await trio.open_tcp_stream(peer.host, peer.port)
     except trio.TooSlowError:
-        raise Unreachable(f"no connection within {limits.connect_seconds:g} s") from None
+        raise DialError(f"no connection within {limits.connect_seconds:g} s") from None
     except OSError as error:
-        raise _unreachable(error) from error
+        raise _dial_error(error) from error
     except UnicodeError as error:  # the resolver's error for a label that is empty or too long
-        raise Unreachable(f"no host name: {error}") from error
+        raise DialError(f"no host name: {error}") from error
     enable_keepalive(stream, limits)
     return stream
 
 
-def _unreachable(error: OSError) -> Unreachable:
+def _dial_error(error: OSError) -> DialError:
     """Trio tries all addresses of a host and raises one error, with the error of each address as its cause."""
     group = error.__cause__
     causes = group.exceptions if isinstance(group, BaseExceptionGroup) else (error,)
     reasons = {str(getattr(cause, "strerror", None) or cause) for cause in causes}
-    return Unreachable(", ".join(sorted(reasons)), all(isinstance(cause, ConnectionRefusedError) for cause in causes))
+    return DialError(", ".join(sorted(reasons)), all(isinstance(cause, ConnectionRefusedError) for cause in causes))
 
 
 def enable_keepalive(stream: trio.SocketStream, limits: TransportLimits) -> None:

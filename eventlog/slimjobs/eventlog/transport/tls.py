@@ -46,25 +46,25 @@ class TlsContexts:
 
     def __init__(self, files: TlsFiles, warnings: ConnectionWarnings) -> None:
         self._files, self._warnings = files, warnings
-        self._seen = _versions(files)
-        self._dialing, self._accepting = _read(files)
+        self._file_versions = _versions(files)
+        self._client, self._server = _read(files)
 
-    def dialing(self) -> ssl.SSLContext:
+    def client_context(self) -> ssl.SSLContext:
         self._refresh()
-        return self._dialing
+        return self._client
 
-    def accepting(self) -> ssl.SSLContext:
+    def server_context(self) -> ssl.SSLContext:
         self._refresh()
-        return self._accepting
+        return self._server
 
     def _refresh(self) -> None:
         """Reads changed files. While only some are replaced they may not match; the old ones are used until they do."""
         try:
-            seen = _versions(self._files)
-            if seen == self._seen:
+            versions = _versions(self._files)
+            if versions == self._file_versions:
                 return
-            self._dialing, self._accepting = _read(self._files)
-            self._seen = seen
+            self._client, self._server = _read(self._files)
+            self._file_versions = versions
             self._warnings.forget(ROTATION)
         except TlsUnusable as error:
             self._warnings.warn_peer(ROTATION, f"{error}; the files as they were before are used")
@@ -74,14 +74,14 @@ ROTATION: Final = "with the changed certificate files"
 
 
 def _versions(files: TlsFiles) -> list[tuple[int, int, int]]:
-    seen = []
+    versions = []
     for path in (files.certificate, files.key, files.authority):
         try:
             stat = os.stat(path)
         except OSError as error:
             raise TlsUnusable(f"the TLS file {path} cannot be read: {error.strerror}") from error
-        seen.append((stat.st_ino, stat.st_mtime_ns, stat.st_size))
-    return seen
+        versions.append((stat.st_ino, stat.st_mtime_ns, stat.st_size))
+    return versions
 
 
 def _read(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext]:
@@ -96,17 +96,17 @@ def _context(files: TlsFiles, protocol: int) -> ssl.SSLContext:
     try:
         context.load_verify_locations(cafile=files.authority)
     except OSError as error:
-        raise TlsUnusable(f"the TLS authority {files.authority} is not usable: {_why(error)}") from error
+        raise TlsUnusable(f"the TLS authority {files.authority} is not usable: {_error_reason(error)}") from error
     try:
         # Without a password, the library would ask for one on the terminal.
         context.load_cert_chain(files.certificate, files.key, password="")
     except OSError as error:
         pair = f"the TLS certificate {files.certificate} with the key {files.key}"
-        raise TlsUnusable(f"{pair} is not usable: {_why(error)}") from error
+        raise TlsUnusable(f"{pair} is not usable: {_error_reason(error)}") from error
     return context
 
 
-def _why(error: OSError) -> str:
+def _error_reason(error: OSError) -> str:
     reason = error.reason if isinstance(error, ssl.SSLError) else error.strerror
     return str(reason or error)
 
@@ -141,8 +141,8 @@ def certificate_of(stream: trio.SSLStream[trio.SocketStream]) -> Certificate:
 
 def certifies(certificate: Certificate, name: str, host: str) -> bool:
     """Whether the owner of this certificate may greet as `name`, whose address has this host."""
-    wanted = {name.lower(), host.lower().rstrip(".")}
-    return any(_covers(has.lower(), each) for has in _names(certificate) for each in wanted)
+    accepted = {name.lower(), host.lower().rstrip(".")}
+    return any(_matches(pattern.lower(), each) for pattern in _names(certificate) for each in accepted)
 
 
 def _names(certificate: Certificate) -> list[str]:
@@ -159,9 +159,9 @@ def _common_names(certificate: Certificate) -> Iterator[str]:
                 yield str(attribute[1])
 
 
-def _covers(has: str, wanted: str) -> bool:
+def _matches(pattern: str, name: str) -> bool:
     """A `*` matches exactly one label, the first (RFC 6125, 6.4.3)."""
-    if has.startswith("*."):
-        _, dot, rest = wanted.partition(".")
-        return dot + rest == has[1:]
-    return has == wanted
+    if pattern.startswith("*."):
+        _, dot, rest = name.partition(".")
+        return dot + rest == pattern[1:]
+    return pattern == name

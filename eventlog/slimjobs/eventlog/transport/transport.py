@@ -14,9 +14,9 @@ import trio
 from slimjobs.eventlog.transport.connection_warnings import ConnectionWarnings
 from slimjobs.eventlog.transport.handshake import AddressCheck, Handshake, PeerCheck
 from slimjobs.eventlog.transport.hello import Hello
-from slimjobs.eventlog.transport.incoming import Incoming
+from slimjobs.eventlog.transport.incoming import InboundConnections
 from slimjobs.eventlog.transport.limits import DEFAULT_LIMITS, TransportLimits
-from slimjobs.eventlog.transport.outgoing import Outgoing
+from slimjobs.eventlog.transport.outgoing import OutboundConnection
 from slimjobs.eventlog.transport.router import Codec, Deliver, M, MessageRouter
 from slimjobs.eventlog.transport.sockets import PeerAddress
 from slimjobs.eventlog.transport.tls import TlsContexts, TlsFiles
@@ -25,9 +25,9 @@ from slimjobs.eventlog.transport.tls import TlsContexts, TlsFiles
 class Transport(Generic[M]):
     """All connections of a node.
 
-    `peers` are the initial peers; the one called `own_name` is skipped. `greeting` is called for every connection.
-    `judge` returns why a node with this greeting is refused, or an empty text. `deliver` gets the messages of one read
-    together. With `tls` and `allow_plaintext`, connections without TLS are made and accepted too. `check_address`
+    `peers` are the initial peers; the one called `own_name` is skipped. `own_hello` is called for every connection.
+    `check_peer` returns why a node with this greeting is refused, or an empty text. `deliver` gets the messages of one
+    read together. With `tls` and `allow_plaintext`, connections without TLS are made and accepted too. `check_address`
     judges the origin of accepted connections without TLS. Raises `TlsUnusable`.
     """
 
@@ -35,8 +35,8 @@ class Transport(Generic[M]):
         self,
         own_name: str,
         peers: Sequence[PeerAddress],
-        greeting: Callable[[], Hello],
-        judge: PeerCheck,
+        own_hello: Callable[[], Hello],
+        check_peer: PeerCheck,
         codec: Codec[M],
         deliver: Deliver[M],
         tls: TlsFiles | None = None,
@@ -46,21 +46,23 @@ class Transport(Generic[M]):
         check_address: AddressCheck | None = None,
     ) -> None:
         self._own_name, self._limits = own_name, limits
-        self._others: dict[str, PeerAddress] = {}
+        self._peers: dict[str, PeerAddress] = {}
         self._dialed: set[str] = set()
-        self._others_changed = trio.lowlevel.ParkingLot()
+        self._peers_changed = trio.lowlevel.ParkingLot()
         self._warnings = ConnectionWarnings()
         contexts = None if tls is None else TlsContexts(tls, self._warnings)
-        self._handshake = Handshake(greeting, judge, self._others, contexts, limits, allow_plaintext, check_address)
+        self._handshake = Handshake(
+            own_hello, check_peer, self._peers, contexts, limits, allow_plaintext, check_address
+        )
         self._router = MessageRouter(codec, deliver, limits.frame_bytes)
-        self._incoming = Incoming(self._others.keys(), self._handshake, self._router, self._warnings, limits)
-        self.expect(peers)
+        self._incoming = InboundConnections(self._peers.keys(), self._handshake, self._router, self._warnings, limits)
+        self.set_peers(peers)
 
-    def expect(self, peers: Sequence[PeerAddress]) -> None:
+    def set_peers(self, peers: Sequence[PeerAddress]) -> None:
         """Changes the peers. A connection to a former peer is kept until it ends."""
-        self._others.clear()
-        self._others.update((peer.name, peer) for peer in peers if peer.name != self._own_name)
-        self._others_changed.unpark_all()
+        self._peers.clear()
+        self._peers.update((peer.name, peer) for peer in peers if peer.name != self._own_name)
+        self._peers_changed.unpark_all()
 
     def send(self, messages: Sequence[M]) -> None:
         """Sends messages, in order for each addressee, in this pass of the loop if the socket accepts them.
@@ -86,14 +88,14 @@ class Transport(Generic[M]):
                 await nursery.start(trio.serve_listeners, self._incoming.serve, listeners)
             task_status.started()
             while True:
-                for name in self._others.keys() - self._dialed:
+                for name in self._peers.keys() - self._dialed:
                     self._dialed.add(name)
-                    nursery.start_soon(self._dial, self._others[name], nursery)
-                await self._others_changed.park()
+                    nursery.start_soon(self._dial, self._peers[name], nursery)
+                await self._peers_changed.park()
 
     async def _dial(self, peer: PeerAddress, nursery: trio.Nursery) -> None:
-        way = Outgoing(peer, self._handshake, self._router, self._warnings, self._limits)
+        connection = OutboundConnection(peer, self._handshake, self._router, self._warnings, self._limits)
         try:
-            await way.run(nursery, self._others)
+            await connection.run(nursery, self._peers)
         finally:
             self._dialed.remove(peer.name)

@@ -36,7 +36,7 @@ _LEVEL_1: Final = ("", DEFAULT_KEY_LIFETIME_MS)
 
 
 class Key(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """An idempotency key in use: the time, the digest of the request's body, and the resulting runs (`packed_ids`)."""
+    """An idempotency key in use: the time, the digest of the request's body, and the resulting runs (`pack_ids`)."""
 
     at: int
     body: bytes

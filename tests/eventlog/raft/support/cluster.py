@@ -74,14 +74,14 @@ class Cluster:
 
     def settle(self, only: Collection[int] = (), limit: int = 20_000) -> None:
         """Persist and deliver until nothing more happens. A stalled node gets nothing and does nothing."""
-        moving, delivered = True, 0
-        while moving:
-            moving = False
+        progressed, delivered = True, 0
+        while progressed:
+            progressed = False
             for node in self._reachable(only):
                 node.settle()
-                moving |= self.post(node)
+                progressed |= self.post(node)
             for message in self._take_arrivals([node.id for node in self._reachable(only)]):
-                moving = True
+                progressed = True
                 delivered += 1
                 self.deliver(message)
             assert delivered < limit, "the nodes talk without end"

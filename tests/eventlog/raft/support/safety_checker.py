@@ -16,7 +16,7 @@ class SafetyChecker:
         self._entries: dict[tuple[Index, Term], tuple[Entry, Term | None]] = {}
         self._chosen: dict[Index, tuple[Entry, Term]] = {}
         self._seen: dict[NodeId, tuple[Term, Index]] = {}
-        self._led: dict[NodeId, tuple[Term, list[Entry]]] = {}
+        self._leader_logs: dict[NodeId, tuple[Term, list[Entry]]] = {}
 
     def check_all(self) -> None:
         for node in self._cluster.live():
@@ -24,7 +24,7 @@ class SafetyChecker:
 
     def check_node(self, node: Node) -> None:
         log = node.log()
-        self._terms_and_commits_only_rise(node)
+        self._check_monotonic(node)
         self._log_matching(log)
         if node.raft.role is Role.LEADER:
             self._election_safety(node)
@@ -35,9 +35,9 @@ class SafetyChecker:
     def has_restarted(self, node: Node) -> None:
         """The term survives a crash, the commit index need not."""
         self._seen[node.id] = (node.raft.term, node.raft.commit)
-        self._led.pop(node.id, None)
+        self._leader_logs.pop(node.id, None)
 
-    def _terms_and_commits_only_rise(self, node: Node) -> None:
+    def _check_monotonic(self, node: Node) -> None:
         term, commit = self._seen.get(node.id, (Term(0), Index(0)))
         assert node.raft.term >= term, f"the term of {node.id} went back"
         assert node.raft.commit >= commit, f"the commit of {node.id} went back"
@@ -60,11 +60,11 @@ class SafetyChecker:
             before = entry.term
 
     def _leader_append_only(self, node: Node, log: list[Entry]) -> None:
-        term, led = self._led.get(node.id, (Term(0), []))
-        if term == node.raft.term and led and log:
-            skipped = log[0].index - led[0].index
-            assert log[: len(led) - skipped] == led[skipped:], f"the leader {node.id} changed its log"
-        self._led[node.id] = (node.raft.term, log)
+        term, previous_log = self._leader_logs.get(node.id, (Term(0), []))
+        if term == node.raft.term and previous_log and log:
+            skipped = log[0].index - previous_log[0].index
+            assert log[: len(previous_log) - skipped] == previous_log[skipped:], f"the leader {node.id} changed its log"
+        self._leader_logs[node.id] = (node.raft.term, log)
 
     def _state_machine_safety(self, node: Node, log: list[Entry]) -> None:
         for entry in log:

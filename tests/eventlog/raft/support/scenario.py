@@ -66,29 +66,29 @@ KINDS: Final = {
     "add_learner": ChangeKind.ADD_LEARNER,
     "remove": ChangeKind.REMOVE,
 }
-NEVER_AGAIN: Final = {"not_applied", "commit_at_most", "inflight_entries_max"}
+IMMEDIATE_FACTS: Final = {"not_applied", "commit_at_most", "inflight_entries_max"}
 """Facts that are checked at once, without waiting: time could only break them."""
 
 
 class Scenario:
     """A cluster, and what the story has to remember of it."""
 
-    def __init__(self, story: Json) -> None:
-        config = story["config"]
+    def __init__(self, spec: Json) -> None:
+        config = spec["config"]
         self.cluster = Cluster(with_options(config.get("options", {})))
         self.genesis = Membership(tuple(config["voters"]), tuple(config["learners"]))
         self.safety = SafetyChecker(self.cluster)
         self.read_tokens: dict[str, int] = {}
         for node in (*config["voters"], *config["learners"]):
             self.cluster.add(node, self.genesis, disk_with(config.get("initial", {}).get(str(node), {}), self.genesis))
-        self.steps = story["steps"]
+        self.steps = spec["steps"]
 
     def play(self) -> None:
         for number, step in enumerate(self.steps):
             try:
                 STEPS[step["op"]](self, step)
-            except AssertionError as broken:
-                raise AssertionError(f"step {number} {step}: {broken}") from broken
+            except AssertionError as error:
+                raise AssertionError(f"step {number} {step}: {error}") from error
 
     def node(self, node: int | str) -> Node:
         return self.cluster.nodes[NodeId(int(node))]
@@ -153,12 +153,12 @@ def converge(scenario: Scenario, step: Json) -> None:
         scenario.tick([])
         leader = scenario.cluster.leader()
         nodes = scenario.nodes_of(step) or list(scenario.cluster.nodes)
-        if leader and {place(scenario.node(node)) for node in nodes} == {place(leader)}:
+        if leader and {log_position(scenario.node(node)) for node in nodes} == {log_position(leader)}:
             return
     raise AssertionError("no convergence")
 
 
-def place(node: Node) -> tuple[int, int, int]:
+def log_position(node: Node) -> tuple[int, int, int]:
     return node.raft.leader, node.raft.last_index, node.raft.commit
 
 
@@ -250,49 +250,49 @@ def compact(scenario: Scenario, step: Json) -> None:
 
 def inject(scenario: Scenario, step: Json) -> None:
     """Deliver a message that the scenario writes out, and check the answer, which nobody gets."""
-    node, told = scenario.node(step["node"]), step["msg"]
-    if told["kind"] == "snap_req":
-        snapshot = Snapshot(told["index"], told["last_term"], Membership(tuple(told["voters"])), tuple(told["applied"]))
+    node, spec = scenario.node(step["node"]), step["msg"]
+    if spec["kind"] == "snap_req":
+        snapshot = Snapshot(spec["index"], spec["last_term"], Membership(tuple(spec["voters"])), tuple(spec["applied"]))
         node.fetch = lambda _: snapshot
-    node.raft.step(made_by_hand(told, node.id))
+    node.raft.step(build_message(spec, node.id))
     if not step.get("drain", True):
         return
     node.settle()
-    answers, node.outbox = [message for message in node.outbox if message.to == told["from"]], []
+    responses, node.outbox = [message for message in node.outbox if message.to == spec["from"]], []
     scenario.safety.check_all()
     if "reply" in step:
-        expect_reply(step["reply"], answers)
+        expect_reply(step["reply"], responses)
 
 
-def made_by_hand(told: Json, to: NodeId) -> Message:
-    sender, term = NodeId(told["from"]), Term(told["term"])
-    match told["kind"]:
+def build_message(spec: Json, to: NodeId) -> Message:
+    sender, term = NodeId(spec["from"]), Term(spec["term"])
+    match spec["kind"]:
         case "vote_req":
-            return VoteRequest(sender, to, term, told["last_index"], told["last_term"])
+            return VoteRequest(sender, to, term, spec["last_index"], spec["last_term"])
         case "vote_resp":
-            return VoteResponse(sender, to, term, told["granted"])
+            return VoteResponse(sender, to, term, spec["granted"])
         case "append_req":
-            entries = tuple(entries_of(told["entries"], told["prev_index"] + 1))
-            return Append(sender, to, term, told["prev_index"], told["prev_term"], told["commit"], entries)
+            entries = tuple(entries_of(spec["entries"], spec["prev_index"] + 1))
+            return Append(sender, to, term, spec["prev_index"], spec["prev_term"], spec["commit"], entries)
         case "append_resp":
-            return AppendResponse(sender, to, term, told["success"], told["match"])
+            return AppendResponse(sender, to, term, spec["success"], spec["match"])
         case "snap_req":
-            return SnapshotOffer(sender, to, term, told["index"], told["last_term"], Membership(tuple(told["voters"])))
-    raise ValueError(f"no scenario injects {told['kind']}")
+            return SnapshotOffer(sender, to, term, spec["index"], spec["last_term"], Membership(tuple(spec["voters"])))
+    raise ValueError(f"no scenario injects {spec['kind']}")
 
 
-def expect_reply(wanted: Json, answers: list[Message]) -> None:
-    if not answers:
-        refused = wanted.get("granted") is False or wanted.get("success") is False
-        assert wanted.get("none") or (wanted.get("silence_ok") and refused), "no answer"
+def expect_reply(expected: Json, responses: list[Message]) -> None:
+    if not responses:
+        refused = expected.get("granted") is False or expected.get("success") is False
+        assert expected.get("none") or (expected.get("silence_ok") and refused), "no answer"
         return
-    assert not wanted.get("none"), f"unexpected {answers}"
-    match answers[-1]:
+    assert not expected.get("none"), f"unexpected {responses}"
+    match responses[-1]:
         case VoteResponse() as vote:
-            assert vote.granted == wanted["granted"], vote
-        case AppendResponse() as answer:
-            assert answer.accepted == wanted["success"], answer
-            assert answer.index == wanted.get("match", answer.index), answer
+            assert vote.granted == expected["granted"], vote
+        case AppendResponse() as response:
+            assert response.accepted == expected["success"], response
+            assert response.index == expected.get("match", response.index), response
         case other:
             raise AssertionError(f"answered by {other}")
 
@@ -302,8 +302,8 @@ def expect(scenario: Scenario, step: Json) -> None:
     facts = {name: value for name, value in step.items() if name in FACTS}
     unknown = step.keys() - facts.keys() - {"op", "note", "within", "leader_any_term"}
     assert not unknown, f"no such facts: {unknown}"
-    patience = 0 if NEVER_AGAIN & facts.keys() else step.get("within", 3)
-    for remaining in range(patience, -1, -1):
+    extra_ticks = 0 if IMMEDIATE_FACTS & facts.keys() else step.get("within", 3)
+    for remaining in range(extra_ticks, -1, -1):
         try:
             check(scenario, facts)
         except AssertionError:
@@ -355,28 +355,28 @@ def end_of_log(node: Node) -> tuple[object, ...]:
     return node.raft.last_index, *node.log()[-1:]
 
 
-def leader(scenario: Scenario, wanted: int | None) -> None:
-    if wanted is None:
+def leader(scenario: Scenario, expected: int | None) -> None:
+    if expected is None:
         leaders = [node.id for node in scenario.cluster.live() if node.raft.role is Role.LEADER]
         assert not leaders, f"{leaders} lead"
     else:
-        leader_in(scenario, [wanted])
+        leader_in(scenario, [expected])
 
 
-def leader_in(scenario: Scenario, wanted: list[int]) -> None:
+def leader_in(scenario: Scenario, expected: list[int]) -> None:
     found = scenario.cluster.leader()
     assert found, "nobody leads"
-    assert found.id in wanted, f"{found.id} leads"
+    assert found.id in expected, f"{found.id} leads"
 
 
-def roles(scenario: Scenario, wanted: Json) -> None:
-    for node, allowed in wanted.items():
+def roles(scenario: Scenario, expected: Json) -> None:
+    for node, allowed in expected.items():
         role = ROLES[scenario.node(node).raft.role]
         assert role in (allowed if isinstance(allowed, list) else [allowed]), f"{node} is a {role}"
 
 
-def applied_includes(scenario: Scenario, wanted: Json) -> None:
-    for node, some in wanted.items():
+def applied_includes(scenario: Scenario, expected: Json) -> None:
+    for node, some in expected.items():
         assert set(some) <= set(payloads(scenario.node(node))), f"{node} has applied {payloads(scenario.node(node))}"
 
 
@@ -385,19 +385,19 @@ def not_applied(scenario: Scenario, unwanted: list[str]) -> None:
         assert not set(unwanted) & set(payloads(node)), f"{node.id} has applied {payloads(node)}"
 
 
-def commit_at_most(scenario: Scenario, wanted: Json) -> None:
-    for node, most in wanted.items():
-        assert scenario.node(node).raft.commit <= most
+def commit_at_most(scenario: Scenario, expected: Json) -> None:
+    for node, maximum in expected.items():
+        assert scenario.node(node).raft.commit <= maximum
 
 
-def first_index_min(scenario: Scenario, wanted: Json) -> None:
-    for node, least in wanted.items():
-        assert scenario.node(node).raft.log.first_index >= least
+def first_index_min(scenario: Scenario, expected: Json) -> None:
+    for node, minimum in expected.items():
+        assert scenario.node(node).raft.log.first_index >= minimum
 
 
-def reads(scenario: Scenario, wanted: Json) -> None:
+def reads(scenario: Scenario, expectations: Json) -> None:
     """A read is answered once its index is applied on the node that was asked."""
-    for name, expected in wanted.items():
+    for name, expected in expectations.items():
         token = scenario.read_tokens[name]
         answered = {
             node.id: payloads(node)
@@ -411,18 +411,18 @@ def reads(scenario: Scenario, wanted: Json) -> None:
             assert all(set(expected["sees"]) <= set(seen) for seen in answered.values())
 
 
-def config(scenario: Scenario, wanted: Json) -> None:
-    for node, parts in wanted.items():
+def config(scenario: Scenario, expected: Json) -> None:
+    for node, parts in expected.items():
         membership = scenario.node(node).raft.membership
         seen = {"voters": sorted(membership.voters), "learners": sorted(membership.learners)}
         assert seen | parts == seen, f"{node} has {seen}"
 
 
-def inflight_entries_max(scenario: Scenario, wanted: Json) -> None:
-    for link, most in wanted.items():
+def inflight_entries_max(scenario: Scenario, expected: Json) -> None:
+    for link, maximum in expected.items():
         sender, to = map(NodeId, map(int, link.split("->")))
         appends = [m for m in scenario.cluster.links[sender, to] if isinstance(m, Append) and m.entries]
-        assert len(appends) <= most, f"{len(appends)} on {link}"
+        assert len(appends) <= maximum, f"{len(appends)} on {link}"
 
 
 def sent(scenario: Scenario, link: str, kind: str) -> int:
@@ -431,15 +431,15 @@ def sent(scenario: Scenario, link: str, kind: str) -> int:
     return sum(isinstance(message, CLASSES[kind]) for message in messages)
 
 
-def snapshots_sent_min(scenario: Scenario, wanted: Json) -> None:
-    for link, least in wanted.items():
-        assert sent(scenario, link, "snap_req") >= least
+def snapshots_sent_min(scenario: Scenario, expected: Json) -> None:
+    for link, minimum in expected.items():
+        assert sent(scenario, link, "snap_req") >= minimum
 
 
-def messages_sent_max(scenario: Scenario, wanted: Json) -> None:
-    for link_and_kind, most in wanted.items():
+def messages_sent_max(scenario: Scenario, expected: Json) -> None:
+    for link_and_kind, maximum in expected.items():
         link, kind = link_and_kind.split(" ")
-        assert sent(scenario, link, kind) <= most
+        assert sent(scenario, link, kind) <= maximum
 
 
 STEPS: Final[Mapping[str, Callable[[Scenario, Json], None]]] = {

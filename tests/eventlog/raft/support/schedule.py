@@ -20,7 +20,7 @@ STEPS: Final = 3_000
 TIMEOUT_TICKS: Final = 600
 
 
-def drawn_options(random: Random) -> Options:
+def random_options(random: Random) -> Options:
     """Random options. The bounds are small, so that all of them are reached."""
     return Options(
         election_ticks=random.choice([3, 10]),
@@ -39,12 +39,12 @@ class Schedule:
     def __init__(self, seed: int) -> None:
         self.random = Random(seed)
         voters = self.random.choice([1, 2, 3, 3, 3, 5])
-        self.cluster = cluster_of(voters, learners=self.random.choice([(), (6,)]), options=drawn_options(self.random))
+        self.cluster = cluster_of(voters, learners=self.random.choice([(), (6,)]), options=random_options(self.random))
         self.safety = SafetyChecker(self.cluster)
         self.floors: dict[int, Index] = {}
         self.proposed = 0
         for node in self.cluster.nodes.values():
-            node.most_loaded = self.random.choice([1, 3, 64])
+            node.max_loaded = self.random.choice([1, 3, 64])
 
     def run(self) -> None:
         actions, weights = list(ACTIONS), list(ACTIONS.values())
@@ -56,9 +56,9 @@ class Schedule:
         live = self.cluster.live()
         return self.random.choice(live) if live else None
 
-    def moved(self, node: Node) -> None:
+    def process_outputs(self, node: Node) -> None:
         """Take the output of a node to which something happened, and check it."""
-        node.turn()
+        node.drain()
         self.cluster.post(node)
         self.safety.check_node(node)
         for token in node.reads.keys() & self.floors.keys():
@@ -94,13 +94,13 @@ def tick(schedule: Schedule) -> None:
     if node := schedule.any_node():
         for _ in range(schedule.random.choice([1, 1, 5])):
             node.raft.tick()
-        schedule.moved(node)
+        schedule.process_outputs(node)
 
 
 def campaign(schedule: Schedule) -> None:
     if node := schedule.any_node():
         node.raft.campaign()
-        schedule.moved(node)
+        schedule.process_outputs(node)
 
 
 def propose(schedule: Schedule) -> None:
@@ -109,7 +109,7 @@ def propose(schedule: Schedule) -> None:
         if node.raft.role is Role.LEADER:
             schedule.proposed += 1
             schedule.cluster.propose(node.id, str(schedule.proposed))
-            schedule.moved(node)
+            schedule.process_outputs(node)
 
 
 def read(schedule: Schedule) -> None:
@@ -117,10 +117,10 @@ def read(schedule: Schedule) -> None:
         token = len(schedule.floors) + schedule.random.randrange(1 << 40)
         schedule.floors[token] = max(each.raft.commit for each in schedule.cluster.nodes.values())
         node.raft.read(token)
-        schedule.moved(node)
+        schedule.process_outputs(node)
 
 
-def arrive(schedule: Schedule) -> None:
+def deliver_messages(schedule: Schedule) -> None:
     """Some messages of a link arrive: usually in order, sometimes not, sometimes twice, sometimes never."""
     links = [link for link, queue in schedule.cluster.links.items() if queue]
     if not links:
@@ -128,20 +128,20 @@ def arrive(schedule: Schedule) -> None:
     _, to = link = schedule.random.choice(links)
     queue = schedule.cluster.links[link]
     for _ in range(min(len(queue), schedule.random.randint(1, 4))):
-        place = schedule.random.randrange(len(queue)) if schedule.random.random() < 0.1 else 0
-        message = queue[place]
+        position = schedule.random.randrange(len(queue)) if schedule.random.random() < 0.1 else 0
+        message = queue[position]
         if schedule.random.random() > 0.05:
-            del queue[place]
+            del queue[position]
         if schedule.random.random() > 0.05:
             schedule.cluster.deliver(message)
     if to not in schedule.cluster.down:
-        schedule.moved(schedule.cluster.nodes[to])
+        schedule.process_outputs(schedule.cluster.nodes[to])
 
 
 def sync(schedule: Schedule) -> None:
     if node := schedule.any_node():
         node.sync(schedule.random.randint(1, 4))
-        schedule.moved(node)
+        schedule.process_outputs(node)
 
 
 def crash(schedule: Schedule) -> None:
@@ -164,7 +164,7 @@ def restart(schedule: Schedule, node: NodeId | None = None) -> None:
     if node is not None:
         schedule.cluster.restart(node)
         schedule.safety.has_restarted(schedule.cluster.nodes[node])
-        schedule.moved(schedule.cluster.nodes[node])
+        schedule.process_outputs(schedule.cluster.nodes[node])
 
 
 def partition(schedule: Schedule) -> None:
@@ -181,14 +181,14 @@ def heal(schedule: Schedule) -> None:
 def compact(schedule: Schedule) -> None:
     if node := schedule.any_node():
         node.compact(schedule.random.choice([0, 2, 10]))
-        schedule.moved(node)
+        schedule.process_outputs(node)
 
 
 def transfer(schedule: Schedule) -> None:
     leader, to = schedule.leader(), schedule.any_node()
     if leader and to:
         leader.raft.transfer(to.id)
-        schedule.moved(leader)
+        schedule.process_outputs(leader)
 
 
 def change_membership(schedule: Schedule) -> None:
@@ -199,7 +199,7 @@ def change_membership(schedule: Schedule) -> None:
     leader.raft.change_membership(MembershipChange(schedule.random.choice(list(ChangeKind)), node))
     if node not in schedule.cluster.nodes:
         schedule.cluster.add(node, next(iter(schedule.cluster.nodes.values())).genesis)
-    schedule.moved(leader)
+    schedule.process_outputs(leader)
 
 
 def reconnect(schedule: Schedule) -> None:
@@ -207,18 +207,18 @@ def reconnect(schedule: Schedule) -> None:
     node, other = schedule.any_node(), schedule.any_node()
     if node and other:
         node.raft.reconnected(other.id)
-        schedule.moved(node)
+        schedule.process_outputs(node)
 
 
-def miss_leader(schedule: Schedule) -> None:
+def report_leader_gone(schedule: Schedule) -> None:
     """A node is told that its leader is gone, whether or not that is true."""
     if node := schedule.any_node():
         node.raft.leader_gone()
-        schedule.moved(node)
+        schedule.process_outputs(node)
 
 
 ACTIONS: Final[Mapping[Callable[[Schedule], None], float]] = {
-    arrive: 60,
+    deliver_messages: 60,
     sync: 30,
     tick: 10,
     propose: 8,
@@ -232,6 +232,6 @@ ACTIONS: Final[Mapping[Callable[[Schedule], None], float]] = {
     reconnect: 0.5,
     partition: 0.3,
     transfer: 0.2,
-    miss_leader: 0.2,
+    report_leader_gone: 0.2,
 }
 """How often each action occurs, relative to the others."""

@@ -84,10 +84,10 @@ class Disk:
         del self.entries[: index - self.first_index]
         self.first_index = index
 
-    def load(self, low: Index, high: Index, most: int) -> Sequence[Entry]:
+    def load(self, low: Index, high: Index, limit: int) -> Sequence[Entry]:
         if low < self.first_index:
             return ()
-        return self.entries[low - self.first_index :][: min(most, high + 1 - low)]
+        return self.entries[low - self.first_index :][: min(limit, high + 1 - low)]
 
     def start(self, node: NodeId, seed: int) -> Start:
         """What a node that starts from this disk tells its core."""
@@ -127,7 +127,7 @@ class Node:
     def __init__(self, node: NodeId, disk: Disk, options: Options, fetch: Fetch, seed: int) -> None:
         self.id, self.disk, self.options, self.fetch = node, disk, options, fetch
         self.genesis = disk.snapshot.membership
-        self.most_loaded = 64
+        self.max_loaded = 64
         self.start(seed)
 
     def start(self, seed: int) -> None:
@@ -143,14 +143,14 @@ class Node:
         self.applied, self.applied_index = list(snapshot.applied), snapshot.index
 
     # The core does not look for more before it gets new input, so one call must find everything.
-    def _check_that_this_is_all(self) -> None:
-        self.raft._has_news = True
+    def _assert_drained(self) -> None:
+        self.raft._dirty = True
         assert self.raft.ready() is None
 
-    def turn(self) -> None:
+    def drain(self) -> None:
         """Take everything that the core has to give. Work for the disk waits for `sync`."""
         while ready := self.raft.ready():
-            self._check_that_this_is_all()
+            self._assert_drained()
             self.outbox += ready.messages
             for entry in ready.committed_entries:
                 self.apply(entry)
@@ -169,15 +169,15 @@ class Node:
         if entry.kind is EntryKind.RECORD:
             self.applied.append(entry.payload)
 
-    def sync(self, most: int = 1 << 30) -> None:
+    def sync(self, limit: int = 1 << 30) -> None:
         """Let the disk do this much of the waiting work."""
-        for _ in range(min(most, len(self.work))):
+        for _ in range(min(limit, len(self.work))):
             match self.work.popleft():
                 case Ready() as ready:
                     self.disk.persist(ready)
                     self.raft.persisted(ready.ticket)
                 case Load(low, high):
-                    self.raft.loaded(self.disk.load(low, high, self.most_loaded))
+                    self.raft.loaded(self.disk.load(low, high, self.max_loaded))
                 case Snapshot() as snapshot:
                     self.restore(snapshot)
 
@@ -188,10 +188,10 @@ class Node:
 
     def settle(self) -> None:
         """Continue until neither the core nor the disk has anything to do."""
-        self.turn()
+        self.drain()
         while self.work:
             self.sync()
-            self.turn()
+            self.drain()
 
     def compact(self, keep: int) -> None:
         """Publish a snapshot of what is applied and durable, and drop all but the last `keep` entries before it."""

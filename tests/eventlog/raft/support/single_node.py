@@ -52,8 +52,8 @@ def step(node: Node, *messages: Message) -> list[Message]:
     for message in messages:
         node.raft.step(message)
     node.settle()
-    answers, node.outbox = node.outbox, []
-    return answers
+    responses, node.outbox = node.outbox, []
+    return responses
 
 
 def only(kind: type[M], messages: Sequence[Message]) -> list[M]:

@@ -50,14 +50,14 @@ class _Contents:
             _apply(self.durable, change)
         self.unsynced.clear()
 
-    def lose(self, chance: Random) -> None:
+    def lose(self, rng: Random) -> None:
         for change in self.unsynced:
-            for part in _survivors(change, chance):
+            for part in _survivors(change, rng):
                 _apply(self.durable, part)
         self.unsynced.clear()
 
-    def crash(self, chance: Random) -> None:
-        self.lose(chance)
+    def crash(self, rng: Random) -> None:
+        self.lose(rng)
         self.seen = bytearray(self.durable)
 
 
@@ -99,7 +99,7 @@ class SimulatedFiles:
         self._durable: Names = {}
         self._unsynced: list[_Link | _Unlink | _Rename] = []
         self._open: dict[int, _Contents] = {}
-        self._handles = self._last_of_the_dead = 0
+        self._handles = self._last_stale_handle = 0
         self._lock: int | None = None
 
     def name_of(self, file: int) -> str:
@@ -108,30 +108,30 @@ class SimulatedFiles:
 
     # What happens to the disk.
 
-    def crash(self, chance: Random) -> None:
-        """Lose power, and restart. Of what was not synced, parts survive, as `chance` decides."""
-        for change in self._unsynced[: chance.randint(0, len(self._unsynced))]:
+    def crash(self, rng: Random) -> None:
+        """Lose power, and restart. Of what was not synced, parts survive, as `rng` decides."""
+        for change in self._unsynced[: rng.randint(0, len(self._unsynced))]:
             _apply_name(self._durable, change)
         self._unsynced.clear()
         self._seen = dict(self._durable)
         for contents in self._seen.values():
-            contents.crash(chance)
+            contents.crash(rng)
         self.kill()
 
     def kill(self) -> None:
         """The process ends. The operating system still has everything that was written."""
         self.steps_to_power_loss = None
         self._open.clear()
-        self._last_of_the_dead = self._handles
+        self._last_stale_handle = self._handles
         self._lock = None
 
-    def forget_unsynced(self, chance: Random) -> None:
+    def forget_unsynced(self, rng: Random) -> None:
         """A sync has failed. Reads still see what was not synced, but at most parts of it are on the disk.
 
         No later sync writes the rest, because the operating system considers it clean.
         """
         for contents in self._seen.values():
-            contents.lose(chance)
+            contents.lose(rng)
 
     @property
     def used(self) -> int:
@@ -202,7 +202,7 @@ class SimulatedFiles:
         return self._opened(self._seen[name])
 
     def close(self, file: int) -> None:
-        if file > self._last_of_the_dead:
+        if file > self._last_stale_handle:
             del self._open[file]
 
     def size(self, file: int) -> int:
@@ -218,16 +218,16 @@ class SimulatedFiles:
         return bytes(self._open[file].seen[offset : offset + length])
 
     def write(self, file: int, content: Buffer, offset: int) -> None:
-        self._make_room(file, offset + len(content))
+        self._check_space(file, offset + len(content))
         self._change(file, _Write(offset, bytes(content)))
 
     def allocate(self, file: int, size: int) -> None:
-        self._make_room(file, size)
+        self._check_space(file, size)
         if size > self.size(file):
             self._change(file, _Resize(size))
 
     def truncate(self, file: int, size: int) -> None:
-        self._make_room(file, size)
+        self._check_space(file, size)
         self._change(file, _Resize(size))
 
     def sync(self, file: int) -> None:
@@ -284,7 +284,7 @@ class SimulatedFiles:
             if self.steps_to_power_loss <= 0:
                 raise PowerLost
 
-    def _make_room(self, file: int, size: int) -> None:
+    def _check_space(self, file: int, size: int) -> None:
         limit = self.volume_bytes if self.capacity is None else min(self.capacity, self.volume_bytes)
         if size > self.size(file) and self.used + size - self.size(file) > limit:
             raise OSError(errno.ENOSPC, "No space left on device")
@@ -312,17 +312,17 @@ def _apply_name(names: Names, change: _Link | _Unlink | _Rename) -> None:
             names[to] = names.pop(name)
 
 
-def _survivors(change: _Write | _Resize, chance: Random) -> list[_Write | _Resize]:
-    fate = chance.choice(("all", "none", "some sectors", "a beginning", "noise"))
-    if fate == "none":
+def _survivors(change: _Write | _Resize, rng: Random) -> list[_Write | _Resize]:
+    outcome = rng.choice(("all", "none", "some sectors", "a beginning", "noise"))
+    if outcome == "none":
         return []
-    if fate == "all" or isinstance(change, _Resize):
+    if outcome == "all" or isinstance(change, _Resize):
         return [change]
-    if fate == "a beginning":
-        return [_Write(change.offset, change.content[: chance.randint(0, len(change.content))])]
-    if fate == "noise":
-        return [_Write(change.offset, chance.randbytes(len(change.content)))]
-    return [part for part in _sectors(change) if chance.random() < 0.5]
+    if outcome == "a beginning":
+        return [_Write(change.offset, change.content[: rng.randint(0, len(change.content))])]
+    if outcome == "noise":
+        return [_Write(change.offset, rng.randbytes(len(change.content)))]
+    return [part for part in _sectors(change) if rng.random() < 0.5]
 
 
 def _sectors(write: _Write) -> list[_Write]:

@@ -64,23 +64,23 @@ class TransportNode:
             name,
             peers,
             lambda: self.hello,
-            self._judge,
+            self._check_peer,
             Notes(),
-            self._take,
+            self._deliver,
             tls,
             limits,
             allow_plaintext=allow_plaintext,
             check_address=check_address,
         )
 
-    def _judge(self, greeting: Hello) -> str:
-        if greeting.cluster == self.hello.cluster:
+    def _check_peer(self, hello: Hello) -> str:
+        if hello.cluster == self.hello.cluster:
             return ""
-        return f"it belongs to cluster {greeting.cluster}, not to {self.hello.cluster}"
+        return f"it belongs to cluster {hello.cluster}, not to {self.hello.cluster}"
 
-    def _take(self, told: Sequence[Delivery]) -> None:
-        self.events += told
-        self.reads.append(len(told))
+    def _deliver(self, events: Sequence[Delivery]) -> None:
+        self.events += events
+        self.reads.append(len(events))
         self._changed.set()
 
     async def until(self, satisfied: Callable[[list[Delivery]], bool]) -> None:
@@ -89,17 +89,17 @@ class TransportNode:
             await self._changed.wait()
 
     async def connected(self, other: TransportNode) -> None:
-        await self.until(lambda told: PeerConnected(other.hello) in told)
+        await self.until(lambda events: PeerConnected(other.hello) in events)
 
     async def disconnected(self, other: TransportNode, refused: bool = False) -> None:
-        await self.until(lambda told: PeerDisconnected(other.hello.name, other.node, refused) in told)
+        await self.until(lambda events: PeerDisconnected(other.hello.name, other.node, refused) in events)
 
     async def received(self, count: int) -> list[str]:
-        await self.until(lambda told: len(texts(told)) >= count)
+        await self.until(lambda events: len(texts(events)) >= count)
         return texts(self.events)
 
-    def send(self, other: TransportNode, *said: str) -> None:
-        self.transport.send([Note(other.node, text) for text in said])
+    def send(self, other: TransportNode, *contents: str) -> None:
+        self.transport.send([Note(other.node, text) for text in contents])
 
 
 async def logged(caplog: pytest.LogCaptureFixture, text: str) -> None:
@@ -108,8 +108,8 @@ async def logged(caplog: pytest.LogCaptureFixture, text: str) -> None:
         await trio.sleep(0.005)
 
 
-def texts(told: Sequence[Delivery]) -> list[str]:
-    return [each.text for each in told if isinstance(each, Note)]
+def texts(events: Sequence[Delivery]) -> list[str]:
+    return [each.text for each in events if isinstance(each, Note)]
 
 
 class Listener:
@@ -129,14 +129,14 @@ async def rebind(address: PeerAddress) -> Listener:
     return Listener(address.name, await listen(address.host, address.port))
 
 
-async def greet(listener: trio.SocketListener, greeting: Hello) -> trio.SocketStream:
+async def accept_with_hello(listener: trio.SocketListener, hello: Hello) -> trio.SocketStream:
     """Accept the next connection and send a greeting on it, and nothing more."""
     async with listener:
         stream = await listener.accept()
-    greeted = FrameReader()
-    while greeted.take() is None:
-        greeted.feed(bytes(await stream.receive_some()))
-    await stream.send_all(frame(msgspec.msgpack.encode(greeting)))
+    reader = FrameReader()
+    while reader.take() is None:
+        reader.feed(bytes(await stream.receive_some()))
+    await stream.send_all(frame(msgspec.msgpack.encode(hello)))
     return stream
 
 
@@ -144,7 +144,7 @@ async def greet(listener: trio.SocketListener, greeting: Hello) -> trio.SocketSt
 async def running(*nodes: tuple[TransportNode, Sequence[trio.SocketListener]]) -> AsyncIterator[None]:
     """Run these transports until the block ends."""
     async with trio.open_nursery() as nursery:
-        for talker, listeners in nodes:
-            await nursery.start(talker.transport.run, listeners)
+        for node, listeners in nodes:
+            await nursery.start(node.transport.run, listeners)
         yield
         nursery.cancel_scope.cancel()

@@ -19,7 +19,7 @@ WARNING_PERCENT = 80
 
 
 def previous_result(state: State, key: IdempotencyKey | None, at: int) -> bytes | KeyReused | None:
-    """The ids (`packed_ids`) with which an earlier request with this key was answered; None if there was none."""
+    """The ids (`pack_ids`) with which an earlier request with this key was answered; None if there was none."""
     if key is None or (used := state.keys.get(key.key, at)) is None:
         return None
     return used.runs if used.body == key.body else KeyReused()

@@ -29,7 +29,7 @@ from slimjobs.core.decide.runs.admission import startable
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.eventlog.events.definitions import Overrides, Visibility
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import RunAdmitted, RunEnqueued, packed_ids, unpacked_ids
+from slimjobs.eventlog.events.runs import RunAdmitted, RunEnqueued, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.runs.listing import oldest_departure
 from slimjobs.projections.runs.why import not_ready
@@ -81,7 +81,7 @@ def decide_trigger(
         return refused
     events = _enqueue(state, resolved, observed)
     if command.key is not None:
-        packed = packed_ids([requested.run for requested in command.runs])
+        packed = pack_ids([requested.run for requested in command.runs])
         events.append(key_used(state, command.key, packed, _key_owner(resolved), limits))
     return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])), tuple(events))
 
@@ -124,7 +124,7 @@ def previous_outcome(state: State, command: Trigger, at: int) -> Decision | Refu
     if previous is not None:
         if isinstance(previous, KeyReused):
             return previous
-        return Decision(RunsAccepted(tuple(unpacked_ids(previous)), replayed=True))
+        return Decision(RunsAccepted(tuple(unpack_ids(previous)), replayed=True))
     for requested in command.runs:
         if state.run_state(requested.run) is not None:
             return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])))

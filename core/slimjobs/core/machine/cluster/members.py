@@ -34,7 +34,7 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.schedules import BackupExpected
 from slimjobs.eventlog.raft import ChangeKind, MembershipChange, NodeId, Raft, Role
 from slimjobs.eventlog.raft.core import FOUNDING_TERM
-from slimjobs.eventlog.raft.quorum import majority
+from slimjobs.eventlog.raft.membership import majority
 from slimjobs.eventlog.transport.hello import NO_VOTE, PROTOCOL, BackupMark, Hello, PeerDisconnected, with_newest_backup
 
 CAUGHT_UP_ENTRIES: Final = 1_000

@@ -15,7 +15,7 @@ import msgspec
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.levels import canonical
 from slimjobs.eventlog.storage.files import (
-    OWNERS_ONLY,
+    PRIVATE_DIRECTORY_MODE,
     TEMPORARY_SUFFIX,
     make_directory,
     sync_directory,
@@ -45,7 +45,7 @@ class ObjectFiles:
 
     def __init__(self, directory: Path) -> None:
         """Raises OSError if the directory neither exists nor can be created."""
-        make_directory(directory, OWNERS_ONLY)
+        make_directory(directory, PRIVATE_DIRECTORY_MODE)
         self._directory = directory
 
     def load(self) -> Iterator[RunObject]:

@@ -55,18 +55,18 @@ def names(files: Files, kind: str) -> list[str]:
 # Pieces -------------------------------------------------------------------------------------------------------------
 
 
-def test_a_snapshot_goes_from_one_disk_to_another_in_pieces(tmp_path: Path) -> None:
+def test_snapshot_is_copied_in_chunks(tmp_path: Path) -> None:
     donor = written(DirectoryOnDisk(tmp_path / "donor"))
     snapshot(donor, 20)
     donor.publish(Index(20))
     files = DirectoryOnDisk(tmp_path / "receiver")
     receiver = opened(files)
-    held = 0
-    while (piece := donor.load_chunk(Index(20), held, 50)).content:
-        answer = receiver.save_chunk(piece.index, piece.offset, piece.content)
-        assert isinstance(answer, ChunkSaved)
-        held = answer.received
-    assert held == piece.size
+    received = 0
+    while (chunk := donor.load_chunk(Index(20), received, 50)).content:
+        response = receiver.save_chunk(chunk.index, chunk.offset, chunk.content)
+        assert isinstance(response, ChunkSaved)
+        received = response.received
+    assert received == chunk.size
     assert receiver.install(Index(20)) == SnapshotInstalled(header(20))
     receiver.close()
     receiver = opened(files)
@@ -76,11 +76,11 @@ def test_a_snapshot_goes_from_one_disk_to_another_in_pieces(tmp_path: Path) -> N
     donor.close()
 
 
-def test_a_piece_of_a_snapshot_that_is_not_there_is_empty() -> None:
+def test_chunk_of_missing_snapshot_is_empty() -> None:
     assert opened(SimulatedFiles()).load_chunk(HUNDRED, 7, 10) == ChunkLoaded(HUNDRED, 7, 0, b"")
 
 
-def test_a_piece_that_does_not_follow_changes_nothing_and_is_told_what_is_held() -> None:
+def test_out_of_order_chunk_is_ignored() -> None:
     storage = opened(SimulatedFiles())
     content = snapshot_file(100)
     assert storage.save_chunk(HUNDRED, 10, b"too early") == ChunkSaved(HUNDRED, 0)
@@ -92,7 +92,7 @@ def test_a_piece_that_does_not_follow_changes_nothing_and_is_told_what_is_held()
     assert storage.install(HUNDRED) == SnapshotInstalled(header(100))
 
 
-def test_the_first_piece_begins_anew_and_of_another_index_replaces_the_one_before() -> None:
+def test_first_chunk_restarts_download() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     storage.save_chunk(HUNDRED, 0, b"something else, and longer than what follows" * 20)
@@ -105,7 +105,7 @@ def test_the_first_piece_begins_anew_and_of_another_index_replaces_the_one_befor
     assert storage.install(Index(200)) == SnapshotInstalled(header(200))
 
 
-def test_what_was_fetched_is_gone_after_a_restart() -> None:
+def test_restart_discards_download() -> None:
     files = SimulatedFiles()
     opened(files).save_chunk(HUNDRED, 0, snapshot_file(100))
     files.kill()
@@ -114,7 +114,7 @@ def test_what_was_fetched_is_gone_after_a_restart() -> None:
     assert isinstance(storage.install(HUNDRED), SnapshotRefused)
 
 
-def test_a_full_disk_refuses_a_piece_and_leaves_nothing_of_the_snapshot() -> None:
+def test_full_disk_discards_download() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     storage.save_chunk(HUNDRED, 0, bytes(100))
@@ -128,34 +128,34 @@ def test_a_full_disk_refuses_a_piece_and_leaves_nothing_of_the_snapshot() -> Non
 # Installing ---------------------------------------------------------------------------------------------------------
 
 
-def test_any_flipped_bit_and_any_cut_of_what_was_fetched_is_refused_and_removed() -> None:
+def test_corrupt_download_is_rejected() -> None:
     files, content = SimulatedFiles(), snapshot_file(100)
     storage = opened(files)
     flipped = [content[:at] + bytes([content[at] ^ 1 << at % 8]) + content[at + 1 :] for at in range(len(content))]
     for damaged in flipped + [content[:length] for length in range(len(content))] + [content + b"\0"]:
         storage.save_chunk(HUNDRED, 0, damaged)
-        answer = storage.install(HUNDRED)
-        assert isinstance(answer, SnapshotRefused)
-        assert answer.reason.startswith("what was fetched is not a whole snapshot: simulated/snapshot-")
+        response = storage.install(HUNDRED)
+        assert isinstance(response, SnapshotRefused)
+        assert response.reason.startswith("what was fetched is not a whole snapshot: simulated/snapshot-")
         assert names(files, "snapshot") == []
 
 
-def test_a_whole_snapshot_of_another_index_is_refused() -> None:
+def test_snapshot_of_other_index_is_rejected() -> None:
     storage = opened(SimulatedFiles())
     storage.save_chunk(HUNDRED, 0, snapshot_file(101))
-    answer = storage.install(HUNDRED)
-    assert isinstance(answer, SnapshotRefused)
-    assert "found a snapshot of index 101, expected one of index 100" in answer.reason
+    response = storage.install(HUNDRED)
+    assert isinstance(response, SnapshotRefused)
+    assert "found a snapshot of index 101, expected one of index 100" in response.reason
 
 
 @pytest.mark.parametrize("content", [b"", b"SJsnap1\n", b"SJsnap1\n" + b"\xff" * 4 + bytes(40), bytes(300)])
-def test_garbage_is_refused(content: bytes) -> None:
+def test_garbage_is_rejected(content: bytes) -> None:
     storage = opened(SimulatedFiles())
     storage.save_chunk(HUNDRED, 0, content)
     assert isinstance(storage.install(HUNDRED), SnapshotRefused)
 
 
-def test_a_disk_without_room_for_its_durability_refuses_an_install() -> None:
+def test_install_fails_if_sync_has_no_space() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     storage.save_chunk(HUNDRED, 0, snapshot_file(100))
@@ -165,7 +165,7 @@ def test_a_disk_without_room_for_its_durability_refuses_an_install() -> None:
     assert names(files, "snapshot") == []
 
 
-def test_an_install_again_is_harmless_and_removes_no_log() -> None:
+def test_install_is_idempotent() -> None:
     files = SimulatedFiles()
     storage = written(files)
     install(storage, 100)
@@ -175,7 +175,7 @@ def test_an_install_again_is_harmless_and_removes_no_log() -> None:
     assert list(storage.entries(Index(1))) == entries(1, 30)
 
 
-def test_the_frames_of_a_loaded_state_outlive_the_file(tmp_path: Path) -> None:
+def test_loaded_frames_outlive_file(tmp_path: Path) -> None:
     storage = opened(DirectoryOnDisk(tmp_path))
     assert storage.load_state().header is None
     assert list(storage.load_state().frames) == []
@@ -197,7 +197,7 @@ def test_the_frames_of_a_loaded_state_outlive_the_file(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("new", [0, 3])
 @pytest.mark.parametrize("index", [20, 30, 31, 100])
-def test_a_restart_drops_the_whole_log_and_the_next_entry_is_the_one_behind_it(index: int, new: int) -> None:
+def test_restart_drops_whole_log(index: int, new: int) -> None:
     files = SimulatedFiles()
     storage = written(files)
     install(storage, index, term=2)
@@ -215,11 +215,11 @@ def test_a_restart_drops_the_whole_log_and_the_next_entry_is_the_one_behind_it(i
     assert list(storage.entries(Index(1))) == []
 
 
-def test_without_the_restart_a_log_that_ends_before_the_snapshot_begins_anew_with_the_next_entry() -> None:
+def test_recovery_restarts_short_log() -> None:
     files = SimulatedFiles()
     storage = written(files)
     install(storage, 100)
-    storage.mark()
+    storage.update_marker()
     files.kill()
     for _ in range(2):  # a start alone changes nothing, so it may be interrupted
         storage = opened(files)
@@ -231,7 +231,7 @@ def test_without_the_restart_a_log_that_ends_before_the_snapshot_begins_anew_wit
     assert len(names(files, "segment")) == 1
 
 
-def test_without_the_restart_a_log_of_another_branch_is_dropped_though_it_reaches_beyond_the_snapshot() -> None:
+def test_recovery_drops_conflicting_log() -> None:
     files = SimulatedFiles()
     install(written(files), 20, term=2)
     files.kill()
@@ -244,7 +244,7 @@ def test_without_the_restart_a_log_of_another_branch_is_dropped_though_it_reache
 
 
 @pytest.mark.parametrize("index", range(8, 14))
-def test_the_branch_of_a_log_is_told_wherever_its_segments_end(index: int) -> None:
+def test_conflict_is_found_at_segment_boundaries(index: int) -> None:
     files = SimulatedFiles()
     storage = written(files)
     append(storage, entries(11, 12, term=1), truncate_after=10)
@@ -253,7 +253,7 @@ def test_the_branch_of_a_log_is_told_wherever_its_segments_end(index: int) -> No
     assert log_of(opened(files)) == []
 
 
-def test_a_log_that_agrees_with_the_snapshot_goes_on_behind_it() -> None:
+def test_recovery_keeps_matching_log() -> None:
     files = SimulatedFiles()
     install(written(files), 20)
     files.kill()
@@ -264,7 +264,7 @@ def test_a_log_that_agrees_with_the_snapshot_goes_on_behind_it() -> None:
     assert log_of(opened(files)) == entries(21, 31)
 
 
-def test_a_crash_before_the_old_segments_are_removed_leaves_that_to_the_next_start(
+def test_recovery_removes_superseded_segments(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     files = SimulatedFiles()
@@ -286,15 +286,13 @@ def test_a_crash_before_the_old_segments_are_removed_leaves_that_to_the_next_sta
 
 @pytest.mark.parametrize("ending", ["killed", *range(10)])
 @pytest.mark.parametrize("index", [20, 100])
-def test_whatever_operation_is_the_last_one_a_restart_happened_or_the_old_log_is_judged_anew(
-    index: int, ending: str | int
-) -> None:
+def test_restart_is_atomic_under_crashes(index: int, ending: str | int) -> None:
     step, finished = 0, False
     while not finished:
         step += 1
         files = SimulatedFiles()
         storage = written(files)
-        storage.mark()
+        storage.update_marker()
         files.steps_to_power_loss = step
         try:
             install(storage, index, term=2)
@@ -311,7 +309,7 @@ def test_whatever_operation_is_the_last_one_a_restart_happened_or_the_old_log_is
             assert (finished, storage.last_index, log_of(storage)) == (False, index, [])
 
 
-def test_a_damaged_snapshot_behind_which_the_log_began_anew_is_damage() -> None:
+def test_damaged_snapshot_after_restart_is_damage() -> None:
     files = SimulatedFiles()
     storage = written(files)
     snapshot(storage, 20)
@@ -324,7 +322,7 @@ def test_a_damaged_snapshot_behind_which_the_log_began_anew_is_damage() -> None:
         opened(files)
 
 
-def test_after_a_restart_snapshots_of_its_own_are_published_as_ever() -> None:
+def test_publish_works_after_restart() -> None:
     files = SimulatedFiles()
     storage = written(files)
     snapshot(storage, 20)
@@ -338,12 +336,12 @@ def test_after_a_restart_snapshots_of_its_own_are_published_as_ever() -> None:
 
 # Room ---------------------------------------------------------------------------------------------------------------
 
-ROOMY = StorageOptions(segment_bytes=8192)
+LARGE_SEGMENTS = StorageOptions(segment_bytes=8192)
 
 
-def test_on_a_full_disk_the_room_for_the_new_log_is_made_of_the_old_one() -> None:
+def test_restart_reuses_space_of_old_log() -> None:
     files = SimulatedFiles()
-    storage = Storage.open(files, INCARNATION, ROOMY)
+    storage = Storage.open(files, INCARNATION, LARGE_SEGMENTS)
     storage.write_hard_state(state(1))
     for first in range(1, 400, 20):
         append(storage, entries(first, first + 19, size=100))
@@ -352,10 +350,10 @@ def test_on_a_full_disk_the_room_for_the_new_log_is_made_of_the_old_one() -> Non
     storage.append(None, [], Index(1000))
     assert len(names(files, "segment")) == 1
     files.kill()
-    assert Storage.open(files, INCARNATION, ROOMY).last_index == 1000
+    assert Storage.open(files, INCARNATION, LARGE_SEGMENTS).last_index == 1000
 
 
-def test_where_even_that_is_too_little_nothing_has_happened_and_it_may_be_tried_again() -> None:
+def test_restart_without_space_can_be_retried() -> None:
     files = SimulatedFiles()
     storage = written(files, last=8)
     install(storage, 5, term=2)

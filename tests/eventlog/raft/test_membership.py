@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from slimjobs.eventlog.raft import ChangeKind, Entry, EntryKind, Index, Membership, MembershipChange, NodeId, Role, Term
-from slimjobs.eventlog.raft.membership import Memberships, changed, decode_membership, encode_membership
+from slimjobs.eventlog.raft.membership import Memberships, apply_change, decode_membership, encode_membership
 from slimjobs.eventlog.raft.messages import Append, CommitNotice
 from slimjobs.eventlog.raft.state import NOBODY
 from tests.eventlog.raft.support.cluster import cluster_of
@@ -43,25 +43,25 @@ def change(node: Node, kind: ChangeKind, changed: NodeId) -> Index | None:
         (ChangeKind.REMOVE, 4, None),
     ],
 )
-def test_a_change_moves_one_voter_at_most(kind: ChangeKind, node: int, after: Membership | None) -> None:
-    assert changed(THREE, MembershipChange(kind, NodeId(node))) == after
+def test_change_affects_at_most_one_voter(kind: ChangeKind, node: int, after: Membership | None) -> None:
+    assert apply_change(THREE, MembershipChange(kind, NodeId(node))) == after
 
 
-def test_a_learner_is_promoted_or_removed() -> None:
+def test_learner_is_promoted_or_removed() -> None:
     with_learner = Membership((ME,), (A,))
-    assert changed(with_learner, MembershipChange(ChangeKind.ADD_VOTER, A)) == Membership((ME, A))
-    assert changed(with_learner, MembershipChange(ChangeKind.REMOVE, A)) == Membership((ME,))
+    assert apply_change(with_learner, MembershipChange(ChangeKind.ADD_VOTER, A)) == Membership((ME, A))
+    assert apply_change(with_learner, MembershipChange(ChangeKind.REMOVE, A)) == Membership((ME,))
 
 
-def test_the_last_voter_stays() -> None:
-    assert changed(Membership((ME,), (A,)), MembershipChange(ChangeKind.REMOVE, ME)) is None
+def test_last_voter_cannot_be_removed() -> None:
+    assert apply_change(Membership((ME,), (A,)), MembershipChange(ChangeKind.REMOVE, ME)) is None
 
 
-def test_a_membership_travels_as_an_entry() -> None:
+def test_membership_round_trips() -> None:
     assert decode_membership(encode_membership(Membership((ME, A), (B,)))) == Membership((ME, A), (B,))
 
 
-def test_a_membership_is_in_force_when_appended_and_no_longer_when_cut() -> None:
+def test_truncation_reverts_membership() -> None:
     node, smaller = node_with(term=1), Membership((ME, A))
     change = Entry(Index(1), Term(1), EntryKind.CONFIGURATION, encode_membership(smaller))
     step(node, Append(A, ME, Term(1), Index(0), Term(0), Index(0), (change,)))
@@ -70,7 +70,7 @@ def test_a_membership_is_in_force_when_appended_and_no_longer_when_cut() -> None
     assert node.raft.membership == THREE
 
 
-def test_a_new_voter_counts_from_the_moment_its_entry_is_appended() -> None:
+def test_new_voter_counts_once_appended() -> None:
     node = lead(node_with(voters=1))
     change(node, ChangeKind.ADD_VOTER, A)
     node.settle()
@@ -79,14 +79,14 @@ def test_a_new_voter_counts_from_the_moment_its_entry_is_appended() -> None:
     assert node.raft.commit == 2
 
 
-def test_a_removed_voter_no_longer_counts() -> None:
+def test_removed_voter_does_not_count() -> None:
     node = lead(node_with(voters=2))
     assert change(node, ChangeKind.REMOVE, A) == 2
     node.settle()
     assert node.raft.commit == 2
 
 
-def test_a_learner_receives_the_log_and_does_not_count() -> None:
+def test_learner_replicates_without_counting() -> None:
     cluster = cluster_of(2, learners=(3,))
     cluster.elect(1)
     cluster.partition([1, 3], [2])
@@ -96,7 +96,7 @@ def test_a_learner_receives_the_log_and_does_not_count() -> None:
     assert cluster.nodes[ME].raft.commit == 1
 
 
-def test_there_is_no_second_change_before_the_first_is_committed() -> None:
+def test_only_one_change_is_pending() -> None:
     node = lead(node_with())
     assert change(node, ChangeKind.ADD_LEARNER, C)
     assert change(node, ChangeKind.REMOVE, A) is None
@@ -104,29 +104,29 @@ def test_there_is_no_second_change_before_the_first_is_committed() -> None:
     assert change(node, ChangeKind.REMOVE, A)
 
 
-def test_there_is_no_change_before_an_entry_of_the_own_term_is_committed() -> None:
+def test_change_waits_for_commit_in_term() -> None:
     node = lead(node_with([1]), committed=False)
     assert change(node, ChangeKind.ADD_LEARNER, C) is None
     step(node, ack(node, A))
     assert change(node, ChangeKind.ADD_LEARNER, C)
 
 
-def test_only_a_leader_changes_the_membership() -> None:
+def test_only_leader_changes_membership() -> None:
     assert change(node_with(), ChangeKind.ADD_LEARNER, C) is None
 
 
-def test_a_leader_that_removed_itself_leads_without_counting_itself_until_that_is_committed_and_told() -> None:
+def test_removed_leader_steps_down_after_commit() -> None:
     node = lead(node_with())
     change(node, ChangeKind.REMOVE, ME)
     node.settle()
     step(node, ack(node, A))
     assert (node.raft.role, node.raft.commit) == (Role.LEADER, 1)
-    told = step(node, ack(node, B))
-    assert (node.raft.commit, {notice.to for notice in only(CommitNotice, told)}) == (2, {A, B})
+    sent = step(node, ack(node, B))
+    assert (node.raft.commit, {notice.to for notice in only(CommitNotice, sent)}) == (2, {A, B})
     assert node.raft.leader == NOBODY
 
 
-def test_who_knows_its_removal_to_be_committed_never_stands_again() -> None:
+def test_removed_node_never_campaigns() -> None:
     node = lead(node_with())
     change(node, ChangeKind.REMOVE, ME)
     node.settle()
@@ -136,7 +136,7 @@ def test_who_knows_its_removal_to_be_committed_never_stands_again() -> None:
     assert node.raft.role is Role.FOLLOWER
 
 
-def test_a_removed_voter_whose_log_alone_can_win_still_stands() -> None:
+def test_uncommitted_removal_allows_campaign() -> None:
     cluster = cluster_of(2)
     cluster.elect(1)
     cluster.partition([1], [2])
@@ -150,13 +150,13 @@ def test_a_removed_voter_whose_log_alone_can_win_still_stands() -> None:
     assert cluster.nodes[A].raft.membership == Membership((A,))
 
 
-def test_a_removed_follower_gets_nothing_more() -> None:
+def test_removed_follower_gets_no_messages() -> None:
     node = lead(node_with())
     change(node, ChangeKind.REMOVE, A)
     assert {message.to for message in step(node)} == {B}
 
 
-def test_an_empty_node_joins_as_a_learner_is_promoted_and_leads() -> None:
+def test_empty_node_joins_and_leads() -> None:
     cluster = cluster_of(1)
     cluster.elect(1)
     cluster.propose(1, "x")
@@ -170,7 +170,7 @@ def test_an_empty_node_joins_as_a_learner_is_promoted_and_leads() -> None:
     assert (joined.raft.role, joined.applied) == (Role.LEADER, [b"x"])
 
 
-def test_a_restarted_node_finds_the_membership_in_its_log() -> None:
+def test_membership_survives_restart() -> None:
     node = lead(node_with(voters=1))
     change(node, ChangeKind.ADD_LEARNER, A)
     node.settle()
@@ -178,14 +178,14 @@ def test_a_restarted_node_finds_the_membership_in_its_log() -> None:
     assert node.raft.membership == Membership((ME,), (A,))
 
 
-def test_the_membership_of_any_place_behind_the_snapshot_is_known() -> None:
+def test_membership_is_known_after_snapshot_index() -> None:
     history = Memberships((Index(0), THREE), [(Index(3), Membership((ME,))), (Index(7), Membership((A,)))])
-    assert [history.at(Index(place)) for place in (2, 3, 6, 9)] == [THREE, *[Membership((ME,))] * 2, Membership((A,))]
+    assert [history.at(Index(index)) for index in (2, 3, 6, 9)] == [THREE, *[Membership((ME,))] * 2, Membership((A,))]
     history.compact(Index(5))
     assert (history.at(Index(5)), history.current) == (Membership((ME,)), Membership((A,)))
 
 
-def test_a_leader_that_lost_a_proposal_to_a_change_still_commits_it() -> None:
+def test_proposal_before_change_commits() -> None:
     node = lead(node_with())
     propose(node, b"x")
     change(node, ChangeKind.REMOVE, B)

@@ -1,7 +1,7 @@
 """The disk thread, which owns the storage of a running node, so that no fdatasync blocks the event loop.
 
 `worker` does the work itself. Answers are delivered in lists by a callback in this thread, which passes them to the
-loop. If the disk fails, `failed` is called once, and every later request is refused.
+loop. If the disk fails, `on_failure` is called once, and every later request is refused.
 """
 
 from __future__ import annotations
@@ -27,21 +27,21 @@ class DiskThread:
         self,
         storage: Storage,
         deliver: Callable[[Sequence[DiskResponse]], None],
-        failed: Callable[[DiskFailed], None],
+        on_failure: Callable[[DiskFailed], None],
     ) -> None:
-        self._storage, self._failed = storage, failed
-        self._work = DiskWorker(storage, deliver)
+        self._storage, self._on_failure = storage, on_failure
+        self._worker = DiskWorker(storage, deliver)
         self._queue: queue.SimpleQueue[DiskRequest | None] = queue.SimpleQueue()
         self._thread = threading.Thread(target=self._run, name="disk", daemon=True)
-        self._refusal: DiskFailed | None = None
+        self._error: DiskFailed | None = None
 
     def start(self) -> None:
         self._thread.start()
 
     def submit(self, request: DiskRequest) -> None:
         """Queues a request, without blocking. Raises `DiskFailed` after a failure or a stop."""
-        if self._refusal is not None:
-            raise self._refusal
+        if self._error is not None:
+            raise self._error
         self._queue.put(request)
 
     def stop(self, timeout_seconds: float | None = None) -> bool:
@@ -49,7 +49,7 @@ class DiskThread:
 
         Blocks. After the timeout the thread is left alone, and the process may end without it.
         """
-        self._refusal = self._refusal or DiskFailed("the disk thread was stopped")
+        self._error = self._error or DiskFailed("the disk thread was stopped")
         self._queue.put(None)
         self._thread.join(timeout_seconds)
         return not self._thread.is_alive()
@@ -60,22 +60,22 @@ class DiskThread:
             self._storage.close()
         except Exception as error:  # the outermost handler: whatever failed, nobody knows what the disk has now
             logger.exception("the disk failed")
-            self._refusal = DiskFailed(f"the disk failed: {error}")
-            self._refusal.__cause__ = error
-            self._failed(self._refusal)
+            self._error = DiskFailed(f"the disk failed: {error}")
+            self._error.__cause__ = error
+            self._on_failure(self._error)
             self._storage.abandon()
 
     def _serve(self) -> None:
         running = True
         while running:
             requests, running = self._wait()
-            self._work.serve(requests)
+            self._worker.serve(requests)
 
     def _wait(self) -> tuple[list[DiskRequest], bool]:
         """Returns all waiting requests, and whether more may follow. Waits for one until other work is due."""
         requests: list[DiskRequest] = []
         try:
-            request = self._queue.get(timeout=self._work.idle_timeout)
+            request = self._queue.get(timeout=self._worker.idle_timeout)
             while request is not None:
                 requests.append(request)
                 request = self._queue.get_nowait()

@@ -35,7 +35,7 @@ from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedF
 SEGMENT = "segment-000000000001.log"
 
 
-def again(files: SimulatedFiles) -> Storage:
+def reopen_after_kill(files: SimulatedFiles) -> Storage:
     """The same directory, after its process was killed."""
     files.kill()
     return opened(files)
@@ -48,18 +48,18 @@ def reopened(files: Files) -> Storage:
 # Blank --------------------------------------------------------------------------------------------------------------
 
 
-def test_a_new_directory_is_blank_and_stays_so_over_a_restart() -> None:
+def test_new_directory_stays_blank() -> None:
     files = SimulatedFiles()
     assert opened(files).is_blank
-    assert again(files).is_blank
+    assert reopen_after_kill(files).is_blank
 
 
-def test_a_founder_that_crashed_before_its_first_entry_is_still_blank() -> None:
+def test_founder_without_entries_is_blank() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     storage.write_hard_state(state(1))
     storage.preallocate()
-    assert again(files).is_blank
+    assert reopen_after_kill(files).is_blank
 
 
 def cut_to_nothing(storage: Storage) -> None:
@@ -67,7 +67,7 @@ def cut_to_nothing(storage: Storage) -> None:
     append(storage, [], truncate_after=0)
 
 
-HELD: dict[str, Callable[[Storage], None]] = {
+WRITES: dict[str, Callable[[Storage], None]] = {
     "an entry": lambda storage: append(storage, entries(1, 1)),
     "entries that were cut": cut_to_nothing,
     "a vote": lambda storage: storage.write_hard_state(state(1, 7)),
@@ -76,17 +76,17 @@ HELD: dict[str, Callable[[Storage], None]] = {
 }
 
 
-@pytest.mark.parametrize("held", HELD)
-def test_a_directory_that_held_anything_is_not_blank(held: str) -> None:
+@pytest.mark.parametrize("held", WRITES)
+def test_directory_with_data_is_not_blank(held: str) -> None:
     files = SimulatedFiles()
     storage = opened(files)
     storage.write_hard_state(state(1))
-    HELD[held](storage)
+    WRITES[held](storage)
     assert not storage.is_blank
-    assert not again(files).is_blank
+    assert not reopen_after_kill(files).is_blank
 
 
-def test_a_damaged_snapshot_that_was_done_without_is_not_nothing() -> None:
+def test_damaged_snapshot_is_not_blank() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     storage.write_hard_state(state(1))
@@ -95,7 +95,7 @@ def test_a_damaged_snapshot_that_was_done_without_is_not_nothing() -> None:
     storage.publish(Index(2))
     storage.close()
     files.flip("snapshot-00000000000000000002.snap", 40)
-    assert not again(files).is_blank
+    assert not reopen_after_kill(files).is_blank
 
 
 # Setting aside ------------------------------------------------------------------------------------------------------
@@ -134,7 +134,7 @@ def content(files: Files, name: str) -> bytes:
         files.close(file)
 
 
-def test_a_damaged_directory_becomes_a_new_incarnation_and_keeps_all_it_held(tmp_path: Path) -> None:
+def test_damaged_files_are_set_aside(tmp_path: Path) -> None:
     files = DirectoryOnDisk(tmp_path)
     held = damaged(files)
     (tmp_path / "runner").mkdir()
@@ -160,7 +160,7 @@ def test_a_damaged_directory_becomes_a_new_incarnation_and_keeps_all_it_held(tmp
     storage.close()
 
 
-def test_every_damaged_directory_gets_a_folder_of_its_own(tmp_path: Path) -> None:
+def test_each_damage_gets_its_own_folder(tmp_path: Path) -> None:
     files = DirectoryOnDisk(tmp_path)
     for number in range(1, 4):
         damaged(files)
@@ -169,7 +169,7 @@ def test_every_damaged_directory_gets_a_folder_of_its_own(tmp_path: Path) -> Non
         storage.close()
 
 
-def test_a_directory_that_is_not_damaged_is_opened_as_it_is() -> None:
+def test_intact_directory_is_not_set_aside() -> None:
     files = SimulatedFiles()
     storage = opened(files)
     storage.write_hard_state(state(1))
@@ -181,7 +181,7 @@ def test_a_directory_that_is_not_damaged_is_opened_as_it_is() -> None:
     assert storage.report.set_aside is None
 
 
-def test_a_newer_format_and_a_directory_that_is_taken_are_left_alone(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_newer_or_locked_directory_is_untouched(monkeypatch: pytest.MonkeyPatch) -> None:
     files = SimulatedFiles()
     opened(files)
     before = files.names()
@@ -195,7 +195,7 @@ def test_a_newer_format_and_a_directory_that_is_taken_are_left_alone(monkeypatch
     assert (files.names(), files.folders()) == (before, [])
 
 
-HARMS: dict[str, Callable[[SimulatedFiles], None]] = {
+DAMAGES: dict[str, Callable[[SimulatedFiles], None]] = {
     "no identity": lambda files: files.remove(IDENTITY),
     "an unreadable identity": lambda files: files.flip(IDENTITY, 20),
     "no hard state": lambda files: files.remove(HARD_STATE),
@@ -203,14 +203,14 @@ HARMS: dict[str, Callable[[SimulatedFiles], None]] = {
 }
 
 
-@pytest.mark.parametrize("harm", HARMS)
-def test_whatever_is_missing_the_rest_is_set_aside(harm: str) -> None:
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_missing_file_sets_the_rest_aside(damage: str) -> None:
     files = SimulatedFiles()
     storage = opened(files)
     storage.write_hard_state(state(1))
     append(storage, entries(1, 3))
     storage.close()
-    HARMS[harm](files)
+    DAMAGES[damage](files)
     files.sync_names()
     storage = reopened(files)
     assert storage.report.set_aside == "damaged-1"
@@ -219,7 +219,7 @@ def test_whatever_is_missing_the_rest_is_set_aside(harm: str) -> None:
 
 
 @pytest.mark.parametrize("ending", ["killed", *range(5)])
-def test_an_interrupted_setting_aside_goes_on_at_the_next_start_and_loses_nothing(ending: str | int) -> None:
+def test_interrupted_set_aside_resumes(ending: str | int) -> None:
     step, finished = 0, False
     while not finished:
         step += 1
@@ -263,7 +263,7 @@ def survivor(files: Files) -> None:
     storage.close()
 
 
-def test_the_survivor_of_a_lost_cluster_goes_on_in_a_new_term_with_all_that_it_held(tmp_path: Path) -> None:
+def test_recovered_survivor_keeps_its_log(tmp_path: Path) -> None:
     files = DirectoryOnDisk(tmp_path)
     survivor(files)
     recover(files)
@@ -274,7 +274,7 @@ def test_the_survivor_of_a_lost_cluster_goes_on_in_a_new_term_with_all_that_it_h
 
 
 @pytest.mark.parametrize("ending", ["killed", *range(5)])
-def test_an_interrupted_recovery_can_be_repeated(ending: str | int) -> None:
+def test_interrupted_recovery_can_be_repeated(ending: str | int) -> None:
     step, finished = 0, False
     while not finished:
         step += 1

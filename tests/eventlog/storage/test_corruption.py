@@ -24,7 +24,7 @@ MARKED = 18
 """What is proven by the marker, even if the end of the log is gone."""
 
 
-Harm = Callable[[SimulatedFiles], Iterator[tuple[str, SimulatedFiles]]]
+Corruption = Callable[[SimulatedFiles], Iterator[tuple[str, SimulatedFiles]]]
 
 
 def small_log(clean: bool) -> SimulatedFiles:
@@ -33,7 +33,7 @@ def small_log(clean: bool) -> SimulatedFiles:
     storage = opened(files)
     storage.write_hard_state(state(1, 7))
     append(storage, entries(1, 6))
-    storage.mark()
+    storage.update_marker()
     append(storage, entries(7, 12, size=90))
     snapshot(storage, 8)
     storage.publish(Index(8))
@@ -52,11 +52,11 @@ def small_log(clean: bool) -> SimulatedFiles:
     return files
 
 
-def truth() -> list[Entry]:
+def expected_log() -> list[Entry]:
     return entries(1, 6) + entries(7, 14, size=90) + entries(15, 18, 2, size=90) + entries(19, LAST, 2)
 
 
-def what_comes_back(files: SimulatedFiles) -> Storage | StorageError:
+def open_and_check(files: SimulatedFiles) -> Storage | StorageError:
     """Open the directory, and check that it holds a part of the truth. Returns the storage, or the refusal."""
     try:
         storage = opened(files)
@@ -64,7 +64,7 @@ def what_comes_back(files: SimulatedFiles) -> Storage | StorageError:
         return refusal
     low = storage.first_index
     assert list(storage.snapshot_frames()) == (frames_of(low - 1) if storage.snapshot else [])
-    assert log_of(storage) == truth()[low - 1 : storage.last_index]
+    assert log_of(storage) == expected_log()[low - 1 : storage.last_index]
     assert storage.hard_state == state(2, 9)
     return storage
 
@@ -78,7 +78,7 @@ def flipped(files: SimulatedFiles) -> Iterator[tuple[str, SimulatedFiles]]:
             files.flip(name, offset, mask)
 
 
-def cut(files: SimulatedFiles) -> Iterator[tuple[str, SimulatedFiles]]:
+def truncated(files: SimulatedFiles) -> Iterator[tuple[str, SimulatedFiles]]:
     for name in files.names():
         content = files.contents(name)
         for length in range(len(content)):
@@ -87,36 +87,36 @@ def cut(files: SimulatedFiles) -> Iterator[tuple[str, SimulatedFiles]]:
         files.replace(name, content)
 
 
-def test_the_small_log_has_everything_that_can_be_damaged() -> None:
+def test_sample_log_has_every_file_kind() -> None:
     for clean in (True, False):
         files = small_log(clean)
         kinds = [name.split("-")[0] for name in files.names()]
         assert kinds.count("segment") == 5
         assert kinds.count("snapshot") == 2
         assert {IDENTITY, MARKER, "hard"} <= set(kinds)
-        storage = what_comes_back(files)
+        storage = open_and_check(files)
         assert isinstance(storage, Storage)
         assert storage.last_index == LAST
         assert storage.report.torn is None
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("harm", [flipped, cut])
-def test_after_a_clean_stop_any_harm_is_refused_or_changes_nothing(harm: Harm) -> None:
-    for place, files in harm(small_log(clean=True)):
-        outcome = what_comes_back(files)
-        assert isinstance(outcome, StorageError) or outcome.last_index == LAST, place
+@pytest.mark.parametrize("corrupt", [flipped, truncated])
+def test_corruption_after_clean_stop_loses_nothing(corrupt: Corruption) -> None:
+    for description, files in corrupt(small_log(clean=True)):
+        outcome = open_and_check(files)
+        assert isinstance(outcome, StorageError) or outcome.last_index == LAST, description
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("harm", "proven"), [(flipped, PROVEN), (cut, MARKED)])
-def test_after_a_kill_any_harm_is_refused_or_costs_what_was_not_proven(harm: Harm, proven: int) -> None:
-    for place, files in harm(small_log(clean=False)):
-        outcome = what_comes_back(files)
-        assert isinstance(outcome, StorageError) or outcome.last_index >= proven, place
+@pytest.mark.parametrize(("corrupt", "proven"), [(flipped, PROVEN), (truncated, MARKED)])
+def test_corruption_after_kill_keeps_proven_entries(corrupt: Corruption, proven: int) -> None:
+    for description, files in corrupt(small_log(clean=False)):
+        outcome = open_and_check(files)
+        assert isinstance(outcome, StorageError) or outcome.last_index >= proven, description
 
 
-def test_damage_names_the_file_the_offset_and_what_to_do() -> None:
+def test_damage_names_file_offset_and_remedy() -> None:
     files = small_log(clean=True)
     segment = [name for name in files.names() if name.startswith("segment")][-2]
     files.flip(segment, 60)

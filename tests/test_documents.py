@@ -323,11 +323,11 @@ def test_the_readme_lists_every_page() -> None:
 
 
 def test_the_tables_of_states_are_those_of_the_code() -> None:
-    runs = table("ARCHITECTURE.md", "state", "what may follow", "holds a slot")
+    runs = table("docs/invariants.md", "state", "what may follow", "holds a slot")
     assert _table_of(runs) == {str(state): {event.__name__ for event in events} for state, events in RUN_STATES.items()}
-    objects = table("ARCHITECTURE.md", "stage", "what may follow")
+    objects = table("docs/invariants.md", "stage", "what may follow")
     assert _table_of(objects) == {str(stage): set(map(str, nexts)) for stage, nexts in STAGES.items()}
-    wanted = [word for word, *_ in table("ARCHITECTURE.md", "wanted", "since", "seen", "effect")]
+    wanted = [word for word, *_ in table("docs/invariants.md", "desired", "since", "observed", "effect")]
     assert wanted == [*map(str, DesiredPhase), "nothing"]
 
 

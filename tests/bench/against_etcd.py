@@ -23,7 +23,7 @@ SHORT_ROUNDS: Final = 3
 SHORT_KILLS: Final = 5
 LIMIT: Final = f"of {len(os.sched_getaffinity(0))} processors a record takes, leader/followers/callers"
 
-RATE_AT_LEAST: Final = 0.25
+GOAL_RATIO: Final = 0.25
 """The goal for the rate with `GOAL_CALLERS`, as a multiple of etcd's."""
 
 
@@ -43,10 +43,10 @@ class Disk:
 
 def main() -> list[Row]:
     with tempfile.TemporaryDirectory(dir=".") as folder:
-        place = Path(folder)
-        ours, etcd = Slimjobs(place), Etcd(place)
+        directory = Path(folder)
+        ours, etcd = Slimjobs(directory), Etcd(directory)
         return [
-            *beside_the_disk(ours, place),
+            *beside_the_disk(ours, directory),
             *rates([ours, etcd]),
             *outages([ours, etcd], SIGKILL),
             *outages([ours, etcd], SIGSTOP),
@@ -60,18 +60,18 @@ def alone() -> list[Row]:
         return [*rates(ours, SHORT_ROUNDS), *outages(ours, SIGKILL, SHORT_KILLS), *outages(ours, SIGSTOP, SHORT_KILLS)]
 
 
-def beside_the_disk(ours: Slimjobs, place: Path) -> list[Row]:
+def beside_the_disk(ours: Slimjobs, directory: Path) -> list[Row]:
     """A trigger on three nodes, as a multiple of a synced write at the same moment."""
-    writers: list[Writer] = [ours, Baseline(place), Disk(place)]
+    writers: list[Writer] = [ours, Baseline(directory), Disk(directory)]
     measured = in_rounds(writers, partial(_puts, 1), ROUNDS, "beside the disk")
-    commits, ways, writes = ([each.p50_us for each in slices] for slices in measured.values())
+    commits, baselines, writes = ([each.p50_us for each in slices] for slices in measured.values())
 
     def shown(taken: Sequence[float]) -> str:
         return f"{statistics.median(taken):,.0f} us = {ratio(taken, writes):.1f} times that"
 
     return [
         Row("fdatasync, p50", f"{statistics.median(writes):,.0f} us", ""),
-        Row(f"{Baseline.name}, without a decision, p50", shown(ways), ""),
+        Row(f"{Baseline.name}, without a decision, p50", shown(baselines), ""),
         Row(f"{ours.name}, one caller, p50", shown(commits), ""),
     ]
 
@@ -104,7 +104,7 @@ def _goal(callers: int, slices: Sequence[Puts], last: Sequence[Puts]) -> str:
         return ""
     part = ratio([each.rate for each in slices], [each.rate for each in last])
     limit = "for HTTP is served by the leader's one processor"
-    return with_result(f"at least {RATE_AT_LEAST} times the rate", part >= RATE_AT_LEAST, limit)
+    return with_result(f"at least {GOAL_RATIO} times the rate", part >= GOAL_RATIO, limit)
 
 
 def _puts(callers: int, contender: Writer) -> Puts:

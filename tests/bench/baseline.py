@@ -49,7 +49,7 @@ class Baseline:
     def puts(self, callers: int) -> Puts:
         """Requests that go all the way, one after the other."""
         assert callers == 1
-        with _way(self._directory) as caller:
+        with _baseline_processes(self._directory) as caller:
             _call(caller, WARM_UP_SECONDS)
             taken = _call(caller, SLICE_SECONDS)
         p50, p99 = statistics.median(taken), statistics.quantiles(taken, n=100)[98]
@@ -57,7 +57,7 @@ class Baseline:
 
 
 @contextmanager
-def _way(directory: Path) -> Iterator[socket.socket]:
+def _baseline_processes(directory: Path) -> Iterator[socket.socket]:
     leader, *followers = free_ports(3)
     names = ["lead", "follow", "follow"]
     ports = [[leader, *followers], followers[:1], followers[1:]]
@@ -77,11 +77,11 @@ def _way(directory: Path) -> Iterator[socket.socket]:
 def _call(caller: socket.socket, seconds: float) -> Sequence[float]:
     taken: list[float] = []
     end = time.perf_counter() + seconds
-    while (begun := time.perf_counter()) < end:
+    while (started := time.perf_counter()) < end:
         caller.sendall(REQUEST)
         if not caller.recv(READ_BYTES):
             raise RuntimeError("the leader of the bare way has ended")
-        taken.append(time.perf_counter() - begun)
+        taken.append(time.perf_counter() - started)
     return taken
 
 
@@ -127,7 +127,7 @@ def _disk(path: Path, written: Callable[[], None]) -> Callable[[bytes], None]:
     return requests.put
 
 
-async def _hear(connection: socket.socket, heard: Callable[[bytes], None]) -> None:
+async def _receive(connection: socket.socket, on_data: Callable[[bytes], None]) -> None:
     """Pass on everything that comes, until the other side is gone."""
     connection.setblocking(False)
     while True:
@@ -137,13 +137,13 @@ async def _hear(connection: socket.socket, heard: Callable[[bytes], None]) -> No
             chunk = os.read(connection.fileno(), READ_BYTES)
         if not chunk:
             return
-        heard(chunk)
+        on_data(chunk)
 
 
 async def follow(port: int, path: Path) -> None:
     """Acknowledge what is durable."""
     leader = _accepted(port)
-    await _hear(leader, _disk(path, lambda: _say(leader, RESPONSE)))
+    await _receive(leader, _disk(path, lambda: _send(leader, RESPONSE)))
 
 
 async def lead(port: int, path: Path, ports: Sequence[int]) -> None:
@@ -156,25 +156,25 @@ async def lead(port: int, path: Path, ports: Sequence[int]) -> None:
         nonlocal votes
         votes -= len(followers) + 1  # in the end every acknowledgement comes, also those that were not waited for
         for follower in followers:
-            _say(follower, request)
+            _send(follower, request)
         write(request)
 
     def count(_: bytes = b"") -> None:
         nonlocal votes
         votes += 1
         if votes == MAJORITY - len(followers) - 1:
-            _say(caller, RESPONSE)
+            _send(caller, RESPONSE)
 
     write = _disk(path, count)
     async with trio.open_nursery() as nursery:
         for follower in followers:
-            nursery.start_soon(_hear, follower, count)
-        await _hear(caller, begin)
+            nursery.start_soon(_receive, follower, count)
+        await _receive(caller, begin)
         nursery.cancel_scope.cancel()
 
 
-def _say(connection: socket.socket, message: bytes) -> None:
-    with suppress(ConnectionError):  # `_hear` notices it too
+def _send(connection: socket.socket, message: bytes) -> None:
+    with suppress(ConnectionError):  # `_receive` notices it too
         os.write(connection.fileno(), message)
 
 

@@ -69,34 +69,34 @@ async def sequential(node: Node, count: int) -> list[float]:
     """Make this many triggers one after the other. Returns how many seconds each took."""
     taken = []
     for _ in range(count):
-        begun = time.perf_counter()
+        started = time.perf_counter()
         await trigger(node)
-        taken.append(time.perf_counter() - begun)
+        taken.append(time.perf_counter() - started)
     return taken
 
 
 async def concurrent(node: Node, callers: int, count: int) -> float:
     """Triggers per second of this many callers, each of which makes `count` triggers one after the other."""
-    begun = time.perf_counter()
+    started = time.perf_counter()
     async with trio.open_nursery() as nursery:
         for _ in range(callers):
             nursery.start_soon(sequential, node, count)
-    return callers * count / (time.perf_counter() - begun)
+    return callers * count / (time.perf_counter() - started)
 
 
-async def _beside_the_disk(node: Node, place: Path) -> tuple[float, float]:
+async def _beside_the_disk(node: Node, directory: Path) -> tuple[float, float]:
     """The p50 of an fdatasync, and of a trigger right after it, in milliseconds.
 
     They are measured together, because the speed of a disk changes within seconds.
     """
-    return fdatasync_p50_ms(place), 1000 * statistics.median(await sequential(node, 500))
+    return fdatasync_p50_ms(directory), 1000 * statistics.median(await sequential(node, 500))
 
 
 async def measure() -> list[Row]:
-    with tempfile.TemporaryDirectory(dir=".") as place:
-        async with running_node(Path(place) / "data") as node:
+    with tempfile.TemporaryDirectory(dir=".") as directory:
+        async with running_node(Path(directory) / "data") as node:
             await sequential(node, 200)
-            rounds = [await _beside_the_disk(node, Path(place)) for _ in range(ROUNDS)]
+            rounds = [await _beside_the_disk(node, Path(directory)) for _ in range(ROUNDS)]
             rate = statistics.median([await concurrent(node, 64, 400) for _ in range(5)])
     fsync_ms, p50_ms = (statistics.median(each) for each in zip(*rounds, strict=True))
     ratios = sorted(trigger_ms / disk_ms for disk_ms, trigger_ms in rounds)

@@ -50,9 +50,9 @@ def main() -> list[Row]:
 
 def _seconds() -> float:
     with tempfile.TemporaryDirectory(dir=".") as folder:
-        place = Path(folder)
-        write_logs([place / "node-0", place / "node-1"])
-        with three_nodes(place, absent=("node-2",), **NO_SNAPSHOTS) as nodes:
+        directory = Path(folder)
+        write_logs([directory / "node-0", directory / "node-1"])
+        with three_nodes(directory, absent=("node-2",), **NO_SNAPSHOTS) as nodes:
             leader, late = nodes.leader, nodes.all[2]
             late.start()
             return until_caught_up(leader, late)
@@ -96,9 +96,9 @@ def _decisions(members: Mapping[str, NodeId]) -> Iterator[tuple[Event, ...]]:
 def until_caught_up(leader: Member, late: Member) -> float:
     """The seconds from the leader's first report of that node's log until the node has applied all of it, and votes."""
     until(lambda: _row(leader, late.name)["Index"] >= 0, "it has joined", START_SECONDS)
-    begun = time.perf_counter()
+    started = time.perf_counter()
     until(lambda: late.get("/ready")[0] == 200, "it is ready", START_SECONDS)
-    return time.perf_counter() - begun
+    return time.perf_counter() - started
 
 
 def _row(leader: Member, name: str) -> Mapping[str, Any]:

@@ -25,7 +25,7 @@ FAILOVER_CALLERS: Final = 64
 # A request that was lost with the leader is given up after this time, so that callers soon begin new ones. An etcd put
 # would be answered only after 7 s. With a timeout of a second, every caller would wait for a lost put, and all outages
 # would be whole seconds.
-GIVEN_UP_SECONDS: Final = 0.1
+REQUEST_TIMEOUT_SECONDS: Final = 0.1
 
 Measured = TypeVar("Measured")
 W = TypeVar("W", bound="Writer")
@@ -71,9 +71,9 @@ def in_rounds(
     for number in range(rounds):
         turn = number % len(contenders)
         for contender in [*contenders[turn:], *contenders[:turn]]:
-            begun = time.monotonic()
+            started = time.monotonic()
             measured[contender.name].append(measure(contender))
-            taken = time.monotonic() - begun
+            taken = time.monotonic() - started
             print(f"  {what}, {number + 1}/{rounds}, {contender.name}: {taken:.0f} s", file=sys.stderr, flush=True)
     return measured
 

@@ -13,13 +13,13 @@ import msgspec
 
 from tests.bench.contenders import (
     FAILOVER_CALLERS,
-    GIVEN_UP_SECONDS,
     PAYLOAD_BYTES,
+    REQUEST_TIMEOUT_SECONDS,
     SLICE_SECONDS,
     WARM_UP_SECONDS,
     Puts,
 )
-from tests.bench.outages import OUTAGE_AT_MOST_SECONDS, outage_seconds
+from tests.bench.outages import MAX_OUTAGE_SECONDS, outage_seconds
 from tests.cluster.binary import built
 from tests.cluster.etcd import Members, three_members
 
@@ -42,13 +42,13 @@ class Etcd:
     def outage_seconds(self, how: Signals) -> float:
         """See `Contender`. The callers use all three endpoints, and retry 5 ms after a failure."""
         with self._members() as members:
-            given_up = f"-timeout={GIVEN_UP_SECONDS}"
-            command = _callers(members.endpoints, FAILOVER_CALLERS, OUTAGE_AT_MOST_SECONDS, given_up, "-marks")
-            return outage_seconds(command, members.leader.part.pid, how)
+            given_up = f"-timeout={REQUEST_TIMEOUT_SECONDS}"
+            command = _callers(members.endpoints, FAILOVER_CALLERS, MAX_OUTAGE_SECONDS, given_up, "-marks")
+            return outage_seconds(command, members.leader.component.pid, how)
 
     @contextmanager
     def _members(self) -> Iterator[Members]:
-        with tempfile.TemporaryDirectory(dir=self._directory) as place, three_members(Path(place)) as members:
+        with tempfile.TemporaryDirectory(dir=self._directory) as directory, three_members(Path(directory)) as members:
             yield members
 
 

@@ -81,8 +81,8 @@ def measure_size(runs):
 
 async def trigger_rate(with_history):
     """Triggers per second of 64 callers, until the store has them too."""
-    with tempfile.TemporaryDirectory(dir=".") as place:
-        async with callers.running_node(Path(place) / "data", with_history=with_history) as node:
+    with tempfile.TemporaryDirectory(dir=".") as directory:
+        async with callers.running_node(Path(directory) / "data", with_history=with_history) as node:
             began = time.perf_counter()
             await callers.concurrent(node, 64, 400)
             if with_history:

@@ -16,26 +16,26 @@ from tests.http.hostile.support.crowd import BEHAVIOURS, connect_hostile, crowd,
 
 ROUNDS: Final = 3
 TRIGGERS: Final = 300  # in a round; the p99 is the third longest
-SITTING: Final = 700
+IDLE_CLIENTS: Final = 700
 NEW_EACH_SECOND: Final = 50
 
 
 def main() -> list[Row]:
     quiet: list[float] = []
-    among: list[float] = []
+    with_hostile: list[float] = []
     with served_node() as node:
         _triggers(node)
         before = node.rss_mib()
         for _ in range(ROUNDS):
             quiet.append(_p99_ms(_triggers(node)))
-            with crowd(node.port, SITTING):
-                among.append(_p99_ms(_among_newcomers(node)))
+            with crowd(node.port, IDLE_CLIENTS):
+                with_hostile.append(_p99_ms(_triggers_during_connects(node)))
         grown = node.peak_mib() - before
-    alone, beside = statistics.median(quiet), statistics.median(among)
+    alone, beside = statistics.median(quiet), statistics.median(with_hostile)
     return [
         Row("a trigger, p99, nobody else", f"{alone:.2f} ms", ""),
         Row(
-            f"the same among {SITTING} hostile clients and {NEW_EACH_SECOND} new ones a second",
+            f"the same among {IDLE_CLIENTS} hostile clients and {NEW_EACH_SECOND} new ones a second",
             f"{beside:.2f} ms = {beside / alone:.1f} times",
             "at most 5 times",
         ),
@@ -43,8 +43,8 @@ def main() -> list[Row]:
     ]
 
 
-def _among_newcomers(node: Served) -> list[float]:
-    process = multiprocessing.get_context("spawn").Process(target=_keep_coming, args=(node.port,), daemon=True)
+def _triggers_during_connects(node: Served) -> list[float]:
+    process = multiprocessing.get_context("spawn").Process(target=_connect_forever, args=(node.port,), daemon=True)
     process.start()
     try:
         time.sleep(1.5)  # until the newcomers come, and the server has handled those that sit there
@@ -54,10 +54,10 @@ def _among_newcomers(node: Served) -> list[float]:
         process.join()
 
 
-def _keep_coming(port: int) -> None:
+def _connect_forever(port: int) -> None:
     """A new hostile client every few milliseconds, each only for a moment."""
-    for number, said in zip(count(), cycle(BEHAVIOURS.values()), strict=False):
-        client = connect_hostile(port, number, said)
+    for number, payload in zip(count(), cycle(BEHAVIOURS.values()), strict=False):
+        client = connect_hostile(port, number, payload)
         time.sleep(1 / NEW_EACH_SECOND)
         leave(client)
 
@@ -67,12 +67,12 @@ def _triggers(node: Served) -> list[float]:
     connection = http.client.HTTPConnection("127.0.0.1", node.port)
     taken = []
     for _ in range(TRIGGERS):
-        begun = time.perf_counter()
+        started = time.perf_counter()
         connection.request("POST", "/job/fibonacci", json.dumps({"Args": ["42"]}))
-        answer = connection.getresponse()
-        answer.read()
-        taken.append(1000 * (time.perf_counter() - begun))
-        assert answer.status == 202
+        response = connection.getresponse()
+        response.read()
+        taken.append(1000 * (time.perf_counter() - started))
+        assert response.status == 202
     connection.close()
     return taken
 

@@ -151,11 +151,11 @@ class Callers:
 
 def measure(callers: Callers, seconds: float, pids: Sequence[int]) -> Puts:
     """Run the callers for this many seconds. Returns what they saw."""
-    worked, begun = [processor_seconds(pid) for pid in pids], time.perf_counter()
+    worked, started = [processor_seconds(pid) for pid in pids], time.perf_counter()
     latencies, failed = callers.run(seconds)
     if not latencies:
         sys.exit(f"no trigger was acknowledged; {failed} failed")
-    seen = summarize(latencies, time.perf_counter() - begun)
+    seen = summarize(latencies, time.perf_counter() - started)
     work = (processor_seconds(pid) - before for pid, before in zip(pids, worked, strict=True))
     work_us = tuple(1e6 * each / len(latencies) for each in work)
     return Puts(seen.per_second, 1000 * seen.p50_ms, 1000 * seen.p99_ms, failed, work_us)

@@ -46,10 +46,10 @@ def main() -> list[Row]:
 
 def _most_of_three() -> float:
     """The highest memory use of any of three nodes that are connected with mutual TLS (MiB)."""
-    with tempfile.TemporaryDirectory(dir=".") as place, Authority.temporary() as authority:
+    with tempfile.TemporaryDirectory(dir=".") as directory, Authority.temporary() as authority:
         files = authority.files("node-0", "node-1", "node-2")
         tls = {"Certificate": files.certificate, "Key": files.key, "Authority": files.authority}
-        with three_nodes(Path(place), **{f"SlimData__Tls{name}": str(path) for name, path in tls.items()}) as nodes:
+        with three_nodes(Path(directory), **{f"SlimData__Tls{name}": str(path) for name, path in tls.items()}) as nodes:
             clients = [Client(f"http://{HOST}:{member.http_port}") for member in nodes.leader_first]
             _fill(clients[0], JOB)
             assert all(b"".join(client.stream("/metrics")) for client in clients)

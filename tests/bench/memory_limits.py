@@ -22,8 +22,8 @@ def main(limit_mib=POD_MIB):
         figures = "".join(f"{peak:8.1f}" for peak in peaks)
         print(f"{stage:44}{figures} MiB {time.monotonic() - started:6.0f} s", flush=True)
 
-    with tempfile.TemporaryDirectory() as place, control_plane(Path(place) / "plane") as plane:
-        alone, together = run_scenario(plane, Path(place), limit_mib, report)
+    with tempfile.TemporaryDirectory() as directory, control_plane(Path(directory) / "plane") as plane:
+        alone, together = run_scenario(plane, Path(directory), limit_mib, report)
     for title, outcome in (("one at a time", alone), ("all at once", together)):
         print(f"{title}, reached:", *sorted(outcome.reached))
         print(f"{title}, refused for memory:", *sorted(outcome.refused))

@@ -39,13 +39,13 @@ from tests.e2e.support.namespaces import await_account
 from tests.e2e.support.node_pods import ACCOUNT, only_pod
 
 RUNS: Final = 1000
-AS_FAST: Final = 0.85
+GOAL_RATIO: Final = 0.85
 ROUNDS: Final = 3
 CAP: Final = 50
 TTL_SECONDS: Final = 36_000
-ALONE: Final = 30
+SINGLE_RUNS: Final = 30
 FINISHED: Final = 10_000
-AT_ONCE: Final = 500
+BATCH_SIZE: Final = 500
 SCHEDULES: Final = 20
 MINUTES: Final = 3
 MINUTE_MS: Final = 60_000
@@ -92,26 +92,26 @@ class JobObserver:
         self.there: dict[str, int] = {}
         self.running: dict[str, float] = {}
         self.complete: dict[str, float] = {}
-        self._news = trio.Event()
+        self._changed = trio.Event()
 
     async def watch(self, api: Api) -> None:
         """Watch Jobs and pods, for ever."""
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._look, api, "/apis/batch/v1/jobs", self._take_job)
-            nursery.start_soon(self._look, api, "/api/v1/pods", self._take_pod)
+            nursery.start_soon(self._watch, api, "/apis/batch/v1/jobs", self._take_job)
+            nursery.start_soon(self._watch, api, "/api/v1/pods", self._take_pod)
 
     async def until(self, when: dict[str, float], names: list[str]) -> float:
         """Wait until all these names are in `when`. Returns the latest of their times."""
         while not all(name in when for name in names):
-            await self._news.wait()
+            await self._changed.wait()
         return max(when[name] for name in names)
 
-    async def _look(self, api: Api, path: str, take: Callable[[_Object], None]) -> None:
-        async for news in list_and_watch(api, ResourceKind(path, _Object)):
-            for each in news.items if isinstance(news, FullList) else [news.item] if isinstance(news, Put) else []:
+    async def _watch(self, api: Api, path: str, take: Callable[[_Object], None]) -> None:
+        async for event in list_and_watch(api, ResourceKind(path, _Object)):
+            for each in event.items if isinstance(event, FullList) else [event.item] if isinstance(event, Put) else []:
                 take(each)
-            self._news.set()
-            self._news = trio.Event()
+            self._changed.set()
+            self._changed = trio.Event()
 
     def _take_job(self, job: _Object) -> None:
         self.there.setdefault(job.metadata.name, time.time_ns() // 1_000_000)
@@ -140,8 +140,8 @@ class BenchCluster:
     async def trigger(self, count: int) -> list[str]:
         """Trigger this many runs, in batches. Returns the names of their Jobs."""
         names = []
-        for at in range(0, count, AT_ONCE):
-            lines = [{"Name": "once"}] * min(AT_ONCE, count - at)
+        for at in range(0, count, BATCH_SIZE):
+            lines = [{"Name": "once"}] * min(BATCH_SIZE, count - at)
             body = (await trio.to_thread.run_sync(self.client.request, "POST", "/jobs", lines)).body
             names += [f"once-slimfaas-job-{each['Id']}" for each in body]
         return names
@@ -157,8 +157,8 @@ class BenchCluster:
     async def _create(self, job: Callable[[str], JsonObject]) -> str:
         self._made += 1
         name = f"direct-{self._made}"
-        answer = await self.api.call("POST", JOBS, job(name))
-        assert answer.status == 201, answer
+        response = await self.api.call("POST", JOBS, job(name))
+        assert response.status == 201, response
         return name
 
     async def until_quiet(self) -> None:
@@ -191,9 +191,9 @@ async def _measure() -> list[Row]:
     async with _world() as world:
         alone = await _alone(world)
         scheduled = await _schedules(world)
-        asked = len(world.plane.audit())
+        audit_start = len(world.plane.audit())
         ours, direct, least = await _rates(world)
-        writes, reads = _asked(world, asked)
+        writes, reads = _node_requests(world, audit_start)
         runs, ratio = ROUNDS * RUNS, direct.seconds / ours.seconds
         if (left := FINISHED - sum(name.startswith("once-") for name in world.seen.complete)) > 0:
             await world.seen.until(world.seen.complete, await world.trigger(left))
@@ -203,7 +203,7 @@ async def _measure() -> list[Row]:
                 f"{RUNS:,} runs of a job that ends at once, cap {CAP}, complete/s beside the same Jobs made directly",
                 f"{runs / ours.seconds:.1f} beside {runs / direct.seconds:.1f}: {ratio:.2f} times",
                 with_result(
-                    f"at least {AS_FAST} times", ratio >= AS_FAST, "for a run takes three writes instead of one"
+                    f"at least {GOAL_RATIO} times", ratio >= GOAL_RATIO, "for a run takes three writes instead of one"
                 ),
             ),
             Row(
@@ -252,14 +252,14 @@ async def _rates(world: BenchCluster) -> tuple[_Cost, _Cost, _Cost]:
     """
     spent = {world.trigger: _Cost(), world.create: _Cost(), world.create_least: _Cost()}
     for first in range(ROUNDS):
-        for make, all_of_them in [*spent.items()][first:] + [*spent.items()][:first]:
+        for make, cost in [*spent.items()][first:] + [*spent.items()][:first]:
             before = await _so_far(world)
-            all_of_them.seconds += await world.seen.until(world.seen.complete, await make(RUNS)) - before.seconds
+            cost.seconds += await world.seen.until(world.seen.complete, await make(RUNS)) - before.seconds
             await world.until_quiet()
             after = await _so_far(world)
-            all_of_them.writes += after.writes - before.writes
-            all_of_them.node += after.node - before.node
-            all_of_them.cluster += after.cluster - before.cluster
+            cost.writes += after.writes - before.writes
+            cost.node += after.node - before.node
+            cost.cluster += after.cluster - before.cluster
     return spent[world.trigger], spent[world.create], spent[world.create_least]
 
 
@@ -272,10 +272,10 @@ async def _so_far(world: BenchCluster) -> _Cost:
 async def _alone(world: BenchCluster) -> list[Row]:
     """Single runs on an idle system."""
     waits: dict[str, list[float]] = {"ours": [], "direct": [], "log": []}
-    for _ in range(ALONE):
-        begun = time.monotonic()
+    for _ in range(SINGLE_RUNS):
+        started = time.monotonic()
         [name] = await world.create(1)
-        waits["direct"].append(await world.seen.until(world.seen.running, [name]) - begun)
+        waits["direct"].append(await world.seen.until(world.seen.running, [name]) - started)
         await world.seen.until(world.seen.complete, [name])
         run = (await trio.to_thread.run_sync(world.client.request, "POST", "/job/once", {})).body["Id"]
         accepted = time.monotonic()
@@ -336,7 +336,7 @@ def _until_succeeded(client: Client, path: str) -> None:
         status = client.request("GET", f"{path}?wait=10").body["Status"]
 
 
-def _asked(world: BenchCluster, since: int) -> tuple[int, int]:
+def _node_requests(world: BenchCluster, since: int) -> tuple[int, int]:
     """The writes and the other requests of the node, according to the API server."""
     user = f"system:serviceaccount:{NAMESPACE}:{ACCOUNT}"
     verbs = Counter(
@@ -360,7 +360,7 @@ async def _writes_of_all(api: Api) -> int:
 
 @asynccontextmanager
 async def _world() -> AsyncIterator[BenchCluster]:
-    with tempfile.TemporaryDirectory(dir=".") as place, control_plane(Path(place) / "plane") as plane:
+    with tempfile.TemporaryDirectory(dir=".") as directory, control_plane(Path(directory) / "plane") as plane:
         objects, admin = built(DEMO), plane.api("admin")
         named = [("Namespace", NAMESPACE), ("ServiceAccount", ACCOUNT), ("Role", ACCOUNT), ("RoleBinding", ACCOUNT)]
         direct = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": DIRECT}}
@@ -375,7 +375,7 @@ async def _world() -> AsyncIterator[BenchCluster]:
             "SlimFaas__MaxFinishedJobs": str(FINISHED),
             "SlimData__Peers": "slimfaas-0=127.0.0.1:3262",
         }
-        with only_pod(plane, NAMESPACE, {}, Path(place) / "pod", **settings) as node:
+        with only_pod(plane, NAMESPACE, {}, Path(directory) / "pod", **settings) as node:
             async with (
                 open_api(KubeconfigAccess(str(plane.kubeconfig("admin")))) as api,
                 trio.open_nursery() as nursery,

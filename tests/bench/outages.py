@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from signal import Signals
 from typing import Final
 
-OUTAGE_AT_MOST_SECONDS: Final = 60.0
+MAX_OUTAGE_SECONDS: Final = 60.0
 STEADY_SECONDS: Final = 1.5  # of load before the kill
 
 

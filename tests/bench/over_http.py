@@ -68,7 +68,7 @@ def bare(ready: Connection) -> None:
     trio.run(main)
 
 
-def surface(ready: Connection) -> None:
+def api_only(ready: Connection) -> None:
     """Our REST interface, with the log level of production."""
     structlog.configure(wrapper_class=structlog.make_filtering_bound_logger("info"))
     settings = ApiSettings(trusted_networks=(ip_network("127.0.0.0/8"),))
@@ -102,7 +102,7 @@ def measure_node(path: str, body: bytes) -> float:
 
 def main() -> list[Row]:
     bare_rate = measure(bare, "/job/fibonacci", BODY)
-    surface_rate = measure(surface, "/job/fibonacci", BODY)
+    surface_rate = measure(api_only, "/job/fibonacci", BODY)
     node_rate = measure_node("/job/fibonacci", BODY)
     batches = measure_node("/jobs", BATCH_BODY)
     return [

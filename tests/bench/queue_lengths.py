@@ -49,13 +49,13 @@ class Queue:
         taken = []
         for _ in range(max(count // TURN, 1)):
             fresh = [RunId(secrets.token_bytes(10)) for _ in range(TURN)]
-            asked = [
+            requests = [
                 CommandRequest(Token(1), Trigger((RunRequest(run, "job", Overrides(args=("42",))),), True), "bench")
                 for run in fresh
             ]
-            begun = time.perf_counter()
-            self.turn(asked)
-            taken.append((time.perf_counter() - begun) / TURN)
+            started = time.perf_counter()
+            self.turn(requests)
+            taken.append((time.perf_counter() - started) / TURN)
             self.ids += fresh
         return 1e6 * statistics.median(taken)
 
@@ -63,10 +63,10 @@ class Queue:
         """Microseconds per lookup of a run with its position, with 64 in each call."""
         taken = []
         for _ in range(50):
-            asked = [QueryRequest(Token(1), ShowRun("job", secrets.choice(self.ids), True)) for _ in range(TURN)]
-            begun = time.perf_counter()
-            self.turn(asked)
-            taken.append((time.perf_counter() - begun) / TURN)
+            requests = [QueryRequest(Token(1), ShowRun("job", secrets.choice(self.ids), True)) for _ in range(TURN)]
+            started = time.perf_counter()
+            self.turn(requests)
+            taken.append((time.perf_counter() - started) / TURN)
         return 1e6 * statistics.median(taken)
 
 

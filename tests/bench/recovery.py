@@ -67,17 +67,17 @@ def _decisions() -> Iterator[tuple[Event, ...]]:
 
 
 def _scan(directory: Path) -> float:
-    begun = time.perf_counter()
+    started = time.perf_counter()
     storage = Storage.open(DirectoryOnDisk(directory), secrets.token_hex(16))
     found = sum(1 for _ in storage.entries(Index(1)))
-    taken = time.perf_counter() - begun
+    taken = time.perf_counter() - started
     assert found == RECORDS + 2, found
     storage.close()
     return taken
 
 
 async def _start(directory: Path) -> float:
-    begun = time.perf_counter()
+    started = time.perf_counter()
     settings = MachineSettings(snapshot_interval_entries=1 << 40, snapshot_interval_bytes=1 << 50)
     async with (
         open_machine(DirectoryOnDisk(directory), StorageOptions(), settings) as opened,
@@ -87,6 +87,6 @@ async def _start(directory: Path) -> float:
         node = Node(opened.machine, opened.start_disk, runner, SystemClock())
         await nursery.start(node.run)
         await node.until_ready()
-        taken = time.perf_counter() - begun
+        taken = time.perf_counter() - started
         nursery.cancel_scope.cancel()
     return taken

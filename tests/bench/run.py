@@ -56,14 +56,14 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
 
 
 def main() -> None:
-    asked = sys.argv[1:] or list(PARTS)
-    if unknown := [part for part in asked if part not in PARTS]:
+    names = sys.argv[1:] or list(PARTS)
+    if unknown := [part for part in names if part not in PARTS]:
         sys.exit(f"no such part: {', '.join(unknown)}; there are {', '.join(PARTS)}")
     sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
     print(f"Python {sys.version}, {Path(sys.executable).resolve()}", flush=True)
-    for number, part in enumerate(asked, 1):
+    for number, part in enumerate(names, 1):
         title, measure = PARTS[part]
-        print(f"[{number}/{len(asked)}] {title} ...", file=sys.stderr, flush=True)
+        print(f"[{number}/{len(names)}] {title} ...", file=sys.stderr, flush=True)
         print_table(title, measure())
 
 

@@ -53,15 +53,15 @@ def main() -> list[Row]:
     return [
         Row("one schedule, from its second to its committed record", late, "p99 at most 100 ms"),
         Row(f"{MANY:,} due in the same minute, all fired after", burst, "at most 2 s"),
-        Row(f"the next wake-up among {MOST:,}", _look(), "at most 1 ms"),
+        Row(f"the next wake-up among {MOST:,}", _next_due_time(), "at most 1 ms"),
     ]
 
 
 async def measure() -> tuple[str, str]:
     """How late one schedule fires, and how long many take."""
-    with tempfile.TemporaryDirectory(dir=".") as place:
+    with tempfile.TemporaryDirectory(dir=".") as directory:
         wall = SettableClock()
-        async with running_node(Path(place) / "data", clock=wall) as node:
+        async with running_node(Path(directory) / "data", clock=wall) as node:
             return await _lateness(node, wall), await _burst(node, wall)
 
 
@@ -91,11 +91,11 @@ async def _burst(node: Node, wall: SettableClock) -> str:
             nursery.start_soon(_add, node, number)
     minute = wall.set_before_minute(300)
     await trio.sleep(0.3)
-    begun = time.perf_counter()
+    started = time.perf_counter()
     await _late(
         node, ScheduleId((MANY - 1).to_bytes(10, "big")), minute
     )  # schedules of one instant fire in the order of their ids
-    return f"{time.perf_counter() - begun:.2f} s"
+    return f"{time.perf_counter() - started:.2f} s"
 
 
 async def _add(node: Node, number: int) -> ScheduleId:
@@ -105,13 +105,13 @@ async def _add(node: Node, number: int) -> ScheduleId:
     return schedule
 
 
-def _look() -> str:
+def _next_due_time() -> str:
     schedules = Schedules()
     for number in range(MOST):
         schedule = ScheduleId(number.to_bytes(10, "big"))
         schedules.enter(Schedule(schedule, "bench", Source.API, EVERY_MINUTE, 0, number * 7919 % MOST))
-    begun = time.perf_counter()
+    started = time.perf_counter()
     found = schedules.next_due()
-    taken = time.perf_counter() - begun
+    taken = time.perf_counter() - started
     assert found is not None
     return f"{1e6 * taken:.1f} us"

@@ -97,9 +97,9 @@ def served_node(directory: Path | None = None, **settings: str) -> Iterator[Serv
 def _port(process: subprocess.Popen[bytes]) -> int:
     assert process.stderr is not None
     for line in process.stderr:
-        said = json.loads(line)
-        if said.get("event") == "ready":
-            return int(said["url"].rpartition(":")[2])
-        if said.get("level") in ("warning", "error"):
+        message = json.loads(line)
+        if message.get("event") == "ready":
+            return int(message["url"].rpartition(":")[2])
+        if message.get("level") in ("warning", "error"):
             print(line.decode().strip(), file=sys.stderr)
     raise RuntimeError("the node did not start")

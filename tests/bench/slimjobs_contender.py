@@ -13,8 +13,8 @@ from signal import Signals
 import msgspec
 
 from tests.bench import http_callers
-from tests.bench.contenders import FAILOVER_CALLERS, GIVEN_UP_SECONDS, SLICE_SECONDS, WARM_UP_SECONDS, Puts
-from tests.bench.outages import OUTAGE_AT_MOST_SECONDS, outage_seconds
+from tests.bench.contenders import FAILOVER_CALLERS, REQUEST_TIMEOUT_SECONDS, SLICE_SECONDS, WARM_UP_SECONDS, Puts
+from tests.bench.outages import MAX_OUTAGE_SECONDS, outage_seconds
 from tests.bench.three_nodes import Member, Nodes, three_nodes
 
 
@@ -37,13 +37,13 @@ class Slimjobs:
     def outage_seconds(self, how: Signals) -> float:
         """See `Contender`. The callers use all three nodes, and give up and retry as those of etcd do."""
         with self._nodes() as nodes:
-            given_up = f"--timeout={GIVEN_UP_SECONDS}"
-            command = _callers(nodes.all, FAILOVER_CALLERS, OUTAGE_AT_MOST_SECONDS, given_up, "--marks")
+            given_up = f"--timeout={REQUEST_TIMEOUT_SECONDS}"
+            command = _callers(nodes.all, FAILOVER_CALLERS, MAX_OUTAGE_SECONDS, given_up, "--marks")
             return outage_seconds(command, nodes.leader.pid, how)
 
     @contextmanager
     def _nodes(self) -> Iterator[Nodes]:
-        with tempfile.TemporaryDirectory(dir=self._directory) as place, three_nodes(Path(place)) as nodes:
+        with tempfile.TemporaryDirectory(dir=self._directory) as directory, three_nodes(Path(directory)) as nodes:
             yield nodes
 
 

@@ -49,8 +49,8 @@ def submit_to_callback(directory: Path) -> list[float]:
     """The seconds from submitting ten entries to the callback that they are durable, one request at a time."""
     answered: queue.SimpleQueue[float] = queue.SimpleQueue()
 
-    def deliver(answers: Sequence[DiskResponse]) -> None:
-        if any(isinstance(answer, Persisted) for answer in answers):
+    def deliver(responses: Sequence[DiskResponse]) -> None:
+        if any(isinstance(response, Persisted) for response in responses):
             answered.put(time.perf_counter())
 
     disk = DiskThread(opened(directory), deliver, on_failure=lambda failure: sys.exit(str(failure)))

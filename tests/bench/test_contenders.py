@@ -30,7 +30,7 @@ class Paced:
         return self._seconds
 
 
-def test_who_comes_first_changes_from_round_to_round() -> None:
+def test_order_rotates_each_round() -> None:
     calls: list[str] = []
     contenders = [Paced("ours", 1.0, calls), Paced("theirs", 2.0, calls)]
     measured = in_rounds(contenders, lambda each: each.outage_seconds(), 3, "outages")
@@ -38,11 +38,11 @@ def test_who_comes_first_changes_from_round_to_round() -> None:
     assert measured == {"ours": [1.0] * 3, "theirs": [2.0] * 3}
 
 
-def test_a_ratio_is_of_the_same_round_even_if_the_machine_becomes_slower() -> None:
+def test_ratio_compares_within_rounds() -> None:
     assert ratio([100.0, 50.0, 10.0], [50.0, 25.0, 5.0]) == pytest.approx(2.0)
 
 
-def test_the_table_has_everybody_and_compares_with_the_last() -> None:
+def test_rates_compare_with_last_contender() -> None:
     calls: list[str] = []
     contenders = [Paced("ours", 0.25, calls), Paced("theirs", 0.5, calls)]
     rows = {row.what: row.measured for row in rates(contenders)}
@@ -51,25 +51,25 @@ def test_the_table_has_everybody_and_compares_with_the_last() -> None:
     assert len(calls) == 2 * ROUNDS * len(CALLERS)
 
 
-def test_a_goal_that_is_not_reached_says_so_and_what_limits_it() -> None:
+def test_missed_goal_names_its_limit() -> None:
     fast, slow = Paced("ours", 0.8, []), Paced("ours", 2.0, [])
     goals = {each: {row.what: row.goal for row in rates([each, Paced("theirs", 0.4, [])])} for each in (fast, slow)}
     assert goals[fast]["ours, 64 callers"] == "at least 0.25 times the rate: reached"
     assert goals[slow]["ours, 64 callers"].startswith("at least 0.25 times the rate: NOT REACHED, for ")
 
 
-def test_an_outage_is_told_by_its_median_and_its_worst() -> None:
+def test_outage_reports_median_and_worst() -> None:
     calls: list[str] = []
     (row,) = outages([Paced("ours", 1.5, calls)], SIGKILL)
     assert row.measured == "median 1.50 s, worst 1.50 s"
     assert len(calls) == KILLS
 
 
-def test_what_the_processors_allow_is_said_where_they_were_looked_at() -> None:
+def test_work_shows_cpu_time_per_process() -> None:
     slices = [Puts(1, 1, 1, 0, work_us=(5, 40, 10, 15)), Puts(1, 1, 1, 0, work_us=(6, 80, 10, 14))]
     assert work_shown(slices).startswith("60/10/14/6 us: at most ")
 
 
-def test_a_single_process_computes_on_one_processor_at_a_time() -> None:
+def test_rate_is_limited_by_busiest_process() -> None:
     assert rate_allowed((1.0, 50.0, 1.0)) <= 20_000
     assert processor_seconds(os.getpid()) > 0

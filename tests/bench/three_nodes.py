@@ -69,8 +69,8 @@ class Member:
         connection = http.client.HTTPConnection(HOST, self.http_port, timeout=2)
         try:
             connection.request("GET", path)
-            answer = connection.getresponse()
-            return answer.status, json.loads(answer.read() or b"null")
+            response = connection.getresponse()
+            return response.status, json.loads(response.read() or b"null")
         except (OSError, http.client.HTTPException):
             return 0, None
         finally:
@@ -100,8 +100,8 @@ class Nodes:
         deadline = time.monotonic() + START_SECONDS
         while not holds():
             if time.monotonic() > deadline:
-                said = self.all[0].directory.with_suffix(".log").read_text(errors="replace")[-2000:]
-                raise RuntimeError(f"three nodes: not {what} within {START_SECONDS:.0f} s; the first said:\n{said}")
+                text = self.all[0].directory.with_suffix(".log").read_text(errors="replace")[-2000:]
+                raise RuntimeError(f"three nodes: not {what} within {START_SECONDS:.0f} s; the first said:\n{text}")
             time.sleep(0.02)
 
 
@@ -137,9 +137,9 @@ def three_nodes(directory: Path, absent: Collection[str] = (), **settings: str) 
 @contextmanager
 def _runner(directory: Path, address: str) -> Iterator[None]:
     """The runner for the only run that has a slot."""
-    place = {"SlimFaas__Runner": address, "SlimData__Directory": str(directory.resolve() / "runner")}
+    location = {"SlimFaas__Runner": address, "SlimData__Directory": str(directory.resolve() / "runner")}
     with (directory / "runner.log").open("ab") as log:
-        environment = {**os.environ, **place}
+        environment = {**os.environ, **location}
         process = subprocess.Popen([*SLIMJOBS, "runner"], env=environment, stdin=subprocess.DEVNULL, stderr=log)
     try:
         yield
@@ -162,5 +162,5 @@ def _running(members: tuple[Member, ...], absent: Collection[str]) -> Iterator[N
 
 
 def _own(name: str, directory: Path, http_port: int) -> Mapping[str, str]:
-    place = str(directory.resolve() / name)
-    return {"SlimData__Name": name, "SlimData__Directory": place, "SlimFaas__HttpPort": str(http_port)}
+    location = str(directory.resolve() / name)
+    return {"SlimData__Name": name, "SlimData__Directory": location, "SlimFaas__HttpPort": str(http_port)}

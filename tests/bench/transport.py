@@ -66,18 +66,18 @@ class Endpoint:
     """One of the two processes. It answers messages that ask for it, and counts the answers that it gets."""
 
     def __init__(self, name: str, node: NodeId, other: NodeId, peer: PeerAddress, tls: TlsFiles | None) -> None:
-        greeting = Hello(PROTOCOL, "bench", name, node, False, False, 1, "1")
+        hello = Hello(PROTOCOL, "bench", name, node, False, False, 1, "1")
         self._other = other
         self.connected = trio.Event()
-        self._answered = self._wanted = self._unsent = 0
+        self._replies = self._wanted = self._unsent = 0
         self._done = trio.Event()
         self._messages: list[Packet] = []
         self.transport: Transport[Packet] = Transport(
-            name, [peer], lambda: greeting, lambda _: "", PacketCodec(), self._take, tls
+            name, [peer], lambda: hello, lambda _: "", PacketCodec(), self._take, tls
         )
 
-    def _take(self, told: Delivery) -> None:
-        for each in told:
+    def _take(self, received: Delivery) -> None:
+        for each in received:
             if isinstance(each, PeerConnected):
                 self.connected.set()
             elif isinstance(each, PeerDisconnected):
@@ -88,11 +88,11 @@ class Endpoint:
                 self._count()
 
     def _count(self) -> None:
-        self._answered += 1
+        self._replies += 1
         if self._unsent:
             self._unsent -= 1
             self.transport.send(self._messages)
-        if self._answered == self._wanted:
+        if self._replies == self._wanted:
             self._done.set()
 
     async def exchange(self, messages: list[Packet], turns: int, in_flight: int) -> float:
@@ -100,13 +100,13 @@ class Endpoint:
 
         The last message asks for an answer.
         """
-        self._answered, self._wanted, self._unsent = 0, turns, turns - in_flight
+        self._replies, self._wanted, self._unsent = 0, turns, turns - in_flight
         self._messages, self._done = messages, trio.Event()
-        begun = time.perf_counter()
+        started = time.perf_counter()
         for _ in range(in_flight):
             self.transport.send(messages)
         await self._done.wait()
-        return time.perf_counter() - begun
+        return time.perf_counter() - started
 
 
 @asynccontextmanager
@@ -138,16 +138,16 @@ async def _there(port: int, tls: TlsFiles | None) -> None:
 
 async def measure(tls: TlsFiles | None) -> list[Row]:
     """The rows for one kind of connection."""
-    way = "plain" if tls is None else "TLS"
+    kind = "plain" if tls is None else "TLS"
     burst = [Packet(THERE, PAYLOAD)] * (BURST - 1) + [Packet(THERE, PAYLOAD, True)]
     async with two_ends(tls) as end:
         await end.exchange([Packet(THERE, b"ask", True)], 1_000, 1)
         alone = await end.exchange([Packet(THERE, b"ask", True)], ROUND_TRIPS, 1)
         together = await end.exchange(burst, BURSTS, IN_FLIGHT)
     return [
-        Row(f"round trips, one message, {way}", f"{ROUND_TRIPS / alone:,.0f} /s", ""),
+        Row(f"round trips, one message, {kind}", f"{ROUND_TRIPS / alone:,.0f} /s", ""),
         Row("", f"{1e6 * alone / ROUND_TRIPS:.0f} us each", ""),
-        Row(f"messages of 128 bytes, {way}", f"{BURST * BURSTS / together:,.0f} /s", ""),
+        Row(f"messages of 128 bytes, {kind}", f"{BURST * BURSTS / together:,.0f} /s", ""),
     ]
 
 

@@ -28,14 +28,14 @@ KUBERNETES: Final = "1.37.2"  # as in go.mod; the API server reports it to clien
 
 def built(sources: Path = SOURCES) -> Path:
     """The binary of these sources, compiled if it is not in the cache. Concurrent calls do not disturb each other."""
-    binary = kept_at(sources)
+    binary = cache_path(sources)
     if not binary.exists():
         sys.stderr.write(f"compiling {binary}: once, some minutes\n")
-        _place(binary, lambda target: _compile(sources, target))
+        _install(binary, lambda target: _compile(sources, target))
     return binary
 
 
-def kept_at(sources: Path) -> Path:
+def cache_path(sources: Path) -> Path:
     """Where the binary of these sources is cached, whether it exists or not."""
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
     digest = hashlib.sha256()
@@ -44,7 +44,7 @@ def kept_at(sources: Path) -> Path:
     return cache / "slimjobs-test-cluster" / digest.hexdigest()[:16]
 
 
-def _place(binary: Path, compile_to: Callable[[Path], None]) -> None:
+def _install(binary: Path, compile_to: Callable[[Path], None]) -> None:
     binary.parent.mkdir(parents=True, exist_ok=True)
     partial = binary.with_suffix(f".{os.getpid()}")
     try:

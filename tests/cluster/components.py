@@ -74,8 +74,8 @@ class Component:
         deadline = time.monotonic() + START_SECONDS
         while not holds():
             if not self.is_running or time.monotonic() > deadline:
-                said = self.log.read_text(errors="replace")[-2000:]
-                raise RuntimeError(f"{self.log.stem}: not {what} within {START_SECONDS:.0f} s; it said:\n{said}")
+                text = self.log.read_text(errors="replace")[-2000:]
+                raise RuntimeError(f"{self.log.stem}: not {what} within {START_SECONDS:.0f} s; it said:\n{text}")
             time.sleep(0.05)
 
 

@@ -65,10 +65,10 @@ class Layout(NamedTuple):
 class ControlPlane:
     """The parts of a control plane by name, in the order in which they start."""
 
-    def __init__(self, place: Layout) -> None:
-        self.layout = place
+    def __init__(self, layout: Layout) -> None:
+        self.layout = layout
         self.components = {
-            name: Component(arguments, place.directory / f"{name}.log") for name, arguments in commands(place).items()
+            name: Component(arguments, layout.directory / f"{name}.log") for name, arguments in commands(layout).items()
         }
 
     def kubeconfig(self, user: str) -> Path:
@@ -88,30 +88,32 @@ class ControlPlane:
         After the API server, the controllers are restarted too. By themselves they would retry ever less often, up to a
         minute apart (client-go's reflectors), and do nothing in the meantime.
         """
-        part = self.components[name]
-        part.start()
+        component = self.components[name]
+        component.start()
         if name == "kube-apiserver":
-            part.until(lambda: self._answers("/readyz", bool), "ready")
+            component.until(lambda: self._responds("/readyz", bool), "ready")
             for controller in filter(lambda each: self.components[each].is_running, CONTROLLERS):
                 self.components[controller].kill()
                 self.start(controller)
         elif name == "kube-controller-manager":
-            part.until(lambda: self._answers("/api/v1/namespaces/default/serviceaccounts/default", bool), "at work")
+            component.until(
+                lambda: self._responds("/api/v1/namespaces/default/serviceaccounts/default", bool), "at work"
+            )
         elif name.startswith("node-"):
-            part.until(lambda: self._answers(f"/api/v1/nodes/{name}", _is_ready), "registered")
+            component.until(lambda: self._responds(f"/api/v1/nodes/{name}", _is_ready), "registered")
 
     def end(self) -> None:
         """End every part. The nodes come first, since they end their containers."""
-        for part in reversed(self.components.values()):
-            part.end()
+        for component in reversed(self.components.values()):
+            component.end()
 
-    def _answers(self, path: str, is_well: Callable[[Any], bool]) -> bool:
+    def _responds(self, path: str, is_expected: Callable[[Any], bool]) -> bool:
         """Whether the API server answers this request, and the answer is as it should be."""
         try:
-            answer = self.api("admin").get(path)
+            response = self.api("admin").get(path)
         except (OSError, http.client.HTTPException):
             return False
-        return answer.status == 200 and is_well(answer.body)
+        return response.status == 200 and is_expected(response.body)
 
 
 def _is_ready(node: Mapping[str, Any]) -> bool:
@@ -123,9 +125,9 @@ def _is_ready(node: Mapping[str, Any]) -> bool:
 def control_plane(directory: Path, *, nodes: int = 1, images: Path = IMAGES) -> Iterator[ControlPlane]:
     """A working control plane with its files in this directory. All its processes end with the block."""
     api_port, etcd_port, etcd_peer_port = free_ports(3)
-    place = Layout(directory.resolve(), api_port, etcd_port, etcd_peer_port, nodes, images)
-    _furnish(place)
-    plane = ControlPlane(place)
+    layout = Layout(directory.resolve(), api_port, etcd_port, etcd_peer_port, nodes, images)
+    _write_files(layout)
+    plane = ControlPlane(layout)
     try:
         for name in plane.components:
             plane.start(name)
@@ -134,19 +136,19 @@ def control_plane(directory: Path, *, nodes: int = 1, images: Path = IMAGES) -> 
         plane.end()
 
 
-def _furnish(place: Layout) -> None:
-    place.certificate.parent.mkdir(parents=True, exist_ok=True)
+def _write_files(layout: Layout) -> None:
+    layout.certificate.parent.mkdir(parents=True, exist_ok=True)
     key = subprocess.run([built(), "key"], check=True, capture_output=True).stdout
-    (place.directory / "sa.key").write_bytes(key)
+    (layout.directory / "sa.key").write_bytes(key)
     users = "".join(f'{user},{user},{user},"{group}"\n' for user, group in GROUPS.items())
-    (place.directory / "tokens.csv").write_text(users)
-    (place.directory / "audit-policy.json").write_text(json.dumps(AUDIT_POLICY))
+    (layout.directory / "tokens.csv").write_text(users)
+    (layout.directory / "audit-policy.json").write_text(json.dumps(AUDIT_POLICY))
     for user in GROUPS:
-        place.kubeconfig(user).write_text(json.dumps(kubeconfig(place, user)))
+        layout.kubeconfig(user).write_text(json.dumps(kubeconfig(layout, user)))
 
 
-def kubeconfig(place: Layout, user: str) -> Mapping[str, object]:
-    cluster = {"server": f"https://127.0.0.1:{place.api_port}", "certificate-authority": str(place.certificate)}
+def kubeconfig(layout: Layout, user: str) -> Mapping[str, object]:
+    cluster = {"server": f"https://127.0.0.1:{layout.api_port}", "certificate-authority": str(layout.certificate)}
     return {
         "apiVersion": "v1",
         "kind": "Config",
@@ -157,40 +159,40 @@ def kubeconfig(place: Layout, user: str) -> Mapping[str, object]:
     }
 
 
-def commands(place: Layout) -> Mapping[str, list[str]]:
+def commands(layout: Layout) -> Mapping[str, list[str]]:
     """The arguments of every part, by name."""
-    administrator = ["--kubeconfig", str(place.kubeconfig("admin"))]
-    key = str(place.directory / "sa.key")
+    administrator = ["--kubeconfig", str(layout.kubeconfig("admin"))]
+    key = str(layout.directory / "sa.key")
     unlimited = ["--leader-elect=false", "--secure-port=0", "--kube-api-qps=500", "--kube-api-burst=1000"]
-    authority = ["--service-account-private-key-file", key, "--root-ca-file", str(place.certificate)]
-    parts = {
-        "etcd": _etcd(place),
-        "kube-apiserver": _api_server(place, key),
+    authority = ["--service-account-private-key-file", key, "--root-ca-file", str(layout.certificate)]
+    components = {
+        "etcd": _etcd(layout),
+        "kube-apiserver": _api_server(layout, key),
         "kube-controller-manager": [*administrator, *unlimited, *authority],
         "kube-scheduler": [*administrator, *unlimited],
     }
-    command = {name: [name, *flags] for name, flags in parts.items()}
-    for number in range(place.nodes):
-        name, logs = f"node-{number}", str(place.directory / f"pods-{number}")
-        command[name] = ["node", *administrator, "--name", name, "--logs", logs, "--images", str(place.images)]
+    command = {name: [name, *flags] for name, flags in components.items()}
+    for number in range(layout.nodes):
+        name, logs = f"node-{number}", str(layout.directory / f"pods-{number}")
+        command[name] = ["node", *administrator, "--name", name, "--logs", logs, "--images", str(layout.images)]
     return command
 
 
-def _etcd(place: Layout) -> list[str]:
+def _etcd(layout: Layout) -> list[str]:
     """A single member without fsync, since its durability is not tested."""
-    url, peer = (f"http://127.0.0.1:{port}" for port in (place.etcd_port, place.etcd_peer_port))
+    url, peer = (f"http://127.0.0.1:{port}" for port in (layout.etcd_port, layout.etcd_peer_port))
     urls = ["--listen-client-urls", url, "--advertise-client-urls", url]
     peers = ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", f"default={peer}"]
-    return ["--data-dir", str(place.directory / "etcd"), *urls, *peers, "--unsafe-no-fsync", "--log-level=error"]
+    return ["--data-dir", str(layout.directory / "etcd"), *urls, *peers, "--unsafe-no-fsync", "--log-level=error"]
 
 
-def _api_server(place: Layout, key: str) -> list[str]:
-    tokens, certificates = place.directory / "tokens.csv", place.certificate.parent
-    serving = ["--bind-address=127.0.0.1", f"--secure-port={place.api_port}", "--cert-dir", str(certificates)]
+def _api_server(layout: Layout, key: str) -> list[str]:
+    tokens, certificates = layout.directory / "tokens.csv", layout.certificate.parent
+    serving = ["--bind-address=127.0.0.1", f"--secure-port={layout.api_port}", "--cert-dir", str(certificates)]
     accounts = ["--service-account-key-file", key, "--service-account-signing-key-file", key]
     rights = ["--token-auth-file", str(tokens), "--authorization-mode=Node,RBAC"]
     cluster = ["--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.0.0.0/24"]
-    storage = ["--etcd-servers", f"http://127.0.0.1:{place.etcd_port}", "--endpoint-reconciler-type=none"]
-    policy = str(place.directory / "audit-policy.json")
-    audit = ["--audit-policy-file", policy, "--audit-log-path", str(place.audit_log)]
+    storage = ["--etcd-servers", f"http://127.0.0.1:{layout.etcd_port}", "--endpoint-reconciler-type=none"]
+    policy = str(layout.directory / "audit-policy.json")
+    audit = ["--audit-policy-file", policy, "--audit-log-path", str(layout.audit_log)]
     return [*serving, *accounts, *rights, *cluster, *storage, *audit]

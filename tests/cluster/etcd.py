@@ -19,15 +19,15 @@ ELECTION_MS: Final = 1000
 class Member(NamedTuple):
     """One of the members: its process, and its address."""
 
-    part: Component
+    component: Component
     endpoint: str
 
     def status(self) -> Mapping[str, Any] | None:
         """Its status: header.member_id, leader, raftIndex, raftAppliedIndex. None if it does not answer."""
         request = urllib.request.Request(f"{self.endpoint}/v3/maintenance/status", data=b"{}", method="POST")
         try:
-            with urllib.request.urlopen(request, timeout=2) as answer:
-                status: Mapping[str, Any] = json.loads(answer.read())
+            with urllib.request.urlopen(request, timeout=2) as response:
+                status: Mapping[str, Any] = json.loads(response.read())
                 return status
         except OSError:
             return None
@@ -72,13 +72,13 @@ def three_members(directory: Path) -> Iterator[Members]:
     members = tuple(_member(directory, name, endpoint, peers) for name, endpoint in zip(peers, urls[3:], strict=True))
     try:
         for member in members:
-            member.part.start()
+            member.component.start()
         three = Members(members)
-        assert three.leader.part.is_running
+        assert three.leader.component.is_running
         yield three
     finally:
         for member in members:
-            member.part.kill()
+            member.component.kill()
 
 
 def _member(directory: Path, name: str, endpoint: str, peers: Mapping[str, str]) -> Member:

@@ -27,12 +27,12 @@ SECONDS: Final = 60.0
 IMAGE: Final = "busybox:1"
 FIBONACCI_OF: Final = ["sh", "-c", "a=0 b=1; for _ in $(seq $0); do b=$((a + b)); a=$((b - a)); done; echo $a"]
 # The first process of a container ignores SIGTERM unless it handles it.
-UNTIL_TOLD: Final = ["sh", "-c", "trap 'exit 1' TERM; sleep 3600.375 & wait"]
-ROOM: Final = {"cpu": "100m", "memory": "32Mi"}
+UNTIL_SIGTERM: Final = ["sh", "-c", "trap 'exit 1' TERM; sleep 3600.375 & wait"]
+RESOURCES: Final = {"cpu": "100m", "memory": "32Mi"}
 BATCH: Final = {
     "Image": IMAGE,
     "Command": FIBONACCI_OF,
-    "Resources": {"Requests": ROOM, "Limits": ROOM},
+    "Resources": {"Requests": RESOURCES, "Limits": RESOURCES},
     "NumberParallelJob": 2,
     "TtlSecondsAfterFinished": 36000,
 }
@@ -66,8 +66,8 @@ class Namespace:
         return all(job["spec"]["ttlSecondsAfterFinished"] == 36000 for job in self.jobs().values())
 
     def post(self, group: str, kind: str, written: dict[str, Any]) -> None:
-        answer = self.api.post(self.path(group, kind), written)
-        assert answer.status == 201, answer
+        response = self.api.post(self.path(group, kind), written)
+        assert response.status == 201, response
 
 
 @pytest.fixture
@@ -107,7 +107,7 @@ def output(running: Node, job: str, run: str) -> str:
     return slimjobs("logs", f"{job}/{run}", "--url", running.url).stdout
 
 
-def test_a_triggered_job_runs_as_a_job_and_its_output_can_be_read(namespace: Namespace, tmp_path: Path) -> None:
+def test_run_becomes_job_with_readable_output(namespace: Namespace, tmp_path: Path) -> None:
     with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
         run = running.trigger("fibonacci", "30")
         running.until_status("fibonacci", run, "Succeeded")
@@ -119,7 +119,7 @@ def test_a_triggered_job_runs_as_a_job_and_its_output_can_be_read(namespace: Nam
         until(namespace.may_all_expire, "it may expire")
 
 
-def test_what_the_api_server_answered_is_in_the_metrics(namespace: Namespace, tmp_path: Path) -> None:
+def test_api_calls_appear_in_metrics(namespace: Namespace, tmp_path: Path) -> None:
     with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
         running.until_status("fibonacci", running.trigger("fibonacci", "3"), "Succeeded")
         counted = calls(running)
@@ -127,7 +127,7 @@ def test_what_the_api_server_answered_is_in_the_metrics(namespace: Namespace, tm
     assert {("list", "2xx"), ("watch", "2xx"), ("patch", "2xx")} <= counted.keys()
 
 
-def test_a_run_takes_three_writes_until_nothing_is_left_of_it(namespace: Namespace, tmp_path: Path) -> None:
+def test_run_takes_three_writes(namespace: Namespace, tmp_path: Path) -> None:
     brief = {
         **BATCH,
         "TtlSecondsAfterFinished": MIN_LISTED_SECONDS,
@@ -140,7 +140,7 @@ def test_a_run_takes_three_writes_until_nothing_is_left_of_it(namespace: Namespa
     assert writes == {("create", "2xx"): len(runs), ("patch", "2xx"): 2 * len(runs)}
 
 
-def test_a_node_that_starts_again_writes_nothing_about_earlier_runs(namespace: Namespace, tmp_path: Path) -> None:
+def test_restart_writes_nothing_for_old_runs(namespace: Namespace, tmp_path: Path) -> None:
     for _ in range(2):
         with serving(namespace, tmp_path / "data", {"fibonacci": BATCH}) as running:
             running.until_status("fibonacci", running.trigger("fibonacci", "3"), "Succeeded")
@@ -151,8 +151,8 @@ def test_a_node_that_starts_again_writes_nothing_about_earlier_runs(namespace: N
     assert len(namespace.jobs()) == 2
 
 
-def test_never_more_run_than_the_cap_and_a_deleted_one_is_gone(namespace: Namespace, tmp_path: Path) -> None:
-    slow = {**BATCH, "Command": UNTIL_TOLD, "NumberParallelJob": 2}
+def test_cap_holds_and_delete_frees_slot(namespace: Namespace, tmp_path: Path) -> None:
+    slow = {**BATCH, "Command": UNTIL_SIGTERM, "NumberParallelJob": 2}
     with serving(namespace, tmp_path / "data", {"slow": slow}) as running:
         first, second, third = (running.trigger("slow") for _ in range(3))
         for run in (first, second):
@@ -164,9 +164,7 @@ def test_never_more_run_than_the_cap_and_a_deleted_one_is_gone(namespace: Namesp
         assert f"slow-slimfaas-job-{first}" not in namespace.jobs()
 
 
-def test_a_job_that_somebody_replaces_while_it_runs_keeps_its_slot_until_the_new_one_is_gone(
-    namespace: Namespace, tmp_path: Path
-) -> None:
+def test_replaced_job_keeps_slot_until_gone(namespace: Namespace, tmp_path: Path) -> None:
     stubborn = ["sh", "-c", "trap '' TERM; sleep 3600.375 & wait; wait"]
     template = {"spec": {"terminationGracePeriodSeconds": 5}}
     slow = {**BATCH, "Command": stubborn, "NumberParallelJob": 1, "PodTemplate": template}
@@ -198,7 +196,7 @@ def test_a_job_that_somebody_replaces_while_it_runs_keeps_its_slot_until_the_new
         assert "replaced from outside" in slimjobs("show", f"slow/{run}", "--url", running.url).stdout
 
 
-def test_the_cron_job_that_slimfaas_documents_is_a_job_to_be_triggered(namespace: Namespace, tmp_path: Path) -> None:
+def test_documented_cron_job_can_be_triggered(namespace: Namespace, tmp_path: Path) -> None:
     written = copy.deepcopy(dict(FIBONACCI))
     written["metadata"]["namespace"] = namespace.name
     del written["metadata"]["annotations"]["SlimFaas/DependsOn"]
@@ -217,8 +215,8 @@ def test_the_cron_job_that_slimfaas_documents_is_a_job_to_be_triggered(namespace
         assert output(running, "fibonacci5", run) == "55\n"
 
 
-def test_a_run_waits_for_its_dependency_wakes_it_and_starts(namespace: Namespace, tmp_path: Path) -> None:
-    container = {"name": "main", "image": IMAGE, "command": UNTIL_TOLD}
+def test_run_scales_up_its_dependency(namespace: Namespace, tmp_path: Path) -> None:
+    container = {"name": "main", "image": IMAGE, "command": UNTIL_SIGTERM}
     notes = {"SlimFaas/Function": "true", "SlimFaas/TimeoutSecondBeforeSetReplicasMin": "2"}
     template = {"metadata": {"labels": {"app": "db"}, "annotations": notes}, "spec": {"containers": [container]}}
     selector = {"matchLabels": {"app": "db"}}
@@ -232,17 +230,15 @@ def test_a_run_waits_for_its_dependency_wakes_it_and_starts(namespace: Namespace
         until(lambda: namespace.api.get(path).body["spec"]["replicas"] == 0, "it is put to sleep again")
 
 
-def test_an_image_that_is_not_to_be_had_is_told(namespace: Namespace, tmp_path: Path) -> None:
+def test_image_pull_failure_is_reported(namespace: Namespace, tmp_path: Path) -> None:
     with serving(namespace, tmp_path / "data", {"absent": ABSENT}) as running:
         run = running.trigger("absent")
         running.until_status("absent", run, "ImagePullBackOff")
-        [said] = why(running, "absent", run)
-        assert str(ABSENT["Image"]) in said
+        [text] = why(running, "absent", run)
+        assert str(ABSENT["Image"]) in text
 
 
-def test_after_its_deadline_it_fails_with_that_reason_and_gives_its_slot_back(
-    namespace: Namespace, tmp_path: Path
-) -> None:
+def test_pull_deadline_fails_run_and_frees_slot(namespace: Namespace, tmp_path: Path) -> None:
     definitions = {"absent": {**ABSENT, "ImagePullDeadlineSeconds": 2, "NumberParallelJob": 1}}
     with serving(namespace, tmp_path / "data", definitions) as running:
         runs = [running.trigger("absent") for _ in range(2)]
@@ -254,14 +250,12 @@ def test_after_its_deadline_it_fails_with_that_reason_and_gives_its_slot_back(
         assert pods == [], "none of them waits for its image any more"
 
 
-def test_between_two_attempts_it_is_told_how_the_last_one_ended_and_when_another_follows(
-    namespace: Namespace, tmp_path: Path
-) -> None:
+def test_backoff_reports_last_attempt_and_delay(namespace: Namespace, tmp_path: Path) -> None:
     broken = {**BATCH, "Command": ["sh", "-c", "exit 3"], "BackoffLimit": 1}
     with serving(namespace, tmp_path / "data", {"broken": broken}) as running:
         run = running.trigger("broken")
-        said = "attempt 1: Error with exit code 3; retrying in 10 s"
-        until(lambda: why(running, "broken", run) == [said], "it is told", SECONDS)
+        text = "attempt 1: Error with exit code 3; retrying in 10 s"
+        until(lambda: why(running, "broken", run) == [text], "it is told", SECONDS)
         running.until_status("broken", run, "Failed")
         pods = namespace.api.get(namespace.path("", "pods")).body["items"]
     [first, second] = sorted(pods, key=lambda pod: str(pod["metadata"]["creationTimestamp"]))
@@ -270,7 +264,7 @@ def test_between_two_attempts_it_is_told_how_the_last_one_ended_and_when_another
     assert 10 <= waited.total_seconds() < 15
 
 
-def test_an_unreadable_kubeconfig_stops_the_start_with_a_line_that_says_so(tmp_path: Path) -> None:
+def test_unreadable_kubeconfig_fails_startup(tmp_path: Path) -> None:
     ended = slimjobs(
         "serve",
         SlimFaas__Orchestrator="Kubernetes",

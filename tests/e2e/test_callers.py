@@ -31,8 +31,8 @@ RIGHTS: Final = (
     ("ClusterRoleBinding", TOKENS),
 )
 
-STRANGER: Final = "127.0.0.9"
-LET_IN, TURNED_AWAY = 200, 403
+EXTERNAL_ADDRESS: Final = "127.0.0.9"
+ALLOWED, FORBIDDEN = 200, 403
 VALUE: Final = "a-value-that-is-nobodys-business"
 
 CALL: Final = """
@@ -73,15 +73,15 @@ class Cluster:
             "metadata": {"name": name, **(metadata or {})},
             "spec": {"containers": [{**container, "env": variables}], "restartPolicy": "Never", **spec},
         }
-        answer = self.admin.post(self.pods, pod)
-        assert answer.status == 201, answer
+        response = self.admin.post(self.pods, pod)
+        assert response.status == 201, response
         until(lambda: "podIP" in self.status(name), f"{name} has an address")
         return str(self.status(name)["podIP"])
 
     def status(self, name: str) -> Any:
         return self.admin.get(f"{self.pods}/{name}").body["status"]
 
-    def asks(self, address: str, **headers: str) -> int:
+    def status_from(self, address: str, **headers: str) -> int:
         """The status of a request for the private job from this address."""
         connection = http.client.HTTPConnection("127.0.0.1", self.node.port, timeout=20, source_address=(address, 0))
         try:
@@ -90,18 +90,18 @@ class Cluster:
         finally:
             connection.close()
 
-    def shows(self, token: str) -> int:
+    def status_with_token(self, token: str) -> int:
         """The status for an external caller with this token."""
-        return self.asks(STRANGER, Authorization=f"Bearer {token}")
+        return self.status_from(EXTERNAL_ADDRESS, Authorization=f"Bearer {token}")
 
     def token(self, audience: str = AUDIENCE, namespace: str = "") -> str:
         path = f"/api/v1/namespaces/{namespace or self.name}/serviceaccounts/default/token"
-        answer = self.admin.post(path, {"spec": {"audiences": [audience], "expirationSeconds": 600}})
-        assert answer.status == 201, answer
-        return str(answer.body["status"]["token"])
+        response = self.admin.post(path, {"spec": {"audiences": [audience], "expirationSeconds": 600}})
+        assert response.status == 201, response
+        return str(response.body["status"]["token"])
 
-    def until_asks(self, address: str, status: int) -> None:
-        until(lambda: self.asks(address) == status, f"{address} is answered {status}")
+    def until_status_from(self, address: str, status: int) -> None:
+        until(lambda: self.status_from(address) == status, f"{address} is answered {status}")
 
 
 @pytest.fixture
@@ -131,87 +131,91 @@ def cluster(plane: ControlPlane, tmp_path: Path) -> Iterator[Cluster]:
     admin.request("DELETE", f"/api/v1/namespaces/{name}")
 
 
-def test_a_pod_is_let_in_from_its_own_address_as_long_as_it_runs(plane: ControlPlane, cluster: Cluster) -> None:
+def test_running_pod_is_internal(plane: ControlPlane, cluster: Cluster) -> None:
     address = cluster.start("caller", "python3", "-c", CALL)
     until(lambda: cluster.status("caller")["phase"] == "Succeeded", "it has called")
     output = plane.layout.directory / "pods-0" / cluster.name / "caller" / "main.log"
     assert output.read_text() == "202\n"
-    cluster.until_asks(address, TURNED_AWAY)
+    cluster.until_status_from(address, FORBIDDEN)
     assert cluster.status("caller")["podIP"] == address, "its address stays written down"
 
 
-def test_one_that_is_deleted_or_not_trusted_any_more_is_turned_away(cluster: Cluster) -> None:
+def test_deleted_or_untrusted_pod_is_external(cluster: Cluster) -> None:
     ending, suspect = cluster.start("ending"), cluster.start("suspect")
     for address in (ending, suspect):
-        cluster.until_asks(address, LET_IN)
+        cluster.until_status_from(address, ALLOWED)
     untrusted = {"metadata": {"annotations": {"SlimFaas/DefaultTrust": "Untrusted"}}}
     assert cluster.admin.request("PATCH", f"{cluster.pods}/suspect", untrusted).status == 200
     assert cluster.admin.request("DELETE", f"{cluster.pods}/ending").status == 200
     for address in (ending, suspect):
-        cluster.until_asks(address, TURNED_AWAY)
+        cluster.until_status_from(address, FORBIDDEN)
 
 
-def test_some_pods_are_never_let_in(cluster: Cluster) -> None:
+def test_untrusted_and_host_network_pods_are_external(cluster: Cluster) -> None:
     untrusted = {"annotations": {"SlimFaas/DefaultTrust": "Untrusted"}}
-    strangers = [cluster.start("untrusted", metadata=untrusted), cluster.start("of-the-host", hostNetwork=True)]
-    cluster.until_asks(cluster.start("known"), LET_IN)  # so the pods that were started before are known too
-    assert [cluster.asks(address) for address in strangers] == [TURNED_AWAY] * 2
+    foreign = [cluster.start("untrusted", metadata=untrusted), cluster.start("of-the-host", hostNetwork=True)]
+    cluster.until_status_from(cluster.start("known"), ALLOWED)  # so the pods that were started before are known too
+    assert [cluster.status_from(address) for address in foreign] == [FORBIDDEN] * 2
 
 
-def test_a_token_of_the_namespace_that_is_for_us_lets_anybody_in(cluster: Cluster) -> None:
+def test_token_needs_our_namespace_and_audience(cluster: Cluster) -> None:
     shown = {
-        cluster.token(): LET_IN,
-        cluster.token("https://kubernetes.default.svc"): TURNED_AWAY,
-        cluster.token("another"): TURNED_AWAY,
-        cluster.token(namespace="default"): TURNED_AWAY,
-        cluster.token()[:-8] + "forgery0": TURNED_AWAY,
+        cluster.token(): ALLOWED,
+        cluster.token("https://kubernetes.default.svc"): FORBIDDEN,
+        cluster.token("another"): FORBIDDEN,
+        cluster.token(namespace="default"): FORBIDDEN,
+        cluster.token()[:-8] + "forgery0": FORBIDDEN,
     }
-    assert {token: cluster.shows(token) for token in shown} == shown
+    assert {token: cluster.status_with_token(token) for token in shown} == shown
     # The tokens' own claims are one thing. The API server must come to the same result.
     for token, status in shown.items():
         spec = {"token": token, "audiences": [AUDIENCE]}
-        answer = cluster.admin.post(REVIEWS_PATH, {"spec": spec})
-        review = msgspec.convert(answer.body, TokenReview)
-        assert is_accepted(review.status, cluster.name) is (status == LET_IN)
+        response = cluster.admin.post(REVIEWS_PATH, {"spec": spec})
+        review = msgspec.convert(response.body, TokenReview)
+        assert is_accepted(review.status, cluster.name) is (status == ALLOWED)
 
 
-def test_without_the_right_to_review_tokens_all_else_works(cluster: Cluster) -> None:
+def test_missing_review_permission_affects_only_tokens(cluster: Cluster) -> None:
     binding = cluster.rights[-1]
     first = cluster.token()
-    assert cluster.shows(first) == LET_IN
+    assert cluster.status_with_token(first) == ALLOWED
     assert cluster.admin.request("DELETE", f"{path_of(binding)}/{TOKENS}").status == 200
-    until(lambda: cluster.shows(cluster.token()) == TURNED_AWAY, "the right is gone")
-    until(lambda: cluster.shows(first) == TURNED_AWAY, "what was said before is forgotten")
-    cluster.until_asks(cluster.start("caller"), LET_IN)
-    assert cluster.asks("127.0.0.1") == LET_IN
-    [told] = cluster.node.logged("cannot review tokens of callers")
-    assert "cannot create resource" in told["reason"]
+    until(lambda: cluster.status_with_token(cluster.token()) == FORBIDDEN, "the right is gone")
+    until(lambda: cluster.status_with_token(first) == FORBIDDEN, "what was said before is forgotten")
+    cluster.until_status_from(cluster.start("caller"), ALLOWED)
+    assert cluster.status_from("127.0.0.1") == ALLOWED
+    [message] = cluster.node.logged("cannot review tokens of callers")
+    assert "cannot create resource" in message["reason"]
     apply(cluster.admin, [binding])
-    until(lambda: cluster.shows(cluster.token()) == LET_IN, "the right is back")
+    until(lambda: cluster.status_with_token(cluster.token()) == ALLOWED, "the right is back")
 
 
-def test_the_node_says_neither_tokens_nor_values_of_variables(cluster: Cluster) -> None:
+def test_logs_contain_no_tokens_or_variable_values(cluster: Cluster) -> None:
     token = cluster.token()
-    assert cluster.shows(token) == LET_IN
+    assert cluster.status_with_token(token) == ALLOWED
     variables = [{"name": "SECRET", "value": VALUE}]
     run = cluster.node.client.request("POST", "/job/closed", {"Environments": variables}).body["Id"]
     assert VALUE in json.dumps(cluster.node.row("closed", run))
     with pytest.raises(RequestRefused, match="unknown key 'Unknown'"):
         cluster.node.client.request("POST", "/job/closed", {"Environments": variables, "Unknown": VALUE})
     cluster.node.stop()
-    said = json.dumps(cluster.node.messages)
-    assert '"path": "/job/closed"' in said
-    assert token not in said
-    assert VALUE not in said
+    logged = json.dumps(cluster.node.messages)
+    assert '"path": "/job/closed"' in logged
+    assert token not in logged
+    assert VALUE not in logged
 
 
 def test_actor_names_pod_and_service_account(cluster: Cluster) -> None:
     address = cluster.start("caller")
-    cluster.until_asks(address, LET_IN)
+    cluster.until_status_from(address, ALLOWED)
     bound = {"apiVersion": "v1", "kind": "Pod", "name": "caller"}
     request = {"spec": {"audiences": [AUDIENCE], "expirationSeconds": 600, "boundObjectRef": bound}}
     issued = cluster.admin.post(f"/api/v1/namespaces/{cluster.name}/serviceaccounts/default/token", request)
-    for source, token in ((address, ""), (STRANGER, issued.body["status"]["token"]), (STRANGER, cluster.token())):
+    for source, token in (
+        (address, ""),
+        (EXTERNAL_ADDRESS, issued.body["status"]["token"]),
+        (EXTERNAL_ADDRESS, cluster.token()),
+    ):
         connection = http.client.HTTPConnection("127.0.0.1", cluster.node.port, timeout=20, source_address=(source, 0))
         connection.request("POST", "/job/closed", headers={"Authorization": f"Bearer {token}"} if token else {})
         assert connection.getresponse().status == 202
@@ -220,6 +224,6 @@ def test_actor_names_pod_and_service_account(cluster: Cluster) -> None:
     actors = [json.loads(line)["Actor"] for line in lines]
     assert [(actor["Address"], actor.get("Pod"), actor["ServiceAccount"]) for actor in actors] == [
         (address, "caller", "default"),
-        (STRANGER, "caller", "default"),
-        (STRANGER, None, "default"),
+        (EXTERNAL_ADDRESS, "caller", "default"),
+        (EXTERNAL_ADDRESS, None, "default"),
     ]

@@ -62,11 +62,11 @@ CHOSEN: Final[Mapping[str, Any]] = {
 }
 
 
-def test_a_release_that_is_called_slimfaas_is_the_base(tmp_path: Path) -> None:
+def test_default_release_equals_base(tmp_path: Path) -> None:
     assert release("slimfaas", "jobs") == in_order(overlay(tmp_path, "jobs", KUSTOMIZATIONS / "base"))
 
 
-def test_with_tokens_it_has_the_component_too_under_names_that_say_its_namespace(tmp_path: Path) -> None:
+def test_tokens_add_component_with_namespaced_names(tmp_path: Path) -> None:
     without = [identity(each) for each in release("slimfaas", "jobs")]
     added = [each for each in release("slimfaas", "jobs", tokens=True) if identity(each) not in without]
     changes = [*differences(in_order(overlay(tmp_path, "jobs", TOKENS)), added)]
@@ -74,17 +74,17 @@ def test_with_tokens_it_has_the_component_too_under_names_that_say_its_namespace
     assert {(was, now) for _, was, now in changes} == {("slimfaas-tokens", "slimfaas-tokens-jobs")}
 
 
-def test_any_other_release_differs_from_it_by_names_alone() -> None:
+def test_other_release_differs_only_in_names() -> None:
     changes = [*differences(release("slimfaas", "jobs", tokens=True), release("reports", "jobs", tokens=True))]
     assert {where for where, _, _ in changes} == RENAMED
     assert [now for _, _, now in changes] == [was.replace("slimfaas", "reports-slimfaas", 1) for _, was, _ in changes]
 
 
-def test_releases_live_beside_each_other_in_one_namespace_and_under_one_name_in_two(admin: Api) -> None:
-    places = [("jobs", "first"), ("reports", "first"), ("jobs", "second")]
+def test_releases_coexist(admin: Api) -> None:
+    releases = [("jobs", "first"), ("reports", "first"), ("jobs", "second")]
     for namespace in ("first", "second"):
         new_namespace(admin, namespace)
-    objects = [each for name, namespace in places for each in release(name, namespace, replicas=0, tokens=True)]
+    objects = [each for name, namespace in releases for each in release(name, namespace, replicas=0, tokens=True)]
     apply(admin, objects)
     for each in objects:
         if KINDS[each["kind"]].is_global:
@@ -99,18 +99,18 @@ def test_every_value_changes_something(value: str) -> None:
     assert release("jobs", "jobs", **others, **{value: CHOSEN[value]}) != release("jobs", "jobs", **others)
 
 
-def test_every_value_is_tried_and_the_api_server_takes_what_becomes_of_them(admin: Api) -> None:
+def test_api_server_accepts_all_values(admin: Api) -> None:
     assert set(CHOSEN) == set(yaml.safe_load((CHART / "values.yaml").read_text()))
     objects = release("jobs", "default", **{**CHOSEN, "peersTls": "enabled"})
     for each in objects:
-        answer = post(admin, each, "&dryRun=All")
-        assert answer.status == 201, (identity(each), answer)
+        result = post(admin, each, "&dryRun=All")
+        assert result.status == 201, (identity(each), result)
     written = one(objects, "ConfigMap", "jobs-slimfaas-config")["data"]["SlimFaas__JobsConfiguration"]
     assert json.loads(written) == CHOSEN["configuration"]
 
 
 @pytest.mark.parametrize(
-    ("values", "said"),
+    ("values", "expected"),
     [
         ({"replica": 5}, "'replica' not allowed"),
         ({"peersTls": "enabled"}, "name a Secret of your own in peersTlsSecret"),
@@ -119,22 +119,22 @@ def test_every_value_is_tried_and_the_api_server_takes_what_becomes_of_them(admi
         ({"settings": {"SlimData__Directory": "/data"}}, "'/settings/SlimData__Directory'"),
     ],
 )
-def test_a_value_that_cannot_be_is_refused_with_its_name(values: Mapping[str, Any], said: str) -> None:
-    answer = helm("jobs", "jobs", values)
-    assert answer.returncode == 1
-    assert said in answer.stderr
+def test_invalid_value_is_rejected_by_name(values: Mapping[str, Any], expected: str) -> None:
+    result = helm("jobs", "jobs", values)
+    assert result.returncode == 1
+    assert expected in result.stderr
 
 
-def test_a_chart_that_depends_on_it_may_have_global_values() -> None:
+def test_global_values_are_allowed() -> None:
     assert release("jobs", "jobs", **{"global": {"team": "jobs"}}) == release("jobs", "jobs")
 
 
-def test_a_name_whose_pods_kubernetes_would_not_create_is_refused() -> None:
+def test_long_release_name_is_rejected() -> None:
     assert release("j" * 43, "jobs")
     assert "the release's name is too long" in helm("j" * 44, "jobs", {}).stderr
 
 
-def test_the_notes_speak_of_objects_that_there_are() -> None:
+def test_notes_name_existing_objects() -> None:
     [notes] = [text for file, text in rendered("jobs", "jobs", {}).items() if file.endswith("NOTES.txt")]
     there = {(kind.lower(), name) for kind, name in map(identity, release("jobs", "jobs"))}
     named = set(re.findall(r"\b(statefulset|service)/(\S+)", notes))
@@ -142,16 +142,14 @@ def test_the_notes_speak_of_objects_that_there_are() -> None:
     assert named <= there
 
 
-def test_three_nodes_of_a_release_meet_by_its_names_and_its_certificate_and_run_a_job(
-    plane: ControlPlane, admin: Api, tmp_path: Path
-) -> None:
+def test_release_forms_tls_cluster_and_runs_job(plane: ControlPlane, admin: Api, tmp_path: Path) -> None:
     definition = {"Image": "axaguildev/fibonacci-batch:latest", "Args": ["10"], "Visibility": "Public"}
     configuration = {"Configurations": {"fibonacci": definition}}
     objects = release("reports", "jobs", connected(plane, "install"), configuration=configuration)
     new_namespace(admin, "jobs")
     apply(admin, objects)
     mount_secret(tmp_path / "tls", one(objects, "Secret", "reports-slimfaas-peers-tls"))
-    environment = told_with_mounts(objects, "reports-slimfaas", tmp_path)
+    environment = environment_with_mounts(objects, "reports-slimfaas", tmp_path)
     with ExitStack() as running:
         names = [f"reports-slimfaas-{ordinal}" for ordinal in range(3)]
         pods = [pod_by_name(plane, "jobs", name, environment, tmp_path / name) for name in names]
@@ -214,9 +212,9 @@ def helm(
 
 
 def rendered(name: str, namespace: str, values: Mapping[str, Any], cluster: Sequence[str] = ()) -> Mapping[str, str]:
-    answer = helm(name, namespace, values, cluster)
-    assert answer.returncode == 0, answer.stderr
-    texts: Mapping[str, str] = json.loads(answer.stdout)
+    result = helm(name, namespace, values, cluster)
+    assert result.returncode == 0, result.stderr
+    texts: Mapping[str, str] = json.loads(result.stdout)
     return texts
 
 
@@ -253,7 +251,7 @@ def differences(one: Any, other: Any, where: tuple[str, ...] = ()) -> Iterator[t
         yield ".".join(where[-2:]), one, other
 
 
-def told_with_mounts(objects: list[Manifest], name: str, directory: Path) -> Mapping[str, str]:
+def environment_with_mounts(objects: list[Manifest], name: str, directory: Path) -> Mapping[str, str]:
     """The environment of the nodes, if this directory contains what is mounted in their pods."""
     [container] = one(objects, "StatefulSet", name)["spec"]["template"]["spec"]["containers"]
     [tls] = [each["mountPath"] for each in container["volumeMounts"] if each["name"] == "tls"]

@@ -23,8 +23,8 @@ def create(api: Api, **container: object) -> str:
     name = next(NAMES)
     pod = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "none", **container}]}
     job = {"metadata": {"name": name}, "spec": {"backoffLimit": 0, "template": {"spec": pod}}}
-    answer = api.post(JOBS, {"apiVersion": "batch/v1", "kind": "Job", **job})
-    assert answer.status == 201, answer
+    response = api.post(JOBS, {"apiVersion": "batch/v1", "kind": "Job", **job})
+    assert response.status == 201, response
     return name
 
 
@@ -37,12 +37,12 @@ def pod_of(api: Api, name: str) -> Mapping[str, Any]:
     """The pod of a Job, as soon as its containers have a status."""
     found: list[Mapping[str, Any]] = []
 
-    def look() -> bool:
+    def has_status() -> bool:
         pods = api.get(f"{PODS}?labelSelector=job-name={name}").body["items"]
         found[:] = [pod for pod in pods if "containerStatuses" in pod["status"]]
         return bool(found)
 
-    until(look, f"{name} has a pod")
+    until(has_status, f"{name} has a pod")
     return found[0]
 
 
@@ -69,30 +69,30 @@ def _commands() -> Iterator[tuple[int, str]]:
                 continue
 
 
-def test_a_job_runs_to_its_end_and_its_output_can_be_read(admin: Api) -> None:
+def test_job_completes_with_output(admin: Api) -> None:
     name = create(admin, image="axaguildev/fibonacci-batch:1.0.1", args=["30"])
     until(lambda: "Complete" in conditions(admin, name), "the job is complete")
     assert output(admin, name) == "832040\n"
 
 
-def test_a_container_that_fails_fails_its_job(admin: Api) -> None:
+def test_failing_container_fails_job(admin: Api) -> None:
     name = create(admin, command=["sh", "-c", "exit 3"])
     until(lambda: "Failed" in conditions(admin, name), "the job has failed")
     (container,) = pod_of(admin, name)["status"]["containerStatuses"]
     assert container["state"]["terminated"]["exitCode"] == 3
 
 
-def test_output_can_be_followed_until_the_container_ends(admin: Api) -> None:
+def test_output_is_followed_until_exit(admin: Api) -> None:
     name = create(admin, command=["sh", "-c", "echo begun; sleep 1; echo ended"])
     assert output(admin, name, "&follow=true") == "begun\nended\n"
 
 
-def test_an_image_that_nobody_has_cannot_be_pulled(admin: Api) -> None:
+def test_unknown_image_is_not_pulled(admin: Api) -> None:
     (container,) = pod_of(admin, create(admin, image="nobody/has:this"))["status"]["containerStatuses"]
     assert container["state"]["waiting"]["reason"] == "ImagePullBackOff"
 
 
-def test_a_container_ends_with_its_job(admin: Api) -> None:
+def test_container_ends_with_job(admin: Api) -> None:
     mark = "3600.25"
     name = create(admin, command=["sleep", mark])
     until(lambda: is_running(admin, name) and processes(mark) != [], "the container runs")
@@ -102,12 +102,12 @@ def test_a_container_ends_with_its_job(admin: Api) -> None:
     assert processes(mark) == []
 
 
-def test_a_user_without_rights_may_do_nothing(plane: ControlPlane) -> None:
+def test_unauthorized_user_is_rejected(plane: ControlPlane) -> None:
     assert plane.api("outsider").get(PODS).status == 403
     assert plane.api("nobody").get(PODS).status == 401
 
 
-def test_jobs_run_through_the_death_of_the_api_server(plane: ControlPlane, admin: Api) -> None:
+def test_jobs_survive_api_server_restart(plane: ControlPlane, admin: Api) -> None:
     name = create(admin, command=["sh", "-c", "sleep 1; echo done"])
     until(lambda: is_running(admin, name), "the container runs")
     plane.components["kube-apiserver"].kill()
@@ -119,7 +119,7 @@ def test_jobs_run_through_the_death_of_the_api_server(plane: ControlPlane, admin
     until(lambda: "Complete" in conditions(admin, second), "a job created afterwards is complete")
 
 
-def test_a_node_that_dies_takes_its_containers_with_it(plane: ControlPlane, admin: Api) -> None:
+def test_dead_node_kills_containers(plane: ControlPlane, admin: Api) -> None:
     mark = "3600.5"
     name = create(admin, command=["sleep", mark])
     until(lambda: is_running(admin, name) and processes(mark) != [], "the container runs")
@@ -129,7 +129,7 @@ def test_a_node_that_dies_takes_its_containers_with_it(plane: ControlPlane, admi
     until(lambda: "Failed" in conditions(admin, name), "the job has failed")
 
 
-def test_nothing_is_left_running(tmp_path: Path) -> None:
+def test_shutdown_leaves_no_processes(tmp_path: Path) -> None:
     mark = "3600.75"
     with control_plane(tmp_path, nodes=2) as plane:
         create(plane.api("admin"), command=["sh", "-c", f"sleep {mark} & wait"])

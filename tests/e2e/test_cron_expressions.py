@@ -34,7 +34,7 @@ FIELDS: Final[Sequence[tuple[int, int, Sequence[str]]]] = (
     (0, 6, WEEKDAYS),
 )
 
-NOT_TAKEN: Final = (
+INVALID: Final = (
     *("", "*", "* * * *", "* * * * * *", "60 * * * *", "* 24 * * *", "* * 0 * *", "* * 32 * *", "* * * 13 *"),
     *("* * * * 8", "*/0 * * * *", "5-1 * * * *", "1-2-3 * * * *", "1/2/3 * * * *", "a * * * *", "-1 * * * *", "@often"),
 )
@@ -43,17 +43,17 @@ Question = tuple[str, int, str]
 """A time zone, Unix seconds, and an expression."""
 
 
-def test_what_both_take_is_due_at_the_same_instants() -> None:
-    chance = random.Random(7)
-    questions = [_question(chance, _expression(chance)) for _ in range(EXPRESSIONS)]
-    questions += [_question(chance, macro) for macro in MACROS]
+def test_instants_match_kubernetes() -> None:
+    rng = random.Random(7)
+    questions = [_query(rng, _expression(rng)) for _ in range(EXPRESSIONS)]
+    questions += [_query(rng, macro) for macro in MACROS]
     for question, theirs in zip(questions, _of_kubernetes(questions), strict=True):
         assert theirs is not None, question
         assert _ours(question) == theirs, question
 
 
-@pytest.mark.parametrize("expression", NOT_TAKEN)
-def test_what_they_do_not_take_is_not_taken(expression: str) -> None:
+@pytest.mark.parametrize("expression", INVALID)
+def test_invalid_expression_is_rejected_by_both(expression: str) -> None:
     assert list(_of_kubernetes([("UTC", FIRST, expression)])) == [None]
     with pytest.raises(CronError):
         parse_cron(expression)
@@ -84,18 +84,18 @@ def _of_kubernetes(questions: Sequence[Question]) -> Iterator[list[int] | None]:
         yield msgspec.json.decode(line, type=list[int] | None)
 
 
-def _question(chance: random.Random, expression: str) -> Question:
-    return chance.choice(ZONES), chance.randrange(FIRST, LAST), expression
+def _query(rng: random.Random, expression: str) -> Question:
+    return rng.choice(ZONES), rng.randrange(FIRST, LAST), expression
 
 
-def _expression(chance: random.Random) -> str:
-    return " ".join(",".join(_item(chance, *field) for _ in range(chance.choice([1, 1, 1, 2, 3]))) for field in FIELDS)
+def _expression(rng: random.Random) -> str:
+    return " ".join(",".join(_item(rng, *field) for _ in range(rng.choice([1, 1, 1, 2, 3]))) for field in FIELDS)
 
 
-def _item(chance: random.Random, first: int, last: int, names: Sequence[str]) -> str:
-    low, high = sorted((chance.randint(first, last), chance.randint(first, last)))
-    step = chance.choice([1, 2, 3, 5, 7, 20])
-    begin, end = (names[each - first] if names and chance.random() < 0.3 else str(each) for each in (low, high))
-    return chance.choice(
+def _item(rng: random.Random, first: int, last: int, names: Sequence[str]) -> str:
+    low, high = sorted((rng.randint(first, last), rng.randint(first, last)))
+    step = rng.choice([1, 2, 3, 5, 7, 20])
+    begin, end = (names[each - first] if names and rng.random() < 0.3 else str(each) for each in (low, high))
+    return rng.choice(
         ["*", "*", "?", begin, begin, f"{begin}-{end}", f"{begin}-{end}/{step}", f"*/{step}", f"{begin}/{step}"]
     )

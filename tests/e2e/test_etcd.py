@@ -11,7 +11,7 @@ from tests.bench.etcd import Etcd
 from tests.bench.slimjobs_contender import Slimjobs
 
 
-def test_more_callers_get_more_put_through_the_leader(tmp_path: Path) -> None:
+def test_etcd_rate_grows_with_callers(tmp_path: Path) -> None:
     etcd = Etcd(tmp_path)
     alone, many = etcd.puts(1), etcd.puts(64)
     assert alone.failed == many.failed == 0
@@ -19,17 +19,15 @@ def test_more_callers_get_more_put_through_the_leader(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("contender", [Etcd, Slimjobs])
-def test_a_silent_leader_is_replaced_after_an_election_timeout(
-    contender: type[Etcd | Slimjobs], tmp_path: Path
-) -> None:
+def test_suspended_leader_is_replaced(contender: type[Etcd | Slimjobs], tmp_path: Path) -> None:
     assert 0.5 < contender(tmp_path).outage_seconds(SIGSTOP) < 10
 
 
-def test_another_member_takes_over_from_a_leader_that_was_killed(tmp_path: Path) -> None:
+def test_killed_etcd_leader_is_replaced(tmp_path: Path) -> None:
     assert 0.5 < Etcd(tmp_path).outage_seconds(SIGKILL) < 10
 
 
-def test_callers_of_this_project_are_answered_and_find_the_next_leader(tmp_path: Path) -> None:
+def test_slimjobs_callers_find_next_leader(tmp_path: Path) -> None:
     ours = Slimjobs(tmp_path)
     seen = ours.puts(8)
     assert seen.rate > 0

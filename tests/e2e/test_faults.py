@@ -39,7 +39,7 @@ def three(plane: ControlPlane, tmp_path: Path) -> Iterator[World]:
         yield made
 
 
-def _held_up(service: World, job: str, method: str, body: str = "") -> tuple[str, Hold]:
+def _trigger_and_hold(service: World, job: str, method: str, body: str = "") -> tuple[str, Hold]:
     """Trigger a run, and hold back its first such request."""
     held = service.proxy.rule(Hold(), method, "/jobs", body)
     run = service.trigger(job)
@@ -50,7 +50,7 @@ def _held_up(service: World, job: str, method: str, body: str = "") -> tuple[str
 # The connection to the API server -------------------------------------------------------------------------------------
 
 
-def test_jobs_start_and_end_through_the_death_of_the_api_server(plane: ControlPlane, one: World) -> None:
+def test_runs_survive_api_server_restart(plane: ControlPlane, one: World) -> None:
     runs = [one.trigger("brief") for _ in range(5)]
     one.until_status("Running", *runs[:2])
     plane.components["kube-apiserver"].kill()
@@ -60,7 +60,7 @@ def test_jobs_start_and_end_through_the_death_of_the_api_server(plane: ControlPl
     one.until_status("Succeeded", *runs)
 
 
-def test_a_node_starts_and_takes_runs_while_there_is_no_api_server(plane: ControlPlane, one: World) -> None:
+def test_node_accepts_runs_without_api_server(plane: ControlPlane, one: World) -> None:
     plane.components["kube-apiserver"].kill()
     one.kill("node-0")
     one.start("node-0")
@@ -70,7 +70,7 @@ def test_a_node_starts_and_takes_runs_while_there_is_no_api_server(plane: Contro
     one.until_status("Succeeded", run)
 
 
-def test_a_watch_that_falls_silent_is_not_believed_for_ever(one: World) -> None:
+def test_silent_watch_is_replaced(one: World) -> None:
     silence = one.proxy.silence_watches()
     run = one.trigger("quick")
     assert silence.matched.wait(SECONDS)
@@ -80,7 +80,7 @@ def test_a_watch_that_falls_silent_is_not_believed_for_ever(one: World) -> None:
 
 
 @pytest.mark.parametrize(("status", "pause_seconds"), [(429, RETRY_AFTER_SECONDS), (500, 1)])
-def test_what_is_refused_for_now_is_asked_for_again_after_a_pause(one: World, status: int, pause_seconds: int) -> None:
+def test_transient_error_is_retried_after_pause(one: World, status: int, pause_seconds: int) -> None:
     refusals = [one.proxy.rule(Refuse(status, 2), method, "/jobs") for method in ("POST", "PATCH")]
     one.until_status("Succeeded", one.trigger("quick"))
     for refusal in refusals:
@@ -89,7 +89,7 @@ def test_what_is_refused_for_now_is_asked_for_again_after_a_pause(one: World, st
 
 
 @pytest.mark.parametrize("method", ["POST", "PATCH"])
-def test_what_was_done_and_never_answered_is_done_once(one: World, method: str) -> None:
+def test_lost_response_has_one_effect(one: World, method: str) -> None:
     lost = one.proxy.rule(DropResponse(), method, "/jobs")
     run = one.trigger("brief")
     one.until_status("Succeeded", run)
@@ -99,8 +99,8 @@ def test_what_was_done_and_never_answered_is_done_once(one: World, method: str) 
 # A node dies ----------------------------------------------------------------------------------------------------------
 
 
-def test_a_node_that_dies_between_commit_and_create_creates_it_in_its_next_life(one: World) -> None:
-    run, held = _held_up(one, "brief", "POST")
+def test_restart_creates_job_of_committed_run(one: World) -> None:
+    run, held = _trigger_and_hold(one, "brief", "POST")
     one.kill("node-0")
     one.start("node-0")
     one.until_status("Succeeded", run)
@@ -130,7 +130,7 @@ def _uid(service: World, run: str) -> str:
     return str(job["metadata"]["uid"])
 
 
-def test_a_node_that_dies_between_create_and_record_finds_what_it_created(one: World) -> None:
+def test_restart_adopts_created_job(one: World) -> None:
     run, uid = _kill_between_create_and_record(one)
     one.start("node-0")
     one.until_status("Succeeded", run)
@@ -170,7 +170,7 @@ def _jobs_without_time_to_live_get_one(one: World) -> Iterator[None]:
 
 
 @pytest.mark.usefixtures("_jobs_without_time_to_live_get_one")
-def test_a_time_to_live_that_is_shorter_than_the_outage_takes_no_outcome_away(one: World) -> None:
+def test_short_ttl_loses_no_outcome_in_outage(one: World) -> None:
     run = one.trigger("fleeting")
     one.until_status("Running", run)
     one.kill("node-0")
@@ -189,8 +189,8 @@ def test_a_time_to_live_that_is_shorter_than_the_outage_takes_no_outcome_away(on
 # Another leader -------------------------------------------------------------------------------------------------------
 
 
-def test_another_leader_creates_what_the_one_that_died_had_not(three: World) -> None:
-    run, held = _held_up(three, "brief", "POST")
+def test_next_leader_creates_missing_job(three: World) -> None:
+    run, held = _trigger_and_hold(three, "brief", "POST")
     three.kill(three.leader())
     three.until_status("Succeeded", run)
     held.release()
@@ -198,14 +198,14 @@ def test_another_leader_creates_what_the_one_that_died_had_not(three: World) -> 
     assert held.status == 409
 
 
-def test_another_leader_binds_what_the_one_that_died_had_created(three: World) -> None:
+def test_next_leader_adopts_created_job(three: World) -> None:
     run, uid = _kill_between_create_and_record(three)
     three.until_status("Succeeded", run)
     assert _uid(three, run) == uid
 
 
-def test_a_release_of_a_leader_that_died_starts_nothing_after_a_delete(three: World) -> None:
-    run, held = _held_up(three, "long", "PATCH", RELEASE)
+def test_late_release_after_delete_starts_nothing(three: World) -> None:
+    run, held = _trigger_and_hold(three, "long", "PATCH", RELEASE)
     # Nobody else may release it before it is deleted.
     three.proxy.rule(Refuse(500, 1 << 30), "PATCH", "/jobs", RELEASE)
     three.kill(three.leader())
@@ -219,9 +219,9 @@ def test_a_release_of_a_leader_that_died_starts_nothing_after_a_delete(three: Wo
 # Requests that arrive late --------------------------------------------------------------------------------------------
 
 
-def test_creates_and_releases_of_a_dead_leader_that_arrive_a_minute_late_change_nothing(three: World) -> None:
+def test_late_requests_of_dead_leader_change_nothing(three: World) -> None:
     running, ended, deleted = (
-        dict([_held_up(three, job, "POST"), _held_up(three, job, "PATCH", RELEASE)])
+        dict([_trigger_and_hold(three, job, "POST"), _trigger_and_hold(three, job, "PATCH", RELEASE)])
         for job in ("long", "quick", "brief")
     )
     a_minute_later = time.monotonic() + 60
@@ -244,7 +244,7 @@ def test_creates_and_releases_of_a_dead_leader_that_arrive_a_minute_late_change_
     assert found == 2 * [("Running", 1)] + 2 * [("Succeeded", 1)]
 
 
-def test_a_delete_waits_for_a_pod_whose_creation_is_under_way(one: World) -> None:
+def test_delete_waits_for_pod_in_creation(one: World) -> None:
     one.until_status("Running", one.trigger("long"))
     with silent_webhook(one.admin, one.namespace, "pods", 30) as webhook:
         run, following = one.trigger("long"), one.trigger("long")
@@ -256,8 +256,8 @@ def test_a_delete_waits_for_a_pod_whose_creation_is_under_way(one: World) -> Non
     until(lambda: one.is_cleaned_up(run), "nothing of it is there", SECONDS)
 
 
-def test_a_release_that_arrives_in_the_middle_of_a_delete_starts_nothing(one: World) -> None:
-    run, release = _held_up(one, "long", "PATCH", RELEASE)
+def test_release_during_delete_starts_nothing(one: World) -> None:
+    run, release = _trigger_and_hold(one, "long", "PATCH", RELEASE)
     one.proxy.rule(Refuse(500, 1 << 30), "PATCH", "/jobs", RELEASE)
     deletion = one.proxy.rule(Hold(), "DELETE", "/jobs")
     one.kill("node-0")
@@ -272,7 +272,7 @@ def test_a_release_that_arrives_in_the_middle_of_a_delete_starts_nothing(one: Wo
     one.deleted[run] = one.recorder.revision()
 
 
-def test_a_run_is_deleted_though_a_policy_dictates_its_deadline(one: World) -> None:
+def test_delete_works_despite_deadline_policy(one: World) -> None:
     with _policy(one, "activeDeadlineSeconds", 3600):
         run = one.trigger("long")
         one.until_status("Running", run)
@@ -280,16 +280,16 @@ def test_a_run_is_deleted_though_a_policy_dictates_its_deadline(one: World) -> N
         until(lambda: one.is_cleaned_up(run), "nothing of it is there", SECONDS)
 
 
-def test_a_create_that_arrives_after_the_delete_starts_nothing_and_is_swept(one: World) -> None:
-    run, held = _held_up(one, "long", "POST")
+def test_create_after_delete_is_cleaned_up(one: World) -> None:
+    run, held = _trigger_and_hold(one, "long", "POST")
     one.delete(run)
     held.release()
     assert held.done.wait(SECONDS)
     until(lambda: one.is_cleaned_up(run), "nothing of it is there", SECONDS)
 
 
-def test_a_create_that_arrives_after_the_end_of_its_run_starts_nothing_and_is_swept(one: World) -> None:
-    run, held = _held_up(one, "quick", "POST")
+def test_create_after_run_ended_is_cleaned_up(one: World) -> None:
+    run, held = _trigger_and_hold(one, "quick", "POST")
     one.until_status("Succeeded", run)  # through another request, after this one had timed out
     assert one.admin.request("DELETE", f"{one.job_path(run)}?propagationPolicy=Background").status == 200
     until(lambda: one.is_cleaned_up(run), "its name is free", SECONDS)
@@ -300,8 +300,8 @@ def test_a_create_that_arrives_after_the_end_of_its_run_starts_nothing_and_is_sw
     assert one.status(run) == "Succeeded"
 
 
-def test_a_release_that_arrives_after_the_end_of_its_run_finds_nothing_to_release(one: World) -> None:
-    run, held = _held_up(one, "quick", "PATCH", RELEASE)
+def test_release_after_run_ended_finds_nothing(one: World) -> None:
+    run, held = _trigger_and_hold(one, "quick", "PATCH", RELEASE)
     one.until_status("Succeeded", run)
     assert one.admin.request("DELETE", f"{one.job_path(run)}?propagationPolicy=Background").status == 200
     until(lambda: one.is_cleaned_up(run), "its Job is gone", SECONDS)
@@ -313,7 +313,7 @@ def test_a_release_that_arrives_after_the_end_of_its_run_finds_nothing_to_releas
 # Changes by others ----------------------------------------------------------------------------------------------------
 
 
-def test_a_job_that_somebody_deletes_fails_its_run_and_is_not_started_again(one: World) -> None:
+def test_externally_deleted_job_fails_run(one: World) -> None:
     run, other = one.trigger("long"), one.trigger("long")
     one.until_status("Running", run, other)
     assert one.admin.request("DELETE", f"{one.job_path(run)}?propagationPolicy=Background").status == 200
@@ -326,21 +326,21 @@ def test_a_job_that_somebody_deletes_fails_its_run_and_is_not_started_again(one:
     assert one.is_cleaned_up(run)
 
 
-def test_a_job_that_somebody_makes_anew_keeps_its_slot_until_the_first_runs_no_more(one: World) -> None:
+def test_recreated_job_keeps_slot_until_pods_end(one: World) -> None:
     run, other, third = (one.trigger("stubborn") for _ in range(3))
     one.until_status("Running", run, other)
     job = one.job(run)
     assert job is not None
     assert one.admin.request("DELETE", f"{one.job_path(run)}?propagationPolicy=Background").status == 200
     metadata = {"name": job["metadata"]["name"], "labels": job["metadata"]["labels"]}
-    anew = {"metadata": metadata, "spec": {"suspend": True, "template": TEMPLATE}}
-    assert one.admin.post(one.job_path(run).rpartition("/")[0], anew).status == 201
+    replacement = {"metadata": metadata, "spec": {"suspend": True, "template": TEMPLATE}}
+    assert one.admin.post(one.job_path(run).rpartition("/")[0], replacement).status == 201
     one.until_status("Running", third)
     assert one.status(run) == "Failed"
     assert one.is_cleaned_up(run)
 
 
-def test_a_job_that_somebody_suspends_says_so_and_is_resumed_by_nobody_else(one: World) -> None:
+def test_externally_suspended_job_stays_suspended(one: World) -> None:
     run = one.trigger("long")
     one.until_status("Running", run)
     assert one.admin.request("PATCH", one.job_path(run), {"spec": {"suspend": True}}).status == 200
@@ -353,7 +353,7 @@ def test_a_job_that_somebody_suspends_says_so_and_is_resumed_by_nobody_else(one:
     assert one.pods(run) == []
 
 
-def test_a_job_that_others_change_before_it_is_released_is_released_all_the_same(one: World) -> None:
+def test_modified_job_is_still_released(one: World) -> None:
     one.proxy.rule(Refuse(500, 3), "PATCH", "/jobs", RELEASE)
     run = one.trigger("quick")
     until(lambda: one.job(run) is not None, "there is a Job", SECONDS)
@@ -362,13 +362,13 @@ def test_a_job_that_others_change_before_it_is_released_is_released_all_the_same
     one.until_status("Succeeded", run)
 
 
-def test_a_job_that_a_policy_keeps_suspended_says_so(one: World) -> None:
+def test_job_suspended_by_policy_is_reported(one: World) -> None:
     with _policy(one, "suspend", True):
         run = one.trigger("quick")
         until(lambda: "suspended from outside" in one.why(run), "it says why it waits", SECONDS)
 
 
-def test_a_job_that_somebody_suspends_and_resumes_while_nobody_looks_is_shown_as_it_is(one: World) -> None:
+def test_suspension_during_downtime_is_noticed(one: World) -> None:
     run = one.trigger("long")
     one.until_status("Running", run)
 
@@ -385,7 +385,7 @@ def test_a_job_that_somebody_suspends_and_resumes_while_nobody_looks_is_shown_as
         one.until_status("Running", run)
 
 
-def test_a_job_that_loses_its_labels_between_two_attempts_is_still_its_runs(one: World) -> None:
+def test_job_without_labels_keeps_its_run(one: World) -> None:
     run = one.trigger("long")
     one.until_status("Running", run)
     labels = dict.fromkeys(("slimfaas-cluster", "slimfaas-job-element-id", "slimfaas-job-name"))
@@ -400,7 +400,7 @@ def test_a_job_that_loses_its_labels_between_two_attempts_is_still_its_runs(one:
     assert one.status(run) == "Running"
 
 
-def test_a_pod_that_is_evicted_is_an_attempt(one: World) -> None:
+def test_evicted_pod_counts_as_attempt(one: World) -> None:
     run = one.trigger("brief")
     one.until_status("Running", run)
     [pod] = one.pods(run)
@@ -414,7 +414,7 @@ def test_a_pod_that_is_evicted_is_an_attempt(one: World) -> None:
     assert row["Attempts"] == 2
 
 
-def test_a_quota_holds_a_run_up_for_as_long_as_it_is_exceeded(one: World) -> None:
+def test_job_quota_delays_run(one: World) -> None:
     quotas = f"/api/v1/namespaces/{one.namespace}/resourcequotas"
     metadata = {"name": "none", "namespace": one.namespace}
     quota = {"metadata": metadata, "spec": {"hard": {"count/jobs.batch": "3"}}}  # three Jobs of others exist
@@ -431,7 +431,7 @@ def test_a_quota_holds_a_run_up_for_as_long_as_it_is_exceeded(one: World) -> Non
     one.until_status("Succeeded", run)
 
 
-def test_a_run_that_gets_no_pod_says_why(one: World) -> None:
+def test_pod_quota_is_reported(one: World) -> None:
     quotas = f"/api/v1/namespaces/{one.namespace}/resourcequotas"
     quota = {"metadata": {"name": "no-pods", "namespace": one.namespace}, "spec": {"hard": {"pods": "0"}}}
     assert one.admin.post(quotas, quota).status == 201
@@ -443,9 +443,9 @@ def test_a_run_that_gets_no_pod_says_why(one: World) -> None:
     one.until_status("Succeeded", run)
 
 
-def test_a_namespace_that_ends_takes_what_runs_and_what_comes_waits_for_the_next(one: World) -> None:
+def test_namespace_deletion_fails_active_runs_only(one: World) -> None:
     path = f"/api/v1/namespaces/{one.namespace}"
-    one.others_go = True
+    one.namespace_deleted = True
     kept = {"metadata": {"name": "kept", "finalizers": ["example.org/held"]}}
     assert one.admin.post(f"{path}/configmaps", kept).status == 201
     run = one.trigger("long")

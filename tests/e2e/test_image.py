@@ -25,7 +25,7 @@ from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, built, one
 from tests.e2e.support.node_pods import container_environment, service_account
 
 ACCOUNT_FILES: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
-OURS_AT_MOST_MIB: Final = 75
+MAX_SIZE_MIB: Final = 75
 GRACE_SECONDS: Final = 30.0
 """The default of Kubernetes, which the manifests do not change (terminationGracePeriodSeconds)."""
 
@@ -54,7 +54,7 @@ def image() -> Iterator[Image]:
         yield ready
 
 
-def test_as_a_pod_of_the_manifests_it_gets_ready_runs_a_job_and_ends_when_it_is_told_to(
+def test_image_runs_job_as_pod_and_stops_on_sigterm(
     image: Image, plane: ControlPlane, demo: list[Manifest], tmp_path: Path
 ) -> None:
     [container] = pod_of(demo)["containers"]
@@ -79,27 +79,27 @@ def test_as_a_pod_of_the_manifests_it_gets_ready_runs_a_job_and_ends_when_it_is_
         node.kill()
 
 
-def test_it_can_write_to_its_volumes_alone(image: Image, tmp_path: Path) -> None:
+def test_only_volumes_are_writable(image: Image, tmp_path: Path) -> None:
     objects = built(DEMO)
     options = as_started(objects, volumes(objects, tmp_path))
     written = image.run("-c", WRITABLE, options=options, program="python").stdout.split()
     assert set(written) == {"/backup", "/database"}
 
 
-def test_nothing_is_compiled_when_it_starts(image: Image) -> None:
+def test_startup_compiles_nothing(image: Image) -> None:
     loading = image.run("-v", "-c", IMPORT_ALL, program="python").stderr
     assert "/slimjobs/deploy/__pycache__/entry." in loading
     assert re.findall(r"^# code object from (\S+\.py)$", loading, re.M) == []
 
 
-def test_it_has_what_the_service_needs_with_licences_and_nothing_else(image: Image) -> None:
+def test_image_has_only_needed_packages_with_licences(image: Image) -> None:
     with image.files() as root:
         [packages] = root.glob("slimjobs/lib/python*/site-packages")
         installed = {str(canonicalize_name(each.name)): each for each in distributions(path=[str(packages)])}
         size = sum(file.lstat().st_size for file in root.glob("slimjobs/**/*"))
         assert [name for name, each in installed.items() if not has_licence(each)] == []
         assert set(installed) == needed(installed, "slimjobs", packages.parent.name.removeprefix("python"))
-    assert size < OURS_AT_MOST_MIB << 20
+    assert size < MAX_SIZE_MIB << 20
 
 
 # ----------------------------------------------------------------------------------------------------------------------
@@ -134,7 +134,7 @@ def as_started(objects: list[Manifest], mounted: Mapping[str, Path]) -> list[str
         f"--user={security['runAsUser']}:{security['runAsGroup']}",
         *("--read-only", "--read-only-tmpfs=false", "--cap-drop=all", "--security-opt=no-new-privileges"),
         *(f"--memory={memory}", f"--memory-swap={memory}"),
-        *(f"--volume={source}:{place}{':ro' if place in read_only else ''}" for place, source in mounted.items()),
+        *(f"--volume={source}:{target}{':ro' if target in read_only else ''}" for target, source in mounted.items()),
     ]
 
 

@@ -40,31 +40,31 @@ SECONDS: Final = 60.0
 class World:
     """A namespace, an observer of its surroundings, and an administrator."""
 
-    def __init__(self, admin: Api, name: str, around: KubernetesDiscovery) -> None:
+    def __init__(self, admin: Api, name: str, discovery: KubernetesDiscovery) -> None:
         self.admin = admin
         self.name = name
-        self.around = around
-        self._sights = around.watch()
+        self.discovery = discovery
+        self._events = discovery.watch()
 
     async def until(self, holds: Callable[[DiscoveryEvent], bool]) -> DiscoveryEvent:
         """The next observation for which this holds."""
         with trio.fail_after(SECONDS):
-            async for sight in self._sights:
-                if holds(sight):
-                    return sight
+            async for event in self._events:
+                if holds(event):
+                    return event
         raise AssertionError("sights have no end")
 
     async def definition(self, holds: Callable[[FoundDefinition], bool]) -> FoundDefinition:
         """The next definition for which this holds."""
-        sight = await self.until(lambda sight: isinstance(sight, DefinitionsFound) and any(map(holds, sight.found)))
-        assert isinstance(sight, DefinitionsFound)
-        return next(filter(holds, sight.found))
+        event = await self.until(lambda event: isinstance(event, DefinitionsFound) and any(map(holds, event.found)))
+        assert isinstance(event, DefinitionsFound)
+        return next(filter(holds, event.found))
 
     async def service(self, holds: Callable[[ObservedService], bool]) -> ObservedService:
         """The next state of a service for which this holds."""
-        sight = await self.until(lambda sight: isinstance(sight, ServiceChanged) and holds(sight.service))
-        assert isinstance(sight, ServiceChanged)
-        return sight.service
+        event = await self.until(lambda event: isinstance(event, ServiceChanged) and holds(event.service))
+        assert isinstance(event, ServiceChanged)
+        return event.service
 
     def path(self, kind: str, name: str = "") -> str:
         group = "batch" if kind == "cronjobs" else "apps"
@@ -72,12 +72,12 @@ class World:
         return f"{collection}/{name}" if name else collection
 
     def put(self, kind: str, written: dict[str, Any]) -> None:
-        answer = self.admin.post(self.path(kind), written)
-        assert answer.status == 201, answer
+        response = self.admin.post(self.path(kind), written)
+        assert response.status == 201, response
 
     def patch(self, kind: str, name: str, change: dict[str, Any]) -> None:
-        answer = self.admin.request("PATCH", self.path(kind, name), change)
-        assert answer.status == 200, answer
+        response = self.admin.request("PATCH", self.path(kind, name), change)
+        assert response.status == 200, response
 
     def remove(self, kind: str, name: str) -> None:
         assert self.admin.request("DELETE", self.path(kind, name)).status == 200
@@ -90,10 +90,10 @@ def namespace(plane: ControlPlane) -> Iterator[str]:
 
 
 @asynccontextmanager
-async def looking(plane: ControlPlane, namespace: str, user: str = "admin") -> AsyncIterator[World]:
+async def watching(plane: ControlPlane, namespace: str, user: str = "admin") -> AsyncIterator[World]:
     access = find_access({"KUBECONFIG": str(plane.kubeconfig(user))}, Path("/nowhere"))
-    async with open_api(access) as api, open_discovery(api, namespace) as around:
-        yield World(plane.api("admin"), namespace, around)
+    async with open_api(access) as api, open_discovery(api, namespace) as discovery:
+        yield World(plane.api("admin"), namespace, discovery)
 
 
 def cron_job(namespace: str) -> dict[str, Any]:
@@ -112,9 +112,9 @@ def workload(name: str, replicas: int, **annotations: str) -> dict[str, Any]:
     }
 
 
-async def test_a_cron_job_appears_changes_breaks_is_mended_and_goes(plane: ControlPlane, namespace: str) -> None:
-    async with looking(plane, namespace) as world:
-        assert await world.until(lambda sight: isinstance(sight, DefinitionsFound)) == DefinitionsFound(())
+async def test_cron_job_lifecycle_is_observed(plane: ControlPlane, namespace: str) -> None:
+    async with watching(plane, namespace) as world:
+        assert await world.until(lambda event: isinstance(event, DefinitionsFound)) == DefinitionsFound(())
         world.put("cronjobs", cron_job(namespace))
         found = await world.definition(lambda found: found.name == "fibonacci5")
         assert found.problems == ()
@@ -133,40 +133,40 @@ async def test_a_cron_job_appears_changes_breaks_is_mended_and_goes(plane: Contr
         [problem] = (await world.definition(lambda found: found.definition is None)).problems
         assert problem.startswith("spec.suspend: ")
         world.remove("cronjobs", "fibonacci5")
-        await world.until(lambda sight: sight == DefinitionsFound(()))
+        await world.until(lambda event: event == DefinitionsFound(()))
 
 
-async def test_who_takes_the_annotation_away_takes_the_definition_away(plane: ControlPlane, namespace: str) -> None:
-    async with looking(plane, namespace) as world:
+async def test_removed_annotation_removes_definition(plane: ControlPlane, namespace: str) -> None:
+    async with watching(plane, namespace) as world:
         world.put("cronjobs", cron_job(namespace))
         await world.definition(lambda found: found.definition is not None)
         world.patch("cronjobs", "fibonacci5", {"metadata": {"annotations": {"SlimFaas/Job": None}}})
-        await world.until(lambda sight: sight == DefinitionsFound(()))
+        await world.until(lambda event: event == DefinitionsFound(()))
 
 
-async def test_a_deployment_is_woken_becomes_ready_and_is_put_to_sleep(plane: ControlPlane, namespace: str) -> None:
-    async with looking(plane, namespace) as world:
-        await world.until(lambda sight: isinstance(sight, ServicesListed))
+async def test_deployment_is_scaled_up_and_down(plane: ControlPlane, namespace: str) -> None:
+    async with watching(plane, namespace) as world:
+        await world.until(lambda event: isinstance(event, ServicesListed))
         world.put("deployments", workload("db", 0, Function="true", ReplicasAtStart="2"))
         asleep = await world.service(lambda service: service.reason == "it has no replicas")
         assert asleep.scaling == Scaling(2, 0, 300)
-        assert await world.around.scale(Scale("db", asleep.version, 2)) == Accepted()
+        assert await world.discovery.scale(Scale("db", asleep.version, 2)) == Accepted()
         ready = await world.service(lambda service: service.ready)
         assert ready.replicas == 2
-        assert await world.around.scale(Scale("db", asleep.version, 0)) == Missing(), "it is of another version now"
+        assert await world.discovery.scale(Scale("db", asleep.version, 0)) == Missing(), "it is of another version now"
         outcome = None
         while outcome != Accepted():
-            outcome = await world.around.scale(Scale("db", ready.version, 0))
+            outcome = await world.discovery.scale(Scale("db", ready.version, 0))
             assert outcome in (Accepted(), Missing())
             if outcome == Missing():
                 ready = await world.service(lambda service: service.ready)
         await world.service(lambda service: service.replicas == 0 and not service.ready)
-        assert await world.around.scale(Scale("nobody", "1", 0)) == Missing()
+        assert await world.discovery.scale(Scale("nobody", "1", 0)) == Missing()
 
 
-async def test_a_deployment_hides_the_stateful_set_of_its_name(plane: ControlPlane, namespace: str) -> None:
-    async with looking(plane, namespace) as world:
-        await world.until(lambda sight: isinstance(sight, ServicesListed))
+async def test_deployment_hides_stateful_set_of_same_name(plane: ControlPlane, namespace: str) -> None:
+    async with watching(plane, namespace) as world:
+        await world.until(lambda event: isinstance(event, ServicesListed))
         stateful_set = workload("db", 1)
         stateful_set["spec"]["serviceName"] = "db"
         world.put("statefulsets", stateful_set)
@@ -175,32 +175,32 @@ async def test_a_deployment_hides_the_stateful_set_of_its_name(plane: ControlPla
         await world.service(lambda service: service.replicas == 0)
         world.remove("deployments", "db")
         await world.service(lambda service: service.ready and service.replicas == 1)
-        scaled = await world.around.scale(Scale("db", "", 0))
+        scaled = await world.discovery.scale(Scale("db", "", 0))
         assert scaled == Accepted(), "it is the StatefulSet that is scaled"
         await world.service(lambda service: service.replicas == 0)
         world.remove("statefulsets", "db")
-        await world.until(lambda sight: sight == ServiceVanished("db"))
+        await world.until(lambda event: event == ServiceVanished("db"))
 
 
-async def test_it_is_seen_through_the_death_of_the_api_server(plane: ControlPlane, namespace: str) -> None:
-    async with looking(plane, namespace) as world:
-        await world.until(lambda sight: isinstance(sight, ServicesListed))
+async def test_discovery_survives_api_server_restart(plane: ControlPlane, namespace: str) -> None:
+    async with watching(plane, namespace) as world:
+        await world.until(lambda event: isinstance(event, ServicesListed))
         world.put("deployments", workload("db", 1))
         await world.service(lambda service: service.ready)
         await trio.to_thread.run_sync(plane.components["kube-apiserver"].kill)
         await trio.sleep(7)  # longer than a watch can be resumed
         await trio.to_thread.run_sync(plane.start, "kube-apiserver")
-        await world.until(lambda sight: isinstance(sight, DiscoveryUnavailable) and sight.what == "services")
-        listed = await world.until(lambda sight: isinstance(sight, ServicesListed))
+        await world.until(lambda event: isinstance(event, DiscoveryUnavailable) and event.what == "services")
+        listed = await world.until(lambda event: isinstance(event, ServicesListed))
         assert isinstance(listed, ServicesListed)
         assert [service.name for service in listed.services] == ["db"]
 
 
-async def test_who_may_see_nothing_is_told_so(plane: ControlPlane, namespace: str) -> None:
-    async with looking(plane, namespace, "outsider") as world:
-        sight = await world.until(lambda sight: isinstance(sight, DiscoveryUnavailable))
-        assert isinstance(sight, DiscoveryUnavailable)
-        assert "forbidden" in sight.detail
-        outcome = await world.around.scale(Scale("db", "1", 1))
+async def test_missing_permission_is_reported(plane: ControlPlane, namespace: str) -> None:
+    async with watching(plane, namespace, "outsider") as world:
+        event = await world.until(lambda event: isinstance(event, DiscoveryUnavailable))
+        assert isinstance(event, DiscoveryUnavailable)
+        assert "forbidden" in event.detail
+        outcome = await world.discovery.scale(Scale("db", "1", 1))
         assert isinstance(outcome, Unavailable)
         assert "forbidden" in outcome.detail

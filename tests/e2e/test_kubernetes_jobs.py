@@ -50,7 +50,7 @@ async def world(plane: ControlPlane, tmp_path: Path) -> AsyncIterator[World]:
 # From creation to the end ---------------------------------------------------------------------------------------------
 
 
-async def test_a_job_is_created_suspended_released_and_collected_when_its_end_is_known(world: World) -> None:
+async def test_job_is_created_released_and_expired(world: World) -> None:
     job = await world.create(shell("echo done"))
     assert job.phase is Phase.SUSPENDED
     await world.phase(job, Phase.SUSPENDED)
@@ -70,7 +70,7 @@ async def test_a_job_is_created_suspended_released_and_collected_when_its_end_is
         await world.output(job)
 
 
-async def test_a_run_takes_three_writes_and_nobody_polls(world: World) -> None:
+async def test_run_takes_three_writes_without_polling(world: World) -> None:
     await trio.to_thread.run_sync(until, lambda: world.requests["watch", "events"] > 1, "all watches have begun")
     before = world.requests
     job = await world.start(shell("true"))
@@ -80,14 +80,14 @@ async def test_a_run_takes_three_writes_and_nobody_polls(world: World) -> None:
     assert world.requests - before == {("create", "jobs"): 1, ("patch", "jobs"): 2}
 
 
-async def test_success_is_told_before_the_job_says_so(world: World) -> None:
+async def test_success_is_reported_before_job_condition(world: World) -> None:
     job = await world.start(shell("true"))
     await world.phase(job, Phase.SUCCEEDED)
     conditions = (await world.object(job))["status"].get("conditions", ())
     assert "Complete" not in {condition["type"] for condition in conditions}
 
 
-async def test_nobody_keeps_track_of_the_fields_of_a_released_job(world: World) -> None:
+async def test_released_job_has_no_managed_fields(world: World) -> None:
     job = await world.create(shell("true"))
     assert (await world.object(job))["metadata"]["managedFields"]
     assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Accepted()
@@ -95,12 +95,12 @@ async def test_nobody_keeps_track_of_the_fields_of_a_released_job(world: World) 
     assert "managedFields" not in (await world.object(job))["metadata"]
 
 
-async def test_a_name_is_taken_once_by_whomever(world: World) -> None:
-    asked = world.job(shell("true"))
-    first = await world.jobs.carry_out(Create(asked))
-    again = await world.jobs.carry_out(Create(asked))
+async def test_name_is_taken_once(world: World) -> None:
+    requested = world.job(shell("true"))
+    first = await world.jobs.carry_out(Create(requested))
+    again = await world.jobs.carry_out(Create(requested))
     assert isinstance(again, AlreadyExists)
-    assert told_uid(again) == told_uid(first)
+    assert uid_of(again) == uid_of(first)
 
     foreign = world.job(shell("true"))
     template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "a", "image": "a"}]}}
@@ -111,20 +111,20 @@ async def test_a_name_is_taken_once_by_whomever(world: World) -> None:
     )
 
 
-async def test_a_name_is_taken_until_what_has_it_is_gone(world: World) -> None:
-    asked = world.job(shell("true"))
-    job = told_job(await world.jobs.carry_out(Create(asked)))
-    await hold(world, f"{world.path}/{job.name}")
+async def test_name_is_taken_until_job_is_gone(world: World) -> None:
+    requested = world.job(shell("true"))
+    job = job_of(await world.jobs.carry_out(Create(requested)))
+    await add_finalizer(world, f"{world.path}/{job.name}")
     assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
-    taken = await world.jobs.carry_out(Create(asked))
+    taken = await world.jobs.carry_out(Create(requested))
     assert isinstance(taken, AlreadyExists)
     assert (taken.job.uid, taken.job.ending) == (job.uid, True)
-    await let_go(world, f"{world.path}/{job.name}")
+    await remove_finalizers(world, f"{world.path}/{job.name}")
     await world.vanishes(job)
-    assert told_uid(await world.jobs.carry_out(Create(asked))) != job.uid
+    assert uid_of(await world.jobs.carry_out(Create(requested))) != job.uid
 
 
-async def test_a_container_gets_what_its_definition_says_and_who_it_is(world: World) -> None:
+async def test_container_gets_definition_and_identity(world: World) -> None:
     await world.admin("POST", "secrets", {"metadata": {"name": "s"}, "stringData": {"k": "hidden"}})
     reference = msgspec.json.encode({"secretKeyRef": {"name": "s", "key": "k"}})
     variables = (EnvironmentVariable("A", "1"), EnvironmentVariable("SECRET", value_from=reference))
@@ -144,7 +144,7 @@ async def test_a_container_gets_what_its_definition_says_and_who_it_is(world: Wo
     assert container["securityContext"] == {"allowPrivilegeEscalation": False}
 
 
-async def test_what_can_never_be_is_refused_for_good_in_the_api_servers_words(world: World) -> None:
+async def test_invalid_job_is_rejected_with_api_message(world: World) -> None:
     no_image = await world.jobs.carry_out(Create(world.job(Definition())))
     assert isinstance(no_image, Rejected)
     assert "spec.template.spec.containers[0].image: Required value" in no_image.detail
@@ -154,7 +154,7 @@ async def test_what_can_never_be_is_refused_for_good_in_the_api_servers_words(wo
     assert isinstance(await world.jobs.carry_out(Create(world.job(unreadable))), Rejected)
 
 
-async def test_a_job_that_is_too_large_to_be_kept_is_refused_for_that_reason(world: World) -> None:
+async def test_oversized_job_is_rejected(world: World) -> None:
     variables = tuple(EnvironmentVariable(f"V{number}", "x" * 100_000) for number in range(16))
     too_large = await world.jobs.carry_out(Create(world.job(shell("true", environments=variables))))
     assert isinstance(too_large, Rejected)
@@ -164,7 +164,7 @@ async def test_a_job_that_is_too_large_to_be_kept_is_refused_for_that_reason(wor
 # Uids -----------------------------------------------------------------------------------------------------------------
 
 
-async def test_only_the_object_of_the_uid_is_ever_touched(world: World) -> None:
+async def test_effects_require_matching_uid(world: World) -> None:
     job = await world.create(shell("true"))
     for name, uid in ((job.name, NO_UID), ("nothing-of-this-name", job.uid)):
         for effect in (
@@ -180,13 +180,13 @@ async def test_only_the_object_of_the_uid_is_ever_touched(world: World) -> None:
     assert "activeDeadlineSeconds" not in spec
 
 
-async def test_a_release_that_comes_after_the_deletion_starts_nothing(world: World) -> None:
+async def test_release_after_delete_starts_nothing(world: World) -> None:
     job = await world.create(shell("true"))
-    await hold(world, f"{world.path}/{job.name}")
+    await add_finalizer(world, f"{world.path}/{job.name}")
     assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
     assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Accepted()
     await world.phase(job, Phase.FAILED)
-    await let_go(world, f"{world.path}/{job.name}")
+    await remove_finalizers(world, f"{world.path}/{job.name}")
     gone = await world.vanishes(job)
     assert (gone.reason, gone.attempts) == ("DeadlineExceeded", ())
     assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Missing()
@@ -196,7 +196,7 @@ async def test_a_release_that_comes_after_the_deletion_starts_nothing(world: Wor
 # Ends -----------------------------------------------------------------------------------------------------------------
 
 
-async def test_attempts_have_numbers_and_the_job_fails_when_they_are_used_up(world: World) -> None:
+async def test_job_fails_after_numbered_attempts(world: World) -> None:
     job = await world.start(shell("echo $HOSTNAME; exit 3", backoff_limit=1))
     failed = await world.phase(job, Phase.FAILED)
     assert failed.reason == "BackoffLimitExceeded"
@@ -210,7 +210,7 @@ async def test_attempts_have_numbers_and_the_job_fails_when_they_are_used_up(wor
         await world.output(job, 3)
 
 
-async def test_a_number_is_kept_when_an_earlier_pod_is_lost_and_by_whoever_looks_later(world: World) -> None:
+async def test_attempt_number_survives_lost_pod(world: World) -> None:
     job = await world.start(shell("exit 3", backoff_limit=1))
     await world.wait_for(
         lambda seen: any(attempt.exit_code == 3 for each in jobs_in(seen) for attempt in each.attempts)
@@ -219,14 +219,14 @@ async def test_a_number_is_kept_when_an_earlier_pod_is_lost_and_by_whoever_looks
     assert (await world.admin("DELETE", f"pods/{pod['metadata']['name']}")).status == 200
     failed = await world.phase(job, Phase.FAILED)
     assert [attempt.number for attempt in failed.attempts] == [1, 2]
-    (later,) = (each for each in (await look(world)).jobs if each.uid == job.uid)
+    (later,) = (each for each in (await fresh_list(world)).jobs if each.uid == job.uid)
     assert later.attempts == failed.attempts[1:]
     assert await world.output(job, 2) == b""
     with pytest.raises(OutputMissing, match=r"the output of attempt 1 .*: 2"):
         await world.output(job, 1)
 
 
-async def test_an_evicted_pod_is_an_attempt_that_ended_for_that_reason(world: World) -> None:
+async def test_eviction_ends_attempt_with_reason(world: World) -> None:
     job = await world.start(shell("sleep 60", backoff_limit=1))
     await world.phase(job, Phase.RUNNING)
     (pod,) = await world.pods(job)
@@ -239,7 +239,7 @@ async def test_an_evicted_pod_is_an_attempt_that_ended_for_that_reason(world: Wo
     assert (second.number, second.ended_at_ms) == (2, None)
 
 
-async def test_a_deadline_ends_a_run(world: World) -> None:
+async def test_deadline_ends_run(world: World) -> None:
     job = await world.start(shell("trap 'exit 0' TERM; sleep 60 & wait", active_deadline_seconds=1))
     failed = await world.phase(job, Phase.FAILED)
     assert failed.reason == "DeadlineExceeded"
@@ -248,7 +248,7 @@ async def test_a_deadline_ends_a_run(world: World) -> None:
     )
 
 
-async def test_an_image_that_nobody_has_is_given_up(world: World) -> None:
+async def test_missing_image_is_given_up(world: World) -> None:
     job = await world.start(Definition(image="nobody/has:this"))
     waiting = await world.phase(job, Phase.WAITING_FOR_IMAGE)
     assert (waiting.reason, waiting.detail) == ("ImagePullBackOff", "no such image: nobody/has:this")
@@ -260,7 +260,7 @@ async def test_an_image_that_nobody_has_is_given_up(world: World) -> None:
     assert await world.pods(job) == []
 
 
-async def test_a_container_that_crashes_is_begun_again_in_its_pod_as_another_attempt(world: World) -> None:
+async def test_container_restart_is_new_attempt(world: World) -> None:
     script = "echo $SLIMFAAS_JOB_ID; test -e $0 && exec sleep 60; touch $0; exit 3"
     mark = str(world.directory / "was-here")
     job = await world.start(shell(script, args=(mark,), backoff_limit=2, restart_policy=RestartPolicy.ON_FAILURE))
@@ -271,7 +271,7 @@ async def test_a_container_that_crashes_is_begun_again_in_its_pod_as_another_att
     assert await world.output(job, 1) == await world.output(job, 2) == f"{run_id_text(job.run)}\n".encode()
 
 
-async def test_a_container_that_crashes_too_often_fails_the_job(world: World) -> None:
+async def test_repeated_crashes_fail_job(world: World) -> None:
     job = await world.start(shell("exit 3", backoff_limit=2, restart_policy=RestartPolicy.ON_FAILURE))
     failed = await world.phase(job, Phase.FAILED)
     assert failed.reason == "BackoffLimitExceeded"
@@ -280,20 +280,22 @@ async def test_a_container_that_crashes_too_often_fails_the_job(world: World) ->
     assert all(attempt.ended_at_ms is not None for attempt in failed.attempts)
 
 
-async def test_a_pod_whose_volume_is_not_to_be_had_says_so(world: World) -> None:
+async def test_mount_failure_is_reported(world: World) -> None:
     template = {"spec": {"schedulerName": "nobody"}}  # what a node says of it is said here
     job = await world.start(shell("true", pod_template=msgspec.json.encode(template)))
     pods, api = f"/api/v1/namespaces/{world.namespace}/pods", world.plane.api("admin")
     await trio.to_thread.run_sync(until, lambda: api.get(pods).body["items"] != [], "it has a pod")
     (pod,) = await world.pods(job)
     about = {"kind": "Pod", "namespace": world.namespace, **{key: pod["metadata"][key] for key in ("name", "uid")}}
-    said = 'MountVolume.SetUp failed for volume "certs" : secret "certs" not found'
-    event = {"metadata": {"generateName": "e-"}, "involvedObject": about, "reason": "FailedMount", "message": said}
+    message = 'MountVolume.SetUp failed for volume "certs" : secret "certs" not found'
+    event = {"metadata": {"generateName": "e-"}, "involvedObject": about, "reason": "FailedMount", "message": message}
     assert (await world.admin("POST", "events", event)).status == 201
-    await world.wait_for(lambda seen: any((each.phase, each.detail) == (Phase.PENDING, said) for each in jobs_in(seen)))
+    await world.wait_for(
+        lambda seen: any((each.phase, each.detail) == (Phase.PENDING, message) for each in jobs_in(seen))
+    )
 
 
-async def test_a_pod_that_others_keep_from_starting_or_from_ending_names_them(world: World) -> None:
+async def test_blocking_containers_are_named(world: World) -> None:
     template = {"spec": {"schedulerName": "nobody"}}  # what a node says of it is said here
     job = await world.start(shell("true", pod_template=msgspec.json.encode(template)))
     pods, api = f"/api/v1/namespaces/{world.namespace}/pods", world.plane.api("admin")
@@ -301,29 +303,29 @@ async def test_a_pod_that_others_keep_from_starting_or_from_ending_names_them(wo
     (pod,) = await world.pods(job)
     now = pod["metadata"]["creationTimestamp"]
 
-    async def says(phase: str, containers: list[Any], before: list[Any]) -> None:
+    async def report_status(phase: str, containers: list[Any], before: list[Any]) -> None:
         rest = {"image": "", "imageID": "", "ready": False, "restartCount": 0}
         statuses = {"containerStatuses": containers, "initContainerStatuses": before}
         status = {key: [{**rest, **each} for each in value] for key, value in statuses.items()}
         path = f"pods/{pod['metadata']['name']}/status"
         assert (await world.admin("PATCH", path, {"status": {"phase": phase, **status}})).status == 200
 
-    async def is_told(detail: str) -> None:
+    async def wait_for_detail(detail: str) -> None:
         await world.wait_for(lambda seen: any(each.detail == detail for each in jobs_in(seen)))
 
     running = {"running": {"startedAt": now}}
     waits = {"name": "test", "state": {"waiting": {"reason": "PodInitializing"}}}
-    await says("Pending", [waits], [{"name": "wait-for-db", "state": running}])
-    await is_told("its init container 'wait-for-db' has not ended yet")
+    await report_status("Pending", [waits], [{"name": "wait-for-db", "state": running}])
+    await wait_for_detail("its init container 'wait-for-db' has not ended yet")
     ended = {"terminated": {"exitCode": 0, "reason": "Completed", "startedAt": now, "finishedAt": now}}
-    await says("Running", [{"name": "proxy", "state": running}, {"name": "test", "state": ended}], [])
-    await is_told("its own container has ended: Completed with exit code 0; its pod goes on until 'proxy' ends")
+    await report_status("Running", [{"name": "proxy", "state": running}, {"name": "test", "state": ended}], [])
+    await wait_for_detail("its own container has ended: Completed with exit code 0; its pod goes on until 'proxy' ends")
 
 
 # Deletions ------------------------------------------------------------------------------------------------------------
 
 
-async def test_a_deleted_job_is_gone_when_nothing_runs_of_it_any_more(world: World) -> None:
+async def test_deleted_job_vanishes_after_its_pods(world: World) -> None:
     job = await world.start(shell("trap '' TERM; sleep 3600.5 & wait; wait"))
     await world.phase(job, Phase.RUNNING)
     for _ in range(2):
@@ -335,7 +337,7 @@ async def test_a_deleted_job_is_gone_when_nothing_runs_of_it_any_more(world: Wor
     assert gone.attempts[0].ended_at_ms is not None
 
 
-async def test_a_job_that_somebody_deleted_is_gone_with_its_pods_and_not_before(world: World) -> None:
+async def test_externally_deleted_job_vanishes_after_pods(world: World) -> None:
     job = await world.start(shell("trap '' TERM; sleep 2 & wait; sleep 2"))
     await world.phase(job, Phase.RUNNING)
     await world.admin("DELETE", f"{world.path}/{job.name}", BACKGROUND)
@@ -345,13 +347,13 @@ async def test_a_job_that_somebody_deleted_is_gone_with_its_pods_and_not_before(
     again = await world.jobs.carry_out(Release(job.run, job.name, job.uid))
     assert again == Unavailable(f"{job.name} is gone, but its pods still run")
     assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
-    (later,) = (each for each in (await look(world)).jobs if each.uid == job.uid)
+    (later,) = (each for each in (await fresh_list(world)).jobs if each.uid == job.uid)
     assert (later.phase, later.ending) == (Phase.RUNNING, True)
     await world.vanishes(job)
     assert all(pod["status"]["phase"] != "Running" for pod in await world.pods(job))
 
 
-async def test_pods_that_somebody_left_behind_are_named(world: World) -> None:
+async def test_orphaned_pods_are_named(world: World) -> None:
     job = await world.start(shell("sleep 3600.75"))
     await world.phase(job, Phase.RUNNING)
     (pod,) = await world.pods(job)
@@ -365,7 +367,7 @@ async def test_pods_that_somebody_left_behind_are_named(world: World) -> None:
     await world.vanishes(job)
 
 
-async def test_a_job_that_somebody_deleted_before_it_was_released_is_gone_at_once(world: World) -> None:
+async def test_deleted_suspended_job_vanishes_at_once(world: World) -> None:
     job = await world.create(shell("true"))
     await world.admin("DELETE", f"{world.path}/{job.name}", FOREGROUND)
     assert (await world.vanishes(job)).phase is Phase.SUSPENDED
@@ -374,7 +376,7 @@ async def test_a_job_that_somebody_deleted_before_it_was_released_is_gone_at_onc
 # Refusals and outages -------------------------------------------------------------------------------------------------
 
 
-async def test_a_quota_is_told_in_the_api_servers_words(world: World) -> None:
+async def test_quota_error_has_api_message(world: World) -> None:
     quota = {"metadata": {"name": "few"}, "spec": {"hard": {"count/jobs.batch": "0"}}}
     await world.admin("POST", "resourcequotas", quota)
     status = f"/api/v1/namespaces/{world.namespace}/resourcequotas/few"
@@ -385,22 +387,22 @@ async def test_a_quota_is_told_in_the_api_servers_words(world: World) -> None:
     assert "exceeded quota: few, requested: count/jobs.batch=1" in outcome.detail
 
 
-async def test_a_webhook_that_is_dead_and_may_be_passed_over_keeps_no_job_from_being_created(world: World) -> None:
+async def test_dead_optional_webhook_does_not_block_create(world: World) -> None:
     with silent_webhook(world.plane.api("admin"), world.namespace, "jobs", 12):
         await world.create(shell("true"))
 
 
-async def test_nothing_is_created_in_a_namespace_that_is_about_to_go(world: World) -> None:
+async def test_terminating_namespace_rejects_create(world: World) -> None:
     held = {"metadata": {"name": "held", "finalizers": ["example.com/held"]}}
     await world.admin("POST", "configmaps", held)
     await world.admin("DELETE", f"/api/v1/namespaces/{world.namespace}")
     outcome = await world.jobs.carry_out(Create(world.job(shell("true"))))
     assert isinstance(outcome, Unavailable)
     assert "being terminated" in outcome.detail
-    await let_go(world, f"/api/v1/namespaces/{world.namespace}/configmaps/held")
+    await remove_finalizers(world, f"/api/v1/namespaces/{world.namespace}/configmaps/held")
 
 
-async def test_jobs_are_seen_through_the_death_of_the_api_server(plane: ControlPlane, world: World) -> None:
+async def test_watch_survives_api_server_restart(plane: ControlPlane, world: World) -> None:
     may_end = world.directory / "may-end"
     ends = await world.start(shell(f"until test -e {may_end}; do sleep 0.05; done"))
     runs = await world.start(shell("sleep 60"))
@@ -426,37 +428,37 @@ async def test_jobs_are_seen_through_the_death_of_the_api_server(plane: ControlP
 # Output ---------------------------------------------------------------------------------------------------------------
 
 
-async def test_output_is_followed_until_the_attempt_ends(world: World) -> None:
+async def test_output_is_followed_until_attempt_ends(world: World) -> None:
     job = await world.start(shell("echo begun; sleep 1; echo ended"))
     await world.phase(job, Phase.RUNNING)
-    pieces = [piece async for piece in world.jobs.output(job.name, job.uid, None, None, follow=True)]
-    assert b"".join(pieces) == b"begun\nended\n"
+    chunks = [chunk async for chunk in world.jobs.output(job.name, job.uid, None, None, follow=True)]
+    assert b"".join(chunks) == b"begun\nended\n"
     assert await world.output(job, tail_lines=1) == b"ended\n"
 
 
-async def test_whoever_stops_following_an_output_leaves_nothing_behind(world: World) -> None:
+async def test_cancelled_follow_leaks_nothing(world: World) -> None:
     job = await world.start(shell("echo begun; sleep 60"))
     await world.phase(job, Phase.RUNNING)
-    pieces = world.jobs.output(job.name, job.uid, None, None, follow=True)
-    assert await anext(pieces) == b"begun\n"
+    chunks = world.jobs.output(job.name, job.uid, None, None, follow=True)
+    assert await anext(chunks) == b"begun\n"
     with trio.move_on_after(0.1) as scope:
-        await anext(pieces)
+        await anext(chunks)
     assert scope.cancelled_caught
-    del pieces
+    del chunks
 
 
 # ----------------------------------------------------------------------------------------------------------------------
 
 
-def told_job(outcome: Any) -> Any:
+def job_of(outcome: Any) -> Any:
     return outcome.job
 
 
-def told_uid(outcome: Any) -> str:
+def uid_of(outcome: Any) -> str:
     return str(outcome.job.uid)
 
 
-async def look(world: World) -> Listed:
+async def fresh_list(world: World) -> Listed:
     """The list that a new observer gets."""
     observations = world.jobs.observe()
     assert await anext(observations) == Unobserved("")
@@ -465,12 +467,12 @@ async def look(world: World) -> Listed:
     return listed
 
 
-async def hold(world: World, path: str) -> None:
+async def add_finalizer(world: World, path: str) -> None:
     """Keep this object from being removed."""
     await _finalizers(world, path, ["example.com/held"])
 
 
-async def let_go(world: World, path: str) -> None:
+async def remove_finalizers(world: World, path: str) -> None:
     await _finalizers(world, path, [])
 
 
@@ -478,5 +480,5 @@ async def _finalizers(world: World, path: str, finalizers: list[str]) -> None:
     written = (await world.admin("GET", path)).body
     written["metadata"]["finalizers"] = finalizers
     del written["metadata"]["resourceVersion"]  # write it whatever others have changed
-    answer = await world.admin("PUT", path, written)
-    assert answer.status == 200, answer
+    response = await world.admin("PUT", path, written)
+    assert response.status == 200, response

@@ -30,7 +30,7 @@ def start(plane, admin, tmp_path):
 
 
 @pytest.mark.parametrize("recovered", [False, True], ids=["lost", "recovered"])
-def test_successor_counts_reports_and_expires_only_its_predecessors_jobs(start, admin, tmp_path, recovered):
+def test_successor_handles_only_predecessor_jobs(start, admin, tmp_path, recovered):
     def path(run):
         return f"{JOBS}/wait-slimfaas-job-{run}"
 

@@ -37,17 +37,17 @@ CAP: Final = 2
 """Of the demonstration's job."""
 
 
-def test_every_manifest_is_one_that_the_api_server_takes(admin: Api) -> None:
+def test_api_server_accepts_manifests(admin: Api) -> None:
     objects = built(DEMO)
     new_namespace(admin, NAMESPACE)
     for each in objects:
-        answer = post(admin, each, "&dryRun=All")
+        response = post(admin, each, "&dryRun=All")
         expected = 409 if each["kind"] == "Namespace" else 201
-        assert answer.status == expected, (identity(each), answer)
+        assert response.status == expected, (identity(each), response)
     remove_namespace(admin, NAMESPACE)
 
 
-def test_no_file_of_the_manifests_is_left_out() -> None:
+def test_kustomizations_list_all_files() -> None:
     folders = [KUSTOMIZATIONS / "base", KUSTOMIZATIONS / "components" / "tokens", DEMO]
     for folder in folders:
         written = yaml.safe_load((folder / "kustomization.yaml").read_text())
@@ -56,7 +56,7 @@ def test_no_file_of_the_manifests_is_left_out() -> None:
         assert {name for name in named if name.endswith(".yaml")} == there
 
 
-def test_what_the_nodes_run_as_may_do_nothing_else_to_their_machine() -> None:
+def test_security_context_is_restrictive() -> None:
     spec = one(built(DEMO), "StatefulSet", "slimfaas")["spec"]["template"]["spec"]
     [container] = spec["containers"]
     assert spec["securityContext"]["runAsNonRoot"] is True
@@ -69,7 +69,7 @@ def test_what_the_nodes_run_as_may_do_nothing_else_to_their_machine() -> None:
     assert container["resources"]["limits"] == {"memory": "76Mi", "cpu": "400m"}
 
 
-def test_the_nodes_are_admitted_where_the_restricted_pod_security_standard_is_enforced(admin: Api) -> None:
+def test_restricted_pod_security_admits_nodes(admin: Api) -> None:
     new_namespace(admin, NAMESPACE, {"pod-security.kubernetes.io/enforce": "restricted"})
     objects = built(DEMO)
     apply(admin, [one(objects, "ServiceAccount", ACCOUNT)])
@@ -80,18 +80,16 @@ def test_the_nodes_are_admitted_where_the_restricted_pod_security_standard_is_en
         "volumes": [*template["spec"]["volumes"], *claimed("slimfaas-volume", "slimfaas-backup")],
     }
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}
-    answer = post(admin, pod, "&dryRun=All")
-    assert answer.status == 201, answer
+    response = post(admin, pod, "&dryRun=All")
+    assert response.status == 201, response
     [container] = copy.deepcopy(spec["containers"])
     del container["securityContext"]
     assert post(admin, {**pod, "spec": {**spec, "containers": [container]}}, "&dryRun=All").status == 403
     remove_namespace(admin, NAMESPACE)
 
 
-def test_every_verb_of_the_role_is_used_and_none_is_missing(
-    plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path
-) -> None:
-    begun = len(plane.audit())
+def test_role_has_exactly_the_used_verbs(plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path) -> None:
+    started = len(plane.audit())
     add_a_dependency_of_the_other_kind(admin)
     with demonstration(plane, demo, tmp_path) as node:
         run = node.trigger("fibonacci", "10")
@@ -100,15 +98,15 @@ def test_every_verb_of_the_role_is_used_and_none_is_missing(
         depending = node.client.request("POST", "/job/fibonacci", {"DependsOn": ["database"]}).body["Id"]
         node.until_status("fibonacci", depending, "Succeeded")
         assert node.client.request("DELETE", f"/job/fibonacci/{run}").status in (200, 202)
-        until(lambda: asked(plane, begun) >= allowed(demo), "every right is used")
-    assert asked(plane, begun) == allowed(demo)
-    assert refused(plane, begun) == []
+        until(lambda: used_rights(plane, started) >= allowed(demo), "every right is used")
+    assert used_rights(plane, started) == allowed(demo)
+    assert refused(plane, started) == []
 
 
-def test_three_nodes_run_under_it_and_answer_their_probes_and_one_of_them_may_be_lost(
+def test_three_nodes_pass_probes_and_survive_one_loss(
     plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path
 ) -> None:
-    begun = len(plane.audit())
+    started = len(plane.audit())
     [container] = one(demo, "StatefulSet", "slimfaas")["spec"]["template"]["spec"]["containers"]
     settings = {**as_mounted(demo, tmp_path), "SlimFaas__TrustedNetworks": "127.0.0.0/8"}
     with three_pods(plane, NAMESPACE, container_environment(demo), tmp_path / "pods", **settings) as nodes:
@@ -123,31 +121,31 @@ def test_three_nodes_run_under_it_and_answer_their_probes_and_one_of_them_may_be
             others[0].until_status("fibonacci", run, "Succeeded")
     jobs = admin.get(f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs").body["items"]
     assert {each["metadata"]["name"] for each in jobs} == {f"fibonacci-slimfaas-job-{run}" for run in runs}
-    assert refused(plane, begun) == []
+    assert refused(plane, started) == []
 
 
 @pytest.mark.parametrize("verb", ["create", "patch"])
-def test_who_loses_a_right_says_which_and_goes_on_when_it_is_back(
+def test_lost_write_permission_is_reported_and_recovers(
     plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path, verb: str
 ) -> None:
     role = one(demo, "Role", ACCOUNT)
     path = f"{path_of(role)}/{ACCOUNT}"
     less = copy.deepcopy(role["rules"])
     less[0]["verbs"].remove(verb)
-    with judged_demonstration(plane, demo, tmp_path) as node:
+    with checked_demonstration(plane, demo, tmp_path) as node:
         assert admin.request("PATCH", path, {"rules": less}).status == 200
         until(lambda: not may(admin, verb), "the right is gone")
         runs = [node.client.request("POST", "/job/fibonacci", {"DependsOn": []}).body["Id"] for _ in range(3)]
-        said = f'cannot {verb} resource "jobs"'
-        until(lambda: any(said in each for each in problems(node)), "the service says what may not be done")
-        assert any(said in each["Detail"] for each in node.row("fibonacci", runs[0])["Why"])
+        text = f'cannot {verb} resource "jobs"'
+        until(lambda: any(text in each for each in problems(node)), "the service says what may not be done")
+        assert any(text in each["Detail"] for each in node.row("fibonacci", runs[0])["Why"])
         assert admin.request("PATCH", path, {"rules": role["rules"]}).status == 200
         for run in runs:
             node.until_status("fibonacci", run, "Succeeded")
         until(lambda: problems(node) == [], "all is well again")
 
 
-def test_who_may_not_see_jobs_any_more_says_so_and_sees_them_again(
+def test_lost_watch_permission_is_reported_and_recovers(
     plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path
 ) -> None:
     role = one(demo, "Role", ACCOUNT)
@@ -156,7 +154,7 @@ def test_who_may_not_see_jobs_any_more_says_so_and_sees_them_again(
     command = ["sh", "-c", f"until test -e {may_end}; do sleep 0.05; done"]
     configured = {"fibonacci": {"Image": "none", "Command": command, "NumberParallelJob": CAP}}
     one(demo, "ConfigMap", "slimfaas-config")["data"]["SlimFaas__JobsConfiguration"] = configuration(configured)
-    with judged_demonstration(plane, demo, tmp_path) as node:
+    with checked_demonstration(plane, demo, tmp_path) as node:
         runs = [node.trigger("fibonacci") for _ in range(CAP + 1)]
         for run in runs[:CAP]:
             node.until_status("fibonacci", run, "Running")
@@ -186,7 +184,7 @@ def demonstration(
 
 
 @contextmanager
-def judged_demonstration(plane: ControlPlane, objects: list[Manifest], directory: Path) -> Iterator[Node]:
+def checked_demonstration(plane: ControlPlane, objects: list[Manifest], directory: Path) -> Iterator[Node]:
     """The same for an internal caller. At the end, all that happened to Jobs and pods is checked."""
     with (
         recording(plane, NAMESPACE) as recorder,
@@ -233,20 +231,20 @@ def add_a_dependency_of_the_other_kind(admin: Api) -> None:
     apply(admin, [{"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": spec}])
 
 
-def of_the_nodes(plane: ControlPlane, begun: int) -> list[Mapping[str, Any]]:
+def node_requests(plane: ControlPlane, started: int) -> list[Mapping[str, Any]]:
     """The nodes' requests since then."""
     user = f"system:serviceaccount:{NAMESPACE}:{ACCOUNT}"
-    return [each for each in plane.audit()[begun:] if each["user"]["username"] == user]
+    return [each for each in plane.audit()[started:] if each["user"]["username"] == user]
 
 
-def refused(plane: ControlPlane, begun: int) -> list[Mapping[str, Any]]:
+def refused(plane: ControlPlane, started: int) -> list[Mapping[str, Any]]:
     """Those of the requests that were not allowed."""
-    return [each for each in of_the_nodes(plane, begun) if each["responseStatus"]["code"] in (401, 403)]
+    return [each for each in node_requests(plane, started) if each["responseStatus"]["code"] in (401, 403)]
 
 
-def asked(plane: ControlPlane, begun: int) -> set[Right]:
+def used_rights(plane: ControlPlane, started: int) -> set[Right]:
     """The rights that the requests needed."""
-    return {_right(each["objectRef"], each["verb"]) for each in of_the_nodes(plane, begun)}
+    return {_right(each["objectRef"], each["verb"]) for each in node_requests(plane, started)}
 
 
 def _right(of: Mapping[str, str], verb: str) -> Right:

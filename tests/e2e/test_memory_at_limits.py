@@ -19,7 +19,7 @@ DRIVEN = LIMITS.keys() - NOT_DRIVEN.keys()
 """A new entry in `LIMITS` fails the test until the scenario reaches it."""
 
 
-def test_nodes_fit_their_pods_at_the_default_limits(tmp_path, record_property):
+def test_nodes_fit_pods_at_default_limits(tmp_path, record_property):
     with control_plane(tmp_path / "plane") as plane:
         alone, together = run_scenario(plane, tmp_path, POD_MIB, record_property)
     assert alone.refused == set()
@@ -27,7 +27,7 @@ def test_nodes_fit_their_pods_at_the_default_limits(tmp_path, record_property):
     assert DRIVEN - together.reached - together.refused == set()
 
 
-def test_every_limit_in_the_settings_is_in_the_table_of_limits():
+def test_limits_table_covers_all_settings():
     not_memory = {"SlimFaas__MaxOutputBytes", "SlimFaas__MaxClockSkewSeconds", "SlimData__MaxBytes"}
     limits = {each.key for each in SETTINGS if "__Max" in each.key} - not_memory
     assert {key for key in limits if not any(f"`{key}`" in meaning for meaning in LIMITS.values())} == set()

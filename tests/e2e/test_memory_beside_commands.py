@@ -10,7 +10,7 @@ RUNS = 3000
 COMMANDS = ("list waits", "list waits --json", "list", "schedule list", "events", "cluster status")
 
 
-def test_node_with_3000_runs_survives_listing_commands_in_its_pod(tmp_path, record_property):
+def test_node_survives_listing_commands_in_its_pod(tmp_path, record_property):
     jobs = configuration({"waits": {"Command": ["/bin/sleep", "3600"]}})
     settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__JobsConfiguration": jobs, "MALLOC_ARENA_MAX": "2"}
     with memory_group(POD_MIB) as pod:

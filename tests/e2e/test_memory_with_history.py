@@ -40,8 +40,8 @@ def test_rebuild_and_csv_export_fit_the_pod(tmp_path, record_property):
             until(lambda: is_rebuilt(node), "the history is rebuilt", 300)
             record_property("MiB in the rebuild", pod.take_peak_mib())
             request = urllib.request.Request(f"{node.url}/runs", headers={"Accept": "text/csv"})
-            with urllib.request.urlopen(request, timeout=60) as answer:
-                ids = [row["Id"] for row in csv.DictReader(io.TextIOWrapper(answer, "utf-8-sig", newline=""))]
+            with urllib.request.urlopen(request, timeout=60) as response:
+                ids = [row["Id"] for row in csv.DictReader(io.TextIOWrapper(response, "utf-8-sig", newline=""))]
             record_property("MiB in the export", in_export := pod.take_peak_mib())
             assert (pod.oom_kills, node.process.poll()) == (0, None)
         finally:

@@ -22,7 +22,7 @@ from tests.deploy.support.pods import pod
 
 NAMESPACES: Final = (f"peers-{number}" for number in itertools.count())
 RBAC: Final = "rbac.authorization.k8s.io"
-PATIENCE: Final = Timeouts(total_seconds=2, attempt_seconds=5, pause_seconds=0.1)
+SHORT: Final = Timeouts(total_seconds=2, attempt_seconds=5, pause_seconds=0.1)
 LONG: Final = Timeouts(total_seconds=20, attempt_seconds=5, pause_seconds=0.1)
 
 
@@ -50,9 +50,9 @@ class Namespace:
         return f"/apis/apps/v1/namespaces/{self.name}/statefulsets"
 
     def post(self, path: str, given: dict[str, object]) -> Any:
-        answer = self.api.post(path, given)
-        assert answer.status == 201, answer
-        return answer.body
+        response = self.api.post(path, given)
+        assert response.status == 201, response
+        return response.body
 
     def create(self, replicas: int, **spec: object) -> None:
         """Create the StatefulSet `slimjobs`. No node matches its pods, so they never start."""
@@ -69,7 +69,7 @@ class Namespace:
         path = f"{self.stateful_sets}/slimjobs/scale"
         assert self.api.request("PATCH", path, {"spec": {"replicas": replicas}}).status == 200
 
-    def let_ask(self) -> None:
+    def grant_role(self) -> None:
         """Give the service account the Role that the messages recommend."""
         roles = f"/apis/{RBAC}/v1/namespaces/{self.name}"
         rule = {"apiGroups": ["apps"], "resources": ["statefulsets"], "verbs": ["get"]}
@@ -78,9 +78,9 @@ class Namespace:
         subject = {"kind": "ServiceAccount", "name": "slimjobs", "namespace": self.name}
         self.post(f"{roles}/rolebindings", {"metadata": {"name": "peers"}, "roleRef": role, "subjects": [subject]})
 
-    async def found(self, patience: Timeouts = LONG) -> StatefulSet | None:
+    async def found(self, timeouts: Timeouts = LONG) -> StatefulSet | None:
         async with open_api(PodAccess(self.files, self.environment)) as api:
-            return await find_stateful_set(api, self.name, "slimjobs", patience)
+            return await find_stateful_set(api, self.name, "slimjobs", timeouts)
 
 
 @pytest.fixture
@@ -93,9 +93,9 @@ def namespace(plane: ControlPlane, tmp_path: Path, monkeypatch: pytest.MonkeyPat
     assert made.api.request("DELETE", f"/api/v1/namespaces/{made.name}").status == 200
 
 
-async def test_an_account_that_may_ask_is_told_service_and_replicas(namespace: Namespace) -> None:
+async def test_lookup_returns_service_and_replicas(namespace: Namespace) -> None:
     namespace.create(3)
-    namespace.let_ask()
+    namespace.grant_role()
     found = await namespace.found()
     assert found == StatefulSet("slimjobs", namespace.name, "nodes", 3)
     assert [peer.host for peer in peers_of(found, 0, 3262)] == [
@@ -103,61 +103,59 @@ async def test_an_account_that_may_ask_is_told_service_and_replicas(namespace: N
     ]
 
 
-async def test_whoever_asks_after_scaling_is_told_the_new_number(namespace: Namespace) -> None:
+async def test_lookup_follows_scaling(namespace: Namespace) -> None:
     namespace.create(3, ordinals={"start": 2})
-    namespace.let_ask()
+    namespace.grant_role()
     namespace.scale(5)
     assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "nodes", 5, first=2)
     namespace.scale(0)
     assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "nodes", 0, first=2)
 
 
-async def test_a_stateful_set_may_have_no_service(namespace: Namespace) -> None:
+async def test_stateful_set_may_have_no_service(namespace: Namespace) -> None:
     namespace.create(3, serviceName="")
-    namespace.let_ask()
+    namespace.grant_role()
     assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "", 3)
 
 
-async def test_where_there_is_none_that_is_the_answer(namespace: Namespace) -> None:
-    namespace.let_ask()
+async def test_missing_stateful_set_is_none(namespace: Namespace) -> None:
+    namespace.grant_role()
     assert await namespace.found() is None
 
 
-async def test_an_account_that_may_not_ask_is_told_so_whether_there_is_one_or_not(namespace: Namespace) -> None:
+async def test_forbidden_lookup_times_out(namespace: Namespace) -> None:
     expected = f'status 403: statefulsets.apps "slimjobs" is forbidden: .*serviceaccount:{namespace.name}:slimjobs'
     with pytest.raises(LookupTimeout, match=expected):
-        await namespace.found(PATIENCE)
+        await namespace.found(SHORT)
     namespace.create(3)
     with pytest.raises(LookupTimeout, match=expected):
-        await namespace.found(PATIENCE)
+        await namespace.found(SHORT)
 
 
-async def test_a_right_that_comes_late_is_waited_for(namespace: Namespace) -> None:
+async def test_lookup_waits_for_permission(namespace: Namespace) -> None:
     namespace.create(1)
     found: list[StatefulSet | None] = []
 
-    async def look() -> None:
+    async def look_up() -> None:
         found.append(await namespace.found())
 
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(look)
+        nursery.start_soon(look_up)
         await trio.sleep(0.5)
         assert found == []
-        await trio.to_thread.run_sync(namespace.let_ask)
+        await trio.to_thread.run_sync(namespace.grant_role)
     assert found == [StatefulSet("slimjobs", namespace.name, "nodes", 1)]
 
 
-async def test_a_token_of_nobody_is_no_answer(namespace: Namespace) -> None:
+async def test_invalid_token_times_out(namespace: Namespace) -> None:
     (namespace.files / "token").write_text("nobody")
     with pytest.raises(LookupTimeout, match="status 401: Unauthorized"):
-        await namespace.found(PATIENCE)
+        await namespace.found(SHORT)
 
 
-def test_an_api_server_that_is_away_when_a_pod_starts_is_waited_for(
-    plane: ControlPlane, namespace: Namespace, tmp_path: Path
-) -> None:
+def test_startup_waits_for_api_server(plane: ControlPlane, namespace: Namespace, tmp_path: Path) -> None:
     namespace.create(1)
-    namespace.let_ask()
+    namespace.grant_role()
     plane.components["kube-apiserver"].kill()
     with pod("slimjobs-0", tmp_path / "data", namespace.files, namespace.environment) as node:
         until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "it has asked")
@@ -166,7 +164,7 @@ def test_an_api_server_that_is_away_when_a_pod_starts_is_waited_for(
         assert node.stop() == 0
 
 
-def test_a_pod_that_may_not_ask_never_starts_alone(namespace: Namespace, tmp_path: Path) -> None:
+def test_pod_without_permission_never_starts_alone(namespace: Namespace, tmp_path: Path) -> None:
     namespace.create(3)
     with pod("slimjobs-0", tmp_path / "data", namespace.files, namespace.environment) as node:
         until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "it has asked")

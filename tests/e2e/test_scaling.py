@@ -18,7 +18,7 @@ from tests.deploy.support.nodes import Node
 from tests.e2e.support.manifests import NAMESPACE, Manifest, one, path_of
 from tests.e2e.support.node_pods import as_mounted, container_environment, pod_by_name
 
-LONGEST_SECONDS: Final = 2.5
+MAX_LATENCY_SECONDS: Final = 2.5
 """An answer takes no longer than after the death of a leader."""
 
 
@@ -61,31 +61,31 @@ def pods(plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path) 
 
 
 @contextmanager
-def asked_all_the_time(node: Node) -> Iterator[list[float]]:
+def continuous_triggers(node: Node) -> Iterator[list[float]]:
     """Trigger one run after the other during the block. Yields how many seconds each answer took."""
     taken: list[float] = []
     enough = Event()
 
-    def ask() -> None:
+    def trigger() -> None:
         while not enough.wait(0.01):
-            begun = time.monotonic()
+            started = time.monotonic()
             node.client.request("POST", "/job/fibonacci", {"DependsOn": ["nobody"]})
-            taken.append(time.monotonic() - begun)
+            taken.append(time.monotonic() - started)
 
-    asking = Thread(target=ask)
-    asking.start()
+    thread = Thread(target=trigger)
+    thread.start()
     try:
         yield taken
     finally:
         enough.set()
-        asking.join()
+        thread.join()
 
 
-def test_one_becomes_three_five_one_and_three_again_with_the_volumes_that_they_had(pods: Pods) -> None:
+def test_scaling_up_and_down_loses_no_trigger(pods: Pods) -> None:
     pods.scale(1)
-    with asked_all_the_time(pods.nodes[0]) as taken:
+    with continuous_triggers(pods.nodes[0]) as taken:
         for replicas in (3, 5, 1, 3):
             pods.scale(replicas)
-    assert max(taken) < LONGEST_SECONDS
+    assert max(taken) < MAX_LATENCY_SECONDS
     queued = pods.nodes[2].client.request("GET", "/job/fibonacci?limit=1000").body
     assert len(queued) == len(taken)

@@ -69,7 +69,7 @@ def job_of(admin: Api, run: str, name: str = "fibonacci") -> Manifest:
     return found
 
 
-def test_a_job_is_triggered_listed_and_deleted_and_wakes_what_it_depends_on(serving: Node, admin: Api) -> None:
+def test_job_is_triggered_listed_and_deleted(serving: Node, admin: Api) -> None:
     assert replicas(admin, "fibonacci1") == 0
     status, body = curl(serving, "POST", "/job/fibonacci", {"Args": ["42", "43"]})
     assert status == 202
@@ -89,7 +89,7 @@ def test_a_job_is_triggered_listed_and_deleted_and_wakes_what_it_depends_on(serv
     assert curl(serving, "GET", "/job/daisy")[0] == 403, "it would be run by Default, which is private"
 
 
-def test_what_overrides_the_defaults_has_to_be_allowed(serving: Node, admin: Api) -> None:
+def test_overrides_must_be_allowed(serving: Node, admin: Api) -> None:
     status, problem = curl(serving, "POST", "/job/fibonacci", OVERRIDES)
     assert status == 400, "the printed whitelist is empty: only the image of the definition may be run"
     assert [each["pointer"] for each in problem["errors"]] == ["/Image"]
@@ -103,7 +103,7 @@ def test_what_overrides_the_defaults_has_to_be_allowed(serving: Node, admin: Api
     until(lambda: job_of(admin, run)["spec"].get("ttlSecondsAfterFinished") == 100, "it may expire")
 
 
-def test_the_cron_job_is_a_job_that_is_triggered_as_any_other(serving: Node, admin: Api) -> None:
+def test_cron_job_is_triggered_like_any_job(serving: Node, admin: Api) -> None:
     def is_known() -> bool:
         rows = curl(serving, "GET", "/jobs/status")[1]["Definitions"]
         return any((row["Name"], row["Source"]) == ("fibonacci5", "Annotation") for row in rows)
@@ -116,7 +116,7 @@ def test_the_cron_job_is_a_job_that_is_triggered_as_any_other(serving: Node, adm
     assert container["name"] == "fibonacci11"
 
 
-def test_schedules_are_declared_created_listed_and_deleted(serving: Node) -> None:
+def test_schedules_are_created_listed_and_deleted(serving: Node) -> None:
     declared = curl(serving, "GET", "/job-schedules/fibonacci")[1]
     assert [(each["Schedule"], each["Args"], each["Source"]) for each in declared] == [
         ("0 0 * * *", ["42"], "Configuration"),

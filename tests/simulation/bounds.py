@@ -14,7 +14,7 @@ from slimjobs.core.machine.machine import Machine
 from slimjobs.projections.state import State
 from tests.core.machine.support.invariants import CheckCounter, Invariant
 
-AT_REST: Final = 100
+MAX_IDLE_SIZE: Final = 100
 """The most that any container of an idle machine may hold, beside the runs that the state knows."""
 
 _PACKAGES: Final = ("slimjobs.core.machine", "slimjobs.core.supervisor", "slimjobs.projections.runs.desired")
@@ -23,10 +23,10 @@ _PACKAGES: Final = ("slimjobs.core.machine", "slimjobs.core.supervisor", "slimjo
 def check_bounds(machine: Machine, checked: CheckCounter) -> None:
     """Check every container that can be reached from the machine by its attributes."""
     state = machine.state
-    most = AT_REST + len(state.finished) + len(state.active) + len(state.queued) + len(state.deleted)
+    limit = MAX_IDLE_SIZE + len(state.finished) + len(state.active) + len(state.queued) + len(state.deleted)
     for name, size in sizes(machine):
         checked.count(Invariant.BOUNDS)
-        assert size <= most, f"{name} holds {size} at rest, more than {most}"
+        assert size <= limit, f"{name} holds {size} at rest, more than {limit}"
 
 
 def sizes(machine: Machine) -> Iterator[tuple[str, int]]:
@@ -34,18 +34,18 @@ def sizes(machine: Machine) -> Iterator[tuple[str, int]]:
     seen: set[int] = set()
     waiting: list[tuple[str, object]] = [("machine", machine)]
     while waiting:
-        path, thing = waiting.pop()
-        if id(thing) in seen or isinstance(thing, State):
+        path, item = waiting.pop()
+        if id(item) in seen or isinstance(item, State):
             continue
-        seen.add(id(thing))
-        if isinstance(thing, dict | list | set | deque):
-            yield path, len(thing)
-        elif type(thing).__module__.startswith(_PACKAGES):
-            waiting.extend((f"{path}.{name}", each) for name, each in vars_of(thing))
+        seen.add(id(item))
+        if isinstance(item, dict | list | set | deque):
+            yield path, len(item)
+        elif type(item).__module__.startswith(_PACKAGES):
+            waiting.extend((f"{path}.{name}", each) for name, each in vars_of(item))
 
 
-def vars_of(thing: object) -> Iterator[tuple[str, object]]:
+def vars_of(item: object) -> Iterator[tuple[str, object]]:
     """The attributes of a plain object or a struct."""
-    yield from getattr(thing, "__dict__", {}).items()
-    for name in getattr(thing, "__struct_fields__", ()):
-        yield name, getattr(thing, name)
+    yield from getattr(item, "__dict__", {}).items()
+    for name in getattr(item, "__struct_fields__", ()):
+        yield name, getattr(item, name)

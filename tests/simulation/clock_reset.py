@@ -9,7 +9,7 @@ from slimjobs.core.decide.commands import ResetClock
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleFired
-from tests.core.machine.support.cluster_world import THE_YEAR_2023_MS
+from tests.core.machine.support.cluster_world import EPOCH_MS
 from tests.core.machine.support.invariants import Invariant
 from tests.core.machine.support.timeline import MILLISECOND
 
@@ -38,7 +38,7 @@ class ClockOperator:
 
     @property
     def _true_ms(self) -> int:
-        return THE_YEAR_2023_MS + self._simulation.world.timeline.now_ns // MILLISECOND
+        return EPOCH_MS + self._simulation.world.timeline.now_ns // MILLISECOND
 
     def jump(self) -> None:
         simulation, world = self._simulation, self._simulation.world
@@ -77,16 +77,16 @@ class ClockOperator:
 
     def read(self, record: Record) -> None:
         """Check a committed record, before it is applied to the chronicle's state."""
-        chronicle = self._simulation.world.consistency
+        consistency = self._simulation.world.consistency
         for event in record.events:
             if isinstance(event, ClockReset):
-                chronicle.checked.count(Invariant.CLOCK_RESET)
-                assert (event.from_ms, event.to_ms) == (chronicle.state.at, record.at), f"{event} has other times"
+                consistency.checked.count(Invariant.CLOCK_RESET)
+                assert (event.from_ms, event.to_ms) == (consistency.state.at, record.at), f"{event} has other times"
                 assert event.from_ms - event.to_ms > 60_000, f"{event}: the log was not ahead"
                 self._reset_to = event.to_ms
             elif isinstance(event, ScheduleFired):
                 if (event.schedule, event.instant) in self._fired:
-                    chronicle.checked.count(Invariant.CLOCK_RESET)
+                    consistency.checked.count(Invariant.CLOCK_RESET)
                     assert 0 < self._reset_to < event.instant, f"{event} was past at the reset, and fires again"
                 self._fired.add((event.schedule, event.instant))
 

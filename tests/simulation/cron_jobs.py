@@ -31,8 +31,8 @@ BROKEN: Final = ("SlimFaas/NumberParallelJob takes a whole number of at least 1,
 class CronJobs:
     """The annotated CronJobs of the namespace, each as a node reads it."""
 
-    def __init__(self, surroundings: SimulatedDiscovery, checked: CheckCounter) -> None:
-        self._surroundings = surroundings
+    def __init__(self, discovery: SimulatedDiscovery, checked: CheckCounter) -> None:
+        self._discovery = discovery
         self._checked = checked
         self._ever: dict[str, list[FoundDefinition]] = {}
 
@@ -52,22 +52,22 @@ class CronJobs:
         )
         found = FoundDefinition(name, declared, schedules)
         self._ever.setdefault(name, []).append(found)
-        self._surroundings.declare(found)
+        self._discovery.declare(found)
         return declared
 
     def apply_invalid(self, name: str) -> None:
         """Apply a CronJob that cannot be read."""
-        self._surroundings.declare(FoundDefinition(name, None, problems=BROKEN))
+        self._discovery.declare(FoundDefinition(name, None, problems=BROKEN))
 
     def remove(self, name: str) -> None:
-        if name in self._surroundings.declared:
-            self._surroundings.undeclare(name)
+        if name in self._discovery.declared:
+            self._discovery.undeclare(name)
 
     def end_schedules(self) -> None:
         """Remove the schedules of all CronJobs. An unreadable one keeps the schedules that it had, so it is removed."""
-        for found in list(self._surroundings.declared.values()):
+        for found in list(self._discovery.declared.values()):
             if found.schedules:
-                self._surroundings.declare(msgspec.structs.replace(found, schedules=()))
+                self._discovery.declare(msgspec.structs.replace(found, schedules=()))
             elif found.problems and any(each.schedules for each in self._ever.get(found.name, ())):
                 self.remove(found.name)
 
@@ -86,13 +86,13 @@ class CronJobs:
     def unsettled(self, state: State, configured: frozenset[str]) -> list[str]:
         """The differences between what the CronJobs declare and what is in force at the end."""
         self._checked.count(Invariant.DECLARED)
-        there = {name: each for name, each in self._surroundings.declared.items() if name not in configured}
-        wanted = {name: each.definition for name, each in there.items() if each.definition is not None}
+        declared = {name: each for name, each in self._discovery.declared.items() if name not in configured}
+        wanted = {name: each.definition for name, each in declared.items() if each.definition is not None}
         versions = {name: state.versions[number] for name, number in state.current.items()}
         found = {name: each.definition for name, each in versions.items() if each.source is Source.ANNOTATION}
-        troubles = [f"the CronJob {name} is not in force" for name in wanted if found.get(name) != wanted[name]]
-        troubles += [f"{name} is in force, and no CronJob declares it" for name in found.keys() - there.keys()]
-        told = {name: each.problems for name, each in there.items() if each.problems}
-        if dict(state.refused) != told:
-            troubles.append(f"told of {sorted(state.refused)} instead of {sorted(told)}")
-        return troubles
+        pending = [f"the CronJob {name} is not in force" for name in wanted if found.get(name) != wanted[name]]
+        pending += [f"{name} is in force, and no CronJob declares it" for name in found.keys() - declared.keys()]
+        expected_problems = {name: each.problems for name, each in declared.items() if each.problems}
+        if dict(state.refused) != expected_problems:
+            pending.append(f"told of {sorted(state.refused)} instead of {sorted(expected_problems)}")
+        return pending

@@ -18,14 +18,14 @@ SHOWN_MS: Final = 10_000
 
 
 class ExpiryChecker:
-    """`most` are kept of a job. The runs of each stand in the order in which they ended, with the time until when.
+    """`limit` are kept of a job. The runs of each stand in the order in which they ended, with the time until when.
 
     `is_space_short`: the volumes are small, so the oldest may also leave to free disk space.
     """
 
-    def __init__(self, checked: CheckCounter, most: int) -> None:
+    def __init__(self, checked: CheckCounter, limit: int) -> None:
         self._checked = checked
-        self._most = most
+        self._most = limit
         self.is_space_short = False
         self._versions: dict[int, tuple[str, Definition]] = {}
         self._accepted: dict[RunId, int] = {}

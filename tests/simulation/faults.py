@@ -59,18 +59,18 @@ class Fault(msgspec.Struct, frozen=True):
 # Network ------------------------------------------------------------------------------------------------------------
 
 
-def degrade_network(simulation: Simulation, **weather: object) -> None:
-    """Change the network's `weather` for a while."""
+def degrade_network(simulation: Simulation, **conditions: object) -> None:
+    """Change the network's `conditions` for a while."""
     network = simulation.world.network
-    network.conditions = msgspec.structs.replace(network.conditions, **weather)
+    network.conditions = msgspec.structs.replace(network.conditions, **conditions)
     simulation.world.record_line("weather:", network.conditions)
-    fair = {name: getattr(HEALTHY, name) for name in weather}
-    simulation.later((500, 20_000), partial(restore_network, simulation, fair))
+    healthy = {name: getattr(HEALTHY, name) for name in conditions}
+    simulation.later((500, 20_000), partial(restore_network, simulation, healthy))
 
 
-def restore_network(simulation: Simulation, fair: dict[str, object]) -> None:
+def restore_network(simulation: Simulation, healthy: dict[str, object]) -> None:
     network = simulation.world.network
-    network.conditions = msgspec.structs.replace(network.conditions, **fair)
+    network.conditions = msgspec.structs.replace(network.conditions, **healthy)
 
 
 def lose_messages(simulation: Simulation) -> None:
@@ -82,9 +82,9 @@ def duplicate_messages(simulation: Simulation) -> None:
 
 
 def delay_messages(simulation: Simulation) -> None:
-    longest_ms = simulation.random.choice([20, 200, 1000])
+    max_ms = simulation.random.choice([20, 200, 1000])
     late = simulation.random.choice([0.0, 0.01])
-    degrade_network(simulation, latency_ns=(50_000, longest_ms * MILLISECOND), late=late)
+    degrade_network(simulation, latency_ns=(50_000, max_ms * MILLISECOND), late=late)
 
 
 def reorder_messages(simulation: Simulation) -> None:
@@ -186,35 +186,35 @@ def roll_back(simulation: Simulation) -> None:
     """Copy a node's directory, and later replace the directory with that copy."""
     if (host := simulation.any_live()) is not None:
         simulation.world.record_line("the directory of", host.name, "is copied")
-        end = partial(end_and_put_back, simulation, host, host.disk.node, host.disk.copied())
+        end = partial(stop_for_rollback, simulation, host, host.disk.node, host.disk.copied())
         simulation.later((1000, 60_000), end)
 
 
-def end_and_put_back(simulation: Simulation, host: Host, node: NodeId, put_back: Callable[[], None]) -> None:
+def stop_for_rollback(simulation: Simulation, host: Host, node: NodeId, restore_copy: Callable[[], None]) -> None:
     if simulation.faults_active and simulation.can_lose_disk and host.awake and host.disk.node == node:
         term, last_index = host.raft.term, host.raft.last_index
         simulation.stop(host, host.generation)
-        simulation.later((4000, 8000), partial(come_back_with, simulation, host, put_back, term, last_index))
+        simulation.later((4000, 8000), partial(restart_from_copy, simulation, host, restore_copy, term, last_index))
 
 
 # What the copy lacks cannot be restored. So it is used only if all others have committed everything that the node may
 # have acknowledged, and none is a candidate in a term in which it may have voted.
-def come_back_with(
-    simulation: Simulation, host: Host, put_back: Callable[[], None], term: Term, last_index: Index
+def restart_from_copy(
+    simulation: Simulation, host: Host, restore_copy: Callable[[], None], term: Term, last_index: Index
 ) -> None:
     if host.process is not None:
         return
     others = [each for each in simulation.world.hosts.values() if each is not host]
     least = max(last_index, simulation.world.consistency.last_index)
-    if all(each.awake and has_had(each.raft, term, least) for each in others):
+    if all(each.awake and has_reached(each.raft, term, least) for each in others):
         simulation.world.record_line(host.name, "comes back with the copy of its directory")
-        put_back()
-        host.log_messages = Index(0)
+        restore_copy()
+        host.served_index = Index(0)
         simulation.catching_up[host.name] = least
     simulation.boot(host.name)
 
 
-def has_had(raft: Raft, term: Term, index: Index) -> bool:
+def has_reached(raft: Raft, term: Term, index: Index) -> bool:
     """Whether this node has committed and synced all up to the index, has reached the term, and is no candidate."""
     return min(raft.commit, raft.log.persisted) >= index and raft.term >= term and raft.role is not Role.CANDIDATE
 
@@ -232,9 +232,9 @@ def misdirect(simulation: Simulation) -> None:
         (name, at), (other, from_) = simulation.random.choice(sectors), simulation.random.choice(sectors)
         wrong = simulation.random.choice([contents[other][from_ : from_ + SECTOR], bytes(SECTOR)])
         content = contents[name][:at] + wrong + contents[name][at + len(wrong) :]
-        rotten = files.copy()
-        rotten.replace(name, content[: len(contents[name])])
-        if not disk_chaos.passes_for_torn(files.copy(), rotten):
+        corrupted = files.copy()
+        corrupted.replace(name, content[: len(contents[name])])
+        if not disk_chaos.looks_like_torn_write(files.copy(), corrupted):
             simulation.world.record_line("of", host.name, "a sector of", name, "at", at, "is not what was written")
             files.replace(name, content[: len(contents[name])])
     simulation.later((10, 3000), partial(simulation.boot, host.name))
@@ -259,7 +259,7 @@ def throttle(simulation: Simulation) -> None:
     refuse(simulation, Unavailable("429"))
 
 
-def err(simulation: Simulation) -> None:
+def server_errors(simulation: Simulation) -> None:
     refuse(simulation, Unavailable("500"), Unavailable("409"))
 
 
@@ -388,9 +388,9 @@ def remove_foreign_jobs(simulation: Simulation) -> None:
 
 def hang(simulation: Simulation) -> None:
     """A running object does not end for a while."""
-    under_way = [name for name in simulation.own_objects() if simulation.server.objects[name].phase is Phase.RUNNING]
-    if under_way:
-        name = simulation.random.choice(under_way)
+    active = [name for name in simulation.own_objects() if simulation.server.objects[name].phase is Phase.RUNNING]
+    if active:
+        name = simulation.random.choice(active)
         simulation.world.record_line(name, "hangs")
         simulation.server.hanging.add(name)
         simulation.later((5000, 60_000), partial(unhang, simulation, name))
@@ -525,7 +525,7 @@ def repeat_calls(simulation: Simulation) -> None:
     trigger = simulation.repeated_trigger()
     if trigger is not None:
         for host in simulation.world.live:
-            simulation.world.call(host.name, simulation.again(trigger))
+            simulation.world.call(host.name, simulation.with_new_ids(trigger))
 
 
 def abandon_calls(simulation: Simulation) -> None:
@@ -578,7 +578,7 @@ TABLE: Final = (
     Fault("api-slow", api_slow, 2),
     Fault("api-403", quota, 1),
     Fault("api-429", throttle, 1),
-    Fault("api-500", err, 1),
+    Fault("api-500", server_errors, 1),
     Fault("api-422", reject, 0.5),
     Fault("lost-answers", lose_responses, 2),
     Fault("late-requests", delay_requests, 2),

@@ -9,18 +9,18 @@ import msgspec
 
 from tests.simulation.scenario import Scenario, ScenarioResult
 
-FEWEST_SECONDS = 5
+MIN_SECONDS = 5
 
 
 def minimised(
-    told: ScenarioResult, within_seconds: float, play: Callable[[Scenario], ScenarioResult]
+    result: ScenarioResult, within_seconds: float, play: Callable[[Scenario], ScenarioResult]
 ) -> ScenarioResult:
     """The smallest failing scenario that is found within this time, or the original one.
 
     It may violate another rule than the original. That is accepted: a failure with less around it is understood sooner.
     """
     until = monotonic() + within_seconds
-    smallest = told
+    smallest = result
     shrinks = True
     while shrinks:
         shrinks = False
@@ -34,20 +34,20 @@ def minimised(
     return smallest
 
 
-def smaller(told: ScenarioResult) -> Iterator[Scenario]:
+def smaller(result: ScenarioResult) -> Iterator[Scenario]:
     """Smaller scenarios that may fail too, the greatest reductions first."""
-    scenario = told.scenario
-    failed_after = int(told.simulated_seconds) + 1
+    scenario = result.scenario
+    failed_after = int(result.simulated_seconds) + 1
     for seconds in (failed_after, scenario.seconds // 2, scenario.seconds * 9 // 10):
-        if FEWEST_SECONDS <= seconds < scenario.seconds:
+        if MIN_SECONDS <= seconds < scenario.seconds:
             yield msgspec.structs.replace(scenario, seconds=seconds)
-    faults = tuple(sorted(name for name, count in told.faults.items() if count))
+    faults = tuple(sorted(name for name, count in result.faults.items() if count))
     if scenario.faults is None or len(faults) < len(scenario.faults):
         yield msgspec.structs.replace(scenario, faults=faults)
     for kept in without_parts(faults):
         yield msgspec.structs.replace(scenario, faults=kept)
-    for calls in (told.calls // 2, told.calls * 9 // 10, told.calls - 1):
-        if 0 <= calls < (told.calls if scenario.calls is None else min(scenario.calls, told.calls)):
+    for calls in (result.calls // 2, result.calls * 9 // 10, result.calls - 1):
+        if 0 <= calls < (result.calls if scenario.calls is None else min(scenario.calls, result.calls)):
             yield msgspec.structs.replace(scenario, calls=calls)
 
 

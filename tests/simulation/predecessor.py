@@ -60,7 +60,7 @@ def unsettled_foreign_jobs(simulation: Simulation) -> list[str]:
     server, state = simulation.server, simulation.world.consistency.state
     server.checked.count(Invariant.PREDECESSOR)
     jobs = [job for job in server.objects.values() if job.uid in server.foreign]
-    troubles = [
+    pending = [
         f"{job.name} of the predecessor never expires"
         for job in jobs
         if job.installation == INSTALLATION and job.ended_at_ms == LONG_AGO_MS and job.ttl_seconds is None
@@ -71,5 +71,5 @@ def unsettled_foreign_jobs(simulation: Simulation) -> list[str]:
         expected.add((cluster, cluster == "predecessor", len(own), sum(map(is_active, own))))
     reported = {(row.cluster, row.predecessor, row.jobs, row.running) for row in state.foreign_clusters}
     if state.level > 1 and reported != expected:
-        troubles.append(f"{sorted(reported)} are reported instead of {sorted(expected)}")
-    return troubles
+        pending.append(f"{sorted(reported)} are reported instead of {sorted(expected)}")
+    return pending

@@ -26,7 +26,7 @@ from tests.simulation.scenario import SECONDS, Scenario, ScenarioResult
 from tests.simulation.simulation import play
 
 PROCESSES = 2
-SEEDS_OF_A_PROCESS = 100
+SEEDS_PER_PROCESS = 100
 """A worker process is replaced after this many seeds, since each leaves a big reference cycle."""
 
 REPORTED_LINES = 60
@@ -47,25 +47,25 @@ MACHINES: Final = Tier("tests.simulation.run", play, SECONDS, NAMES)
 
 def main(arguments: Sequence[str] | None = None, tier: Tier = MACHINES) -> int:
     """Run what the command line asks for. Returns the exit code."""
-    asked = parser(tier).parse_args(arguments)
-    faults = tuple(asked.faults.split(",")) if asked.faults is not None else None
+    options = parser(tier).parse_args(arguments)
+    faults = tuple(options.faults.split(",")) if options.faults is not None else None
     scenarios = [
-        Scenario(seed, asked.seconds, faults, asked.calls, tier.runner)
-        for seed in range(asked.first, asked.first + asked.seeds)
+        Scenario(seed, options.seconds, faults, options.calls, tier.runner)
+        for seed in range(options.first, options.first + options.seeds)
     ]
     summary = Summary()
     try:
-        for told in played(scenarios, asked.processes, tier.play):
-            summary.add(told)
+        for result in played(scenarios, options.processes, tier.play):
+            summary.add(result)
             summary.show_progress(len(scenarios))
-            if told.failure:
-                report_failure(told, asked.minimise_seconds, tier.play)
+            if result.failure:
+                report_failure(result, options.minimise_seconds, tier.play)
                 break
     except KeyboardInterrupt:
         print_progress("\ninterrupted")
-        sys.stdout.write(summary.text(as_json=asked.json) + "\n")
+        sys.stdout.write(summary.text(as_json=options.json) + "\n")
         return 130
-    sys.stdout.write(summary.text(as_json=asked.json) + "\n")
+    sys.stdout.write(summary.text(as_json=options.json) + "\n")
     return 1 if summary.failed else 0
 
 
@@ -100,18 +100,18 @@ def played(
         yield from map(play_alone, scenarios)
         return
     context = multiprocessing.get_context("spawn")
-    with context.Pool(processes, _leave_interrupts_to_the_parent, maxtasksperchild=SEEDS_OF_A_PROCESS) as pool:
+    with context.Pool(processes, _ignore_interrupts, maxtasksperchild=SEEDS_PER_PROCESS) as pool:
         yield from pool.imap(play_alone, scenarios)
 
 
 def _play_alone(play: Callable[[Scenario], ScenarioResult], scenario: Scenario) -> ScenarioResult:
     """Play a scenario, and free its world."""
-    told = play(scenario)
+    result = play(scenario)
     gc.collect()
-    return told
+    return result
 
 
-def _leave_interrupts_to_the_parent() -> None:
+def _ignore_interrupts() -> None:
     signal.signal(signal.SIGINT, signal.SIG_IGN)
 
 
@@ -122,21 +122,23 @@ class Summary:
         self.traces: dict[int, str] = {}
         self.failed: list[str] = []
         self._began = monotonic()
-        self._told_after = 0.0
+        self._next_progress_at = 0.0
         self._simulated_seconds = self._cpu_seconds = 0.0
         self._counts: dict[str, Counter[str]] = {"world": Counter(), "fault": Counter(), "harm": Counter()}
         self._counts["invariant"] = Counter()
 
-    def add(self, told: ScenarioResult) -> None:
-        self.traces[told.scenario.seed] = told.trace
-        self._simulated_seconds += told.simulated_seconds
-        self._cpu_seconds += told.seconds
-        self._counts["world"].update({f"{told.nodes} nodes": 1, "log entries": told.entries, "callers": told.calls})
-        self._counts["fault"].update(told.faults)
-        self._counts["harm"].update(told.fault_counts)
-        self._counts["invariant"].update(told.checks)
-        if told.failure:
-            self.failed.append(told.scenario.command)
+    def add(self, result: ScenarioResult) -> None:
+        self.traces[result.scenario.seed] = result.trace
+        self._simulated_seconds += result.simulated_seconds
+        self._cpu_seconds += result.seconds
+        self._counts["world"].update(
+            {f"{result.nodes} nodes": 1, "log entries": result.entries, "callers": result.calls}
+        )
+        self._counts["fault"].update(result.faults)
+        self._counts["harm"].update(result.fault_counts)
+        self._counts["invariant"].update(result.checks)
+        if result.failure:
+            self.failed.append(result.scenario.command)
 
     def show_progress(self, of: int) -> None:
         """Show the progress: on a terminal in one line that is overwritten, elsewhere in a new line now and then."""
@@ -144,8 +146,8 @@ class Summary:
         line = f"{done}/{of} seeds, {self._simulated_seconds / 3600:.1f} simulated hours, {done / passed:.2f} seeds/s"
         if sys.stderr.isatty():
             print_progress(f"\r{line}", end="\n" if done == of else "")
-        elif done == of or passed >= self._told_after:
-            self._told_after = passed + SECONDS_BETWEEN_LINES
+        elif done == of or passed >= self._next_progress_at:
+            self._next_progress_at = passed + SECONDS_BETWEEN_LINES
             print_progress(line)
 
     def text(self, *, as_json: bool) -> str:
@@ -177,11 +179,11 @@ def print_progress(text: str, end: str = "\n") -> None:
     sys.stderr.flush()
 
 
-def report_failure(told: ScenarioResult, minimise_seconds: float, play: Callable[[Scenario], ScenarioResult]) -> None:
+def report_failure(result: ScenarioResult, minimise_seconds: float, play: Callable[[Scenario], ScenarioResult]) -> None:
     """Report a failure, reduce it while there is time, and print its story and the commands that repeat it."""
-    print_progress(f"\nseed {told.scenario.seed} fails: {told.failure}")
-    print_progress(f"to repeat it: {told.scenario.command}")
-    smaller = minimised(told, minimise_seconds, play)
+    print_progress(f"\nseed {result.scenario.seed} fails: {result.failure}")
+    print_progress(f"to repeat it: {result.scenario.command}")
+    smaller = minimised(result, minimise_seconds, play)
     print_progress(f"\nthe story ({smaller.failure}):")
     print_progress("\n".join(smaller.event_lines[-REPORTED_LINES:]))
     print_progress(f"\nmade smaller, to repeat it: {smaller.scenario.command}")

@@ -13,7 +13,7 @@ from slimjobs.projections.state import State
 
 EXPRESSIONS: Final = ("* * * * *", "*/2 * * * *", "*/5 * * * *", "0 * * * *")
 DEADLINES: Final = (0, 5, 30, 200)
-MOST: Final = 6
+MAX_SCHEDULES: Final = 6
 
 
 def draw_plan(random: Random) -> Plan:
@@ -38,7 +38,7 @@ def draw_declared(random: Random, jobs: list[str]) -> dict[str, tuple[Plan, ...]
 def draw_command(random: Random, state: State, jobs: list[str], run: RunId) -> Command:
     """A random command that adds, pauses, resumes, runs or removes a schedule. `run` is the id for a run of it."""
     schedules = list(state.schedules.by_id.values())
-    if not schedules or (len(schedules) < MOST and random.random() < 0.3):
+    if not schedules or (len(schedules) < MAX_SCHEDULES and random.random() < 0.3):
         schedule = ScheduleId(random.getrandbits(80).to_bytes(10, "big"))
         paused = random.random() < 0.1
         return AddSchedule(schedule, random.choice(jobs), draw_plan(random), internal=True, paused=paused)

@@ -39,7 +39,7 @@ def is_active(job: ObservedJob) -> bool:
     return job.phase is not Phase.SUSPENDED and job.phase not in FINAL
 
 
-class Server(SharedOrchestrator):
+class FaultyOrchestrator(SharedOrchestrator):
     """`hanging` objects make no progress. `retries`, `lost_pods` and `image_failures` are shares of all steps.
 
     `holds_slot` and `queue_of` give what the log says of a run. `left_behind`: the job name of each object that
@@ -74,11 +74,11 @@ class Server(SharedOrchestrator):
         super()._release(job)
         if job.ending or job.phase is not Phase.SUSPENDED:
             return
-        queue, under_way = self._jobs[job.name], list(filter(is_active, self.objects.values()))
-        old = sum(each.installation == INSTALLATION and self.left_behind[each.name] == queue for each in under_way)
+        queue, active = self._jobs[job.name], list(filter(is_active, self.objects.values()))
+        old = sum(each.installation == INSTALLATION and self.left_behind[each.name] == queue for each in active)
         if old:
             self.checked.count(Invariant.PREDECESSOR)
-            own = sum(self._jobs[each.name] == queue for each in under_way)
+            own = sum(self._jobs[each.name] == queue for each in active)
             assert own + old <= self._caps[queue], f"{job.name} starts above the cap, beside {old} of the predecessor"
 
     def finish_foreign(self, name: str, at_ms: int) -> None:
@@ -89,13 +89,13 @@ class Server(SharedOrchestrator):
 
     def moving(self) -> list[str]:
         """The names of the objects that will change by themselves."""
-        return [name for name in super().moving() if name not in self.hanging and not self._is_stranger(name)]
+        return [name for name in super().moving() if name not in self.hanging and not self._is_foreign(name)]
 
-    def move(self, name: str, *, well: bool = True) -> None:
+    def move(self, name: str, *, succeeds: bool = True) -> None:
         """Let an object take its next step, or only its pods."""
         job = self.objects[name]
         if job.ending or job.phase in FINAL:
-            super().move(name, well=well)
+            super().move(name, succeeds=succeeds)
         elif job.phase is Phase.PENDING and self._random.random() < self.image_failures:
             self._change(msgspec.structs.replace(job, phase=Phase.WAITING_FOR_IMAGE, detail="ImagePullBackOff"))
         elif job.phase in (Phase.PENDING, Phase.WAITING_FOR_IMAGE):
@@ -105,8 +105,8 @@ class Server(SharedOrchestrator):
         elif self._random.random() < self.lost_pods:
             self._change(msgspec.structs.replace(job, attempts=_another(job.attempts[:-1], 2)))
         else:
-            phase, reason = (Phase.SUCCEEDED, "") if well else (Phase.FAILED, "BackoffLimitExceeded")
-            attempts = _ended(job.attempts, 0 if well else 1, "")
+            phase, reason = (Phase.SUCCEEDED, "") if succeeds else (Phase.FAILED, "BackoffLimitExceeded")
+            attempts = _ended(job.attempts, 0 if succeeds else 1, "")
             self._change(msgspec.structs.replace(job, phase=phase, attempts=attempts, reason=reason))
 
     def end_faults(self) -> None:
@@ -115,15 +115,15 @@ class Server(SharedOrchestrator):
         self.silent.clear()
         self.retries = self.lost_pods = self.image_failures = 0.0
 
-    def _judge_caps(self) -> None:
-        super()._judge_caps()
+    def _check_caps(self) -> None:
+        super()._check_caps()
         for job in self.objects.values():
             if is_active(job) and job.name not in self.left_behind:
                 self.checked.count(Invariant.CAP)
                 assert self.holds_slot(job.run), f"{job.name} is under way, and the log gives it no slot"
 
-    def _queue_of(self, asked: Job) -> str:
-        return self.queue_of(asked.run)
+    def _queue_of(self, requested: Job) -> str:
+        return self.queue_of(requested.run)
 
     # Interventions --------------------------------------------------------------------------------------------------
 
@@ -135,17 +135,17 @@ class Server(SharedOrchestrator):
         """Another cluster, with a run of the same id, creates an object of this name. False if the name is taken."""
         if name in self.objects:
             return False
-        stranger = ObservedJob(name, self._new_uid(), ANOTHER_CLUSTER, run, Phase.SUSPENDED)
+        foreign = ObservedJob(name, self._new_uid(), ANOTHER_CLUSTER, run, Phase.SUSPENDED)
         self._jobs[name] = ANOTHER_CLUSTER
-        self.foreign.add(stranger.uid)
-        self._change(stranger)
+        self.foreign.add(foreign.uid)
+        self._change(foreign)
         return True
 
     def remove_foreign_jobs(self) -> None:
-        for name in [name for name in self.objects if self._is_stranger(name) and name not in self.left_behind]:
+        for name in [name for name in self.objects if self._is_foreign(name) and name not in self.left_behind]:
             self.vanish(name)
 
-    def _is_stranger(self, name: str) -> bool:
+    def _is_foreign(self, name: str) -> bool:
         return self.objects[name].uid in self.foreign
 
     def vanish(self, name: str) -> None:

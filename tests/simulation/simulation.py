@@ -34,15 +34,15 @@ from tests.simulation.faults import TABLE, Disks, Fault, restore_service
 from tests.simulation.predecessor import unsettled_foreign_jobs
 from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals
-from tests.simulation.server import INSTALLATION, Server
+from tests.simulation.server import INSTALLATION, FaultyOrchestrator
 from tests.simulation.small_disks import SmallDisks
 from tests.simulation.worlds import DEPENDENCIES, SimulatedStoredWorld, SimulatedWorld
 
 STORED_SHARE: Final = 0.25
 NODES: Final = (1, 2, 3, 3, 3, 3, 4, 5)
-OF_CRON_JOBS: Final = 0.25
+CRON_JOB_SHARE: Final = 0.25
 FEW_RUNS: Final = 20
-SCHEDULES_GO_ON_NS: Final = 70 * SECOND
+SCHEDULES_KEPT_NS: Final = 70 * SECOND
 OVERDUE_MS: Final = 2000
 STUCK_NS: Final = 90 * SECOND
 
@@ -54,20 +54,20 @@ class Simulation(Chaos):
     """
 
     def __init__(self, scenario: Scenario) -> None:
-        chance = Random(f"{scenario.seed}")
+        rng = Random(f"{scenario.seed}")
         self.scenario = scenario
         self.world: SimulatedWorld
         self.version = 1
         self.injected: Counter[str] = Counter()
         self.catching_up: dict[str, Index] = {}
         self.calls = 0
-        self.is_stored = chance.random() < STORED_SHARE
-        self.definitions = self._draw_definitions(chance)
-        names = [f"node-{number}" for number in range(chance.choice(NODES))]
+        self.is_stored = rng.random() < STORED_SHARE
+        self.definitions = self._draw_definitions(rng)
+        names = [f"node-{number}" for number in range(rng.choice(NODES))]
         kind = SimulatedStoredWorld if self.is_stored else SimulatedWorld
         super().__init__(kind(names, dict(self.definitions), scenario.seed), {})
-        self.random = chance
-        self._draw(chance)
+        self.random = rng
+        self._draw(rng)
         self.table = self._draw_faults(Random(f"{scenario.seed} faults"))
         self.server.holds_slot = self.world.consistency.log_checker.holds_slot
         self.server.queue_of = self.world.consistency.log_checker.queue_of
@@ -76,21 +76,21 @@ class Simulation(Chaos):
         if self.has_schedules:
             self.world.plans = draw_declared(self.schedules, list(self.definitions))
         self.cron_jobs = CronJobs(self.world.discovery, self.world.consistency.checked)
-        self.expiry_checker = ExpiryChecker(self.world.consistency.checked, self.most_kept)
+        self.expiry_checker = ExpiryChecker(self.world.consistency.checked, self.max_finished)
         self.clock_operator = ClockOperator(self)
         self.small_disks = SmallDisks(self)
         self.world.consistency.on_read = self._read
         self._overdue: dict[ScheduleId, int] = {}
         self._last_trigger: Trigger | None = None
-        self._harms = 0
+        self._fault_count = 0
 
-    def _draw_definitions(self, chance: Random) -> dict[str, Definition]:
-        depends_on = chance.choice([(), DEPENDENCIES[:1]])
-        patience = chance.choice([300, 5])
+    def _draw_definitions(self, rng: Random) -> dict[str, Definition]:
+        depends_on = rng.choice([(), DEPENDENCIES[:1]])
+        timeout = rng.choice([300, 5])
         kept_seconds = Random(f"{self.scenario.seed} kept").choice(TIMES_TO_LIVE)
         return {
             "fib": msgspec.structs.replace(
-                definition(chance.choice([1, 2, 4]), kept_seconds), image_pull_deadline_seconds=patience
+                definition(rng.choice([1, 2, 4]), kept_seconds), image_pull_deadline_seconds=timeout
             ),
             "web": msgspec.structs.replace(definition(1, kept_seconds), depends_on=depends_on),
         }
@@ -100,26 +100,26 @@ class Simulation(Chaos):
         self.expiry_checker.read(record)
         self.clock_operator.read(record)
 
-    def _draw(self, chance: Random) -> None:
-        election_seconds = chance.choice(ELECTION_SECONDS)
+    def _draw(self, rng: Random) -> None:
+        election_seconds = rng.choice(ELECTION_SECONDS)
         self.settling_seconds = 10 * election_seconds
         self.timeout_seconds = 120 + 60 * election_seconds
-        self.load_ns = chance.choice([1000, 3000, 8000]) * MILLISECOND
-        self.calm_ns = chance.choice([1500, 5000, 15_000]) * MILLISECOND
-        self.world.moves_ms = chance.choice([(1, 60), (50, 1500), (500, 8000)])
+        self.load_ns = rng.choice([1000, 3000, 8000]) * MILLISECOND
+        self.fault_interval_ns = rng.choice([1500, 5000, 15_000]) * MILLISECOND
+        self.world.moves_ms = rng.choice([(1, 60), (50, 1500), (500, 8000)])
         self.grows = self.grows and len(self.names) > 1
-        self.most_kept = chance.choice([10**6, FEW_RUNS])
-        limits = Limits(finished_jobs=self.most_kept)
+        self.max_finished = rng.choice([10**6, FEW_RUNS])
+        limits = Limits(finished_jobs=self.max_finished)
         for host in self.world.hosts.values():
             host.settings = msgspec.structs.replace(
                 host.settings, election_milliseconds=1000 * election_seconds, limits=limits, installation=INSTALLATION
             )
 
-    def _draw_faults(self, chance: Random) -> dict[Fault, float]:
+    def _draw_faults(self, rng: Random) -> dict[Fault, float]:
         """Each seed enables a random half of the faults, each at a rate of its own."""
         wrong_disks = Disks.IN_MEMORY if self.is_stored else Disks.STORED
         possible = [fault for fault in TABLE if fault.disks is not wrong_disks]
-        drawn = {fault: fault.rate * chance.choice([0.3, 1, 3]) for fault in possible if chance.random() < 0.5}
+        drawn = {fault: fault.rate * rng.choice([0.3, 1, 3]) for fault in possible if rng.random() < 0.5}
         return drawn or {possible[0]: 1.0}
 
     @property
@@ -131,7 +131,7 @@ class Simulation(Chaos):
         )
 
     @property
-    def server(self) -> Server:
+    def server(self) -> FaultyOrchestrator:
         return self.world.server
 
     def run(self) -> None:
@@ -141,15 +141,15 @@ class Simulation(Chaos):
                 fault.prepare(self, Random(f"{self.scenario.seed} {fault.name}"))
                 self.injected[fault.name] += 1
         self._begin()
-        self.world.timeline.after(0, self._call_again)
-        self.world.timeline.after(0, self._harm_again)
+        self.world.timeline.after(0, self._call_next)
+        self.world.timeline.after(0, self._inject_next)
         self.world.run_for(self.scenario.seconds)
         self.faults_active = False
         self._end_faults()
         if self.small_disks.size:
             self.small_disks.check()
-            self._wait_for_rest()
-        self._judge()
+            self._wait_until_settled()
+        self._check()
 
     # Callers --------------------------------------------------------------------------------------------------------
 
@@ -177,7 +177,7 @@ class Simulation(Chaos):
         trigger = super()._trigger()
         if (
             not trigger.key
-            and self.schedules.random() < OF_CRON_JOBS
+            and self.schedules.random() < CRON_JOB_SHARE
             and not self.world.discovery.declared.keys().isdisjoint(OWN)
         ):
             trigger = self._of_cron_job(trigger)
@@ -195,7 +195,7 @@ class Simulation(Chaos):
     def repeated_trigger(self) -> Trigger | None:
         return self._last_trigger
 
-    def again(self, trigger: Trigger) -> Trigger:
+    def with_new_ids(self, trigger: Trigger) -> Trigger:
         """The trigger as a client repeats it: its runs have new ids."""
         first = len(self.triggered) + 1
         runs = tuple(msgspec.structs.replace(each, run=run_of(first + i)) for i, each in enumerate(trigger.runs))
@@ -208,8 +208,8 @@ class Simulation(Chaos):
 
     def own_objects(self) -> list[str]:
         """The names of this cluster's objects that are not being deleted."""
-        strangers = self.server.foreign
-        return [name for name, job in self.server.objects.items() if job.uid not in strangers and not job.ending]
+        foreign = self.server.foreign
+        return [name for name, job in self.server.objects.items() if job.uid not in foreign and not job.ending]
 
     # Faults ---------------------------------------------------------------------------------------------------------
 
@@ -221,28 +221,28 @@ class Simulation(Chaos):
         for ordinal, host in enumerate(self.world.hosts.values()):
             peers = {name: f"{name}:3262" for name in self.names[: max(count, ordinal + 1)]}
             host.settings = msgspec.structs.replace(host.settings, peers=peers)
-            self.later((0, 2000), partial(self._hear_of_nodes, host, peers))
+            self.later((0, 2000), partial(self._announce_peers, host, peers))
 
-    def _hear_of_nodes(self, host: Host, peers: dict[str, str]) -> None:
+    def _announce_peers(self, host: Host, peers: dict[str, str]) -> None:
         if host.settings.peers == peers:
             self.world.deliver(host.name, PeersExpected(peers))
 
-    def stop(self, host: Host, life: int) -> None:
+    def stop(self, host: Host, generation: int) -> None:
         """End the host's process, if it is still the one of that life."""
-        if host.generation == life and host.process is not None:
+        if host.generation == generation and host.process is not None:
             self.world.crash(host.name, done=1000)
 
-    def _harm_again(self) -> None:
+    def _inject_next(self) -> None:
         if not self.faults_active:
             return
-        self._harms += 1
-        callers, self.random = self.random, Random(f"{self.scenario.seed} fault {self._harms}")
+        self._fault_count += 1
+        callers, self.random = self.random, Random(f"{self.scenario.seed} fault {self._fault_count}")
         fault = self.random.choices(list(self.table), list(self.table.values()))[0]
-        self.world.timeline.after(self.random.randint(1, 2 * self.calm_ns), self._harm_again)
+        self.world.timeline.after(self.random.randint(1, 2 * self.fault_interval_ns), self._inject_next)
         if self.scenario.faults is None or fault.name in self.scenario.faults:
-            before = self.world.log_texts
+            before = self.world.line_count
             fault.inject(self)
-            self.injected[fault.name] += self.world.log_texts > before
+            self.injected[fault.name] += self.world.line_count > before
         self.random = callers
 
     # After the faults -----------------------------------------------------------------------------------------------
@@ -261,7 +261,7 @@ class Simulation(Chaos):
         self.world.orchestrator_changed()
         self.world.discovery_changed()
         if self.has_schedules:
-            self.world.timeline.after(SCHEDULES_GO_ON_NS, self._end_schedules)
+            self.world.timeline.after(SCHEDULES_KEPT_NS, self._end_schedules)
         super()._end_faults()
 
     # Without faults every instant fires in time. Then all schedules are removed, so that everything can come to rest.
@@ -294,13 +294,13 @@ class Simulation(Chaos):
     def unsettled(self) -> list[str]:
         """What should have ended, but has not."""
         state = self.world.consistency.state
-        troubles = [f"schedule {each.hex()} goes on" for each in state.schedules.by_id]
+        pending = [f"schedule {each.hex()} goes on" for each in state.schedules.by_id]
         if (leader := self.world.leader) is not None:
             at = leader.clock.now(self.world.timeline.now_ns).wall_ms - OVERDUE_MS
-            troubles += [f"{run.hex()} is kept beyond its time" for run in self.expiry_checker.overdue(at)]
-        troubles += unsettled_foreign_jobs(self)
-        troubles += self.clock_operator.unsettled()
-        return super().unsettled() + troubles + self.cron_jobs.unsettled(state, frozenset(self.world.definitions))
+            pending += [f"{run.hex()} is kept beyond its time" for run in self.expiry_checker.overdue(at)]
+        pending += unsettled_foreign_jobs(self)
+        pending += self.clock_operator.unsettled()
+        return super().unsettled() + pending + self.cron_jobs.unsettled(state, frozenset(self.world.definitions))
 
     def heal_disk(self, host: Host) -> None:
         """Let a host's disk work without faults. A small volume stays small."""
@@ -317,8 +317,8 @@ class Simulation(Chaos):
         """The hosts whose node was removed. None with real storage, where a node may set its directory aside."""
         return [] if self.is_stored else super().removed_hosts()
 
-    def _judge(self) -> None:
-        super()._judge()
+    def _check(self) -> None:
+        super()._check()
         if isinstance(self.world, StoredWorld):
             self.world.run_for(1)
             self.world.judge_disks()
@@ -335,7 +335,7 @@ def play(scenario: Scenario) -> ScenarioResult:
     try:
         simulation.run()
     except Exception as error:  # noqa: BLE001 - any exception is a finding of the scenario
-        failure = _described(simulation, error)
+        failure = _describe_failure(simulation, error)
     world = simulation.world
     return ScenarioResult(
         scenario,
@@ -353,7 +353,7 @@ def play(scenario: Scenario) -> ScenarioResult:
     )
 
 
-def _described(simulation: Simulation, error: Exception) -> str:
+def _describe_failure(simulation: Simulation, error: Exception) -> str:
     if isinstance(error, AssertionError):
         checked = simulation.world.consistency.checked.last
         at = traceback.extract_tb(error.__traceback__)[-1]

@@ -57,12 +57,12 @@ class SmallDisks:
         """Once the queue has drained, a large trigger must be accepted on the volumes that are still small."""
         world = self._simulation.world
         for _ in range(RECOVERY_SECONDS):
-            answer = world.request(self._simulation.names[0], self._trigger())
-            if not isinstance(answer, DiskFull):
+            response = world.request(self._simulation.names[0], self._trigger())
+            if not isinstance(response, DiskFull):
                 break
             world.run_for(1)
         world.consistency.checked.count(Invariant.SPACE)
-        assert isinstance(answer, RunsAccepted), f"with an empty queue, a trigger gets {answer}"
+        assert isinstance(response, RunsAccepted), f"with an empty queue, a trigger gets {response}"
 
     def _call(self, name: str) -> None:
         if self._simulation.faults_active and self._simulation.world.hosts[name].process is not None:

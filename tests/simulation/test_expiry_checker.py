@@ -12,7 +12,7 @@ from tests.core.machine.support.world import World, definition
 from tests.simulation.expiry_checker import ExpiryChecker
 
 
-def test_an_ended_run_is_kept_for_as_long_as_its_job_said_when_it_was_accepted() -> None:
+def test_run_keeps_ttl_of_its_definition_version() -> None:
     world = World({"fib": definition(cap=1, ttl_seconds=60)})
     world.settle()
     assert isinstance(world.request(Trigger((RunRequest(RunId(b"0123456789"), "fib"),), internal=True)), RunsAccepted)
@@ -23,9 +23,9 @@ def test_an_ended_run_is_kept_for_as_long_as_its_job_said_when_it_was_accepted()
         world.pass_time(10 * SECOND)
     world.settle()
     checked = CheckCounter()
-    shelf = ExpiryChecker(checked, most=1000)
+    checker = ExpiryChecker(checked, limit=1000)
     for entry in world.disk.history.values():
         if entry.kind is EntryKind.RECORD:
-            shelf.read(decode_record(entry.payload))
+            checker.read(decode_record(entry.payload))
     assert checked.counts[Invariant.KEPT] == 1
-    assert not list(shelf.overdue(world.now.wall_ms))
+    assert not list(checker.overdue(world.now.wall_ms))

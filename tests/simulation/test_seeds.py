@@ -29,7 +29,7 @@ class Summary(msgspec.Struct):
 
 
 def test_first_seeds_are_clean():
-    runner = begin("0", range(3))
+    runner = start_runner("0", range(3))
     output, errors = runner.communicate()
     assert runner.returncode == 0, errors
     summary = msgspec.json.decode(output, type=Summary)
@@ -37,12 +37,12 @@ def test_first_seeds_are_clean():
 
 
 @pytest.mark.slow
-def test_seeds_are_clean_and_the_same_whatever_the_hashes() -> None:
-    runners = [begin(hashes, seeds) for hashes, seeds in RANGES.items()]
-    told = [(*runner.communicate(), runner.returncode) for runner in runners]
-    for _, errors, code in told:
+def test_seeds_are_clean_and_deterministic() -> None:
+    runners = [start_runner(hashes, seeds) for hashes, seeds in RANGES.items()]
+    results = [(*runner.communicate(), runner.returncode) for runner in runners]
+    for _, errors, code in results:
         assert code == 0, errors
-    one, two = (msgspec.json.decode(output, type=Summary) for output, _, _ in told)
+    one, two = (msgspec.json.decode(output, type=Summary) for output, _, _ in results)
     assert not one.failed + two.failed
     assert len(one.traces.keys() | two.traces.keys()) == SEEDS
     both = one.traces.keys() & two.traces.keys()
@@ -50,7 +50,7 @@ def test_seeds_are_clean_and_the_same_whatever_the_hashes() -> None:
     assert [one.traces[seed] for seed in both] == [two.traces[seed] for seed in both]
 
 
-def begin(hashes: str, seeds: range) -> subprocess.Popen[str]:
+def start_runner(hashes: str, seeds: range) -> subprocess.Popen[str]:
     """Start the runner of these seeds in a process with this PYTHONHASHSEED."""
     words = [
         "-m",

@@ -11,7 +11,7 @@ from slimjobs.eventlog.events.definitions import Definition
 from tests.core.machine.support.cluster_world import ClusterWorld
 from tests.core.machine.support.discovery import SLEEPS
 from tests.core.machine.support.stored_world import StoredWorld
-from tests.simulation.server import Server
+from tests.simulation.server import FaultyOrchestrator
 
 DEPENDENCIES: Final = ("db", "cache")
 
@@ -20,25 +20,27 @@ SCALING: Final = Scaling(1, 0, sleep_after_seconds=20)
 
 
 class SimulatedWorld(ClusterWorld):
-    """A world with a `Server` and two services. One sleeps when nobody needs it; the other is not ours to scale."""
+    """A world with a `FaultyOrchestrator` and two services. One sleeps when nobody needs it; the other is not ours to
+    scale.
+    """
 
     def __init__(self, names: Sequence[str], definitions: dict[str, Definition], seed: int = 0) -> None:
         super().__init__(names, definitions, seed)
-        own, sleepy = DEPENDENCIES
+        own, scalable = DEPENDENCIES
         self.discovery.put(own)
-        self.discovery.put(sleepy, ready=False, replicas=0, reason=SLEEPS, scaling=SCALING)
+        self.discovery.put(scalable, ready=False, replicas=0, reason=SLEEPS, scaling=SCALING)
 
-    def new_orchestrator(self, caps: dict[str, int]) -> Server:
-        return Server(caps, self.random)
+    def new_orchestrator(self, caps: dict[str, int]) -> FaultyOrchestrator:
+        return FaultyOrchestrator(caps, self.random)
 
     @property
-    def server(self) -> Server:
+    def server(self) -> FaultyOrchestrator:
         """The orchestrator, typed as what it is here."""
-        assert isinstance(self.orchestrator, Server)
+        assert isinstance(self.orchestrator, FaultyOrchestrator)
         return self.orchestrator
 
-    def _overhear(self, sender: str, message: PeerMessage, content: bytes) -> None:
-        super()._overhear(sender, message, content)
+    def _on_message(self, sender: str, message: PeerMessage, content: bytes) -> None:
+        super()._on_message(sender, message, content)
         self.messages.clear()
 
 

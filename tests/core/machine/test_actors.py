@@ -50,7 +50,7 @@ def test_triggers_in_one_record_keep_their_actors():
     world.turn(
         *(CommandRequest(Token(90 + at), command, "test", actor) for at, (command, actor) in enumerate(commands))
     )
-    world.queries.update((Token(90 + at), command) for at, (command, _) in enumerate(commands))
+    world.pending_requests.update((Token(90 + at), command) for at, (command, _) in enumerate(commands))
     work(world)
     indices, _, actors = zip(*attributed(world.disk.history.values(), RunEnqueued)[1:], strict=True)
     assert actors == (ada, ada, bob, None)

@@ -134,7 +134,7 @@ def test_reset_is_noop_unless_log_is_ahead(world):
 @pytest.mark.parametrize("command", [PauseSchedule("fib", ID, True, True), RemoveSchedule("fib", ID, True)])
 def test_command_batched_with_reset_skips_nothing(world, command):
     calls = [CommandRequest(Token(900), ResetClock(), "test"), CommandRequest(Token(901), command, "test")]
-    world.queries |= {call.token: call.command for call in calls}
+    world.pending_requests |= {call.token: call.command for call in calls}
     world.turn(*calls)
     wait(world, 1000)
     assert world.value_of(Token(901)) == ScheduleUpdated()

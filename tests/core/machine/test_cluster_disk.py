@@ -91,7 +91,7 @@ def test_crash_keeps_prefix_of_pending_write() -> None:
 
 
 def test_full_disk_writes_only_hard_state() -> None:
-    disk = ClusterDisk(NodeId(1), room=10)
+    disk = ClusterDisk(NodeId(1), free_bytes=10)
     assert not done(disk, Persist(Ticket(1), entries(1, 1)), Persist(Ticket(2), (), HardState(Term(3))))
     assert disk.hard_state == HardState(Term(3))
     disk.grow(1000)

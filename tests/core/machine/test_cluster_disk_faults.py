@@ -453,7 +453,7 @@ def cluster_with_stale_sole_voter() -> tuple[StoredWorld, Host]:
     led_by(world, "node-1")
     world.crash(old.name)
     accept(world, leader_of(world), 2)
-    world.disk_of(old.name).files, old.log_messages = copy, Index(0)
+    world.disk_of(old.name).files, old.served_index = copy, Index(0)
     return world, old
 
 

@@ -95,7 +95,7 @@ def test_scenario_completes_without_crash() -> None:
         RunsAccepted((run_of(5),), replayed=True),
     ]
     assert values[4] == Deleted(promised=True)
-    assert not world.queries
+    assert not world.pending_requests
     world.check()
     assert len(world.disk.history) > 20
 

@@ -36,7 +36,7 @@ def work(world):
         elif world.orchestrator.watch is not None and world.orchestrator.watch.ahead:
             world.watch()
         elif moving:
-            world.orchestrator.move(moving[0], well=False)
+            world.orchestrator.move(moving[0], succeeds=False)
         else:
             return
 

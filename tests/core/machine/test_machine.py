@@ -111,7 +111,7 @@ def test_record_time_never_goes_back(world: World) -> None:
 
 def test_concurrent_triggers_share_one_write(world: World) -> None:
     calls = [CommandRequest(Token(100 + number), trigger(number), "test") for number in range(1, 65)]
-    world.queries |= {call.token: call.command for call in calls}
+    world.pending_requests |= {call.token: call.command for call in calls}
     world.turn(*calls)
     assert len(world.disk.pending) == 1
     world.write()
@@ -142,7 +142,7 @@ def test_triggers_that_only_queue_share_a_record(full: World) -> None:
 def test_triggers_of_different_causes_share_no_record(full: World) -> None:
     causes = ("internal", "external", "external", "internal")
     calls = [CommandRequest(Token(100 + number), trigger(number), cause) for number, cause in enumerate(causes, 10)]
-    full.queries |= {call.token: call.command for call in calls}
+    full.pending_requests |= {call.token: call.command for call in calls}
     full.turn(*calls)
     full.write()
     internal, external, another, later = (full.responses[call.token].index for call in calls)
@@ -285,7 +285,7 @@ def fill(world: World) -> int:
 
 
 def test_full_disk_refuses_only_new_work() -> None:
-    world = World(DEFINITIONS, room=HEADROOM_BYTES + 200_000)
+    world = World(DEFINITIONS, free_bytes=HEADROOM_BYTES + 200_000)
     world.settle()
     accepted = fill(world)
     assert accepted > 10
@@ -299,7 +299,7 @@ def test_full_disk_refuses_only_new_work() -> None:
 
 
 def test_trigger_waits_for_lagging_disk() -> None:
-    world = World(DEFINITIONS, room=HEADROOM_BYTES + 50_000)
+    world = World(DEFINITIONS, free_bytes=HEADROOM_BYTES + 50_000)
     world.settle()
     tokens = [world.call(trigger(number, overrides=BIG)) for number in range(1, 4)]
     world.disk.writable_bytes += 50_000  # as if a new segment was ready after the first write
@@ -311,7 +311,7 @@ def test_trigger_waits_for_lagging_disk() -> None:
 
 
 def test_writes_resume_when_space_returns() -> None:
-    world = World(DEFINITIONS, room=HEADROOM_BYTES + 200_000)
+    world = World(DEFINITIONS, free_bytes=HEADROOM_BYTES + 200_000)
     world.settle()
     fill(world)
     world.turn(world.disk.grow(100_000))
@@ -319,7 +319,7 @@ def test_writes_resume_when_space_returns() -> None:
 
 
 def test_founding_waits_for_space() -> None:
-    world = World(DEFINITIONS, room=200)
+    world = World(DEFINITIONS, free_bytes=200)
     world.settle_node()
     assert world.machine.state.cluster == ""
     world.turn(world.disk.grow(10 * HEADROOM_BYTES))

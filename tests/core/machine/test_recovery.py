@@ -13,8 +13,8 @@ from tests.core.machine.test_cluster_scenarios import DEFINITIONS, NAMES, follow
 class Successor(StoredWorld):
     """The same names, with new node ids."""
 
-    def mint_node(self) -> NodeId:
-        return NodeId(super().mint_node() + len(NAMES))
+    def next_node_id(self) -> NodeId:
+        return NodeId(super().next_node_id() + len(NAMES))
 
 
 def are_ready(world: StoredWorld) -> bool:

@@ -43,7 +43,7 @@ def break_watch(world: ClusterWorld, name: str) -> None:
     """Break the node's watch for good."""
     host = world.hosts[name]
     if (watch := world.orchestrator.watches.get(name)) is not None:
-        world._hear(
+        world._receive(
             host, host.generation, JobObserved(watch.number, Unobserved("no route"))
         )  # as its own watch would say
     world.orchestrator.silent.add(name)

@@ -31,21 +31,21 @@ OPEN: Final = {
 }
 
 
-def test_every_request_that_the_document_allows_is_taken_and_every_answer_is_in_it(tmp_path: Path) -> None:
+def test_api_conforms_to_openapi_document(tmp_path: Path) -> None:
     with node(tmp_path / "data", {"fibonacci": OPEN, "Default": OPEN}) as running:
-        conversations = [converse(running.url, half, tmp_path) for half in HALVES]
+        processes = [start_schemathesis(running.url, half, tmp_path) for half in HALVES]
         try:
-            told = [(each.communicate(timeout=SECONDS)[0], each.returncode) for each in conversations]
+            results = [(each.communicate(timeout=SECONDS)[0], each.returncode) for each in processes]
         finally:
-            for each in conversations:
+            for each in processes:
                 each.kill()
                 each.communicate()
-        for output, code in told:
+        for output, code in results:
             assert code == 0, output
         assert running.stop() == 0
 
 
-def converse(url: str, operations: Sequence[str], directory: Path) -> subprocess.Popen[str]:
+def start_schemathesis(url: str, operations: Sequence[str], directory: Path) -> subprocess.Popen[str]:
     """Start schemathesis for these operations. It leaves its notes in this directory."""
     words = [
         "--config-file",

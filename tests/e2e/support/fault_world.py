@@ -25,24 +25,24 @@ from tests.e2e.support.recorder import CLUSTER, JOB, RUN, Recorder, check_histor
 
 IMAGE: Final = "axaguildev/fibonacci-batch:latest"
 RESOURCES: Final = {"Requests": {"cpu": "1m", "memory": "1Mi"}, "Limits": {"cpu": "1m", "memory": "1Mi"}}
-USUAL: Final = {"Image": IMAGE, "Resources": RESOURCES, "BackoffLimit": 1, "TtlSecondsAfterFinished": 36000}
+COMMON: Final = {"Image": IMAGE, "Resources": RESOURCES, "BackoffLimit": 1, "TtlSecondsAfterFinished": 36000}
 CAP: Final = 2
 DEFINITIONS: Final[Mapping[str, Mapping[str, Any]]] = {
-    "quick": {**USUAL, "NumberParallelJob": CAP},
-    "brief": {**USUAL, "NumberParallelJob": CAP, "Command": ["sleep", "1.5"]},
-    "long": {**USUAL, "NumberParallelJob": CAP, "Command": ["sleep", "3600.125"]},
+    "quick": {**COMMON, "NumberParallelJob": CAP},
+    "brief": {**COMMON, "NumberParallelJob": CAP, "Command": ["sleep", "1.5"]},
+    "long": {**COMMON, "NumberParallelJob": CAP, "Command": ["sleep", "3600.125"]},
     "stubborn": {
-        **USUAL,
+        **COMMON,
         "NumberParallelJob": CAP,
         "Command": ["sh", "-c", "trap '' TERM; sleep 3600.125 & wait; wait"],
     },
     "doomed": {
-        **USUAL,
+        **COMMON,
         "Command": ["sh", "-c", "seq 5000; echo no database; exit 3"],
         "BackoffLimit": 0,
         "TtlSecondsAfterFinished": 0,
     },
-    "fleeting": {**USUAL, "NumberParallelJob": CAP, "Command": ["sleep", "1"], "TtlSecondsAfterFinished": 1},
+    "fleeting": {**COMMON, "NumberParallelJob": CAP, "Command": ["sleep", "1"], "TtlSecondsAfterFinished": 1},
 }
 TEMPLATE: Final = {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": IMAGE}]}}
 SECONDS: Final = 60.0
@@ -52,7 +52,7 @@ NAMESPACES: Final = (f"misfortune-{number}" for number in itertools.count())
 class World:
     """The service, and everything around it."""
 
-    def __init__(self, plane: ControlPlane, namespace: str, proxy: Proxy, recorder: Recorder, place: Path) -> None:
+    def __init__(self, plane: ControlPlane, namespace: str, proxy: Proxy, recorder: Recorder, directory: Path) -> None:
         self.plane = plane
         self.namespace = namespace
         self.proxy = proxy
@@ -60,15 +60,15 @@ class World:
         self.nodes: dict[str, Node] = {}
         self.runs: dict[str, str] = {}  # the job of each run
         self.deleted: dict[str, int] = {}
-        self.others_go = False  # the namespace is deleted, with the objects of others
-        self._place = place
+        self.namespace_deleted = False  # the namespace is deleted, with the objects of others
+        self._directory = directory
         self._settings: dict[str, dict[str, str]] = {}
 
     # The nodes ------------------------------------------------------------------------------------------------------
 
     def configure(self, names: list[str]) -> None:
         """Prepare the settings of these nodes."""
-        file = self._place / "kubeconfig"
+        file = self._directory / "kubeconfig"
         file.write_text(json.dumps(kubeconfig(self.plane.layout._replace(api_port=self.proxy.port), "admin")))
         raft = dict(zip(names, free_ports(len(names)), strict=True))
         peers = ",".join(f"{name}=127.0.0.1:{port}" for name, port in raft.items())
@@ -79,7 +79,7 @@ class World:
                 "SlimFaas__HttpHost": "127.0.0.1",
                 "SlimFaas__TrustedNetworks": "127.0.0.0/8",
                 "SlimFaas__JobsConfiguration": configuration(DEFINITIONS),
-                "SlimData__Directory": str(self._place / name),
+                "SlimData__Directory": str(self._directory / name),
                 "SlimData__Name": name,
                 "KUBECONFIG": str(file),
                 "no_proxy": "127.0.0.1",
@@ -153,8 +153,8 @@ class World:
         try:
             until(lambda: self.status(run) == status, f"{self.runs[run]} {run} is {status}", SECONDS)
         except AssertionError as late:
-            said = [message for node in self.nodes.values() for message in node.messages[-10:]]
-            raise AssertionError(f"{late}; it is {self.row(run)}; its Job is {self.job(run)}; {said}") from None
+            messages = [message for node in self.nodes.values() for message in node.messages[-10:]]
+            raise AssertionError(f"{late}; it is {self.row(run)}; its Job is {self.job(run)}; {messages}") from None
 
     def why(self, run: str) -> str:
         row = self.row(run)
@@ -171,8 +171,8 @@ class World:
 
     def job(self, run: str) -> Mapping[str, Any] | None:
         """The Job of a run. None if there is none."""
-        answer = self.admin.get(self.job_path(run))
-        return answer.body if answer.status == 200 else None
+        response = self.admin.get(self.job_path(run))
+        return response.body if response.status == 200 else None
 
     def pods(self, run: str) -> list[Mapping[str, Any]]:
         query = f"labelSelector=slimfaas-job-element-id%3D{run}"
@@ -189,7 +189,7 @@ class World:
         """Check the recorder's account, and that the log has every outcome that the API server reported."""
         versions = self.recorder.until_current()
         cluster = str(self.node.client.request("GET", "/cluster").body["ClusterId"])
-        if self.others_go:
+        if self.namespace_deleted:
             versions = [each for each in versions if each.label(CLUSTER) == cluster or each.change != "DELETED"]
         check_history(versions, cluster, dict.fromkeys(DEFINITIONS, CAP), self.deleted)
         for run, outcome in outcomes(versions, cluster).items():
@@ -207,42 +207,42 @@ class World:
 
 
 @contextmanager
-def world(plane: ControlPlane, place: Path, names: list[str]) -> Iterator[World]:
+def world(plane: ControlPlane, directory: Path, names: list[str]) -> Iterator[World]:
     """A service with these nodes, ready. Everything is checked at the end."""
     namespace, admin = next(NAMESPACES), plane.api("admin")
     new_namespace(admin, namespace)
     with recording(plane, namespace) as recorder, api_proxy(plane) as proxy:
-        made = World(plane, namespace, proxy, recorder, place)
-        made.configure(names)
-        _add_job(made, "own", {})
-        _add_job_of_another_cluster(made, "a" * 16)
+        service = World(plane, namespace, proxy, recorder, directory)
+        service.configure(names)
+        _add_job(service, "own", {})
+        _add_job_of_another_cluster(service, "a" * 16)
         try:
             for name in names:
-                made.start(name)
+                service.start(name)
             for name in names:
-                made.nodes[name].ready()
-            until(lambda: _all_vote(made), "all nodes vote", SECONDS)
-            _add_job_of_another_cluster(made, "b" * 16)  # the first is for the list, this one for the watch
-            yield made
-            made.check()
+                service.nodes[name].ready()
+            until(lambda: _all_vote(service), "all nodes vote", SECONDS)
+            _add_job_of_another_cluster(service, "b" * 16)  # the first is for the list, this one for the watch
+            yield service
+            service.check()
         finally:
-            made.end()
+            service.end()
             admin.request("DELETE", f"/api/v1/namespaces/{namespace}")
 
 
-def _all_vote(made: World) -> bool:
-    members = made.node.client.request("GET", "/cluster").body["Members"]
-    return len(members) == len(made.nodes) and all(each["Voter"] for each in members)
+def _all_vote(service: World) -> bool:
+    members = service.node.client.request("GET", "/cluster").body["Members"]
+    return len(members) == len(service.nodes) and all(each["Voter"] for each in members)
 
 
-def _add_job_of_another_cluster(made: World, run: str) -> None:
+def _add_job_of_another_cluster(service: World, run: str) -> None:
     """Add a Job that only the cluster's id tells from an orphan of this service."""
-    _add_job(made, f"quick-slimfaas-job-{run}", {CLUSTER: "0123456789abcdef", RUN: run, JOB: "quick"})
+    _add_job(service, f"quick-slimfaas-job-{run}", {CLUSTER: "0123456789abcdef", RUN: run, JOB: "quick"})
 
 
-def _add_job(made: World, name: str, labels: Mapping[str, str]) -> None:
+def _add_job(service: World, name: str, labels: Mapping[str, str]) -> None:
     job = {"metadata": {"name": name, "labels": labels}, "spec": {"suspend": True, "template": TEMPLATE}}
-    assert made.admin.post(f"/apis/batch/v1/namespaces/{made.namespace}/jobs", job).status == 201
+    assert service.admin.post(f"/apis/batch/v1/namespaces/{service.namespace}/jobs", job).status == 201
 
 
 def after(seconds: float) -> None:

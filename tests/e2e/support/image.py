@@ -90,8 +90,8 @@ def _import_base(podman: Sequence[str], directory: Path) -> None:
 
 def _packages(directory: Path) -> list[Path]:
     """Download the packages of the base with their dependencies, from this machine's package sources."""
-    places = {"Dir::State": directory / "state", "Dir::Cache": directory / "cache", "Dir::State::status": "/dev/null"}
-    options = [f"--option={name}={value}" for name, value in {**places, "APT::Sandbox::User": "root"}.items()]
+    paths = {"Dir::State": directory / "state", "Dir::Cache": directory / "cache", "Dir::State::status": "/dev/null"}
+    options = [f"--option={name}={value}" for name, value in {**paths, "APT::Sandbox::User": "root"}.items()]
     for folder in ("state", "cache"):
         (directory / folder).mkdir(parents=True)
     install = ["--yes", "--no-install-recommends", "--download-only", "install", *BASE]

@@ -56,7 +56,7 @@ class World:
         self._api = api
         self.seen: list[Observation] = []
         self._runs = (RunId(number.to_bytes(10, "big")) for number in itertools.count())
-        self._news = trio.Event()
+        self._changed = trio.Event()
 
     # The port -------------------------------------------------------------------------------------------------------
 
@@ -79,15 +79,15 @@ class World:
 
     async def output(self, job: ObservedJob, attempt: int | None = None, tail_lines: int | None = None) -> bytes:
         """The present output of an attempt."""
-        pieces = self.jobs.output(job.name, job.uid, attempt, tail_lines, follow=False)
-        return b"".join([piece async for piece in pieces])
+        chunks = self.jobs.output(job.name, job.uid, attempt, tail_lines, follow=False)
+        return b"".join([chunk async for chunk in chunks])
 
     async def watch(self) -> None:
         """Record all observations, for ever."""
         async for observation in self.jobs.observe():
             self.seen.append(observation)
-            self._news.set()
-            self._news = trio.Event()
+            self._changed.set()
+            self._changed = trio.Event()
 
     async def wait_for(self, holds: Callable[[Observation], bool], since: int = 0) -> Observation:
         """The first observation for which this holds, from number `since` on. Waits until there is one."""
@@ -96,7 +96,7 @@ class World:
                 for observation in self.seen[since:]:
                     if holds(observation):
                         return observation
-                await self._news.wait()
+                await self._changed.wait()
 
     async def phase(self, job: ObservedJob, phase: Phase, since: int = 0) -> ObservedJob:
         """The object as it was when it was first seen in this phase."""

@@ -57,8 +57,8 @@ def built(folder: Path) -> list[Manifest]:
     [kustomization] = read(folder / "kustomization.yaml")
     unknown = set(kustomization) - {"apiVersion", "kind", "resources", "components", "namespace", "patches"}
     assert not unknown, f"this is not kustomize: {unknown}"
-    places = [folder / name for name in (*kustomization["resources"], *kustomization.get("components", ()))]
-    objects = [each for place in places for each in _resource(place)]
+    paths = [folder / name for name in (*kustomization["resources"], *kustomization.get("components", ()))]
+    objects = [each for path in paths for each in _resource(path)]
     for patch in kustomization.get("patches", ()):
         [change] = read(folder / patch["path"])
         [changed] = [each for each in objects if identity(each) == identity(change)]
@@ -93,12 +93,12 @@ def post(api: Api, manifest: Manifest, query: str = "") -> ApiResponse:
 def apply(api: Api, objects: list[Manifest]) -> None:
     """Create these objects."""
     for each in objects:
-        answer = post(api, each)
-        assert answer.status == 201, (identity(each), answer)
+        response = post(api, each)
+        assert response.status == 201, (identity(each), response)
 
 
-def _resource(place: Path) -> Iterator[Manifest]:
-    yield from built(place) if place.is_dir() else read(place)
+def _resource(path: Path) -> Iterator[Manifest]:
+    yield from built(path) if path.is_dir() else read(path)
 
 
 def _namespace(manifest: Manifest) -> str:

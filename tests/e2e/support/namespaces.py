@@ -11,17 +11,17 @@ from tests.deploy.support.nodes import until
 
 def new_namespace(api: Api, name: str, labels: Mapping[str, str] | None = None) -> None:
     """Create a namespace in which pods can start."""
-    answer = api.post("/api/v1/namespaces", {"metadata": {"name": name, "labels": labels or {}}})
-    assert answer.status == 201, answer
+    response = api.post("/api/v1/namespaces", {"metadata": {"name": name, "labels": labels or {}}})
+    assert response.status == 201, response
     await_account(api, name)
 
 
 @contextmanager
 def temporary_namespace(api: Api) -> Iterator[str]:
     """A new namespace whose name nobody else has. It is deleted afterwards, without waiting for that."""
-    answer = api.post("/api/v1/namespaces", {"metadata": {"generateName": "slimjobs-test-"}})
-    assert answer.status == 201, answer
-    name: str = answer.body["metadata"]["name"]
+    response = api.post("/api/v1/namespaces", {"metadata": {"generateName": "slimjobs-test-"}})
+    assert response.status == 201, response
+    name: str = response.body["metadata"]["name"]
     try:
         await_account(api, name)
         yield name

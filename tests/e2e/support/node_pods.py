@@ -26,9 +26,9 @@ def service_account(plane: ControlPlane, namespace: str, directory: Path, name: 
     directory.mkdir(exist_ok=True)
     request = {"spec": {"expirationSeconds": TOKEN_SECONDS}}
     path = f"/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token"
-    answer = plane.api("admin").post(path, request)
-    assert answer.status == 201, answer
-    (directory / "token").write_text(answer.body["status"]["token"])
+    response = plane.api("admin").post(path, request)
+    assert response.status == 201, response
+    (directory / "token").write_text(response.body["status"]["token"])
     (directory / "namespace").write_text(namespace)
     (directory / "ca.crt").write_bytes(plane.layout.certificate.read_bytes())
     return directory
@@ -115,6 +115,6 @@ def _pod(
         "SlimData__Directory": str(directory / "database"),
         "SlimData__BackupDirectory": "",
     }
-    named_alike, _, _ = name.rpartition("-")  # the StatefulSet, and its service account
-    account = service_account(plane, namespace, directory / "serviceaccount", named_alike)
+    stateful_set, _, _ = name.rpartition("-")  # the StatefulSet, and its service account
+    account = service_account(plane, namespace, directory / "serviceaccount", stateful_set)
     return pod(name, directory / "database", account, {**environment, **where}, launcher)

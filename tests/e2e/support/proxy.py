@@ -28,7 +28,7 @@ RESPONSE_TIMEOUT_SECONDS: Final = 120.0
 RETRY_AFTER_SECONDS: Final = 2
 CHUNK_BYTES: Final = 65536
 GONE: Final = (OSError, http.client.HTTPException)
-_OF_THE_CONNECTION: Final = frozenset({"host", "connection", "transfer-encoding", "content-length", "accept-encoding"})
+_HOP_HEADERS: Final = frozenset({"host", "connection", "transfer-encoding", "content-length", "accept-encoding"})
 
 
 class Rule:
@@ -69,9 +69,9 @@ class DropResponse(Rule):
 class Refuse(Rule):
     """Answer with this status. The API server does not get the request."""
 
-    def __init__(self, answer: int, times: int) -> None:
+    def __init__(self, status: int, times: int) -> None:
         super().__init__(times)
-        self.response = answer
+        self.response = status
 
 
 class Silence(Rule):
@@ -182,7 +182,7 @@ class _Handler(BaseHTTPRequestHandler):
         if rule is not None:
             rule.matched.set()
         if isinstance(rule, Refuse):
-            self._answer(rule.response, json.dumps(_status(rule.response)).encode())
+            self._respond(rule.response, json.dumps(_status(rule.response)).encode())
             return
         if isinstance(rule, Hold):
             rule.wait()
@@ -199,7 +199,7 @@ class _Handler(BaseHTTPRequestHandler):
     do_GET = do_POST = do_PATCH = do_DELETE = _pass
 
     def _own_headers(self) -> dict[str, str]:
-        return {name: value for name, value in self.headers.items() if name.lower() not in _OF_THE_CONNECTION}
+        return {name: value for name, value in self.headers.items() if name.lower() not in _HOP_HEADERS}
 
     def _relay(self, rule: Rule | None, response: http.client.HTTPResponse) -> None:
         if response.chunked and "watch=" in self.path:
@@ -214,9 +214,9 @@ class _Handler(BaseHTTPRequestHandler):
         if isinstance(rule, DropResponse):
             self.close_connection = True
             return
-        self._answer(response.status, content, response.getheader("Content-Type", "application/json"))
+        self._respond(response.status, content, response.getheader("Content-Type", "application/json"))
 
-    def _answer(self, status: int, content: bytes, kind: str = "application/json") -> None:
+    def _respond(self, status: int, content: bytes, kind: str = "application/json") -> None:
         self.send_response(status)
         self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(len(content)))
@@ -231,13 +231,13 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_header("Transfer-Encoding", "chunked")
         self.end_headers()
         while True:
-            piece = response.read1(CHUNK_BYTES)
+            chunk = response.read1(CHUNK_BYTES)
             if (silence := self.server.proxy.silence) is not None:
                 silence.matched.set()
                 silence.wait()
                 raise ConnectionError("what was silent is never heard again")
-            self.wfile.write(b"%x\r\n%s\r\n" % (len(piece), piece))
-            if not piece:
+            self.wfile.write(b"%x\r\n%s\r\n" % (len(chunk), chunk))
+            if not chunk:
                 return
 
 

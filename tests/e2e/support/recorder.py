@@ -20,8 +20,8 @@ from tests.deploy.support.nodes import until
 
 COLLECTIONS: Final[Mapping[str, str]] = {"Job": "/apis/batch/v1", "Pod": "/api/v1"}
 PAUSE_SECONDS: Final = 0.1
-SILENCE_SECONDS: Final = 5.0
-OVER: Final = ("Succeeded", "Failed")
+IDLE_TIMEOUT_SECONDS: Final = 5.0
+TERMINAL_PHASES: Final = ("Succeeded", "Failed")
 RUN: Final = "slimfaas-job-element-id"
 JOB: Final = "slimfaas-job-name"
 CLUSTER: Final = "slimfaas-cluster"
@@ -49,7 +49,7 @@ class Version(NamedTuple):
     @property
     def is_alive(self) -> bool:
         """Whether any container of the pod may run."""
-        return self.change != "DELETED" and self.object["status"].get("phase") not in OVER
+        return self.change != "DELETED" and self.object["status"].get("phase") not in TERMINAL_PHASES
 
 
 class Recorder:
@@ -88,7 +88,7 @@ class Recorder:
                 with suppress(OSError):
                     connection.sock.shutdown(socket.SHUT_RDWR)
         for thread in self._threads:
-            thread.join(2 * SILENCE_SECONDS)
+            thread.join(2 * IDLE_TIMEOUT_SECONDS)
 
     def _path(self, kind: str) -> str:
         return f"{COLLECTIONS[kind]}/namespaces/{self._namespace}/{kind.lower()}s"
@@ -114,9 +114,11 @@ class Recorder:
                 self._ended.wait(PAUSE_SECONDS)
 
     def _lines(self, path: str) -> Iterator[bytes]:
-        place = self._plane.layout
-        trust = ssl.create_default_context(cafile=place.certificate)
-        connection = http.client.HTTPSConnection("127.0.0.1", place.api_port, timeout=SILENCE_SECONDS, context=trust)
+        layout = self._plane.layout
+        trust = ssl.create_default_context(cafile=layout.certificate)
+        connection = http.client.HTTPSConnection(
+            "127.0.0.1", layout.api_port, timeout=IDLE_TIMEOUT_SECONDS, context=trust
+        )
         self._connections.add(connection)
         try:
             connection.request("GET", path, headers={"Authorization": "Bearer admin"})
@@ -167,13 +169,13 @@ def recording(plane: ControlPlane, namespace: str) -> Iterator[Recorder]:
 def check_history(versions: list[Version], cluster: str, caps: Mapping[str, int], deleted: Mapping[str, int]) -> None:
     """Fail if something forbidden happened. `deleted`: each deleted run, and the revision of the acknowledgement."""
     ours = [each for each in versions if each.label(CLUSTER) == cluster]
-    _at_most_one_job_of_a_run_is_released(ours)
-    _nothing_starts_after_an_acknowledged_delete(ours, deleted)
-    _pods_are_never_more_than_the_cap(ours, caps)
-    _nobody_elses_job_is_touched([each for each in versions if each.kind == "Job" and each.label(CLUSTER) != cluster])
+    _check_single_release(ours)
+    _check_no_start_after_delete(ours, deleted)
+    _check_caps(ours, caps)
+    _check_foreign_jobs_untouched([each for each in versions if each.kind == "Job" and each.label(CLUSTER) != cluster])
 
 
-def _at_most_one_job_of_a_run_is_released(ours: list[Version]) -> None:
+def _check_single_release(ours: list[Version]) -> None:
     released: dict[str, set[str]] = defaultdict(set)
     for each in ours:
         if each.is_released:
@@ -182,16 +184,16 @@ def _at_most_one_job_of_a_run_is_released(ours: list[Version]) -> None:
     assert not several, f"more than one Job was released: {several}"
 
 
-def _nothing_starts_after_an_acknowledged_delete(ours: list[Version], deleted: Mapping[str, int]) -> None:
-    begun: dict[str, Version] = {}
+def _check_no_start_after_delete(ours: list[Version], deleted: Mapping[str, int]) -> None:
+    started: dict[str, Version] = {}
     for each in ours:
         if each.kind == "Pod" or each.is_released:
-            begun.setdefault(each.uid, each)
-    late = [each for each in begun.values() if each.revision > deleted.get(each.label(RUN), each.revision)]
+            started.setdefault(each.uid, each)
+    late = [each for each in started.values() if each.revision > deleted.get(each.label(RUN), each.revision)]
     assert not late, f"it was begun after its deletion: {late}"
 
 
-def _pods_are_never_more_than_the_cap(ours: list[Version], caps: Mapping[str, int]) -> None:
+def _check_caps(ours: list[Version], caps: Mapping[str, int]) -> None:
     living: dict[str, set[str]] = defaultdict(set)
     for each in ours:
         if each.kind == "Pod":
@@ -200,7 +202,7 @@ def _pods_are_never_more_than_the_cap(ours: list[Version], caps: Mapping[str, in
             assert len(pods) <= caps[each.label(JOB)], f"more pods than the cap of {each.label(JOB)} at {each.revision}"
 
 
-def _nobody_elses_job_is_touched(foreign: list[Version]) -> None:
+def _check_foreign_jobs_untouched(foreign: list[Version]) -> None:
     """Nobody else's Job may be changed, except for its status, which Kubernetes writes."""
     first: dict[str, object] = {}
     for each in foreign:

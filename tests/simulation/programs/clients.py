@@ -37,9 +37,9 @@ class Clients:
         self._big_share = self._random.choice([0.0, 0.0, 0.1, 0.4])
         self._pause_seconds = self._random.choice([0.02, 0.1, 0.4])
 
-    async def call(self, most: int | None) -> None:
+    async def call(self, limit: int | None) -> None:
         """Make requests until there were this many. None: for ever."""
-        while most is None or self.calls < most:
+        while limit is None or self.calls < limit:
             await trio.sleep(self._random.uniform(0, 2 * self._pause_seconds))
             self._cluster.nursery.start_soon(self._call)
 
@@ -48,26 +48,26 @@ class Clients:
         if roll < 0.15:
             await self._trigger_with_key()
         elif roll < 0.5 or not self.triggered:
-            await self._ask(self._trigger())
+            await self._request(self._trigger())
         elif roll < 0.6:
             job, run = self._random.choice(self.triggered)
-            await self._ask(DeleteRun(job, run, True))
+            await self._request(DeleteRun(job, run, True))
         else:
-            await self._ask(self._question(), stale=self._random.random() < 0.2)
+            await self._request(self._query(), stale=self._random.random() < 0.2)
 
-    async def _ask(self, said: Command | Query, *, stale: bool = False) -> Reply | None:
+    async def _request(self, message: Command | Query, *, stale: bool = False) -> Reply | None:
         serving = self._cluster.serving
         if not serving:
             return None
-        patience = self._random.uniform(0, 2) if self._random.random() < 0.2 else TIMEOUT_SECONDS
+        timeout = self._random.uniform(0, 2) if self._random.random() < 0.2 else TIMEOUT_SECONDS
         self.calls += 1
         self.waiting += 1
         began_at = trio.current_time()
-        reply = await self._cluster.request(self._random.choice(serving), said, patience, stale=stale)
+        reply = await self._cluster.request(self._random.choice(serving), message, timeout, stale=stale)
         self.waiting -= 1
         self.answered += reply is not None
         waited = trio.current_time() - began_at
-        assert waited < TIMEOUT_SECONDS, f"nobody answered {said} for {waited} s"
+        assert waited < TIMEOUT_SECONDS, f"nobody answered {message} for {waited} s"
         return reply
 
     # Requests -------------------------------------------------------------------------------------------------------
@@ -93,17 +93,19 @@ class Clients:
         named = IdempotencyKey(key.encode().ljust(16), bytes(16))
         for _ in range(self._random.choice([1, 3, 5])):
             (run,) = self._mint(job, 1)
-            reply = await self._ask(Trigger((RunRequest(run, job),), True, named))
+            reply = await self._request(Trigger((RunRequest(run, job),), True, named))
             if reply is not None and isinstance(reply.value, RunsAccepted):
                 self._compare(key, reply.value)
                 return
             await trio.sleep(self._random.uniform(0, 1))
 
     def _compare(self, key: str, accepted: RunsAccepted) -> None:
-        told = self.keyed.setdefault(key, set(accepted.runs))
-        assert told == set(accepted.runs), f"of the key {key!r} somebody was told {told}, another {accepted.runs}"
+        known_runs = self.keyed.setdefault(key, set(accepted.runs))
+        assert known_runs == set(accepted.runs), (
+            f"of the key {key!r} somebody was told {known_runs}, another {accepted.runs}"
+        )
 
-    def _question(self) -> Query:
+    def _query(self) -> Query:
         job, run = self._random.choice(self.triggered)
         match self._random.randrange(8):
             case 0:

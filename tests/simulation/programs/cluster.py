@@ -57,7 +57,7 @@ def configuration(version: int) -> bytes:
 
 
 class Host:
-    """A host with its disk and its clock. `life` is the process that runs on it now.
+    """A host with its disk and its clock. `process` is the process that runs on it now.
 
     `disk_seconds`: the shortest and longest time that the disk takes for a batch. `skew_ms`: the error of the wall
     clock. `configuration`: the content of the configuration file.
@@ -75,7 +75,8 @@ class Host:
 class Cluster:
     """The hosts, the network, the orchestrator, and what checks them.
 
-    `gone`: callers that stopped waiting. `votes`: for whom each node voted in each term. `over`: nothing is restarted.
+    `abandoned`: callers that stopped waiting. `votes`: for whom each node voted in each term. `stopping`: nothing is
+    restarted.
     """
 
     def __init__(self, seed: int, nursery: trio.Nursery) -> None:
@@ -88,11 +89,11 @@ class Cluster:
         self.consistency = ConsistencyChecker()
         self.server.objects.checked = self.consistency.checked
         self.clients = ClientChecker(self.consistency, self.server.objects)
-        self.gone: set[Token] = set()
+        self.abandoned: set[Token] = set()
         self.votes: dict[tuple[NodeId, Term], NodeId] = {}
-        self.over = False
+        self.stopping = False
         self.slowest_start_seconds = 3.0
-        self._lives = 0
+        self._process_count = 0
         interval = self.random.choice([7, 30, 50_000])
         election = self.random.choice([1000, 1000, 400])
         self.hosts = {name: Host(name, settings_of(name, interval, election)) for name in NAMES}
@@ -102,90 +103,90 @@ class Cluster:
     def boot(self, host: Host) -> None:
         """Start a process on the host. It is started again when it ends."""
         assert host.process is None, f"{host.name} lives"
-        self._lives += 1
-        host.process = NodeProcess(self, host, self._lives)
+        self._process_count += 1
+        host.process = NodeProcess(self, host, self._process_count)
         self.network.blackholed.discard(host.name)
         self.network.changed()
         self.nursery.start_soon(self._live, host, host.process)
 
-    async def _live(self, host: Host, life: NodeProcess) -> None:
+    async def _live(self, host: Host, process: NodeProcess) -> None:
         try:
-            await life.run()
+            await process.run()
         except* PowerLost:
-            self.on_power_loss(life)
+            self.on_power_loss(process)
         except* DiskFailed as failures:
             self.trace.record(host.name, "ends:", *map(str, failures.exceptions))
-            if life.disk is None:  # it failed while it was opened
-                self.disk_failed(life, failures.exceptions[0].__cause__)
-        self._buried(host, life)
-        if not self.over:
+            if process.disk is None:  # it failed while it was opened
+                self.disk_failed(process, failures.exceptions[0].__cause__)
+        self._on_exit(host, process)
+        if not self.stopping:
             await trio.sleep(self.random.uniform(0.01, self.slowest_start_seconds))
             self.boot(host)
 
-    def _buried(self, host: Host, life: NodeProcess) -> None:
-        life.dead = True
+    def _on_exit(self, host: Host, process: NodeProcess) -> None:
+        process.dead = True
         self.clients.node_died(host.name)
         self.server.objects.feeds.pop(host.name, None)
         host.process = None
-        if host.files is life.files:  # a kill leaves a copy instead
+        if host.files is process.files:  # a kill leaves a copy instead
             host.files.kill()
         self.resume(host)
-        life.ended.set()
+        process.ended.set()
 
-    def kill(self, life: NodeProcess, steps: int = 0, *, power: bool = False) -> None:
+    def kill(self, process: NodeProcess, steps: int = 0, *, power: bool = False) -> None:
         """Kill the process after this many more operations of its disk.
 
         With `power`, part of what was not synced is lost, and the peers are not told that the process is gone.
         """
-        self.trace.record(life.name, "loses its power" if power else "is killed", "after", steps, "operations")
+        self.trace.record(process.name, "loses its power" if power else "is killed", "after", steps, "operations")
         if power:
-            self.network.blackholed.add(life.name)
-        life.end()
-        if life.disk is not None:
-            life.disk.work_on(steps)
-        self._leave_files(life, power=power)
+            self.network.blackholed.add(process.name)
+        process.end()
+        if process.disk is not None:
+            process.disk.work_on(steps)
+        self._leave_files(process, power=power)
 
-    def on_power_loss(self, life: NodeProcess) -> None:
+    def on_power_loss(self, process: NodeProcess) -> None:
         """The power fails in the middle of a disk operation."""
-        if not life.dead:
-            self.trace.record(life.name, "loses its power while its disk works")
-            self.network.blackholed.add(life.name)
-            life.end()
-            self._leave_files(life, power=True)
+        if not process.dead:
+            self.trace.record(process.name, "loses its power while its disk works")
+            self.network.blackholed.add(process.name)
+            process.end()
+            self._leave_files(process, power=True)
 
-    def disk_failed(self, life: NodeProcess, error: BaseException | None) -> None:
+    def disk_failed(self, process: NodeProcess, error: BaseException | None) -> None:
         """A sync has failed, or the disk is full. After a failed sync, unsynced data may or may not be on the disk."""
         assert isinstance(error, OSError), f"no disk does this: {error!r}"
         assert error.errno in {errno.EIO, errno.ENOSPC}, f"no disk here does this: {error!r}"
-        self.trace.record(life.name, "has a disk that fails:", error)
-        life.files.syncs_to_failure = None
+        self.trace.record(process.name, "has a disk that fails:", error)
+        process.files.syncs_to_failure = None
         if error.errno == errno.EIO:
-            life.files.forget_unsynced(self.random)
+            process.files.forget_unsynced(self.random)
 
-    def _leave_files(self, life: NodeProcess, *, power: bool) -> None:
+    def _leave_files(self, process: NodeProcess, *, power: bool) -> None:
         """Give the host a copy of the files, which the dead process cannot change."""
-        life.files.steps_to_power_loss = None
-        left = copy.deepcopy(life.files)
+        process.files.steps_to_power_loss = None
+        left = copy.deepcopy(process.files)
         if power:
             left.crash(self.random)
         else:
             left.kill()
-        life.host.files = left
+        process.host.files = left
 
-    async def stop(self, life: NodeProcess) -> None:
+    async def stop(self, process: NodeProcess) -> None:
         """Stop the process as SIGTERM does: a leader hands over first, then everything is closed."""
-        self.trace.record(life.name, "is stopped")
-        if life.node is not None:
-            await life.node.hand_over(life.host.settings.election_milliseconds / 1000)
-        if not life.dead:
-            life.stops()
-            await life.ended.wait()
+        self.trace.record(process.name, "is stopped")
+        if process.node is not None:
+            await process.node.hand_over(process.host.settings.election_milliseconds / 1000)
+        if not process.dead:
+            process.cancel_tasks()
+            await process.ended.wait()
 
-    def suspend(self, life: NodeProcess) -> None:
+    def suspend(self, process: NodeProcess) -> None:
         """Pause the process while time passes."""
-        self.trace.record(life.name, "stands still")
-        life.suspended = True
-        self.network.held.add(life.name)
+        self.trace.record(process.name, "stands still")
+        process.suspended = True
+        self.network.held.add(process.name)
 
     def resume(self, host: Host) -> None:
         """Let the messages of a paused host pass again."""
@@ -202,24 +203,24 @@ class Cluster:
     @property
     def leader(self) -> NodeProcess | None:
         """The process that leads in the highest term, if there is one."""
-        leading = [life for life in self.serving if raft_of(life.checked_machine).role is Role.LEADER]
-        return max(leading, key=lambda life: raft_of(life.checked_machine).term, default=None)
+        leading = [process for process in self.serving if raft_of(process.checked_machine).role is Role.LEADER]
+        return max(leading, key=lambda process: raft_of(process.checked_machine).term, default=None)
 
     # Requests -------------------------------------------------------------------------------------------------------
 
     async def request(
-        self, life: NodeProcess, said: Command | Query, seconds: float = 60.0, *, stale: bool = False
+        self, process: NodeProcess, message: Command | Query, seconds: float = 60.0, *, stale: bool = False
     ) -> Reply | None:
         """A node's reply. None if the node died, or if the caller gave up."""
 
         async def call(node: Node) -> Reply:
-            if isinstance(said, Command):
-                return await node.command(said, self.consistency.audit_checker.actor_for(said))
-            return await node.query(said, stale)
+            if isinstance(message, Command):
+                return await node.command(message, self.consistency.audit_checker.actor_for(message))
+            return await node.query(message, stale)
 
-        reply = await life.request(call, seconds)
+        reply = await process.request(call, seconds)
         self.trace.record(
-            life.name, "is asked", type(said).__name__, "and", "says nothing" if reply is None else "answers"
+            process.name, "is asked", type(message).__name__, "and", "says nothing" if reply is None else "answers"
         )
         return reply
 

@@ -80,9 +80,9 @@ def seeded(seed: int) -> Iterator[None]:
         yield
 
 
-def run(seed: int, story: Callable[[], Awaitable[None]]) -> None:
+def run(seed: int, scenario: Callable[[], Awaitable[None]]) -> None:
     """Run this to its end. The clock jumps ahead whenever all tasks wait."""
     clock = MockClock(autojump_threshold=0)
     clock.jump(Random(seed).uniform(1, 1e5))
     with seeded(seed):
-        trio.run(story, clock=clock, strict_exception_groups=True)
+        trio.run(scenario, clock=clock, strict_exception_groups=True)

@@ -26,7 +26,7 @@ class FaultInjector:
 
     def __init__(self, cluster: Cluster, wanted: Collection[str]) -> None:
         self.cluster, self.random = cluster, cluster.random
-        self.calm_seconds = self.random.choice([0.3, 1.0, 3.0])
+        self.interval_seconds = self.random.choice([0.3, 1.0, 3.0])
         weights = {fault: weight * self.random.choice([0, 1, 1, 3]) for fault, weight in FAULTS.items()}
         drawn = {fault: weight for fault, weight in weights.items() if weight} or dict(FAULTS)
         self.faults = {fault: weight for fault, weight in drawn.items() if fault.__name__ in wanted}
@@ -34,7 +34,7 @@ class FaultInjector:
     async def inject_forever(self, nursery: trio.Nursery) -> None:
         """Cause one fault after the other. They may overlap."""
         while self.faults:
-            await trio.sleep(self.random.uniform(0.001, 2 * self.calm_seconds))
+            await trio.sleep(self.random.uniform(0.001, 2 * self.interval_seconds))
             (fault,) = self.random.choices(list(self.faults), list(self.faults.values()))
             self.cluster.trace.faults[fault.__name__] += 1
             nursery.start_soon(fault, self)
@@ -46,9 +46,9 @@ class FaultInjector:
             return leader
         return self.random.choice(serving) if serving else None
 
-    async def pause(self, least: float, most: float) -> None:
+    async def pause(self, least: float, limit: float) -> None:
         """Wait while the fault lasts."""
-        await trio.sleep(self.random.uniform(least, most))
+        await trio.sleep(self.random.uniform(least, limit))
 
     @property
     def can_lose_disk(self) -> bool:
@@ -56,164 +56,169 @@ class FaultInjector:
         serving = self.cluster.serving
         if len(serving) < len(NAMES):
             return False
-        nodes = {life.checked_machine.id for life in serving}
-        seen = [self.cluster.consistency.membership, *(raft_of(life.checked_machine).membership for life in serving)]
+        nodes = {process.checked_machine.id for process in serving}
+        seen = [
+            self.cluster.consistency.membership,
+            *(raft_of(process.checked_machine).membership for process in serving),
+        ]
         return all(set(membership.voters) == nodes for membership in seen)
 
 
 Fault = Callable[[FaultInjector], Awaitable[None]]
 
 
-async def kill(harm: FaultInjector) -> None:
+async def kill(injector: FaultInjector) -> None:
     """The process dies. The operating system keeps what was written, synced or not."""
-    if (life := harm.any_process()) is not None:
-        harm.cluster.kill(life, harm.random.randrange(STEPS))
+    if (process := injector.any_process()) is not None:
+        injector.cluster.kill(process, injector.random.randrange(STEPS))
 
 
-async def power_loss(harm: FaultInjector) -> None:
+async def power_loss(injector: FaultInjector) -> None:
     """Part of what was not synced is lost. Sometimes the power fails again while the node starts."""
-    if (life := harm.any_process()) is not None:
-        harm.cluster.kill(life, harm.random.randrange(STEPS), power=True)
-        if harm.random.random() < 0.3:
-            life.host.files.steps_to_power_loss = harm.random.randint(1, STEPS)
+    if (process := injector.any_process()) is not None:
+        injector.cluster.kill(process, injector.random.randrange(STEPS), power=True)
+        if injector.random.random() < 0.3:
+            process.host.files.steps_to_power_loss = injector.random.randint(1, STEPS)
 
 
-async def power_loss_of_all(harm: FaultInjector) -> None:
-    for life in harm.cluster.serving:
-        harm.cluster.kill(life, harm.random.randrange(STEPS), power=True)
+async def power_loss_of_all(injector: FaultInjector) -> None:
+    for process in injector.cluster.serving:
+        injector.cluster.kill(process, injector.random.randrange(STEPS), power=True)
 
 
-async def wipe(harm: FaultInjector) -> None:
+async def wipe(injector: FaultInjector) -> None:
     """A disk is lost, and a new node takes the place of the one that had it."""
-    if harm.can_lose_disk and (life := harm.any_process()) is not None:
-        harm.cluster.kill(life)
-        harm.cluster.trace.record(life.name, "has lost its disk")
-        life.host.files = SimulatedFiles()
+    if injector.can_lose_disk and (process := injector.any_process()) is not None:
+        injector.cluster.kill(process)
+        injector.cluster.trace.record(process.name, "has lost its disk")
+        process.host.files = SimulatedFiles()
 
 
-async def stop(harm: FaultInjector) -> None:
-    if (life := harm.any_process()) is not None:
-        await harm.cluster.stop(life)
+async def stop(injector: FaultInjector) -> None:
+    if (process := injector.any_process()) is not None:
+        await injector.cluster.stop(process)
 
 
-async def suspend(harm: FaultInjector) -> None:
-    if (life := harm.any_process()) is not None:
-        harm.cluster.suspend(life)
-        await harm.pause(0.01, 6)
-        if not life.dead:
-            await resume(harm.cluster, life)
+async def suspend(injector: FaultInjector) -> None:
+    if (process := injector.any_process()) is not None:
+        injector.cluster.suspend(process)
+        await injector.pause(0.01, 6)
+        if not process.dead:
+            await resume(injector.cluster, process)
 
 
-async def resume(cluster: Cluster, life: NodeProcess) -> None:
-    cluster.trace.record(life.name, "goes on")
-    cluster.resume(life.host)
-    await life.resume()
+async def resume(cluster: Cluster, process: NodeProcess) -> None:
+    cluster.trace.record(process.name, "goes on")
+    cluster.resume(process.host)
+    await process.resume()
 
 
-async def cut(harm: FaultInjector) -> None:
+async def cut(injector: FaultInjector) -> None:
     """Cut one direction of a link, a whole link, or all links of a node."""
-    roads, (one, two, three) = harm.cluster.network, harm.random.sample(NAMES, 3)
-    cut = harm.random.choice(
+    network, (one, two, three) = injector.cluster.network, injector.random.sample(NAMES, 3)
+    cut = injector.random.choice(
         [{(one, two)}, {(one, two), (two, one)}, {(one, two), (two, one), (one, three), (three, one)}]
     )
-    harm.cluster.trace.record("cut:", *sorted(cut))
-    roads.cut |= cut
-    roads.changed()
-    await harm.pause(0.1, 8)
-    roads.cut -= cut
-    roads.changed()
+    injector.cluster.trace.record("cut:", *sorted(cut))
+    network.cut |= cut
+    network.changed()
+    await injector.pause(0.1, 8)
+    network.cut -= cut
+    network.changed()
 
 
-async def degrade_network(harm: FaultInjector) -> None:
+async def degrade_network(injector: FaultInjector) -> None:
     """Messages are slow for a while, and some are very late."""
-    roads = harm.cluster.network
-    roads.latency = (0.00005, harm.random.choice([0.002, 0.02, 0.2]))
-    roads.late = harm.random.choice([0.0, 0.01, 0.1])
-    harm.cluster.trace.record("weather:", roads.latency, roads.late)
-    await harm.pause(0.5, 8)
-    roads.latency, roads.late = HEALTHY, 0.0
+    network = injector.cluster.network
+    network.latency = (0.00005, injector.random.choice([0.002, 0.02, 0.2]))
+    network.late = injector.random.choice([0.0, 0.01, 0.1])
+    injector.cluster.trace.record("weather:", network.latency, network.late)
+    await injector.pause(0.5, 8)
+    network.latency, network.late = HEALTHY, 0.0
 
 
-async def reset(harm: FaultInjector) -> None:
+async def reset(injector: FaultInjector) -> None:
     """Connections end in the middle of a message."""
-    for _ in range(harm.random.choice([1, 1, 6])):
-        harm.cluster.network.reset()
+    for _ in range(injector.random.choice([1, 1, 6])):
+        injector.cluster.network.reset()
 
 
-async def clock(harm: FaultInjector) -> None:
+async def clock(injector: FaultInjector) -> None:
     """A wall clock jumps, sometimes so far that its node must not lead."""
-    host = harm.cluster.hosts[harm.random.choice(NAMES)]
-    jump_ms = harm.random.choice([50, 1000, 1000, 20_000])
-    host.skew_ms = harm.random.randint(-jump_ms, jump_ms)
-    harm.cluster.trace.record("the clock of", host.name, "is wrong by", host.skew_ms)
+    host = injector.cluster.hosts[injector.random.choice(NAMES)]
+    jump_ms = injector.random.choice([50, 1000, 1000, 20_000])
+    host.skew_ms = injector.random.randint(-jump_ms, jump_ms)
+    injector.cluster.trace.record("the clock of", host.name, "is wrong by", host.skew_ms)
 
 
-async def slow_disk(harm: FaultInjector) -> None:
+async def slow_disk(injector: FaultInjector) -> None:
     """A disk is slow, or stalls for seconds."""
-    host = harm.cluster.hosts[harm.random.choice(NAMES)]
-    host.disk_seconds = harm.random.choice([(0.001, 0.02), (0.001, 0.3), (0.001, 3.0), (2.0, 5.0)])
-    harm.cluster.trace.record("the disk of", host.name, "takes", host.disk_seconds)
-    await harm.pause(0.1, 6)
+    host = injector.cluster.hosts[injector.random.choice(NAMES)]
+    host.disk_seconds = injector.random.choice([(0.001, 0.02), (0.001, 0.3), (0.001, 3.0), (2.0, 5.0)])
+    injector.cluster.trace.record("the disk of", host.name, "takes", host.disk_seconds)
+    await injector.pause(0.1, 6)
     host.disk_seconds = FAST
 
 
-async def failing_disk(harm: FaultInjector) -> None:
+async def failing_disk(injector: FaultInjector) -> None:
     """One of the next syncs fails, which ends the node."""
-    if (life := harm.any_process()) is not None:
-        harm.cluster.trace.record("the disk of", life.name, "will fail")
-        life.files.syncs_to_failure = 1 + harm.random.randrange(6)
+    if (process := injector.any_process()) is not None:
+        injector.cluster.trace.record("the disk of", process.name, "will fail")
+        process.files.syncs_to_failure = 1 + injector.random.randrange(6)
 
 
-async def full_disk(harm: FaultInjector) -> None:
+async def full_disk(injector: FaultInjector) -> None:
     """A disk fills up, at once or after a little more."""
-    host = harm.cluster.hosts[harm.random.choice(NAMES)]
-    left = harm.random.choice([0, 500, 20_000, 200_000])
-    harm.cluster.trace.record("the disk of", host.name, "has only", left, "bytes left")
+    host = injector.cluster.hosts[injector.random.choice(NAMES)]
+    left = injector.random.choice([0, 500, 20_000, 200_000])
+    injector.cluster.trace.record("the disk of", host.name, "has only", left, "bytes left")
     host.files.capacity = host.files.used + left
-    await harm.pause(0.5, 6)
+    await injector.pause(0.5, 6)
     host.files.capacity = None
 
 
-async def transfer(harm: FaultInjector) -> None:
-    if (life := harm.any_process()) is not None:
-        await harm.cluster.request(life, TransferLeadership(harm.random.choice(["", *NAMES])))
+async def transfer(injector: FaultInjector) -> None:
+    if (process := injector.any_process()) is not None:
+        await injector.cluster.request(process, TransferLeadership(injector.random.choice(["", *NAMES])))
 
 
-async def reload(harm: FaultInjector) -> None:
+async def reload(injector: FaultInjector) -> None:
     """The configuration file changes on one host or on all, sometimes to something unreadable."""
-    content = configuration(harm.random.randrange(5)) if harm.random.random() < 0.8 else b'{"Configurations": [}'
-    for name in harm.random.choice([NAMES, [harm.random.choice(NAMES)]]):
-        harm.cluster.hosts[name].configuration = content
-        harm.cluster.trace.record(name, "is configured by", len(content), "bytes")
+    content = (
+        configuration(injector.random.randrange(5)) if injector.random.random() < 0.8 else b'{"Configurations": [}'
+    )
+    for name in injector.random.choice([NAMES, [injector.random.choice(NAMES)]]):
+        injector.cluster.hosts[name].configuration = content
+        injector.cluster.trace.record(name, "is configured by", len(content), "bytes")
 
 
-async def disrupt_orchestrator(harm: FaultInjector) -> None:
+async def disrupt_orchestrator(injector: FaultInjector) -> None:
     """The orchestrator is down, or slow, or some requests are late and some answers lost."""
-    server = harm.cluster.server
-    match harm.random.randrange(3):
+    server = injector.cluster.server
+    match injector.random.randrange(3):
         case 0:
             server.down = True
             for feed in server.objects.feeds.values():
                 feed.lose("the server is down")
         case 1:
-            server.slowest_seconds = harm.random.choice([0.3, 3.0])
+            server.slowest_seconds = injector.random.choice([0.3, 3.0])
         case _:
-            server.lost, server.late = harm.random.choice([0.0, 0.2]), harm.random.choice([0.0, 0.1])
-    harm.cluster.trace.record("orchestrator:", server.down, server.slowest_seconds, server.lost, server.late)
-    await harm.pause(0.5, 8)
-    restore_orchestrator(harm.cluster)
+            server.lost, server.late = injector.random.choice([0.0, 0.2]), injector.random.choice([0.0, 0.1])
+    injector.cluster.trace.record("orchestrator:", server.down, server.slowest_seconds, server.lost, server.late)
+    await injector.pause(0.5, 8)
+    restore_orchestrator(injector.cluster)
 
 
-async def lose_watches(harm: FaultInjector) -> None:
-    for feed in harm.cluster.server.objects.feeds.values():
+async def lose_watches(injector: FaultInjector) -> None:
+    for feed in injector.cluster.server.objects.feeds.values():
         feed.lose("connection lost")
 
 
-async def vanish(harm: FaultInjector) -> None:
+async def vanish(injector: FaultInjector) -> None:
     """Somebody removes an object by hand."""
-    objects = harm.cluster.server.objects
+    objects = injector.cluster.server.objects
     if objects.objects:
-        objects.vanish(harm.random.choice(list(objects.objects)))
+        objects.vanish(injector.random.choice(list(objects.objects)))
 
 
 def restore_orchestrator(cluster: Cluster) -> None:

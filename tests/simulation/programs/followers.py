@@ -23,7 +23,7 @@ from tests.core.machine.support.invariants import Invariant
 from tests.simulation.programs.cluster import NAMES, Cluster
 from tests.simulation.programs.process import NodeProcess
 
-LONGEST_SECONDS: Final = 2.0
+MAX_WAIT_SECONDS: Final = 2.0
 
 
 class EventFollower:
@@ -32,16 +32,16 @@ class EventFollower:
     def __init__(self, cluster: Cluster, wanted: EventQuery, seed: int) -> None:
         self.due: deque[tuple[tuple[Index, int], str]] = deque()
         self._cluster, self._wanted, self._random = cluster, wanted, Random(seed)
-        self._heard = LogResolver()
-        self._whose = EventFilter(self._heard, wanted)
+        self._resolver = LogResolver()
+        self._filter = EventFilter(self._resolver, wanted)
         self._read = Index(0)
-        self._place = Cursor(Index(1))
-        self._without: dict[str, EventsGone] = {}
+        self._cursor = Cursor(Index(1))
+        self._gone_by_node: dict[str, EventsGone] = {}
 
     @property
     def is_behind(self) -> bool:
         """Whether there are events that it has not got yet."""
-        self._read_on()
+        self._read_committed()
         return bool(self.due)
 
     async def follow_forever(self) -> None:
@@ -51,60 +51,60 @@ class EventFollower:
                 await self._follow(self._random.choice(serving), self._random.randint(1, 20))
             await trio.sleep(self._random.uniform(0, 0.1))
 
-    async def _follow(self, life: NodeProcess, pages: int) -> None:
+    async def _follow(self, process: NodeProcess, pages: int) -> None:
         for _ in range(pages):
-            place = self._place
+            cursor = self._cursor
 
-            async def read(node: Node, place: Cursor = place) -> EventPage | EventsGone:
-                return await node.events(place, self._wanted)
+            async def read(node: Node, cursor: Cursor = cursor) -> EventPage | EventsGone:
+                return await node.events(cursor, self._wanted)
 
-            page = await life.request(read, self._random.uniform(0, LONGEST_SECONDS))
+            page = await process.request(read, self._random.uniform(0, MAX_WAIT_SECONDS))
             if page is None:
                 break
             self._cluster.consistency.checked.count(Invariant.EVENTS)
             if isinstance(page, EventsGone):
-                self._miss(life, page)
+                self._miss(process, page)
                 break
-            self._hear(life, page)
+            self._check_page(process, page)
         # The next node gets the id of the last event, and nothing else.
-        self._place = Cursor(self._place.index, self._place.position)
+        self._cursor = Cursor(self._cursor.index, self._cursor.position)
 
-    def _hear(self, life: NodeProcess, page: EventPage) -> None:
-        self._read_on()
-        self._without.clear()
+    def _check_page(self, process: NodeProcess, page: EventPage) -> None:
+        self._read_committed()
+        self._gone_by_node.clear()
         for event in page.events:
-            assert self.due, f"{life.name} tells {event.cursor}, which nobody has committed, or again"
+            assert self.due, f"{process.name} tells {event.cursor}, which nobody has committed, or again"
             due = self.due.popleft()
-            assert (event.cursor.key, event.json.decode()) == due, f"{life.name} tells {event}, and {due} was next"
-            self._resumes_behind(event)
-        assert not self.due or self.due[0][0] >= page.next.key, f"{life.name} leaves out {self.due[0]}"
-        self._place = page.next
+            assert (event.cursor.key, event.json.decode()) == due, f"{process.name} tells {event}, and {due} was next"
+            self._check_resume(event)
+        assert not self.due or self.due[0][0] >= page.next.key, f"{process.name} leaves out {self.due[0]}"
+        self._cursor = page.next
 
-    def _resumes_behind(self, event: RenderedEvent) -> None:
+    def _check_resume(self, event: RenderedEvent) -> None:
         """Check that a client that resumes from this id misses nothing."""
-        behind = cursor_after(str(event.cursor))
-        assert behind is not None
-        assert not self.due or event.cursor.key < behind.key <= self.due[0][0]
+        resumed = cursor_after(str(event.cursor))
+        assert resumed is not None
+        assert not self.due or event.cursor.key < resumed.key <= self.due[0][0]
 
-    def _miss(self, life: NodeProcess, gone: EventsGone) -> None:
+    def _miss(self, process: NodeProcess, gone: EventsGone) -> None:
         """Check that a node really lacks the events that it calls gone. If all nodes lack them, go on without them."""
-        assert gone.oldest > self._place.index, f"{life.name} has {gone.oldest}, and does not tell {self._place}"
-        self._without[life.name] = gone
-        if len(self._without) == len(NAMES):
-            self._read_on()
-            self._place = Cursor(Index(min(each.oldest for each in self._without.values())))
-            while self.due and self.due[0][0] < self._place.key:
+        assert gone.oldest > self._cursor.index, f"{process.name} has {gone.oldest}, and does not tell {self._cursor}"
+        self._gone_by_node[process.name] = gone
+        if len(self._gone_by_node) == len(NAMES):
+            self._read_committed()
+            self._cursor = Cursor(Index(min(each.oldest for each in self._gone_by_node.values())))
+            while self.due and self.due[0][0] < self._cursor.key:
                 self.due.popleft()
-            self._without.clear()
+            self._gone_by_node.clear()
 
-    def _read_on(self) -> None:
+    def _read_committed(self) -> None:
         """Add the events of newly committed entries to `due`."""
         for entry in self._cluster.consistency.entries[self._read :]:
             self._read = entry.index
             record = decode_record(entry.payload) if entry.kind is EntryKind.RECORD else None
             for position, event in enumerate(() if record is None else record.events):
                 assert record is not None
-                self._heard.observe(event)
-                if (told := self._whose.select(event)) is not None:
-                    words = render_event(Cursor(entry.index, position), record, told.event, told.job)
+                self._resolver.observe(event)
+                if (visible := self._filter.select(event)) is not None:
+                    words = render_event(Cursor(entry.index, position), record, visible.event, visible.job)
                     self.due.append(((entry.index, position), format_event(words, as_json=True)))

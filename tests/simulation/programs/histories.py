@@ -23,22 +23,22 @@ class Histories:
         self._random, self._folder = Random(seed), TemporaryDirectory()
         self._stores = {}
 
-    def follow(self, life):
+    def follow(self, process):
         """Now and then, add some committed records to the store of this process's host."""
-        if self._random.random() < TURN_SHARE and life.node is not None and life.node.settled:
-            store = self._store_of(life)
+        if self._random.random() < TURN_SHARE and process.node is not None and process.node.settled:
+            store = self._store_of(process)
             try:
-                store.advance(life.node.settled, self._random.choice((200, 20_000)))
+                store.advance(process.node.settled, self._random.choice((200, 20_000)))
             except (OSError, StorageError):
                 store.close()
 
-    def judge(self, life):
+    def check(self, process):
         """After the faults, the store must be the fold of the common log."""
-        store, chronicle = self._store_of(life), life.cluster.consistency
-        chronicle.checked.count(Invariant.HISTORY)
-        store.catch_up(life.node.settled)
+        store, consistency = self._store_of(process), process.cluster.consistency
+        consistency.checked.count(Invariant.HISTORY)
+        store.catch_up(process.node.settled)
         records = [
-            (each.index, decode_record(each.payload)) for each in chronicle.entries if each.kind is EntryKind.RECORD
+            (each.index, decode_record(each.payload)) for each in consistency.entries if each.kind is EntryKind.RECORD
         ]
         with store.reading() as reader:
             assert_equals_fold(reader, records)
@@ -48,17 +48,19 @@ class Histories:
             store.close()
         self._folder.cleanup()
 
-    def _store_of(self, life):
+    def _store_of(self, process):
         """A new process finds the file of the one before, even if its log is another one by now."""
-        owner, store = self._stores.get(life.name, (None, None))
-        if owner is not life:
+        owner, store = self._stores.get(process.name, (None, None))
+        if owner is not process:
             if store is not None:
                 store.close()
-            storage = life.disk.storage
+            storage = process.disk.storage
             pages = storage.pages()
-            path = Path(self._folder.name, life.name)
-            store = Follower(path, lambda: LogSource(life.files, storage.incarnation, pages, storage.last_index), _open)
-            self._stores[life.name] = life, store
+            path = Path(self._folder.name, process.name)
+            store = Follower(
+                path, lambda: LogSource(process.files, storage.incarnation, pages, storage.last_index), _open
+            )
+            self._stores[process.name] = process, store
         return store
 
 

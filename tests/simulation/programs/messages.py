@@ -18,26 +18,26 @@ _LOGGER = logging.getLogger("slimjobs")
 
 
 class _TraceHandler(logging.Handler):
-    def __init__(self, tale: Trace) -> None:
+    def __init__(self, trace: Trace) -> None:
         super().__init__(logging.INFO)
-        self._tale = tale
+        self._trace = trace
 
     def emit(self, record: logging.LogRecord) -> None:
-        self._tale.mention(current_host_name(), "says:", record.getMessage())
+        self._trace.mention(current_host_name(), "says:", record.getMessage())
 
 
 @contextmanager
-def messages_into(tale: Trace) -> Iterator[None]:
+def messages_into(trace: Trace) -> Iterator[None]:
     """Within this context, log messages go to the tale."""
 
-    def tell(_: object, __: str, said: structlog.typing.EventDict) -> structlog.typing.EventDict:
-        facts = (f"{name}={fact}" for name, fact in said.items() if name != "event")
-        tale.mention(current_host_name(), "says:", said["event"], *facts)
+    def process(_: object, __: str, fields_of_event: structlog.typing.EventDict) -> structlog.typing.EventDict:
+        fields = (f"{name}={fact}" for name, fact in fields_of_event.items() if name != "event")
+        trace.mention(current_host_name(), "says:", fields_of_event["event"], *fields)
         raise structlog.DropEvent
 
     configured, propagated, level = structlog.get_config(), _LOGGER.propagate, _LOGGER.level
-    handler = _TraceHandler(tale)
-    structlog.configure(processors=[tell], cache_logger_on_first_use=False)
+    handler = _TraceHandler(trace)
+    structlog.configure(processors=[process], cache_logger_on_first_use=False)
     _LOGGER.addHandler(handler)
     _LOGGER.propagate = False
     _LOGGER.setLevel(logging.INFO)

@@ -32,11 +32,11 @@ class SimulatedNetwork:
     power.
 
     `narrow`: sockets have small buffers, so that outgoing messages pile up. `latency`: the shortest and longest delay
-    in seconds. `late`: the share of messages that take up to two seconds. `suspended`: the open connections by number,
-    in the order in which they were made.
+    in seconds. `late`: the share of messages that take up to two seconds. `open_connections`: the open connections by
+    number, in the order in which they were made.
     """
 
-    def __init__(self, random: Random, tale: Trace, nursery: trio.Nursery) -> None:
+    def __init__(self, random: Random, trace: Trace, nursery: trio.Nursery) -> None:
         self.latency = HEALTHY
         self.late = 0.0
         self.cut: set[Direction] = set()
@@ -44,9 +44,9 @@ class SimulatedNetwork:
         self.blackholed: set[str] = set()
         self.connections = 0
         self.narrow = random.random() < 0.5
-        self._random, self._tale, self._nursery = random, tale, nursery
-        self._doors: dict[str, socket.socket] = {}
-        self.suspended: dict[int, Connection] = {}
+        self._random, self._trace, self._nursery = random, trace, nursery
+        self._endpoints: dict[str, socket.socket] = {}
+        self.open_connections: dict[int, Connection] = {}
         self._changed = trio.Event()
 
     def changed(self) -> None:
@@ -57,11 +57,11 @@ class SimulatedNetwork:
 
     def listen(self, name: str) -> trio.SocketListener:
         """Listen for connections to this host, until the listener is closed."""
-        door = socket.socket(socket.AF_UNIX)
-        door.bind("")  # Linux chooses an abstract name, outside the file system
-        door.listen()
-        self._doors[name] = door
-        return trio.SocketListener(trio.socket.from_stdlib_socket(door))
+        listener = socket.socket(socket.AF_UNIX)
+        listener.bind("")  # Linux chooses an abstract name, outside the file system
+        listener.listen()
+        self._endpoints[name] = listener
+        return trio.SocketListener(trio.socket.from_stdlib_socket(listener))
 
     async def dial(self, near: str, far: str, limits: TransportLimits) -> trio.SocketStream:
         """Connect to a host. Raises `DialError` as dialing over TCP does."""
@@ -73,10 +73,10 @@ class SimulatedNetwork:
         raise DialError(f"no connection within {limits.connect_seconds:g} s")
 
     def _connect(self, near: str, far: str) -> trio.SocketStream:
-        door, end = self._doors.get(far), socket.socket(socket.AF_UNIX)
+        listener, end = self._endpoints.get(far), socket.socket(socket.AF_UNIX)
         end.bind("")  # the accepting side reads its name
         try:
-            end.connect(door.getsockname() if door is not None and door.fileno() >= 0 else b"\0nobody")
+            end.connect(listener.getsockname() if listener is not None and listener.fileno() >= 0 else b"\0nobody")
         except ConnectionRefusedError:
             end.close()
             raise DialError("Connection refused", refused=True) from None
@@ -84,17 +84,17 @@ class SimulatedNetwork:
         if self.narrow:
             own.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, NARROW_BYTES)
         self.connections += 1
-        self._tale.record(near, "is connected to", far)
+        self._trace.record(near, "is connected to", far)
         connection = Connection(self, near, far, begin, end)
         self._nursery.start_soon(self._carry, self.connections, connection)
         return _stream(own)
 
     async def _carry(self, number: int, connection: Connection) -> None:
-        self.suspended[number] = connection
+        self.open_connections[number] = connection
         try:
             await connection.run()
         finally:
-            del self.suspended[number]
+            del self.open_connections[number]
 
     # Passing --------------------------------------------------------------------------------------------------------
 
@@ -103,9 +103,9 @@ class SimulatedNetwork:
 
     def reset(self) -> None:
         """End a random connection, whatever it is doing."""
-        if self.suspended:
-            number = self._random.choice(list(self.suspended))
-            self.suspended[number].reset()
+        if self.open_connections:
+            number = self._random.choice(list(self.open_connections))
+            self.open_connections[number].reset()
 
     async def pass_over(self, near: str, far: str, content: bytes) -> None:
         """Return when this content has passed the link."""
@@ -115,7 +115,7 @@ class SimulatedNetwork:
         await trio.sleep(seconds)
         while (near, far) in self.cut or {near, far} & (self.held | self.blackholed):
             await self._changed.wait()
-        self._tale.note(content)
+        self._trace.note(content)
 
     async def until_given_up(self, near: str, far: str) -> None:
         """Return when the link was cut for as long as the kernel keeps a connection."""
@@ -136,8 +136,10 @@ class SimulatedNetwork:
 class Connection:
     """A connection, with the two sockets in its middle."""
 
-    def __init__(self, roads: SimulatedNetwork, near: str, far: str, begin: socket.socket, end: socket.socket) -> None:
-        self._roads, self._near, self._far = roads, near, far
+    def __init__(
+        self, network: SimulatedNetwork, near: str, far: str, begin: socket.socket, end: socket.socket
+    ) -> None:
+        self._network, self._near, self._far = network, near, far
         self._begin, self._end = _stream(begin), _stream(end)
         self._is_reset = False
 
@@ -148,7 +150,7 @@ class Connection:
                 scope = nursery.cancel_scope
                 nursery.start_soon(self._one_way, self._near, self._far, self._begin, self._end, scope)
                 nursery.start_soon(self._one_way, self._far, self._near, self._end, self._begin, scope)
-                await self._roads.until_given_up(self._near, self._far)
+                await self._network.until_given_up(self._near, self._far)
                 scope.cancel()
         finally:
             self._close()
@@ -167,10 +169,10 @@ class Connection:
     ) -> None:
         with suppress(*ENDED):
             while content := bytes(await source.receive_some(CARRIED_BYTES)):
-                await self._roads.pass_over(near, far, content)
-                await sink.send_all(self._roads.part_of(content) if self._is_reset else content)
-            while {near, far} & (self._roads.held | self._roads.blackholed):
-                await self._roads.pass_over(near, far, b"")
+                await self._network.pass_over(near, far, content)
+                await sink.send_all(self._network.part_of(content) if self._is_reset else content)
+            while {near, far} & (self._network.held | self._network.blackholed):
+                await self._network.pass_over(near, far, b"")
         both.cancel()
 
 
@@ -180,5 +182,5 @@ def _stream(end: socket.socket) -> trio.SocketStream:
 
 async def dial(peer: PeerAddress, limits: TransportLimits) -> trio.SocketStream:
     """Replaces `sockets.dial`."""
-    life = current_process()
-    return await life.network.dial(life.name, peer.name, limits)
+    process = current_process()
+    return await process.network.dial(process.name, peer.name, limits)

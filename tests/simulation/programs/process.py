@@ -30,17 +30,17 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-THE_YEAR_2023_MS = 1_700_000_000_000
+EPOCH_MS = 1_700_000_000_000
 CONFIGURATION_FILE = Path("jobs.json")
 TOKENS_PER_GENERATION = 1_000_000
 """Each process numbers its callers from 1. This offset tells the callers of different processes apart."""
 
-_here: ContextVar[NodeProcess] = ContextVar("life")
+_current: ContextVar[NodeProcess] = ContextVar("life")
 
 
 def current_process() -> NodeProcess:
     """The process that the current task belongs to."""
-    return _here.get()
+    return _current.get()
 
 
 def current_configuration(_: Path) -> bytes:
@@ -50,15 +50,15 @@ def current_configuration(_: Path) -> bytes:
 
 def current_host_name() -> str:
     """The name of the host that the current task runs on, or "somebody" outside all processes."""
-    life = _here.get(None)
-    return "somebody" if life is None else life.name
+    process = _current.get(None)
+    return "somebody" if process is None else process.name
 
 
 class Call(Generic[T]):
     """A caller that waits for a node. `reply` stays None if the process dies first, or if the caller gives up."""
 
-    def __init__(self, ask: Callable[[Node], Awaitable[T]]) -> None:
-        self.action = ask
+    def __init__(self, action: Callable[[Node], Awaitable[T]]) -> None:
+        self.action = action
         self.reply: T | None = None
         self.scope = trio.CancelScope()
         self.done = trio.Event()
@@ -81,7 +81,7 @@ class NodeProcess:
         self.scope = trio.CancelScope()
         self.ended = trio.Event()
         self._running = trio.CancelScope()
-        self._goes_on = trio.Event()
+        self._resumed = trio.Event()
         self._nursery: trio.Nursery | None = None
 
     @property
@@ -111,13 +111,13 @@ class NodeProcess:
         Rounded, since a clock that stands still must not do so just before a deadline.
         """
         seconds = trio.current_time()
-        return Now(THE_YEAR_2023_MS + int(seconds * 1000) + self.host.skew_ms, round(seconds * 1e9))
+        return Now(EPOCH_MS + int(seconds * 1000) + self.host.skew_ms, round(seconds * 1e9))
 
     # Lifetime -------------------------------------------------------------------------------------------------------
 
     async def run(self) -> None:
         """Open the directory, run, and close. Raises what ended it, in groups."""
-        _here.set(self)
+        _current.set(self)
         source = ConfigurationSource("", CONFIGURATION_FILE)
         source.reload()
         with self.scope:
@@ -128,8 +128,8 @@ class NodeProcess:
             ):
                 orchestrator = self.cluster.server.client_of(self)
                 node = Node(opened.machine, opened.start_disk, orchestrator, self)
-                door = self.network.listen(self.name)
-                await self._nursery.start(transport(node, settings, pods=None).run, [door])
+                endpoint = self.network.listen(self.name)
+                await self._nursery.start(transport(node, settings, pods=None).run, [endpoint])
                 await self._nursery.start(self._run_node, node)
                 self._nursery.start_soon(propose_forever, node, source)
                 self.node = node
@@ -145,9 +145,9 @@ class NodeProcess:
     def end(self) -> None:
         """Kill the process."""
         self.dead = True
-        self.stops()
+        self.cancel_tasks()
 
-    def stops(self) -> None:
+    def cancel_tasks(self) -> None:
         """End its tasks. The callers are cancelled one by one, since trio would do it in any order."""
         self._running.cancel()
         for call in self.calls:
@@ -156,9 +156,9 @@ class NodeProcess:
 
     # Callers --------------------------------------------------------------------------------------------------------
 
-    async def request(self, ask: Callable[[Node], Awaitable[T]], seconds: float) -> T | None:
+    async def request(self, action: Callable[[Node], Awaitable[T]], seconds: float) -> T | None:
         """The node's answer. None if the process died, or if the caller gave up after so many seconds."""
-        call = Call(ask)
+        call = Call(action)
         self.calls.append(call)
         self.nursery.start_soon(self._serve, call)
         with trio.move_on_after(seconds):
@@ -181,12 +181,12 @@ class NodeProcess:
     async def until_awake(self) -> None:
         """Return when the process is not paused."""
         while self.suspended:
-            await self._goes_on.wait()
+            await self._resumed.wait()
 
     async def resume(self) -> None:
         """Resume, and handle what has come meanwhile."""
         self.suspended = False
-        self._goes_on.set()
-        self._goes_on = trio.Event()
+        self._resumed.set()
+        self._resumed = trio.Event()
         if self.node is not None:
             self.node.deliver([])

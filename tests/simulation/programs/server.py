@@ -41,7 +41,7 @@ class Objects(SharedOrchestrator):
         self.feeds: dict[str, Feed] = {}
         self.changed = trio.Event()
 
-    def _tell(self, observation: Observation) -> None:
+    def _publish(self, observation: Observation) -> None:
         for feed in self.feeds.values():
             feed.publish(observation)
         self.changed.set()
@@ -53,17 +53,17 @@ class Server:
     `late`: the share of requests that take up to 20 s. `in_flight`: how many requests have not arrived yet.
     """
 
-    def __init__(self, objects: Objects, random: Random, tale: Trace, nursery: trio.Nursery) -> None:
+    def __init__(self, objects: Objects, random: Random, trace: Trace, nursery: trio.Nursery) -> None:
         self.objects = objects
         self.down = False
         self.lost = self.late = 0.0
         self.slowest_seconds = 0.02
         self.in_flight = 0
-        self._random, self._tale, self._nursery = random, tale, nursery
+        self._random, self._trace, self._nursery = random, trace, nursery
 
-    def client_of(self, life: NodeProcess) -> Client:
+    def client_of(self, process: NodeProcess) -> Client:
         """The orchestrator as this process reaches it."""
-        return Client(self, life)
+        return Client(self, process)
 
     # Requests -------------------------------------------------------------------------------------------------------
 
@@ -89,7 +89,7 @@ class Server:
         await trio.sleep(self._random.uniform(0.001, 20 if late else self.slowest_seconds))
         self.in_flight -= 1
         outcome = Unavailable("503") if self.down else self.objects.perform(request.effect)
-        self._tale.record("the orchestrator is asked for", type(request.effect).__name__, type(outcome).__name__)
+        self._trace.record("the orchestrator is asked for", type(request.effect).__name__, type(outcome).__name__)
         if self._random.random() >= self.lost:
             await trio.sleep(self._random.uniform(0.001, self.slowest_seconds))
             request.outcome = outcome
@@ -103,7 +103,7 @@ class Server:
             while not (moving := self.objects.moving()):
                 self.objects.changed = trio.Event()
                 await self.objects.changed.wait()
-            self.objects.move(self._random.choice(moving), well=self._random.random() < 0.9)
+            self.objects.move(self._random.choice(moving), succeeds=self._random.random() < 0.9)
             await trio.sleep(self._random.uniform(0.001, 0.06))
 
     # Watches --------------------------------------------------------------------------------------------------------
@@ -125,16 +125,16 @@ class Request:
 class Client:
     """Implements `Orchestrator` for one process."""
 
-    def __init__(self, server: Server, life: NodeProcess) -> None:
-        self._server, self._life = server, life
+    def __init__(self, server: Server, process: NodeProcess) -> None:
+        self._server, self._process = server, process
 
     async def carry_out(self, effect: Effect) -> Outcome:
         """Carry out an effect. If no answer comes in time, the outcome is unknown."""
-        self._life.cluster.trace.record(self._life.name, "asks for", type(effect).__name__)
+        self._process.cluster.trace.record(self._process.name, "asks for", type(effect).__name__)
         return await self._server.request(effect)
 
     def observe(self) -> AsyncIterator[Observation]:
-        return Feed(self._server, self._life.name)
+        return Feed(self._server, self._process.name)
 
     async def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
@@ -148,28 +148,28 @@ class Feed(AsyncIterator[Observation]):
     def __init__(self, server: Server, node: str) -> None:
         self._server, self._node = server, node
         self._ahead: deque[Observation] = deque()
-        self._trouble = ""
+        self._error = ""
         self._announced = self._listed = False
-        self._told = trio.Event()
+        self._changed = trio.Event()
         server.objects.feeds[node] = self
 
     def publish(self, observation: Observation) -> None:
         if self._listed:
             self._ahead.append(observation)
-            self._told.set()
+            self._changed.set()
 
-    def lose(self, trouble: str) -> None:
+    def lose(self, error: str) -> None:
         """Break the watch. The node is told, and then gets a new list."""
         self._ahead.clear()
-        self._trouble = trouble
+        self._error = error
         self._announced = self._listed = False
-        self._told.set()
+        self._changed.set()
 
     async def __anext__(self) -> Observation:
         while True:
             if not self._announced:
                 self._announced = True
-                return Unobserved(self._trouble)
+                return Unobserved(self._error)
             if not self._listed:
                 await self._list()
             elif self._ahead:
@@ -177,8 +177,8 @@ class Feed(AsyncIterator[Observation]):
                 if self._ahead:
                     return self._ahead.popleft()
             else:
-                self._told = trio.Event()
-                await self._told.wait()
+                self._changed = trio.Event()
+                await self._changed.wait()
 
     async def _list(self) -> None:
         await self._server.pause()

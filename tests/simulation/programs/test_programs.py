@@ -22,10 +22,10 @@ from tests.simulation.run import main
 from tests.simulation.scenario import Scenario
 
 SEEDS = 10
-PATIENCE_SECONDS = 240.0
+TIMEOUT_SECONDS = 240.0
 
 
-def telling(hashes: str) -> subprocess.Popen[str]:
+def start_runner(hashes: str) -> subprocess.Popen[str]:
     """Start a process that plays all seeds with this PYTHONHASHSEED."""
     environment = {**os.environ, "PYTHONHASHSEED": hashes, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
     arguments = ["-m", "tests.simulation.programs.run", "--seeds", str(SEEDS), "--processes", "1", "--json"]
@@ -35,44 +35,44 @@ def telling(hashes: str) -> subprocess.Popen[str]:
 
 
 @pytest.mark.slow
-def test_programs_keep_their_promises_and_tell_the_same_story_whatever_the_hashes() -> None:
-    tellers = [telling(hashes) for hashes in ("1", "2")]
-    told = []
+def test_programs_are_clean_and_deterministic() -> None:
+    runners = [start_runner(hashes) for hashes in ("1", "2")]
+    outputs = []
     try:
-        for teller in tellers:
-            output, errors = teller.communicate(timeout=PATIENCE_SECONDS)
-            assert teller.returncode == 0, errors
-            told.append(json.loads(output)["traces"])
+        for runner in runners:
+            output, errors = runner.communicate(timeout=TIMEOUT_SECONDS)
+            assert runner.returncode == 0, errors
+            outputs.append(json.loads(output)["traces"])
     finally:
-        for teller in tellers:
-            teller.kill()
-            teller.communicate()
-    assert len(told[0]) == SEEDS
-    assert told[0] == told[1]
+        for runner in runners:
+            runner.kill()
+            runner.communicate()
+    assert len(outputs[0]) == SEEDS
+    assert outputs[0] == outputs[1]
 
 
-def test_a_story_leaves_nothing_of_its_chance_and_its_time_behind() -> None:
+def test_scenario_restores_trio_internals() -> None:
     before = run_of_trio._ALLOW_DETERMINISTIC_SCHEDULING, run_of_trio._r.getstate(), trio.to_thread.run_sync
-    told = play(Scenario(0, seconds=1))
-    assert not told.failure
-    assert told.simulated_seconds > 1
+    outputs = play(Scenario(0, seconds=1))
+    assert not outputs.failure
+    assert outputs.simulated_seconds > 1
     after = run_of_trio._ALLOW_DETERMINISTIC_SCHEDULING, run_of_trio._r.getstate(), trio.to_thread.run_sync
     assert before == after
 
 
 @pytest.mark.slow
-def test_a_broken_promise_is_told_and_made_smaller(
+def test_violation_is_reported_and_minimised(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setitem(FAULTS, breaks_a_promise, 100)
-    names = (*FAULT_NAMES, breaks_a_promise.__name__)
+    monkeypatch.setitem(FAULTS, failing_fault, 100)
+    names = (*FAULT_NAMES, failing_fault.__name__)
     monkeypatch.setattr("tests.simulation.programs.simulation.FAULT_NAMES", names)
     tier = PROGRAMS._replace(faults=names)
     assert main(["--seeds", "1", "--first", "1", "--processes", "1", "--minimise-seconds", "30"], tier) == 1
-    told = capsys.readouterr().err
-    assert "two and two are five" in told
-    assert "node-0" in told
-    *_, command = told.splitlines()
+    outputs = capsys.readouterr().err
+    assert "two and two are five" in outputs
+    assert "node-0" in outputs
+    *_, command = outputs.splitlines()
     assert "to repeat it: python -m tests.simulation.programs.run --seeds 1 --first 1" in command
     assert "--faults 'breaks_a_promise'" in command
 
@@ -81,6 +81,6 @@ def test_a_broken_promise_is_told_and_made_smaller(
     assert "two and two are five" in capsys.readouterr().err
 
 
-async def breaks_a_promise(harm: FaultInjector) -> None:
+async def failing_fault(injector: FaultInjector) -> None:
     """A fault that makes a check fail, as no seed should."""
     raise AssertionError("two and two are five")

@@ -48,8 +48,8 @@ def run_of(number: int) -> RunId:
 class Chaos:
     """One run of a world with these faults, by their weights. The seed leaves out some, and favours others.
 
-    `load_ns` and `calm_ns`: the mean times between requests and between faults. `grows`: the cluster starts as a single
-    node.
+    `load_ns` and `fault_interval_ns`: the mean times between requests and between faults. `grows`: the cluster starts
+    as a single node.
     """
 
     def __init__(self, world: ClusterWorld, faults: Mapping[Callable[[Chaos], None], float]) -> None:
@@ -62,7 +62,7 @@ class Chaos:
         self.triggered: list[tuple[str, RunId]] = []
         self.keys: dict[str, str] = {}
         self.load_ns = self.random.choice([20, 100, 400]) * MILLISECOND
-        self.calm_ns = self.random.choice([300, 1000, 3000]) * MILLISECOND
+        self.fault_interval_ns = self.random.choice([300, 1000, 3000]) * MILLISECOND
         self.grows = self.random.random() < 0.25
         self._draw_hosts()
         weights = {fault: weight * self.random.choice([0, 1, 1, 3]) for fault, weight in faults.items()}
@@ -83,12 +83,12 @@ class Chaos:
     def run(self) -> None:
         """Run the whole simulation, and check the result."""
         self._begin()
-        self.world.timeline.after(0, self._call_again)
-        self.world.timeline.after(0, self._harm_again)
+        self.world.timeline.after(0, self._call_next)
+        self.world.timeline.after(0, self._inject_next)
         self.world.run_for(self.random.choice(FAULTS_SECONDS))
         self.faults_active = False
         self._end_faults()
-        self._judge()
+        self._check()
 
     def _begin(self) -> None:
         if self.grows:
@@ -105,12 +105,12 @@ class Chaos:
 
     # Callers --------------------------------------------------------------------------------------------------------
 
-    def _call_again(self) -> None:
+    def _call_next(self) -> None:
         if not self.faults_active:
             return
         if live := self.world.live:
             self._call(self.random.choice(live).name)
-        self.world.timeline.after(self.random.randint(1, 2 * self.load_ns), self._call_again)
+        self.world.timeline.after(self.random.randint(1, 2 * self.load_ns), self._call_next)
 
     def _call(self, name: str) -> None:
         roll = self.random.random()
@@ -141,12 +141,12 @@ class Chaos:
 
     # Faults ---------------------------------------------------------------------------------------------------------
 
-    def _harm_again(self) -> None:
+    def _inject_next(self) -> None:
         if not self.faults_active:
             return
         fault = self.random.choices(list(self.faults), list(self.faults.values()))[0]
         fault(self)
-        self.world.timeline.after(self.random.randint(1, 2 * self.calm_ns), self._harm_again)
+        self.world.timeline.after(self.random.randint(1, 2 * self.fault_interval_ns), self._inject_next)
 
     def later(self, milliseconds: tuple[int, int], then: Callable[[], None]) -> None:
         """Schedule the end of a fault."""
@@ -204,8 +204,8 @@ class Chaos:
                 world.resume(host.name)
         world.boot_all()
         world.run_for(self.settling_seconds)
-        self._replace_strangers()
-        self._wait_for_rest()
+        self._replace_removed_hosts()
+        self._wait_until_settled()
 
     def heal_disk(self, host: Host) -> None:
         """End all faults of a disk, and make room on it."""
@@ -216,13 +216,13 @@ class Chaos:
             host.disk.writable_bytes += 1 << 30
 
     # A node that was removed by command can only return as a new incarnation.
-    def _replace_strangers(self) -> None:
+    def _replace_removed_hosts(self) -> None:
         for host in self.removed_hosts():
             self.world.crash(host.name)
             self.world.wipe(host.name)
             self.world.boot(host.name)
 
-    def _wait_for_rest(self) -> None:
+    def _wait_until_settled(self) -> None:
         for _ in range(self.timeout_seconds):
             self.world.run_for(1)
             if not self.unsettled():
@@ -231,46 +231,46 @@ class Chaos:
 
     def unsettled(self) -> list[str]:
         """What has not settled yet."""
-        self.world.consistency.checked.count(Invariant.REST)
+        self.world.consistency.checked.count(Invariant.LIVENESS)
         world, state = self.world, self.world.consistency.state
         membership, nodes = world.consistency.membership, {host.disk.node for host in world.hosts.values()}
-        troubles = [f"{run.hex()} is under way" for run in (*state.queued, *state.active, *state.deleted)]
-        troubles += [f"{name} is nobody's" for name in self.orphans()]
+        pending = [f"{run.hex()} is under way" for run in (*state.queued, *state.active, *state.deleted)]
+        pending += [f"{name} is nobody's" for name in self.orphans()]
         ended = [job for job in world.orchestrator.objects.values() if job.run in state.finished]
-        troubles += [
+        pending += [
             f"{job.name} never expires"
             for job in ended
             if job.ttl_seconds is None and job.uid not in world.orchestrator.foreign
         ]
-        troubles += [f"{caller} waits" for caller in world.clients.waiting.values()]
+        pending += [f"{caller} waits" for caller in world.clients.waiting.values()]
         if EFFECTS in state.conditions and state.conditions[EFFECTS].detail:
-            troubles.append(f"effects are said to fail: {state.conditions[EFFECTS].detail}")
+            pending.append(f"effects are said to fail: {state.conditions[EFFECTS].detail}")
         if world.in_flight:
-            troubles.append(f"{world.in_flight} requests are under way")
+            pending.append(f"{world.in_flight} requests are under way")
         if set(membership.voters) != nodes or membership.learners:
-            troubles.append(f"{membership} instead of {nodes}")
+            pending.append(f"{membership} instead of {nodes}")
         for host in world.hosts.values():
             if host.process is None or host.machine.raft_status.applied_index != world.consistency.last_index:
-                troubles.append(f"{host.name} is behind")
+                pending.append(f"{host.name} is behind")
             elif host.machine.state.index > world.consistency.last_index:
-                troubles.append(f"{host.name} waits for a commit")
+                pending.append(f"{host.name} waits for a commit")
             elif not host.process.ready:
-                troubles.append(f"{host.name} is not ready")
-        return troubles
+                pending.append(f"{host.name} is not ready")
+        return pending
 
     def orphans(self) -> list[str]:
         state = self.world.consistency.state
-        strangers = self.world.orchestrator.foreign
+        foreign = self.world.orchestrator.foreign
         objects = self.world.orchestrator.objects
-        return [name for name, job in objects.items() if job.uid not in strangers and state.job_of(job.run) is None]
+        return [name for name, job in objects.items() if job.uid not in foreign and state.job_of(job.run) is None]
 
-    def _judge(self) -> None:
+    def _check(self) -> None:
         world = self.world
         for host in world.hosts.values():
             world.consistency.assert_matches(host.machine)
         world.consistency.log_checker.assert_matches(world.consistency.state)
         for run, job in world.clients.acknowledged.items():
-            if run in world.clients.deletion_asked or run in world.consistency.expired:
+            if run in world.clients.deletion_requested or run in world.consistency.expired:
                 continue
             detail = world.request(self.random.choice(self.names), ShowRun(job, run, True))
             if run in world.consistency.expired:
@@ -313,8 +313,8 @@ def suspend(chaos: Chaos) -> None:
         chaos.later((10, 6000), partial(resume, chaos, host, host.generation))
 
 
-def resume(chaos: Chaos, host: Host, life: int) -> None:
-    if host.generation == life and host.suspended_since is not None:
+def resume(chaos: Chaos, host: Host, generation: int) -> None:
+    if host.generation == generation and host.suspended_since is not None:
         chaos.world.resume(host.name)
 
 
@@ -377,8 +377,8 @@ def full_disk(chaos: Chaos) -> None:
 
 def free_space(chaos: Chaos, host: Host, taken: int) -> None:
     if host.disk.writable_bytes < 1 << 28:
-        room = host.disk.grow(taken)
-        chaos.world.deliver(host.name, room)
+        space = host.disk.grow(taken)
+        chaos.world.deliver(host.name, space)
 
 
 def transfer(chaos: Chaos) -> None:
@@ -394,8 +394,8 @@ def restart_gracefully(chaos: Chaos) -> None:
         chaos.later((100, 3000), partial(end, chaos, host, host.generation))
 
 
-def end(chaos: Chaos, host: Host, life: int) -> None:
-    if host.generation == life and host.process is not None:
+def end(chaos: Chaos, host: Host, generation: int) -> None:
+    if host.generation == generation and host.process is not None:
         chaos.world.crash(host.name, done=1000)
         chaos.later((10, 3000), partial(chaos.boot, host.name))
 

@@ -76,12 +76,12 @@ class Caller(msgspec.Struct):
 class ClientChecker:
     """`waiting`: the callers without an answer yet. `responses`: those given, by token."""
 
-    def __init__(self, chronicle: ConsistencyChecker, orchestrator: SharedOrchestrator) -> None:
+    def __init__(self, consistency: ConsistencyChecker, orchestrator: SharedOrchestrator) -> None:
         self.waiting: dict[Token, Caller] = {}
         self.responses: dict[Token, Response] = {}
         self.acknowledged: dict[RunId, str] = {}
         self.unknown: set[RunId] = set()
-        self.deletion_asked: set[RunId] = set()
+        self.deletion_requested: set[RunId] = set()
         self._refused: set[RunId] = set()
         self._fired: set[RunId] = set()
         self._deletions: dict[RunId, int] = {}
@@ -89,22 +89,24 @@ class ClientChecker:
         self._enqueued_keys: dict[bytes, RunId] = {}
         self._floor = Index(0)
         self._abandoned: set[Token] = set()
-        self._chronicle = chronicle
-        self._checked = chronicle.checked
+        self._consistency = consistency
+        self._checked = consistency.checked
         self._orchestrator = orchestrator
-        chronicle.on_record = self._recorded
-        orchestrator.on_removal = chronicle.audit_checker.check_removal
+        consistency.on_record = self._recorded
+        orchestrator.on_removal = consistency.audit_checker.check_removal
 
     # Asking ---------------------------------------------------------------------------------------------------------
 
-    def on_request(self, token: Token, node: str, said: Command | Query, until_ns: int, *, stale: bool = False) -> None:
+    def on_request(
+        self, token: Token, node: str, message: Command | Query, until_ns: int, *, stale: bool = False
+    ) -> None:
         """A caller asks at a node, and must be answered by `until_ns`."""
-        self.waiting[token] = Caller(node, said, self._floor, until_ns, stale)
-        match said:
+        self.waiting[token] = Caller(node, message, self._floor, until_ns, stale)
+        match message:
             case Trigger(runs=runs, key=key) if key is not None:
                 self._keys.update((each.run, key.key) for each in runs)
             case DeleteRun(run=run):
-                self.deletion_asked.add(run)
+                self.deletion_requested.add(run)
                 self._deletions[run] = self._deletions.get(run, 0) + 1
 
     def on_abandon(self, token: Token) -> None:
@@ -131,34 +133,34 @@ class ClientChecker:
 
     # Being told -----------------------------------------------------------------------------------------------------
 
-    def on_response(self, node: str, answer: Response) -> None:
-        self._checked.count(Invariant.TRUTH)
-        if answer.token in self._abandoned:
+    def on_response(self, node: str, response: Response) -> None:
+        self._checked.count(Invariant.RESPONSES)
+        if response.token in self._abandoned:
             return
-        assert answer.token not in self.responses, f"caller {answer.token} is answered twice"
-        caller = self.waiting.pop(answer.token, None)
-        assert caller is not None, f"nobody has asked for {answer}"
-        assert caller.node == node, f"{answer} is given at {node} instead of {caller.node}"
-        self.responses[answer.token] = answer
-        assert answer.index <= self._chronicle.last_index, f"{answer} is told before it is committed"
+        assert response.token not in self.responses, f"caller {response.token} is answered twice"
+        caller = self.waiting.pop(response.token, None)
+        assert caller is not None, f"nobody has asked for {response}"
+        assert caller.node == node, f"{response} is given at {node} instead of {caller.node}"
+        self.responses[response.token] = response
+        assert response.index <= self._consistency.last_index, f"{response} is told before it is committed"
         if isinstance(caller.message, Trigger | DeleteRun | Configure | ScheduleCommand):
-            self._judge_outcome(caller, answer)
-        elif not isinstance(answer.value, NoLeader | OutcomeUnknown):
-            self._judge_view(caller, answer)
-        as_it_is = caller.stale or isinstance(caller.message, ShowCluster)
-        if not as_it_is and not isinstance(answer.value, NoLeader | OutcomeUnknown):
-            assert answer.index >= caller.floor, f"{answer} is older than what was told before ({caller.floor})"
-            self._floor = max(self._floor, answer.index)
+            self._check_outcome(caller, response)
+        elif not isinstance(response.value, NoLeader | OutcomeUnknown):
+            self._check_view(caller, response)
+        may_be_stale = caller.stale or isinstance(caller.message, ShowCluster)
+        if not may_be_stale and not isinstance(response.value, NoLeader | OutcomeUnknown):
+            assert response.index >= caller.floor, f"{response} is older than what was told before ({caller.floor})"
+            self._floor = max(self._floor, response.index)
 
-    def _judge_outcome(self, caller: Caller, answer: Response) -> None:
-        match caller.message, answer.value:
+    def _check_outcome(self, caller: Caller, response: Response) -> None:
+        match caller.message, response.value:
             case Trigger(runs), RunsAccepted(accepted):
                 self._accepted([each.run for each in runs], accepted, runs[0].job)
             case Trigger(runs), OutcomeUnknown(unknown):
                 assert unknown == tuple(each.run for each in runs), "whose outcome is unknown can look it up by its id"
                 self.unknown.update(unknown)
             case Trigger(runs), refusal:
-                assert isinstance(refusal, NOT_APPLIED), answer
+                assert isinstance(refusal, NOT_APPLIED), response
                 self._refuse(each.run for each in runs)
             case RunSchedule(run=run, job=job), RunsAccepted(accepted):
                 self._accepted([run], accepted, job)
@@ -166,58 +168,60 @@ class ClientChecker:
                 assert unknown == (run,), "whose outcome is unknown can look it up by its id"
                 self.unknown.add(run)
             case RunSchedule(run=run), refusal:
-                assert isinstance(refusal, NOT_APPLIED), answer
+                assert isinstance(refusal, NOT_APPLIED), response
                 self._refuse([run])
             case DeleteRun(run=run), Deleted(promised=True):
                 self._orchestrator.forbidden.add(run)
             case DeleteRun(run=run), NoLeader() | DiskFull():
                 self._deletions[run] -= 1
-                assert self._deletions[run] or run not in self._chronicle.deleted, "a refused deletion was done"
+                assert self._deletions[run] or run not in self._consistency.deleted, "a refused deletion was done"
             case DeleteRun(run=run), UnknownRun():
                 self._deletions[run] -= 1
-                assert self._deletions[run] or run not in self._chronicle.deleted, "done, and told that there was none"
-                assert self._chronicle.status_at(run, answer.index) is None, f"{answer} about a run that is there"
+                assert self._deletions[run] or run not in self._consistency.deleted, (
+                    "done, and told that there was none"
+                )
+                assert self._consistency.status_at(run, response.index) is None, f"{response} about a run that is there"
 
-    def _accepted(self, asked: list[RunId], accepted: tuple[RunId, ...], job: str) -> None:
+    def _accepted(self, requested: list[RunId], accepted: tuple[RunId, ...], job: str) -> None:
         for run in accepted:
             self._checked.count(Invariant.ONE_END)
-            assert run in self._chronicle.enqueued, "a trigger is acknowledged that is not in the log"
+            assert run in self._consistency.enqueued, "a trigger is acknowledged that is not in the log"
             self.acknowledged[run] = job
-        self._refuse(run for run in asked if run not in accepted)
+        self._refuse(run for run in requested if run not in accepted)
 
     def _refuse(self, runs: Iterable[RunId]) -> None:
         """What was refused, or done under another id, must not be in the log, now or later."""
         for run in runs:
-            assert run not in self._chronicle.enqueued, f"{run.hex()} was refused and enqueued"
+            assert run not in self._consistency.enqueued, f"{run.hex()} was refused and enqueued"
             self._refused.add(run)
 
-    def _judge_view(self, caller: Caller, answer: Response) -> None:
-        match caller.message, answer.value:
+    def _check_view(self, caller: Caller, response: Response) -> None:
+        match caller.message, response.value:
             case ShowRun(run=run), RunDetail(row):
-                assert row.status is self._chronicle.status_at(run, answer.index), f"{answer} is not what was"
+                assert row.status is self._consistency.status_at(run, response.index), f"{response} is not what was"
             case ShowRun(run=run), UnknownRun():
-                assert self._chronicle.status_at(run, answer.index) is None, f"{answer} about a run that is there"
+                assert self._consistency.status_at(run, response.index) is None, f"{response} about a run that is there"
             case ListRuns(job=job), RunPage(rows):
                 shown = {parse_run_id(row.id): row.status for row in rows}
-                at = [(run, self._chronicle.status_at(run, answer.index)) for run in self._runs_of(job)]
+                at = [(run, self._consistency.status_at(run, response.index)) for run in self._runs_of(job)]
                 assert shown == {run: status for run, status in at if status is not None}, "the list is not what was"
 
     def _runs_of(self, job: str) -> list[RunId]:
-        enqueued = self._chronicle.log_checker.enqueued
+        enqueued = self._consistency.log_checker.enqueued
         return [run for run, event in enqueued.items() if event.job == job]
 
     # The log --------------------------------------------------------------------------------------------------------
 
     def _recorded(self, index: Index, record: Record) -> None:
         for event in record.events:
-            self._checked.count(Invariant.TRUTH)
+            self._checked.count(Invariant.RESPONSES)
             if isinstance(event, RunEnqueued):
                 assert event.run not in self._refused, f"{event.run.hex()} was refused and is enqueued at {index}"
                 self._enqueue_key(event.run)
             elif isinstance(event, RunDeleted):
                 replaced = event.run in self._fired and record.cause.startswith("schedule ")
                 assert replaced or self._deletions.get(event.run), f"{event.run.hex()} is deleted; nobody asked for it"
-                self.deletion_asked.add(event.run)
+                self.deletion_requested.add(event.run)
             elif isinstance(event, ScheduleFired):
                 self._fired.add(event.run)
 

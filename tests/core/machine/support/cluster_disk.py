@@ -77,9 +77,9 @@ class ClusterDisk:
     The newest `kept` snapshots stay published. `refused`: the indices of snapshots that could not be written.
     """
 
-    def __init__(self, node: NodeId, room: int = 1 << 30, kept: int = 2) -> None:
+    def __init__(self, node: NodeId, free_bytes: int = 1 << 30, kept: int = 2) -> None:
         self.node = node
-        self.writable_bytes = room
+        self.writable_bytes = free_bytes
         self.kept = kept
         self.refuses_snapshots = False
         self.pending: deque[DiskRequest] = deque()
@@ -118,18 +118,18 @@ class ClusterDisk:
         first = self.pending[0] if self.pending else None
         return isinstance(first, Persist) and size_of(first.entries) > self.writable_bytes
 
-    def carry_out(self, most: int = 1) -> list[DiskResponse]:
-        """Carry out up to `most` pending requests. Consecutive writes are answered by one `Persisted`."""
-        answers: list[DiskResponse] = []
-        for _ in range(min(most, len(self.pending))):
+    def carry_out(self, limit: int = 1) -> list[DiskResponse]:
+        """Carry out up to `limit` pending requests. Consecutive writes are answered by one `Persisted`."""
+        responses: list[DiskResponse] = []
+        for _ in range(min(limit, len(self.pending))):
             if self.is_full:
                 self._write_hard_states()
                 break
-            answer = self._carry_out(self.pending.popleft())
-            if isinstance(answer, Persisted) and answers and isinstance(answers[-1], Persisted):
-                answers.pop()
-            answers += [] if answer is None else [answer]
-        return answers
+            response = self._carry_out(self.pending.popleft())
+            if isinstance(response, Persisted) and responses and isinstance(responses[-1], Persisted):
+                responses.pop()
+            responses += [] if response is None else [response]
+        return responses
 
     def _write_hard_states(self) -> None:
         """Write the hard states of pending writes. They have their own place, so a full disk never prevents a vote."""
@@ -156,7 +156,7 @@ class ClusterDisk:
                 content = _encode(self.published[index]) if index in self.published else b""
                 return ChunkLoaded(index, offset, len(content), content[offset : offset + max_bytes])
             case SaveChunk(index, offset, content):
-                return self._save_piece(index, offset, content)
+                return self._save_chunk(index, offset, content)
             case InstallSnapshot(index):
                 return self._install(index)
 
@@ -209,7 +209,7 @@ class ClusterDisk:
             return Index(min(self.published) + 1)
         return min(self.log, default=Index(snapshot.header.index + 1))
 
-    def _save_piece(self, index: Index, offset: int, content: bytes) -> ChunkSaved:
+    def _save_chunk(self, index: Index, offset: int, content: bytes) -> ChunkSaved:
         if offset == 0:
             self._fetched = index, bytearray()
         if self._fetched is None or self._fetched[0] != index:
@@ -230,9 +230,9 @@ class ClusterDisk:
 
     # Life and death -------------------------------------------------------------------------------------------------
 
-    def grow(self, room: int) -> FreeSpace:
+    def grow(self, free_bytes: int) -> FreeSpace:
         """Free some room, or take it if negative."""
-        self.writable_bytes += room
+        self.writable_bytes += free_bytes
         return FreeSpace(self.writable_bytes)
 
     def lose_power(self, done: int = 0, parts: int = 0) -> None:
@@ -264,11 +264,11 @@ class ClusterDisk:
         """Copy what is durable now. Returns what restores the copy, to be called while no process lives here."""
         log, hard_state, published = dict(self.log), self.hard_state, dict(self.published)
 
-        def put_back() -> None:
+        def restore_copy() -> None:
             self.log, self.hard_state, self.published = dict(log), hard_state, dict(published)
             self.view = dict(log)
 
-        return put_back
+        return restore_copy
 
     def start(self, seed: int) -> StartupState:
         """What a node finds here when it starts."""

@@ -66,7 +66,7 @@ from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
 from tests.core.machine.support.timeline import MILLISECOND, SECOND, Timeline
 from tests.core.machine.support.world import DEFAULT
 
-THE_YEAR_2023_MS = 1_700_000_000_000
+EPOCH_MS = 1_700_000_000_000
 TOKENS_PER_GENERATION = 1_000_000
 """Every process numbers its callers from 1. The world adds a multiple of this, so that tokens are unique."""
 
@@ -92,12 +92,12 @@ class HostClock:
 
     def correct(self, true_ns: int) -> None:
         """Let the wall clock say what it really is."""
-        self.skew_ms += THE_YEAR_2023_MS + true_ns // MILLISECOND - self.now(true_ns).wall_ms
+        self.skew_ms += EPOCH_MS + true_ns // MILLISECOND - self.now(true_ns).wall_ms
 
     def now(self, true_ns: int) -> Now:
         """The time that a process on this host reads."""
         passed_ns = true_ns + true_ns * self.drift_ppm // 1_000_000 + self._gained_ns
-        return Now(THE_YEAR_2023_MS + passed_ns // MILLISECOND + self.skew_ms, self._started_ns + passed_ns)
+        return Now(EPOCH_MS + passed_ns // MILLISECOND + self.skew_ms, self._started_ns + passed_ns)
 
     def delay_until(self, monotonic_ns: int, true_ns: int) -> int:
         """The true time left until the monotonic clock shows this."""
@@ -106,10 +106,10 @@ class HostClock:
 
 
 class Host:
-    """A host, with a process on it if one lives. `life` counts its processes.
+    """A host, with a process on it if one lives. `generation` counts its processes.
 
-    `suspended_since`: when the process was suspended, by its monotonic clock. `told`: the last index that a follower of
-    the events was told here.
+    `suspended_since`: when the process was suspended, by its monotonic clock. `responds`: the last index that a
+    follower of the events was told here.
     """
 
     def __init__(self, name: str, disk: ClusterDisk, clock: HostClock, settings: MachineSettings) -> None:
@@ -128,7 +128,7 @@ class Host:
         self.wake_at: int | None = None
         self.stopped: Stop | None = None
         self.backup = NO_BACKUP
-        self.log_messages = Index(0)
+        self.served_index = Index(0)
 
     @property
     def machine(self) -> Machine:
@@ -169,7 +169,7 @@ class ClusterWorld:
         caps = {name: each.number_parallel_job for name, each in definitions.items()}
         self.orchestrator = self.new_orchestrator(caps)
         self.network = Network(self.timeline, self.random)
-        self.network.on_message = self._overhear
+        self.network.on_message = self._on_message
         self.consistency = ConsistencyChecker()
         self.orchestrator.checked = self.consistency.checked
         self.discovery = SimulatedDiscovery(self.consistency.checked)
@@ -187,9 +187,9 @@ class ClusterWorld:
         self.messages: list[PeerMessage] = []
         self.transcript: deque[str] = deque(maxlen=400)
         self.event_lines: deque[str] = deque(maxlen=400)
-        self.log_texts = 0
+        self.line_count = 0
         self._trace = hashlib.blake2b(digest_size=16)
-        self._lives = 0
+        self._process_count = 0
         self._last_node = 0
         self.moves_ms = (1, 60)
         self._objects_move_at: int | None = None
@@ -206,9 +206,9 @@ class ClusterWorld:
 
     def new_disk(self) -> ClusterDisk:
         """An empty disk. It is a new node."""
-        return ClusterDisk(self.mint_node())
+        return ClusterDisk(self.next_node_id())
 
-    def mint_node(self) -> NodeId:
+    def next_node_id(self) -> NodeId:
         """The id of a new node."""
         self._last_node += 1
         return NodeId(self._last_node)
@@ -220,10 +220,10 @@ class ClusterWorld:
 
     def record_line(self, *words: object) -> None:
         """Add a line to the story, the transcript and the trace."""
-        self.event_lines.append(self._mutter(*words)[:MAX_LINE_LENGTH])
-        self.log_texts += 1
+        self.event_lines.append(self._trace_line(*words)[:MAX_LINE_LENGTH])
+        self.line_count += 1
 
-    def _mutter(self, *words: object) -> str:
+    def _trace_line(self, *words: object) -> str:
         line = f"{self.timeline.now_ns / SECOND:.6f} " + " ".join(map(str, words))
         self.transcript.append(line)
         self._trace.update(line.encode())
@@ -241,8 +241,8 @@ class ClusterWorld:
         host = self.hosts[name]
         assert host.process is None, f"{name} lives already"
         host.generation += 1
-        self._lives += 1
-        host.first_token = self._lives * TOKENS_PER_GENERATION
+        self._process_count += 1
+        host.first_token = self._process_count * TOKENS_PER_GENERATION
         host.last_token = 0
         start, state, blank = host.disk.start(self.random.getrandbits(64))
         founding_id = f"{name}-{host.generation}"
@@ -253,16 +253,16 @@ class ClusterWorld:
         host.turn_due = host.disk_busy = False
         host.wake_at = host.stopped = None
         self.record_line(name, "boots as", start.id, "blank" if blank else f"with {start.last_index} entries")
-        self._hear(host, host.generation, Started())
-        machine, hear = host.machine, partial(self._hear, host, host.generation)
+        self._receive(host, host.generation, Started())
+        machine, deliver = host.machine, partial(self._receive, host, host.generation)
 
         def wall_ms() -> int:
             return host.clock.now(self.timeline.now_ns).wall_ms
 
-        def greeting() -> Hello:
+        def hello() -> Hello:
             return msgspec.structs.replace(machine.hello, wall_ms=wall_ms())
 
-        self.network.open(name, Endpoint(greeting, hear, lambda other: machine.check_peer(other, wall_ms())))
+        self.network.open(name, Endpoint(hello, deliver, lambda other: machine.check_peer(other, wall_ms())))
         self._configure(host, host.generation)
 
     def boot_all(self) -> None:
@@ -321,11 +321,11 @@ class ClusterWorld:
         """Put inputs into a node's inbox."""
         host = self.hosts[name]
         for each in inputs:
-            self._hear(host, host.generation, each)
+            self._receive(host, host.generation, each)
 
-    def _hear(self, host: Host, life: int, heard: Input) -> None:
-        if host.generation == life and host.process is not None:
-            host.inbox.append(heard)
+    def _receive(self, host: Host, generation: int, item: Input) -> None:
+        if host.generation == generation and host.process is not None:
+            host.inbox.append(item)
             self._turn_soon(host)
 
     def _turn_soon(self, host: Host) -> None:
@@ -333,8 +333,8 @@ class ClusterWorld:
             host.turn_due = True
             self.timeline.after(self.random.randint(10_000, 200_000), partial(self._turn, host, host.generation))
 
-    def _turn(self, host: Host, life: int) -> None:
-        if host.generation != life or host.process is None:
+    def _turn(self, host: Host, generation: int) -> None:
+        if host.generation != generation or host.process is None:
             return
         host.turn_due = False
         if host.suspended_since is not None:
@@ -342,30 +342,30 @@ class ClusterWorld:
         inputs, now = list(host.inbox), host.clock.now(self.timeline.now_ns)
         host.inbox.clear()
         outputs = host.process.handle(inputs, now)
-        self._mutter(host.name, "takes", *map(_named, inputs))
+        self._trace_line(host.name, "takes", *map(_input_name, inputs))
         for output in outputs:
             self._carry_out(host, output)
         self.consistency.check_node(host.process, host.disk, host.generation)
-        self._tell_what_is_settled(host)
+        self._check_settled_entries(host)
         for output in (each for each in outputs if isinstance(each, Response)):
-            answer = msgspec.structs.replace(output, token=Token(host.first_token + output.token))
-            self.record_line(host.name, "answers", answer.token, answer.index, answer.value)
-            self.clients.on_response(host.name, answer)
+            response = msgspec.structs.replace(output, token=Token(host.first_token + output.token))
+            self.record_line(host.name, "answers", response.token, response.index, response.value)
+            self.clients.on_response(host.name, response)
         self.clients.check_deadlines(host.name, now.monotonic_ns)
         if host.stopped is not None:
             assert self.may_stop or self._is_too_old(host), f"{host.name} stops: {host.stopped}"
             self.crash(host.name)
 
-    def _tell_what_is_settled(self, host: Host) -> None:
+    def _check_settled_entries(self, host: Host) -> None:
         """Check that what the node calls settled can be read from its disk, and equals what is committed."""
-        first, settled = Index(host.log_messages + 1), host.machine.settled
+        first, settled = Index(host.served_index + 1), host.machine.settled
         if settled >= first:
             self.consistency.checked.count(Invariant.EVENTS)
             found = host.disk.read_settled(first, settled)
             assert not found or found == self.consistency.entries[first - 1 : settled], (
                 f"{host.name} would tell {found}"
             )
-            host.log_messages = settled
+            host.served_index = settled
 
     def _is_too_old(self, host: Host) -> bool:
         """Whether the node stops as too old, and rightly so: newer nodes do not wait for one that has no vote."""
@@ -377,8 +377,8 @@ class ClusterWorld:
         match output:
             case Response():
                 pass  # the promises check it after the chronicle has read the log
-            case LogMessage(text, facts):
-                self.record_line(host.name, "tells:", text, dict(facts))
+            case LogMessage(text, fields):
+                self.record_line(host.name, "tells:", text, dict(fields))
                 self.consistency.audit_checker.note_message(text)
             case Send(messages):
                 for message in messages:
@@ -391,7 +391,7 @@ class ClusterWorld:
                 self._start_scaling(host, number, scale)
             case Observe(watch):
                 self.orchestrator.watch_for(host.name, watch)
-                self._look_around(host, watch)
+                self._watch_discovery(host, watch)
                 self._observe_soon(host, host.generation)
             case SaveSnapshot():
                 self._save_snapshot(host, output)
@@ -404,7 +404,7 @@ class ClusterWorld:
                 host.disk.take(output)
                 self._write_soon(host)
 
-    def _overhear(self, sender: str, message: PeerMessage, content: bytes) -> None:
+    def _on_message(self, sender: str, message: PeerMessage, content: bytes) -> None:
         self._trace.update(content)
         self.messages.append(message)
 
@@ -416,12 +416,12 @@ class ClusterWorld:
         host.wake_at = monotonic_ns
         if monotonic_ns is not None:
             delay_ns = host.clock.delay_until(monotonic_ns, self.timeline.now_ns)
-            self.timeline.after(delay_ns, partial(self._ring, host, host.generation, monotonic_ns))
+            self.timeline.after(delay_ns, partial(self._on_timer, host, host.generation, monotonic_ns))
 
-    def _ring(self, host: Host, life: int, monotonic_ns: int) -> None:
-        if host.generation == life and host.wake_at == monotonic_ns:
+    def _on_timer(self, host: Host, generation: int, monotonic_ns: int) -> None:
+        if host.generation == generation and host.wake_at == monotonic_ns:
             host.wake_at = None
-            self._hear(host, life, Tick())
+            self._receive(host, generation, Tick())
 
     # Disk -----------------------------------------------------------------------------------------------------------
 
@@ -430,24 +430,24 @@ class ClusterWorld:
             host.disk_busy = True
             self.timeline.after(self.random.randint(*host.disk_delay_ns), partial(self._write, host, host.generation))
 
-    def _write(self, host: Host, life: int) -> None:
-        if host.generation != life or host.process is None:
+    def _write(self, host: Host, generation: int) -> None:
+        if host.generation != generation or host.process is None:
             return
         host.disk_busy = False
         publishes = [r for r in host.disk.pending if isinstance(r, PublishSnapshot | InstallSnapshot)]
-        answers = host.disk.carry_out(self.random.choice([1, 2, 100]))
+        responses = host.disk.carry_out(self.random.choice([1, 2, 100]))
         for request in publishes:
             if request not in host.disk.pending and request.index in host.disk.published:
                 self.consistency.snapshot_kept(host.disk.node, host.disk.published[request.index])
-        for answer in answers:
-            self._hear(host, life, answer)
+        for response in responses:
+            self._receive(host, generation, response)
         if host.disk.pending:
             self._write_soon(host)
 
     def _save_snapshot(self, host: Host, output: SaveSnapshot) -> None:
         written = host.disk.write(output)
         if isinstance(written, SnapshotRefused):
-            self._hear(host, host.generation, written)
+            self._receive(host, host.generation, written)
         else:
             self.consistency.snapshot_written(host.disk.node, written)
 
@@ -472,11 +472,13 @@ class ClusterWorld:
             self.timeline.after(
                 self.random.randint(0, delay_ns), partial(self._reply, host, host.generation, effect_id, outcome)
             )
-        self.timeline.after(delay_ns, partial(self._arrive, host, host.generation, effect_id, effect, told=not lost))
+        self.timeline.after(
+            delay_ns, partial(self._arrive, host, host.generation, effect_id, effect, responds=not lost)
+        )
 
     def _start_read(self, host: Host, request: ReadOutput) -> None:
         """Read an attempt's output. A read that is refused, lost or late ends with an error, within 10 s."""
-        life, fails = (
+        generation, fails = (
             host.generation,
             self.random.random() < self.effects_refused + self.effects_lost + self.effects_late,
         )
@@ -484,7 +486,7 @@ class ClusterWorld:
         def end() -> None:
             self.in_flight -= 1
             failure = OutputRead(request, error="no answer", may_retry=True)
-            self._hear(host, life, failure if fails else self.orchestrator.read_output(request))
+            self._receive(host, generation, failure if fails else self.orchestrator.read_output(request))
 
         self.in_flight += 1
         self.timeline.after(self.random.randint(*((0, 10 * SECOND) if fails else self.effect_delay_ns)), end)
@@ -492,7 +494,7 @@ class ClusterWorld:
     def _hold(self, host: Host, effect_id: int, effect: Effect) -> None:
         """Hold a request back. Its sender gets no answer, and gives up on it."""
         self.fault_counts["requests held back"] += 1
-        self._held.append(partial(self._arrive, host, host.generation, effect_id, effect, told=False))
+        self._held.append(partial(self._arrive, host, host.generation, effect_id, effect, responds=False))
         self.timeline.after(
             10 * SECOND, partial(self._reply, host, host.generation, effect_id, Unavailable("no answer"))
         )
@@ -513,17 +515,17 @@ class ClusterWorld:
         self.in_flight -= 1
         self.timeline.after(delay_ns, partial(self._reply, host, host.generation, effect_id, outcome))
 
-    def _arrive(self, host: Host, life: int, effect_id: int, effect: Effect, *, told: bool) -> None:
+    def _arrive(self, host: Host, generation: int, effect_id: int, effect: Effect, *, responds: bool) -> None:
         """Let a request arrive at the orchestrator, however late, even if its sender has died."""
         self.in_flight -= 1
         outcome = self.orchestrator.perform(effect)
         self.orchestrator_changed()
-        if told:
+        if responds:
             delay_ns = self.random.randint(*self.effect_delay_ns)
-            self.timeline.after(delay_ns, partial(self._reply, host, life, effect_id, outcome))
+            self.timeline.after(delay_ns, partial(self._reply, host, generation, effect_id, outcome))
 
-    def _reply(self, host: Host, life: int, effect_id: int, outcome: Outcome) -> None:
-        self._hear(host, life, EffectEnded(effect_id, outcome))
+    def _reply(self, host: Host, generation: int, effect_id: int, outcome: Outcome) -> None:
+        self._receive(host, generation, EffectEnded(effect_id, outcome))
 
     def orchestrator_changed(self) -> None:
         """Let the objects go on by themselves, and the watches deliver what changed."""
@@ -537,38 +539,38 @@ class ClusterWorld:
     def _move(self) -> None:
         self._objects_move_at = None
         if moving := self.orchestrator.moving():
-            self.orchestrator.move(self.random.choice(moving), well=self.random.random() < 0.9)
+            self.orchestrator.move(self.random.choice(moving), succeeds=self.random.random() < 0.9)
         self.orchestrator_changed()
 
-    def _observe_soon(self, host: Host, life: int) -> None:
+    def _observe_soon(self, host: Host, generation: int) -> None:
         watch = self.orchestrator.watches.get(host.name)
         if watch is not None and watch.ahead:
-            self.timeline.after(self.random.randint(1, 20) * MILLISECOND, partial(self._observe, host, life))
+            self.timeline.after(self.random.randint(1, 20) * MILLISECOND, partial(self._observe, host, generation))
 
-    def _observe(self, host: Host, life: int) -> None:
-        if host.generation == life and (told := self.orchestrator.next_for(host.name)) is not None:
-            observed = JobObserved(*told)
-            self._hear(host, life, observed)
+    def _observe(self, host: Host, generation: int) -> None:
+        if host.generation == generation and (responds := self.orchestrator.next_for(host.name)) is not None:
+            observed = JobObserved(*responds)
+            self._receive(host, generation, observed)
             if isinstance(observed.observation, Changed) and self.random.random() < 0.5:
-                self._observe(host, life)  # it came with the next one, and they share a turn
+                self._observe(host, generation)  # it came with the next one, and they share a turn
             else:
-                self._observe_soon(host, life)
+                self._observe_soon(host, generation)
 
     # Surroundings ---------------------------------------------------------------------------------------------------
 
-    def _look_around(self, host: Host, watch: int | None) -> None:
+    def _watch_discovery(self, host: Host, watch: int | None) -> None:
         if watch is None:
             self.discovery.stop_watch(host.name)
         else:
             self.discovery.start_watch(host.name)
-            self._see_soon(host, host.generation, watch)
+            self._discover_soon(host, host.generation, watch)
 
     def discovery_changed(self) -> None:
         """Let the nodes see what changed, and let woken services start."""
         for host in self.hosts.values():
             watch = self.orchestrator.watches.get(host.name)
             if host.process is not None and watch is not None:
-                self._see_soon(host, host.generation, watch.number)
+                self._discover_soon(host, host.generation, watch.number)
         for name in self.discovery.starting():
             self.timeline.after(self.random.randint(50, 3000) * MILLISECOND, partial(self._service_starts, name))
 
@@ -578,17 +580,19 @@ class ClusterWorld:
             self.record_line(name, "has started")
             self.discovery_changed()
 
-    def _see_soon(self, host: Host, life: int, watch: int) -> None:
+    def _discover_soon(self, host: Host, generation: int, watch: int) -> None:
         if self.discovery.events.get(host.name):
-            self.timeline.after(self.random.randint(1, 500) * MILLISECOND, partial(self._see, host, life, watch))
+            self.timeline.after(
+                self.random.randint(1, 500) * MILLISECOND, partial(self._discover, host, generation, watch)
+            )
 
-    def _see(self, host: Host, life: int, watch: int) -> None:
+    def _discover(self, host: Host, generation: int, watch: int) -> None:
         current = self.orchestrator.watches.get(host.name)
-        if host.generation != life or current is None or current.number != watch:
+        if host.generation != generation or current is None or current.number != watch:
             return
-        if (sight := self.discovery.next_for(host.name)) is not None:
-            self._hear(host, life, DiscoveryObserved(watch, sight))
-            self._see_soon(host, life, watch)
+        if (event := self.discovery.next_for(host.name)) is not None:
+            self._receive(host, generation, DiscoveryObserved(watch, event))
+            self._discover_soon(host, generation, watch)
 
     def _start_scaling(self, host: Host, number: int, scale: Scale) -> None:
         self.record_line(host.name, "scales", scale.name, "to", scale.replicas)
@@ -605,16 +609,16 @@ class ClusterWorld:
                 self.random.randint(0, delay_ns), partial(self._scaled, host, host.generation, number, refused)
             )
         if not is_refused:
-            self.timeline.after(delay_ns, partial(self._scale, host, host.generation, number, scale, told=not lost))
+            self.timeline.after(delay_ns, partial(self._scale, host, host.generation, number, scale, responds=not lost))
 
-    def _scale(self, host: Host, life: int, number: int, scale: Scale, *, told: bool) -> None:
+    def _scale(self, host: Host, generation: int, number: int, scale: Scale, *, responds: bool) -> None:
         outcome = self.discovery.perform(scale)
         self.discovery_changed()
-        if told:
-            self._scaled(host, life, number, outcome)
+        if responds:
+            self._scaled(host, generation, number, outcome)
 
-    def _scaled(self, host: Host, life: int, number: int, outcome: Outcome) -> None:
-        self._hear(host, life, ScalingEnded(number, outcome))
+    def _scaled(self, host: Host, generation: int, number: int, outcome: Outcome) -> None:
+        self._receive(host, generation, ScalingEnded(number, outcome))
 
     def vanish(self, name: str) -> None:
         """Remove an object by hand."""
@@ -632,14 +636,14 @@ class ClusterWorld:
         host = self.hosts[name]
         token = self._token(host, command)
         actor = self.consistency.audit_checker.actor_for(command)
-        self._hear(host, host.generation, CommandRequest(Token(host.last_token), command, "test", actor))
+        self._receive(host, host.generation, CommandRequest(Token(host.last_token), command, "test", actor))
         return token
 
     def query(self, name: str, query: Query, *, stale: bool = False) -> Token:
         """Send a query to a node. Returns the caller's token."""
         host = self.hosts[name]
         token = self._token(host, query, stale=stale)
-        self._hear(host, host.generation, QueryRequest(Token(host.last_token), query, stale))
+        self._receive(host, host.generation, QueryRequest(Token(host.last_token), query, stale))
         return token
 
     def abandon(self, token: Token) -> None:
@@ -650,29 +654,29 @@ class ClusterWorld:
         self.clients.on_abandon(token)
         host = self.hosts[caller.node]
         self.record_line("caller", token, "at", host.name, "has gone")
-        self._hear(host, host.generation, Abandoned(Token(token - host.first_token)))
+        self._receive(host, host.generation, Abandoned(Token(token - host.first_token)))
 
-    def _token(self, host: Host, said: Command | Query, *, stale: bool = False) -> Token:
+    def _token(self, host: Host, message: Command | Query, *, stale: bool = False) -> Token:
         host.last_token += 1
         token = Token(host.first_token + host.last_token)
-        wait_seconds = said.wait_seconds if isinstance(said, ShowRun) else 0.0
-        patience_ns = int((host.settings.request_timeout_seconds + wait_seconds) * SECOND) + ROUND_TRIP_NS
-        until_ns = host.clock.now(self.timeline.now_ns).monotonic_ns + patience_ns
-        self.clients.on_request(token, host.name, said, until_ns, stale=stale)
-        self.record_line("caller", token, "at", host.name, "says", type(said).__name__)
+        wait_seconds = message.wait_seconds if isinstance(message, ShowRun) else 0.0
+        timeout_ns = int((host.settings.request_timeout_seconds + wait_seconds) * SECOND) + ROUND_TRIP_NS
+        until_ns = host.clock.now(self.timeline.now_ns).monotonic_ns + timeout_ns
+        self.clients.on_request(token, host.name, message, until_ns, stale=stale)
+        self.record_line("caller", token, "at", host.name, "says", type(message).__name__)
         return token
 
-    def _configure(self, host: Host, life: int, proposed: Token | None = None) -> None:
+    def _configure(self, host: Host, generation: int, proposed: Token | None = None) -> None:
         """Propose the configuration, and repeat that every second until it is in force."""
-        if host.generation != life or host.process is None:
+        if host.generation != generation or host.process is None:
             return
-        answer = self.clients.responses.get(proposed) if proposed is not None else None
-        if answer is not None and isinstance(answer.value, Configured):
+        response = self.clients.responses.get(proposed) if proposed is not None else None
+        if response is not None and isinstance(response.value, Configured):
             return
-        if proposed is None or answer is not None:
+        if proposed is None or response is not None:
             declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in self.definitions.items()}
             proposed = self.call(host.name, Configure(declared, self.plans))
-        self.timeline.after(SECOND, partial(self._configure, host, life, proposed))
+        self.timeline.after(SECOND, partial(self._configure, host, generation, proposed))
 
     def reload(self, definitions: dict[str, Definition]) -> None:
         """Give every live node other definitions, which it proposes."""
@@ -685,9 +689,9 @@ class ClusterWorld:
     def value_of(self, token: Token) -> object:
         return self.clients.responses[token].value
 
-    def request(self, name: str, said: Command | Query) -> object:
+    def request(self, name: str, message: Command | Query) -> object:
         """Send this to a node, let things happen until it answers, and return the answer."""
-        token = self.call(name, said) if isinstance(said, Command) else self.query(name, said)
+        token = self.call(name, message) if isinstance(message, Command) else self.query(name, message)
         self.run_until(lambda: token in self.clients.responses)
         return self.value_of(token)
 
@@ -716,6 +720,6 @@ class ClusterWorld:
         return [host for host in self.hosts.values() if host.awake]
 
 
-def _named(heard: Input) -> str:
-    sender = getattr(heard, "sender", None)
-    return type(heard).__name__ if sender is None else f"{type(heard).__name__}({sender})"
+def _input_name(item: Input) -> str:
+    sender = getattr(item, "sender", None)
+    return type(item).__name__ if sender is None else f"{type(item).__name__}({sender})"

@@ -67,18 +67,18 @@ class ConsistencyChecker:
         """The latest committed membership."""
         return self.memberships[-1]
 
-    def check_node(self, machine: Machine, disk: ClusterDisk, life: int) -> None:
-        """Check a node after a call. `life` numbers its processes."""
+    def check_node(self, machine: Machine, disk: ClusterDisk, generation: int) -> None:
+        """Check a node after a call. `generation` numbers its processes."""
         raft = raft_of(machine)
         if raft.role is Role.LEADER:
             leader = self.leaders.setdefault(raft.term, raft.id)
             assert leader == raft.id, f"{leader} and {raft.id} lead term {raft.term}"
-        before = self._commits.get((raft.id, life), Index(0))
+        before = self._commits.get((raft.id, generation), Index(0))
         assert raft.commit >= before, f"the commit of {raft.id} went back"
         if raft.commit > before:
             self._take(raft, disk, before)
-            self._commits[raft.id, life] = raft.commit
-        self._judge_state(machine.state, raft)
+            self._commits[raft.id, generation] = raft.commit
+        self._check_state(machine.state, raft)
 
     def _take(self, raft: Raft, disk: ClusterDisk, before: Index) -> None:
         """Compare the node's newly committed entries with `entries`, and add those that no other node had committed."""
@@ -125,11 +125,11 @@ class ConsistencyChecker:
     def status_at(self, run: RunId, index: Index) -> RunStatus | None:
         """A run's status after the entry at this index; None if it was not in the lists."""
         indices, statuses = self._statuses.get(run, ([], []))
-        place = bisect_right(indices, index)
-        return statuses[place - 1] if place else None
+        position = bisect_right(indices, index)
+        return statuses[position - 1] if position else None
 
     # A leader has applied records that are not committed yet; a deposed leader, records that may never be.
-    def _judge_state(self, state: State, raft: Raft) -> None:
+    def _check_state(self, state: State, raft: Raft) -> None:
         if state.index > raft.commit:
             assert raft.role is Role.LEADER or state.index <= raft.last_index, "more is applied than the log holds"
             return

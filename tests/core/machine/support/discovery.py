@@ -31,7 +31,7 @@ STARTS = "0 of 1 replicas are ready"
 
 
 class SimulatedDiscovery:
-    """Services and declared definitions, by name. A `looker` is a node that watches them."""
+    """Services and declared definitions, by name. A `watcher` is a node that watches them."""
 
     def __init__(self, checked: CheckCounter) -> None:
         self.services: dict[str, ObservedService] = {}
@@ -50,65 +50,65 @@ class SimulatedDiscovery:
             name, ready, "" if ready else reason or STARTS, replicas, f"v{self._versions}", scaling
         )
         self.services[name] = service
-        self._tell(ServiceChanged(service))
+        self._publish(ServiceChanged(service))
 
     def change(self, name: str, **fields: object) -> None:
         """Change a service, as it does itself or as somebody else does."""
         self._versions += 1
         changed = msgspec.structs.replace(self.services[name], version=f"v{self._versions}", **fields)
         self.services[name] = changed
-        self._tell(ServiceChanged(changed))
+        self._publish(ServiceChanged(changed))
 
     def vanish(self, name: str) -> None:
         if self.services.pop(name, None) is not None:
-            self._tell(ServiceVanished(name))
+            self._publish(ServiceVanished(name))
 
     def declare(self, found: FoundDefinition) -> None:
         """Apply an annotated CronJob, given as it is read: valid or not."""
         self.declared[found.name] = found
-        self._tell(self._declarations())
+        self._publish(self._declarations())
 
     def undeclare(self, name: str) -> None:
         del self.declared[name]
-        self._tell(self._declarations())
+        self._publish(self._declarations())
 
-    def fail_cron_job_watch(self, looker: str) -> None:
+    def fail_cron_job_watch(self, watcher: str) -> None:
         """Break the looker's watch on CronJobs. After what it has yet to see, it sees the error and a new list."""
-        if looker in self.events:
-            self.events[looker] += (DiscoveryUnavailable("definitions", "connection lost"), self._declarations())
+        if watcher in self.events:
+            self.events[watcher] += (DiscoveryUnavailable("definitions", "connection lost"), self._declarations())
 
-    def fail_watches(self, looker: str) -> None:
+    def fail_watches(self, watcher: str) -> None:
         """Break all its watches. It sees the error and new lists, and nothing of what it had yet to see."""
-        if looker in self.events:
-            self.events[looker] = deque(
+        if watcher in self.events:
+            self.events[watcher] = deque(
                 [DiscoveryUnavailable("services", "connection lost"), self._all(), self._declarations()]
             )
 
-    def start_watch(self, looker: str) -> None:
-        self.events[looker] = deque([self._all(), self._declarations()])
+    def start_watch(self, watcher: str) -> None:
+        self.events[watcher] = deque([self._all(), self._declarations()])
 
-    def stop_watch(self, looker: str) -> None:
-        self.events.pop(looker, None)
+    def stop_watch(self, watcher: str) -> None:
+        self.events.pop(watcher, None)
 
-    def next_for(self, looker: str) -> DiscoveryEvent | None:
+    def next_for(self, watcher: str) -> DiscoveryEvent | None:
         """What a looker sees next. A list is as of now, so the changes that wait behind it are dropped."""
-        ahead = self.events.get(looker)
+        ahead = self.events.get(watcher)
         if not ahead:
             return None
-        sight = ahead.popleft()
-        if isinstance(sight, ServicesListed):
-            self.events[looker] = deque(
+        event = ahead.popleft()
+        if isinstance(event, ServicesListed):
+            self.events[watcher] = deque(
                 each for each in ahead if not isinstance(each, ServiceChanged | ServiceVanished)
             )
             return self._all()
-        return sight
+        return event
 
     def perform(self, scale: Scale) -> Outcome:
         """Scale as the Kubernetes API would, and check that the node may ask for that."""
         service = self.services.get(scale.name)
         if service is None or service.version != scale.version:
             return Missing()
-        self._checked.count(Invariant.SLEEP)
+        self._checked.count(Invariant.SCALING)
         assert service.scaling is not None, f"{scale.name} is not ours to scale"
         if scale.replicas > service.replicas:
             assert service.replicas == 0, f"{scale.name} is woken though it does not sleep"
@@ -128,6 +128,6 @@ class SimulatedDiscovery:
     def _declarations(self) -> DefinitionsFound:
         return DefinitionsFound(tuple(self.declared[name] for name in sorted(self.declared)))
 
-    def _tell(self, sight: DiscoveryEvent) -> None:
+    def _publish(self, event: DiscoveryEvent) -> None:
         for ahead in self.events.values():
-            ahead.append(sight)
+            ahead.append(event)

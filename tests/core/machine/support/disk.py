@@ -49,8 +49,8 @@ class Snapshot(msgspec.Struct, frozen=True):
 class SimulatedDisk:
     """`pending`: the requests that are not carried out yet. `history`: every entry that ever became durable."""
 
-    def __init__(self, room: int = 1 << 30) -> None:
-        self.writable_bytes = room
+    def __init__(self, free_bytes: int = 1 << 30) -> None:
+        self.writable_bytes = free_bytes
         self.refuses_snapshots = False
         self.pending: deque[DiskRequest] = deque()
         self.history: dict[Index, Entry] = {}
@@ -86,9 +86,9 @@ class SimulatedDisk:
             case other:
                 raise AssertionError(f"a lone node asks for {other}")
 
-    def grow(self, room: int) -> FreeSpace:
+    def grow(self, free_bytes: int) -> FreeSpace:
         """Free some room, or take it if negative."""
-        self.writable_bytes += room
+        self.writable_bytes += free_bytes
         return FreeSpace(self.writable_bytes)
 
     def lose_power(self, kept: int = 0) -> None:

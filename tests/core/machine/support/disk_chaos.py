@@ -71,8 +71,8 @@ class DiskChaos(Chaos):
         runs = tuple(msgspec.structs.replace(each, overrides=big) for each in trigger.runs)
         return msgspec.structs.replace(trigger, runs=runs)
 
-    def _judge(self) -> None:
-        super()._judge()
+    def _check(self) -> None:
+        super()._check()
         self.stored.run_for(1)
         self.stored.check_disks()
 
@@ -145,15 +145,17 @@ def corrupt_byte(chaos: Chaos) -> None:
 
 
 def corrupt_random_file(chaos: Chaos, files: SimulatedFiles, name: str) -> None:
-    place = chaos.random.choice([place_in_slots, place_in_log, place_in_log, place_in_snapshot, place_in_identity])
-    places = place(chaos, files)
-    rotten = files.copy()
-    for file, offset in places:
-        rotten.flip(file, offset)
-    if passes_for_torn(files.copy(), rotten):
+    choose_bytes = chaos.random.choice(
+        [bytes_in_slots, bytes_in_log, bytes_in_log, bytes_in_snapshot, bytes_in_identity]
+    )
+    locations = choose_bytes(chaos, files)
+    corrupted = files.copy()
+    for file, offset in locations:
+        corrupted.flip(file, offset)
+    if looks_like_torn_write(files.copy(), corrupted):
         return
-    chaos.world.record_line("of", name, "rots", *places)
-    for file, offset in places:
+    chaos.world.record_line("of", name, "rots", *locations)
+    for file, offset in locations:
         files.flip(file, offset)
 
 
@@ -162,13 +164,13 @@ class _Found(NamedTuple):
     hard_state: HardState
 
 
-def passes_for_torn(files: SimulatedFiles, rotten: SimulatedFiles) -> bool:
+def looks_like_torn_write(files: SimulatedFiles, corrupted: SimulatedFiles) -> bool:
     """Whether a start would cut the damage as a torn end of the log. It must never find another term or vote."""
-    sound, found = found_in(files), found_in(rotten)
-    if sound is None or found is None:
+    intact, found = found_in(files), found_in(corrupted)
+    if intact is None or found is None:
         return False
-    assert found.hard_state == sound.hard_state, "rot gives back an old vote"
-    return found.last_index < sound.last_index
+    assert found.hard_state == intact.hard_state, "rot gives back an old vote"
+    return found.last_index < intact.last_index
 
 
 def found_in(files: SimulatedFiles) -> _Found | None:
@@ -183,26 +185,26 @@ def found_in(files: SimulatedFiles) -> _Found | None:
 ByteLocation = tuple[str, int]
 
 
-def place_in_slots(chaos: Chaos, _: SimulatedFiles) -> list[ByteLocation]:
+def bytes_in_slots(chaos: Chaos, _: SimulatedFiles) -> list[ByteLocation]:
     """In one slot, or in both."""
     name, at = chaos.random.choice([HARD_STATE, HARD_STATE, MARKER]), chaos.random.randrange(32)
     offsets = chaos.random.choice([SLOT_OFFSETS, SLOT_OFFSETS, SLOT_OFFSETS[:1], SLOT_OFFSETS[1:]])
     return [(name, offset + at) for offset in offsets]
 
 
-def place_in_log(chaos: Chaos, files: SimulatedFiles) -> list[ByteLocation]:
-    return written_place(chaos, files, segment_names(files))
+def bytes_in_log(chaos: Chaos, files: SimulatedFiles) -> list[ByteLocation]:
+    return written_bytes(chaos, files, segment_names(files))
 
 
-def place_in_snapshot(chaos: Chaos, files: SimulatedFiles) -> list[ByteLocation]:
-    return written_place(chaos, files, [snapshot_name(index) for index in snapshot_indices(files)])
+def bytes_in_snapshot(chaos: Chaos, files: SimulatedFiles) -> list[ByteLocation]:
+    return written_bytes(chaos, files, [snapshot_name(index) for index in snapshot_indices(files)])
 
 
-def place_in_identity(chaos: Chaos, files: SimulatedFiles) -> list[ByteLocation]:
-    return written_place(chaos, files, [IDENTITY])
+def bytes_in_identity(chaos: Chaos, files: SimulatedFiles) -> list[ByteLocation]:
+    return written_bytes(chaos, files, [IDENTITY])
 
 
-def written_place(chaos: Chaos, files: SimulatedFiles, names: list[str]) -> list[ByteLocation]:
+def written_bytes(chaos: Chaos, files: SimulatedFiles, names: list[str]) -> list[ByteLocation]:
     sizes = {name: len(files.contents(name).rstrip(b"\0")) for name in names}
     written = [name for name in names if sizes[name]]
     if not written:

@@ -18,11 +18,13 @@ class Invariant(enum.Enum):
     OVERLAP = "a schedule that minds its earlier runs fires when they are over"
     KEPT = "an ended run is kept for as long as its job says, or until newer ones need the room, and no longer"
     SAME_STATE = "every node comes to the same log, the same state and the same snapshots"
-    TRUTH = "reads show what was at their index, keys enqueue once, what was refused never happened"
-    REST = "after the last fault everything comes to an end"
-    STRANGERS = "objects of other clusters are left alone"
+    RESPONSES = "reads show what was at their index, keys enqueue once, what was refused never happened"
+    LIVENESS = "after the last fault everything comes to an end"
+    FOREIGN_OBJECTS = "objects of other clusters are left alone"
     PREDECESSOR = "Jobs from before a lost log are reported, hold slots while they run, expire only if long finished"
-    SLEEP = "only services that say so are scaled, woken from zero alone, and never put to sleep while a run needs them"
+    SCALING = (
+        "only services that say so are scaled, woken from zero alone, and never put to sleep while a run needs them"
+    )
     DECLARED = "what the configuration and annotated CronJobs declare is in force, and nothing else is"
     EVENTS = "who follows the events is told each that is committed, once and in order, whichever nodes tell them"
     HISTORY = "the history store of every node equals the fold of the log, from where it says that it begins"

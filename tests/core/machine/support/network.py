@@ -51,7 +51,8 @@ class Endpoint(msgspec.Struct, frozen=True):
 
 
 class Link:
-    """One direction. `peer_hello`: the greeting from the far end; None without a connection. `door`: the process there.
+    """One direction. `peer_hello`: the greeting from the far end; None without a connection. `endpoint`: the process
+    there.
 
     `refusal_owed`: a lost peer whose process is gone, if the near end has yet to learn that connections are refused.
     """
@@ -81,24 +82,24 @@ class Network:
         self.loses: Callable[[PeerMessage], bool] = lambda message: False
         self._timeline = timeline
         self._random = random
-        self._doors: dict[str, Endpoint] = {}
-        self._asleep: set[str] = set()
+        self._endpoints: dict[str, Endpoint] = {}
+        self._suspended: set[str] = set()
         self._links: dict[Direction, Link] = {}
 
     # Processes ------------------------------------------------------------------------------------------------------
 
-    def open(self, name: str, door: Endpoint) -> None:
+    def open(self, name: str, endpoint: Endpoint) -> None:
         """A process with this name has started."""
-        self._doors[name] = door
-        for other in sorted(self._doors.keys() - {name}):
+        self._endpoints[name] = endpoint
+        for other in sorted(self._endpoints.keys() - {name}):
             for direction in ((name, other), (other, name)):
                 self._links.setdefault(direction, Link())
                 self._dial_after(direction, self._random.randint(1, 50) * MILLISECOND)
 
     def close(self, name: str) -> None:
         """The process has ended, and its connections with it. The others notice a little later."""
-        del self._doors[name]
-        self._asleep.discard(name)
+        del self._endpoints[name]
+        self._suspended.discard(name)
         for (near, far), link in self._links.items():
             if near == name:
                 link.peer_hello = link.endpoint = link.refusal_owed = None
@@ -108,10 +109,10 @@ class Network:
 
     def suspend(self, name: str) -> None:
         """The process is suspended. Its connections stay, but no new ones are made."""
-        self._asleep.add(name)
+        self._suspended.add(name)
 
     def resume(self, name: str) -> None:
-        self._asleep.discard(name)
+        self._suspended.discard(name)
 
     # Links ----------------------------------------------------------------------------------------------------------
 
@@ -138,41 +139,41 @@ class Network:
         return (direction for direction, link in self._links.items() if link.peer_hello is not None)
 
     def _dial_after(self, direction: Direction, delay_ns: int) -> None:
-        link, door = self._links[direction], self._doors.get(direction[0])
-        if door is not None and link.dialling is not door:
-            link.dialling = door
-            self._timeline.after(delay_ns, partial(self._dial, direction, door))
+        link, endpoint = self._links[direction], self._endpoints.get(direction[0])
+        if endpoint is not None and link.dialling is not endpoint:
+            link.dialling = endpoint
+            self._timeline.after(delay_ns, partial(self._dial, direction, endpoint))
 
     def _dial(self, direction: Direction, own: Endpoint) -> None:
         near, far = direction
         link = self._links[direction]
-        if link.dialling is not own or self._doors.get(near) is not own:
+        if link.dialling is not own or self._endpoints.get(near) is not own:
             return
         link.dialling = None
-        door = self._doors.get(far)
-        reachable = direction not in self.cut and not {near, far} & self._asleep
-        if link.peer_hello is None and door is not None and reachable and own.accepts(door):
-            link.peer_hello, link.endpoint = door.hello(), door
+        endpoint = self._endpoints.get(far)
+        reachable = direction not in self.cut and not {near, far} & self._suspended
+        if link.peer_hello is None and endpoint is not None and reachable and own.accepts(endpoint):
+            link.peer_hello, link.endpoint = endpoint.hello(), endpoint
             link.refusal_owed = None
             link.last_arrival_ns = 0
             own.deliver(PeerConnected(link.peer_hello))
         elif link.peer_hello is None:
-            if door is None and link.refusal_owed is not None:
+            if endpoint is None and link.refusal_owed is not None:
                 own.deliver(PeerDisconnected(far, link.refusal_owed.node, refused=True))
                 link.refusal_owed = None
             self._dial_after(direction, self._random.randint(100, 500) * MILLISECOND)
 
-    def _notice_cut(self, direction: Direction, door: Endpoint | None) -> None:
+    def _notice_cut(self, direction: Direction, endpoint: Endpoint | None) -> None:
         if direction in self.cut:
-            self._lose(direction, door)
+            self._lose(direction, endpoint)
 
-    def _lose(self, direction: Direction, door: Endpoint | None) -> None:
+    def _lose(self, direction: Direction, endpoint: Endpoint | None) -> None:
         near, far = direction
-        link, own = self._links[direction], self._doors.get(near)
-        if link.peer_hello is None or link.endpoint is not door or own is None:
+        link, own = self._links[direction], self._endpoints.get(near)
+        if link.peer_hello is None or link.endpoint is not endpoint or own is None:
             return
         met, link.peer_hello, link.endpoint = link.peer_hello, None, None
-        refused = far not in self._doors and self._random.random() < 0.5
+        refused = far not in self._endpoints and self._random.random() < 0.5
         own.deliver(PeerDisconnected(far, met.node, refused))
         link.refusal_owed = None if refused else met
         self._dial_after(direction, self._random.randint(10, 500) * MILLISECOND)
@@ -190,29 +191,29 @@ class Network:
                 self._post((near, far), link, content, isinstance(message, Message))
 
     def _post(self, direction: Direction, link: Link, content: bytes, may_double: bool) -> None:
-        weather, random = self.conditions, self._random
+        conditions, random = self.conditions, self._random
         if direction in self.cut:
             self.fault_counts["messages cut off"] += 1
             return
-        if random.random() < weather.lost:
+        if random.random() < conditions.lost:
             self.fault_counts["messages lost"] += 1
             return
-        copies = 2 if may_double and random.random() < weather.duplicated else 1
+        copies = 2 if may_double and random.random() < conditions.duplicated else 1
         self.fault_counts["messages doubled"] += copies - 1
         for _ in range(copies):
-            arrival_ns = self._timeline.now_ns + random.randint(*weather.latency_ns)
-            if random.random() < weather.late:
-                arrival_ns += random.randint(0, weather.late_ns)
+            arrival_ns = self._timeline.now_ns + random.randint(*conditions.latency_ns)
+            if random.random() < conditions.late:
+                arrival_ns += random.randint(0, conditions.late_ns)
                 self.fault_counts["messages late"] += 1
-            if not weather.in_order:
+            if not conditions.in_order:
                 self.fault_counts["messages that may overtake"] += 1
             else:
                 link.last_arrival_ns = arrival_ns = max(arrival_ns, link.last_arrival_ns)
             delay_ns = arrival_ns - self._timeline.now_ns
             self._timeline.after(delay_ns, partial(self._arrive, direction, link.endpoint, content))
 
-    def _arrive(self, direction: Direction, door: Endpoint | None, content: bytes) -> None:
-        if door is not None and self._doors.get(direction[1]) is door and direction not in self.cut:
+    def _arrive(self, direction: Direction, endpoint: Endpoint | None, content: bytes) -> None:
+        if endpoint is not None and self._endpoints.get(direction[1]) is endpoint and direction not in self.cut:
             message = decode_message(content)
             assert not validate_message(message), f"a node sends what the others refuse: {message}"
-            door.deliver(message)
+            endpoint.deliver(message)

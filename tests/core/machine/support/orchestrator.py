@@ -108,7 +108,7 @@ class SimulatedOrchestrator:
         """Do what is asked, as the Kubernetes API would."""
         if isinstance(effect, Create):
             return self._create(effect.job)
-        self.checked.count(Invariant.STRANGERS)
+        self.checked.count(Invariant.FOREIGN_OBJECTS)
         assert effect.uid not in self.foreign, f"{effect} is about an object of another cluster"
         job = self.objects.get(effect.name)
         if job is None or job.uid != effect.uid:
@@ -136,11 +136,11 @@ class SimulatedOrchestrator:
         output = self.output(request.name, request.uid, request.attempt)
         return OutputRead(request, error="it is gone") if output is None else OutputRead(request, output)
 
-    def _create(self, asked: Job) -> Outcome:
-        if (there := self.objects.get(asked.name)) is not None:
+    def _create(self, requested: Job) -> Outcome:
+        if (there := self.objects.get(requested.name)) is not None:
             return AlreadyExists(there)
-        job = ObservedJob(asked.name, self._new_uid(), asked.cluster, asked.run, Phase.SUSPENDED)
-        self._jobs[asked.name] = self._queue_of(asked)
+        job = ObservedJob(requested.name, self._new_uid(), requested.cluster, requested.run, Phase.SUSPENDED)
+        self._jobs[requested.name] = self._queue_of(requested)
         self._change(job)
         return Created(job)
 
@@ -181,7 +181,7 @@ class SimulatedOrchestrator:
             or (job.phase is not Phase.SUSPENDED if job.phase not in FINAL else job.ttl_seconds is not None)
         ]
 
-    def move(self, name: str, *, well: bool = True) -> None:
+    def move(self, name: str, *, succeeds: bool = True) -> None:
         """Advance an object to its next phase, or remove it if it has ended."""
         job = self.objects[name]
         if job.ending or job.phase in FINAL:
@@ -190,29 +190,29 @@ class SimulatedOrchestrator:
             running = msgspec.structs.replace(job, phase=Phase.RUNNING, attempts=(ObservedAttempt(1, 1),))
             self._change(running)
         else:
-            attempts = (ObservedAttempt(1, 1, 2, 0 if well else 1),)
-            phase, reason = (Phase.SUCCEEDED, "") if well else (Phase.FAILED, "BackoffLimitExceeded")
+            attempts = (ObservedAttempt(1, 1, 2, 0 if succeeds else 1),)
+            phase, reason = (Phase.SUCCEEDED, "") if succeeds else (Phase.FAILED, "BackoffLimitExceeded")
             self._change(msgspec.structs.replace(job, phase=phase, attempts=attempts, reason=reason))
 
     def vanish(self, name: str) -> None:
         """Remove an object: at the end of its deletion, when its time to live is over, or by hand."""
         job = self.objects.pop(name)
-        self._tell(Vanished(job))
+        self._publish(Vanished(job))
 
     def _change(self, job: ObservedJob) -> None:
         self.objects[job.name] = job
-        self._tell(Changed(job))
-        self._judge_caps()
+        self._publish(Changed(job))
+        self._check_caps()
 
-    def _judge_caps(self) -> None:
+    def _check_caps(self) -> None:
         self.checked.count(Invariant.CAP)
-        under_way = [each for each in self.objects.values() if each.phase not in {Phase.SUSPENDED, *FINAL}]
+        active = [each for each in self.objects.values() if each.phase not in {Phase.SUSPENDED, *FINAL}]
         for name, cap in self._caps.items():
-            assert sum(self._jobs[each.name] == name for each in under_way) <= cap, f"more of {name} than its cap"
+            assert sum(self._jobs[each.name] == name for each in active) <= cap, f"more of {name} than its cap"
 
-    def _queue_of(self, asked: Job) -> str:
+    def _queue_of(self, requested: Job) -> str:
         """The job whose cap counts for the run. Here every job has a definition of its own."""
-        return asked.job
+        return requested.job
 
     # Watching -------------------------------------------------------------------------------------------------------
 
@@ -231,6 +231,6 @@ class SimulatedOrchestrator:
             return None
         return self.watch.next(self.objects.values())
 
-    def _tell(self, observation: Observation) -> None:
+    def _publish(self, observation: Observation) -> None:
         if self.watch is not None:
             self.watch.on_change(observation)

@@ -13,22 +13,24 @@ REPORTED_LINES = 60
 
 def run_or_report(chaos: Chaos, test: str) -> None:
     """Run it. If it fails, print the last events and how to repeat it. `test` is `FILE::NAME[SEED]`."""
-    came_to_its_end = False
+    completed = False
     try:
         chaos.run()
-        came_to_its_end = True
+        completed = True
     finally:
-        if not came_to_its_end:
+        if not completed:
             sys.stderr.write("\n".join(list(chaos.world.transcript)[-REPORTED_LINES:]))
             sys.stderr.write(f"\nTo repeat it: SLIMJOBS_SOAK=1 python -m pytest '{test}'\n")
 
 
 def traces(module: str, seed: int) -> set[str]:
     """Run a module's `run_scenario` with different hash seeds. Returns the traces: one, if it is deterministic."""
-    told = f"from {module} import tell_the_story; print(tell_the_story({seed}).world.trace)"
+    script = f"from {module} import tell_the_story; print(tell_the_story({seed}).world.trace)"
     found = set()
     for hashes in ("1", "2"):
         environment = {**os.environ, "PYTHONHASHSEED": hashes, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}
-        done = subprocess.run([sys.executable, "-c", told], env=environment, capture_output=True, text=True, check=True)
+        done = subprocess.run(
+            [sys.executable, "-c", script], env=environment, capture_output=True, text=True, check=True
+        )
         found.add(done.stdout)
     return found

@@ -131,10 +131,10 @@ class ScheduleChecker:
         assert event.run in enqueued, "a fire and its run are one record"
         self.fired.add((event.schedule, event.instant))
         self._checked.count(Invariant.OVERLAP)
-        minds = expected.plan.concurrency is not ConcurrencyPolicy.ALLOW
-        assert not (minds and expected.runs), f"{event} fires beside {[run.hex() for run in expected.runs]}"
+        is_exclusive = expected.plan.concurrency is not ConcurrencyPolicy.ALLOW
+        assert not (is_exclusive and expected.runs), f"{event} fires beside {[run.hex() for run in expected.runs]}"
         expected.runs.add(event.run)
-        self._goes_on(expected, event.instant, event.next_due, at)
+        self._advance(expected, event.instant, event.next_due, at)
 
     def _skipped(self, event: ScheduleSkipped, at: int, *, fires: bool, may_fire: bool, pauses: bool) -> None:
         self._checked.count(Invariant.INSTANTS)
@@ -153,9 +153,9 @@ class ScheduleChecker:
             assert expected.runs, f"{event}: no earlier run is in the way"
         paused = expected.paused or pauses
         assert paused == (event.reason is SkipReason.PAUSED), f"{event}: paused is {paused}"
-        self._goes_on(expected, event.last, event.next_due, at, fires=fires)
+        self._advance(expected, event.last, event.next_due, at, fires=fires)
 
-    def _goes_on(self, expected: Expected, last: int, next_due: int, at: int, *, fires: bool = False) -> None:
+    def _advance(self, expected: Expected, last: int, next_due: int, at: int, *, fires: bool = False) -> None:
         following = _next(expected.timetable, last)
         assert next_due == following, f"the next is {following}, not {next_due}"
         assert fires or next_due == NEVER or next_due > at, "what was due too is passed over"

@@ -33,6 +33,6 @@ class SharedOrchestrator(SimulatedOrchestrator):
             return None
         return watch.number, watch.next(self.objects.values())
 
-    def _tell(self, observation: Observation) -> None:
+    def _publish(self, observation: Observation) -> None:
         for watch in self.watches.values():
             watch.on_change(observation)

@@ -40,12 +40,12 @@ def incarnation_of(node: NodeId) -> str:
 class StoredDisk(ClusterDisk):
     """`files` outlive every process. `mint` gives the id of the node that a new directory here will be."""
 
-    def __init__(self, mint: Callable[[], NodeId], timeline: Timeline, chance: Random) -> None:
+    def __init__(self, mint: Callable[[], NodeId], timeline: Timeline, rng: Random) -> None:
         super().__init__(mint())
         self.files = SimulatedFiles()
-        self._mint, self._timeline, self._chance = mint, timeline, chance
+        self._mint, self._timeline, self._random = mint, timeline, rng
         self._next_node = self.node
-        self._answers: list[DiskResponse] = []
+        self._responses: list[DiskResponse] = []
         self._storage: Storage | None = None
         self._work: DiskWorker | None = None
         self._pages: PageReader | None = None
@@ -64,17 +64,17 @@ class StoredDisk(ClusterDisk):
             writer.write(frame)
         return writer.finish() or Snapshot(saved.header, frames)
 
-    def carry_out(self, most: int = 1) -> list[DiskResponse]:
-        """Let the disk thread serve up to `most` pending requests as one batch, and then its own work that is due.
+    def carry_out(self, limit: int = 1) -> list[DiskResponse]:
+        """Let the disk thread serve up to `limit` pending requests as one batch, and then its own work that is due.
 
         Raises `OSError` or `StorageError` if the disk fails. The process must end then.
         """
         assert self._work is not None, "nobody has opened it"
-        requests = [self.pending.popleft() for _ in range(min(most, len(self.pending)))]
+        requests = [self.pending.popleft() for _ in range(min(limit, len(self.pending)))]
         self._work.serve(requests)
         self._work.run_background()
-        answers, self._answers = self._answers, []
-        return answers
+        responses, self._responses = self._responses, []
+        return responses
 
     def read_settled(self, low: Index, high: Index) -> list[Entry]:
         assert self._pages is not None, "nobody has opened it"
@@ -89,13 +89,13 @@ class StoredDisk(ClusterDisk):
         return found
 
     # A later request of the same batch may remove the snapshot that an answer names, so it is read now.
-    def _deliver(self, answers: Sequence[DiskResponse]) -> None:
-        self._answers += answers
-        for answer in answers:
-            self._note(answer)
+    def _deliver(self, responses: Sequence[DiskResponse]) -> None:
+        self._responses += responses
+        for response in responses:
+            self._note(response)
 
-    def _note(self, answer: DiskResponse) -> None:
-        match answer:
+    def _note(self, response: DiskResponse) -> None:
+        match response:
             case SnapshotPublished(index):
                 self.published[index] = self.read_snapshot(index)
             case SnapshotInstalled(header):
@@ -109,8 +109,8 @@ class StoredDisk(ClusterDisk):
     @property
     def idle_timeout_ns(self) -> int | None:
         """After how long the thread would do something without a request; None if it has nothing to do."""
-        patience = self._work.idle_timeout if self._work is not None else None
-        return None if patience is None else int(patience * SECOND) + 1
+        timeout = self._work.idle_timeout if self._work is not None else None
+        return None if timeout is None else int(timeout * SECOND) + 1
 
     @property
     def is_blank(self) -> bool:
@@ -128,7 +128,7 @@ class StoredDisk(ClusterDisk):
             self._next_node = self._mint()
         self._work = DiskWorker(storage, self._deliver, lambda: self._timeline.now_ns / SECOND)
         self._pages = storage.pages()
-        self._answers.clear()
+        self._responses.clear()
         self.pending.clear()
         self.published.clear()
         self.view = {entry.index: entry for entry in storage.entries(storage.first_index)}
@@ -153,7 +153,7 @@ class StoredDisk(ClusterDisk):
         with contextlib.suppress(OSError, StorageError):
             self.carry_out(done)
         self._work_on(parts)
-        self.files.crash(self._chance)
+        self.files.crash(self._random)
 
     def fail_sync(self, after: int = 0) -> None:
         """Let a sync fail after this many that succeed."""
@@ -162,7 +162,7 @@ class StoredDisk(ClusterDisk):
     def has_failed(self) -> None:
         """End the process after a failed sync, which may have lost what was not synced. Later syncs succeed."""
         self.stop_failing_syncs()
-        self.files.forget_unsynced(self._chance)
+        self.files.forget_unsynced(self._random)
         self.files.kill()
 
     def stop_failing_syncs(self) -> None:

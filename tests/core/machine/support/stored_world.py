@@ -29,11 +29,11 @@ class StoredWorld(ClusterWorld):
         self.failures: list[str] = []
         self.set_aside: list[tuple[str, str]] = []
         self._votes: dict[tuple[NodeId, Term], NodeId] = {}
-        self._will_rest: set[tuple[str, int]] = set()
+        self._idle_scheduled: set[tuple[str, int]] = set()
         super().__init__(names, definitions, seed)
 
     def new_disk(self) -> StoredDisk:
-        return StoredDisk(self.mint_node, self.timeline, self.random)
+        return StoredDisk(self.next_node_id, self.timeline, self.random)
 
     def disk_of(self, name: str) -> StoredDisk:
         disk = self.hosts[name].disk
@@ -54,9 +54,9 @@ class StoredWorld(ClusterWorld):
         except OSError as error:
             self._ended_by(name, error)
         else:
-            self._look_at_start(self.hosts[name], disk)
+            self._check_startup(self.hosts[name], disk)
 
-    def _look_at_start(self, host: Host, disk: StoredDisk) -> None:
+    def _check_startup(self, host: Host, disk: StoredDisk) -> None:
         report = disk.storage.report
         if report.damage is not None:
             self.record_line(host.name, "is set aside:", report.damage)
@@ -100,37 +100,41 @@ class StoredWorld(ClusterWorld):
 
     # Disk -----------------------------------------------------------------------------------------------------------
 
-    def _write(self, host: Host, life: int) -> None:
+    def _write(self, host: Host, generation: int) -> None:
         try:
-            super()._write(host, life)
+            super()._write(host, generation)
         except OSError as error:
             self._ended_by(host.name, error)
         else:
-            self._rest_later(host, life)
+            self._schedule_idle_work(host, generation)
 
-    def _rest_later(self, host: Host, life: int) -> None:
+    def _schedule_idle_work(self, host: Host, generation: int) -> None:
         """Schedule what the disk thread does by itself, without a request."""
-        patience_ns = self.disk_of(host.name).idle_timeout_ns
-        if patience_ns is not None and host.generation == life and (host.name, life) not in self._will_rest:
-            self._will_rest.add((host.name, life))
-            self.timeline.after(patience_ns, partial(self._rest, host, life))
+        timeout_ns = self.disk_of(host.name).idle_timeout_ns
+        if (
+            timeout_ns is not None
+            and host.generation == generation
+            and (host.name, generation) not in self._idle_scheduled
+        ):
+            self._idle_scheduled.add((host.name, generation))
+            self.timeline.after(timeout_ns, partial(self._run_idle_work, host, generation))
 
-    def _rest(self, host: Host, life: int) -> None:
-        self._will_rest.discard((host.name, life))
-        if host.generation == life and host.process is not None:
+    def _run_idle_work(self, host: Host, generation: int) -> None:
+        self._idle_scheduled.discard((host.name, generation))
+        if host.generation == generation and host.process is not None:
             self._write_soon(host)
 
     # Votes ----------------------------------------------------------------------------------------------------------
 
-    def _overhear(self, sender: str, message: PeerMessage, content: bytes) -> None:
-        super()._overhear(sender, message, content)
+    def _on_message(self, sender: str, message: PeerMessage, content: bytes) -> None:
+        super()._on_message(sender, message, content)
         match message:
             case VoteResponse(node, candidate, term, granted=True):
-                self._judge_vote(sender, node, term, candidate)
+                self._check_vote(sender, node, term, candidate)
             case VoteRequest(node, _, term):
-                self._judge_vote(sender, node, term, node)
+                self._check_vote(sender, node, term, node)
 
-    def _judge_vote(self, sender: str, node: NodeId, term: Term, candidate: NodeId) -> None:
+    def _check_vote(self, sender: str, node: NodeId, term: Term, candidate: NodeId) -> None:
         voted = self._votes.setdefault((node, term), candidate)
         assert voted == candidate, f"{node} votes for {voted} and for {candidate} in term {term}"
         kept = self.disk_of(sender).storage.hard_state
@@ -144,5 +148,5 @@ class StoredWorld(ClusterWorld):
         for name in self.hosts:
             storage = self.disk_of(name).open_copy()
             held = list(storage.entries(storage.first_index))
-            there_are = self.consistency.entries[storage.first_index - 1 :]
-            assert held == there_are, f"the disk of {name} has {held[-3:]} at its end instead of {there_are[-3:]}"
+            expected = self.consistency.entries[storage.first_index - 1 :]
+            assert held == expected, f"the disk of {name} has {held[-3:]} at its end instead of {expected[-3:]}"

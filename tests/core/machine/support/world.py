@@ -83,14 +83,16 @@ class InFlight(msgspec.Struct):
 
 
 class World:
-    """One node and everything around it. `queries`: the requests that wait; `responses`: those given. Both by token."""
+    """One node and everything around it. `pending_requests`: the requests that wait; `responses`: those given. Both by
+    token.
+    """
 
     def __init__(
-        self, definitions: dict[str, Definition], settings: MachineSettings | None = None, room: int = 1 << 30
+        self, definitions: dict[str, Definition], settings: MachineSettings | None = None, free_bytes: int = 1 << 30
     ) -> None:
         self.settings = settings or MachineSettings()
         self.definitions = {"default": DEFAULT, **definitions}
-        self.disk = SimulatedDisk(room)
+        self.disk = SimulatedDisk(free_bytes)
         caps = {name: each.number_parallel_job for name, each in definitions.items()}
         self.orchestrator = SimulatedOrchestrator(caps)
         self.generation = 0
@@ -98,10 +100,10 @@ class World:
         self.wake_at: int | None = None
         self.in_flight: list[InFlight] = []
         self.output_reads: list[ReadOutput] = []
-        self.queries: dict[Token, Command | Query] = {}
+        self.pending_requests: dict[Token, Command | Query] = {}
         self.responses: dict[Token, Response] = {}
         self.acknowledged: dict[RunId, str] = {}
-        self.deletion_asked: set[RunId] = set()
+        self.deletion_requested: set[RunId] = set()
         self._expected: dict[Token, set[RunId]] = {}
         self._last_token = 0
         self.watch_number = 0
@@ -126,7 +128,7 @@ class World:
         `kept` pending disk requests become durable all the same.
         """
         self.disk.lose_power(kept)
-        self.queries.clear()
+        self.pending_requests.clear()
         self.output_reads.clear()
         self._expected.clear()
         self.orchestrator.watch = None
@@ -137,7 +139,7 @@ class World:
         for output in self.machine.handle(inputs, self.now):
             match output:
                 case Response():
-                    self._answered(output)
+                    self._on_response(output)
                 case StartEffect(effect_id, effect):
                     self.in_flight.append(InFlight(self.generation, effect_id, effect))
                 case ReadOutput():
@@ -176,51 +178,51 @@ class World:
         [token] = self.call_together([query])
         return token
 
-    def call_together(self, said: Iterable[Command | Query]) -> list[Token]:
+    def call_together(self, message: Iterable[Command | Query]) -> list[Token]:
         """Send several commands and queries in one call of the machine."""
-        inputs = list(map(self._input, said))
+        inputs = list(map(self._input, message))
         self.turn(*inputs)
         return [each.token for each in inputs]
 
-    def _input(self, said: Command | Query) -> CommandRequest | QueryRequest:
-        token = self._token(said)
-        if isinstance(said, DeleteRun):
-            self.deletion_asked.add(said.run)
-        if isinstance(said, Command):
-            return CommandRequest(token, said, "test")
-        self._expected[token] = set(self.acknowledged) - self.deletion_asked
-        return QueryRequest(token, said)
+    def _input(self, message: Command | Query) -> CommandRequest | QueryRequest:
+        token = self._token(message)
+        if isinstance(message, DeleteRun):
+            self.deletion_requested.add(message.run)
+        if isinstance(message, Command):
+            return CommandRequest(token, message, "test")
+        self._expected[token] = set(self.acknowledged) - self.deletion_requested
+        return QueryRequest(token, message)
 
-    def _token(self, said: Command | Query) -> Token:
+    def _token(self, message: Command | Query) -> Token:
         self._last_token += 1
         token = Token(self._last_token)
-        self.queries[token] = said
+        self.pending_requests[token] = message
         return token
 
-    def _answered(self, answer: Response) -> None:
-        assert answer.token not in self.responses, "a caller is answered twice"
-        said = self.queries.pop(answer.token)
-        self.responses[answer.token] = answer
-        match said, answer.value:
+    def _on_response(self, response: Response) -> None:
+        assert response.token not in self.responses, "a caller is answered twice"
+        message = self.pending_requests.pop(response.token)
+        self.responses[response.token] = response
+        match message, response.value:
             case Trigger(runs), RunsAccepted(accepted):
                 for run, requested in zip(accepted, runs, strict=True):
                     self.acknowledged[run] = requested.job
             case DeleteRun(run=run), Deleted(promised=True):
                 self.orchestrator.forbidden.add(run)
-            case ShowRun(run=run), value if run in self._expected[answer.token] - self.deletion_asked:
+            case ShowRun(run=run), value if run in self._expected[response.token] - self.deletion_requested:
                 expired = isinstance(value, UnknownRun) and value.history.startswith("It ended")
                 assert expired or not isinstance(value, UnknownRun), f"an acknowledged run is not there: {value}"
             case ListRuns(job=job), RunPage(rows):
                 shown = {row.id for row in rows}
-                expected = self._expected[answer.token] - self.deletion_asked
+                expected = self._expected[response.token] - self.deletion_requested
                 assert {run_id_text(run) for run in expected if self.acknowledged[run] == job} <= shown
 
     def value_of(self, token: Token) -> object:
         return self.responses[token].value
 
-    def request(self, said: Command | Query) -> object:
+    def request(self, message: Command | Query) -> object:
         """Send this, let things happen until it is answered, and return the answer."""
-        token = self.call(said) if isinstance(said, Command) else self.query(said)
+        token = self.call(message) if isinstance(message, Command) else self.query(message)
         while token not in self.responses:
             self.write() if self.disk.pending else self.wake()
         return self.value_of(token)
@@ -229,24 +231,24 @@ class World:
 
     def possible(self) -> list[Callable[[], None]]:
         """All possible next steps, in the order of a quiet world: the disk first, time last."""
-        things: list[Callable[[], None]] = []
+        steps: list[Callable[[], None]] = []
         if self.disk.pending:
-            things.append(self.write)
-        things += [partial(self.arrive, sent) for sent in self.in_flight if sent.outcome is None]
-        things += [partial(self.reply, sent) for sent in self.in_flight if sent.outcome is not None]
-        things += [partial(self.read_output, request) for request in self.output_reads]
+            steps.append(self.write)
+        steps += [partial(self.arrive, sent) for sent in self.in_flight if sent.outcome is None]
+        steps += [partial(self.reply, sent) for sent in self.in_flight if sent.outcome is not None]
+        steps += [partial(self.read_output, request) for request in self.output_reads]
         if self.orchestrator.watch is not None and self.orchestrator.watch.ahead:
-            things.append(self.watch)
-        things += [partial(self.orchestrator.move, name) for name in self.orchestrator.moving()]
+            steps.append(self.watch)
+        steps += [partial(self.orchestrator.move, name) for name in self.orchestrator.moving()]
         if self.wake_at is not None:
-            things.append(self.wake)
-        return things
+            steps.append(self.wake)
+        return steps
 
     def write(self) -> None:
         """Let the disk carry out its first pending request."""
-        answer = self.disk.carry_out()
-        if answer is not None:
-            self.turn(answer)
+        response = self.disk.carry_out()
+        if response is not None:
+            self.turn(response)
 
     def arrive(self, sent: InFlight) -> None:
         """Let a request arrive at the orchestrator, however late."""
@@ -287,7 +289,7 @@ class World:
         """Take all possible steps in a fixed order, until nothing is left to do, even after the longest wait."""
         idle = 0
         for _ in range(steps):
-            things = [thing for thing in self.possible() if thing != self.wake]
+            things = [item for item in self.possible() if item != self.wake]
             if things:
                 idle = 0
                 things[0]()
@@ -321,7 +323,7 @@ class World:
         assert not self.orphans(), "an object is left behind"
         for run, job in self.acknowledged.items():
             value = self.request(ShowRun(job, run, True))
-            if run not in self.deletion_asked:
+            if run not in self.deletion_requested:
                 assert isinstance(value, RunDetail), value
                 assert value.row.status in FINAL
         self.check_log()

@@ -1,4 +1,4 @@
-"""Which services are needed. It is counted while runs wait or are in progress, so nobody has to go through all runs."""
+"""Which services are needed. It is counted while runs wait or are in progress, so no scan of all runs is needed."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_dependency_is_needed_until_run_ends() -> None:
     assert needs(builder.state) == {"db"}, "it waits"
     builder.depend("db", ready=True)
     assert run in builder.state.active
-    assert needs(builder.state) == {"db"}, "it is under way"
+    assert needs(builder.state) == {"db"}, "it is active"
     builder.observe(run, Phase.SUSPENDED)
     assert needs(builder.state) == {"db"}
     builder.observe(run, Phase.SUCCEEDED)

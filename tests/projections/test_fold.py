@@ -134,7 +134,7 @@ def test_frames_are_64_kib_except_the_last() -> None:
     assert 0 < len(frames[-1]) <= FRAME_BYTES
 
 
-# Forty runs with 200 KiB of arguments each made a node of 66 MiB one of 80 whenever it wrote a snapshot.
+# Forty runs with 200 KiB of arguments each once took a node from 66 to 80 MiB during each snapshot.
 def test_snapshot_of_large_runs_takes_little_memory() -> None:
     builder = LogBuilder(Limits(queued_jobs=100, queued_bytes=1 << 30))
     builder.configure({"fib": FIB})

@@ -1,14 +1,14 @@
-"""The core of the service: it decides what happens, and makes it happen. It may not know the web framework.
+"""The core of the service: it decides commands and carries out their effects. It imports neither `http` nor `deploy`.
 
 In the order in which a trigger passes them:
 
-- `configuration/`: what people write, read into definitions
-- `decide/`: the state and a command give a record or a refusal
-- `supervisor/`: desired and observed objects give effects
-- `orchestrators/`: carry out the effects
-- `machine/`: a node without I/O, composed of these
+- `configuration/`: parses definitions, schedules and settings
+- `decide/`: turns the state and a command into events or a refusal
+- `supervisor/`: compares desired and observed objects, and plans effects
+- `orchestrators/`: carry out the effects, on Kubernetes or as processes
+- `machine/`: a node without I/O, composed of the above
 - `node/`: the trio program that drives the machine
 
-Beside that: `telling/` (the events, for clients that follow them), `backups/` (of schedules) and `audit/` (whether each
-schedule did what it should have).
+The other packages read the log or the state: `event_feed/` (events for clients), `history/` (the store of past runs),
+`backups/` (of schedules) and `audit/` (checks that every scheduled instant was handled).
 """

@@ -1,4 +1,9 @@
-"""Pure folds of the log: the service's state, the queues, the wanted objects, and why a run waits.
+"""Pure folds of the log: the service's state, and the views that are derived from it.
 
-Everything that the service knows is here, and comes only from records: no clock, no randomness, no disk, no network.
+Everything here is a function of the log's records. The package imports only `eventlog`, and uses no clock, randomness,
+disk or network.
+
+Reading order: `state` (the tables), `fold` (what each event does to them), `runs/`, `schedules/`, `snapshot`, `views`
+(the structs that queries return), `metrics/`, `clock`. `history/` is a separate projection, into rows for the history
+store.
 """

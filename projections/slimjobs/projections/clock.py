@@ -1,8 +1,8 @@
-"""The fold of `ClockReset`: every time in the state that lies after the new present becomes the present.
+"""The fold of `ClockReset`: clamps every timestamp in the state to the new current time.
 
-Times are clamped, not shifted. Nobody knows when the clock went wrong, but everything in the log happened no later than
-now, so no lifetime or deadline ends early. Earlier times stay, and so do the order of keys and departures, the
-histories of runs and the ledgers of schedules.
+Shifting would need the moment at which the clock went wrong, which is unknown. Clamping is safe: everything in the log
+happened no later than now, so no lifetime or deadline ends early. Earlier timestamps, the order of keys and departures,
+run histories and schedule ledgers are unchanged.
 """
 
 from __future__ import annotations

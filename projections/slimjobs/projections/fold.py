@@ -1,8 +1,8 @@
-"""The fold: what each event does to the state. It handles every log that `decide` wrote; any other log is broken.
+"""Applies records to the state, with one function per event type (see `_FOLDS`).
 
-There is one function per event, and a table of them. `tables` has those that move runs between tables. Nothing here
-knows a clock, a setting or a rule about what is allowed, which was decided before the event was written. Only one thing
-happens by time alone: an idempotency key expires at the end of its lifetime, by the log's time.
+The fold accepts every log that `decide` wrote, and raises `BrokenLog` for events that cannot follow each other. It
+reads no clock or setting and checks no permission: that was decided before the event was written. Only idempotency
+keys change without an event: they expire by the log's time.
 """
 
 from __future__ import annotations
@@ -102,7 +102,7 @@ def apply(state: State, index: Index, payload: bytes, record: Record) -> None:
     end_record(state, payload)
 
 
-# A leader applies a record while it still grows, and has its encoded form only at the end. So it calls these functions.
+# A leader applies a record while building it, and encodes it only at the end, so it calls the three steps itself.
 def begin_record(state: State, index: Index, at: int) -> None:
     """Starts a record with this index and time."""
     state.index = index
@@ -121,19 +121,32 @@ def apply_events(state: State, events: Iterable[Event]) -> None:
 
 
 def end_record(state: State, payload: bytes) -> None:
-    """Ends the current record, whose encoded form this is."""
+    """Ends the current record. `payload` is its encoded form."""
     state.chain = extend_chain(state.chain, payload)
+
+
+def apply_without_runs(state: State, index: Index, record: Record) -> None:
+    """Folds a record but skips runs and idempotency keys, for readers of the log that need only schedules.
+
+    Only the schedules, the cluster, the index and the time then match the full fold. Raises `BrokenLog`.
+    """
+    begin_record(state, index, record.at)
+    for event in record.events:
+        if isinstance(event, runs.RunSucceeded | runs.RunFailed | runs.RunDeleted):
+            state.schedules.finished(event.run)
+        elif type(event).__module__ != runs.__name__:
+            apply_events(state, (event,))
 
 
 def _broken(state: State, event: Event, reason: str) -> BrokenLog:
     return BrokenLog(f"{type(event).__name__} at index {state.index} {reason}: {event}")
 
 
-# The service itself -------------------------------------------------------------------------------------------------
+# Cluster and definitions --------------------------------------------------------------------------------------------
 
 
 # A log is founded again when a single surviving node becomes a new cluster. Existing objects belong to the old cluster,
-# and no cluster touches another's, so their uids are forgotten.
+# and no cluster touches another's, so their uids are cleared.
 def _founded(state: State, event: ClusterFounded) -> None:
     if state.active or state.deleted:
         raise _broken(state, event, "comes while there are runs that may have objects")
@@ -143,12 +156,8 @@ def _founded(state: State, event: ClusterFounded) -> None:
     state.cluster, state.checks_peer_addresses = event.cluster, event.checks_peer_addresses
 
 
-def _checkpoint(state: State, event: Checkpoint) -> None:
-    """Changes nothing. A checkpoint only says where snapshots are taken."""
-
-
-def _history_only(state: State, event: Event) -> None:
-    """Changes nothing. The event is for readers of the log and the history."""
+def _no_change(state: State, event: Event) -> None:
+    """For events that only mark a snapshot position, or inform readers of the log."""
 
 
 # A node that takes a new name gives up its old one.
@@ -157,10 +166,6 @@ def _named(state: State, event: MemberNamed) -> None:
     if event.name in state.members:
         _retire_member(state, event.name)
     state.members[event.name] = event.node
-
-
-def _dropped(state: State, event: MemberDropped) -> None:
-    _retire_member(state, event.name)
 
 
 def _retire_member(state: State, name: str) -> None:
@@ -172,10 +177,6 @@ def _retire_member(state: State, name: str) -> None:
 
 def _history_dropped(state: State, event: HistoryDropped) -> None:
     state.history_dropped[event.name] = event.through
-
-
-def _agreed(state: State, event: CheckpointAgreed) -> None:
-    """Changes nothing. The event only records that the nodes' states are equal."""
 
 
 def _level_raised(state: State, event: LevelRaised) -> None:
@@ -218,7 +219,7 @@ def _removed(state: State, event: DefinitionRemoved) -> None:
     drop_version_if_unused(state, number)
 
 
-# Any caller may invent names of dependencies. Unused ones are dropped when they outnumber the others.
+# Callers choose dependency names freely. To bound the table, drop the unused ones once they are the majority.
 def _dependency(state: State, event: DependencyChanged) -> None:
     state.dependencies[event.name] = Dependency(event.ready, event.reason, state.at)
     if len(state.dependencies) > 2 * (len(state.needed) + len(state.named)) + 64:
@@ -250,7 +251,7 @@ def _foreign_jobs_changed(state: State, event: ForeignJobsChanged) -> None:
         state.queues[held.definition].predecessors = held.slots
 
 
-# Into and out of the queue ------------------------------------------------------------------------------------------
+# Queued runs --------------------------------------------------------------------------------------------------------
 
 
 def _enqueued(state: State, event: RunEnqueued) -> None:
@@ -285,22 +286,17 @@ def _admitted(state: State, event: RunAdmitted) -> None:
     enter_active(state, run)
 
 
-# While it holds its slot --------------------------------------------------------------------------------------------
+# Active runs --------------------------------------------------------------------------------------------------------
 
 
 def _record_active_event(state: State, event: Any) -> Run:
     run = state.active.get(event.run)
     if run is None or type(event) not in RUN_STATES[RunState.BOUND if run.uid else RunState.ADMITTED]:
         raise _broken(state, event, f"is of a run that is {state.run_state(event.run)}")
-    _append_history(run, HistoryEvent(state.index, state.at, event))
-    return run
-
-
-# A run may have very many attempts. Its history then has a gap, but always has the first and the latest events.
-def _append_history(run: Run, event: HistoryEvent) -> None:
-    run.history.append(event)
-    if len(run.history) > HISTORY_HEAD + HISTORY_TAIL:
+    run.history.append(HistoryEvent(state.index, state.at, event))
+    if len(run.history) > HISTORY_HEAD + HISTORY_TAIL:  # after many attempts, keep the first and the latest events
         del run.history[HISTORY_HEAD]
+    return run
 
 
 def _bound(state: State, event: RunBound) -> None:
@@ -352,24 +348,19 @@ def _count(counts: dict[str, int], key: str, amount: int = 1) -> None:
     counts[key] = counts.get(key, 0) + amount
 
 
-def _outcome(status: RunStatus, reason: str) -> str:
-    if status is RunStatus.SUCCEEDED:
-        return SUCCEEDED
-    return reason if reason in REASONS else OTHER
-
-
 def _end(state: State, run: Run, status: RunStatus, reason: str, detail: str) -> None:
     run.status, run.reason, run.detail, run.ended_at = status, reason, detail, state.at
     leave_active(state, run)
     queue = state.queue_of(run.definition)
     del queue.holders[run.run]
     queue.counters.ran.add(state.at - run.admitted_at)
-    _count(queue.counters.outcomes, _outcome(status, reason))
+    failure = reason if reason in REASONS else OTHER
+    _count(queue.counters.outcomes, SUCCEEDED if status is RunStatus.SUCCEEDED else failure)
     state.schedules.finished(run.run)
     enter_finished(state, run)
 
 
-# Out of the lists ---------------------------------------------------------------------------------------------------
+# Deletion and expiry ------------------------------------------------------------------------------------------------
 
 
 def _deleted(state: State, event: RunDeleted) -> None:
@@ -421,7 +412,7 @@ def _skipped(state: State, event: ScheduleSkipped) -> None:
     SCHEDULE_FOLDS[ScheduleSkipped](state.schedules, event, state.at)
 
 
-# A schedule may outlive every definition that could run its job. Then no tally counts its instants.
+# A schedule may outlive every definition that could run its job. Its instants are then not counted.
 def _count_due(state: State, schedule: ScheduleId, outcome: str, count: int) -> None:
     version = state.definition_for(state.schedules.by_id[schedule].job)
     if version is not None:
@@ -434,12 +425,12 @@ def _of_schedules(fold: Callable[[Schedules, Any, int], None]) -> Callable[[Stat
 
 _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     ClusterFounded: _founded,
-    Checkpoint: _checkpoint,
+    Checkpoint: _no_change,
     HistoryDropped: _history_dropped,
     MemberNamed: _named,
-    MemberDropped: _dropped,
-    LeaderTransferRequested: _history_only,
-    CheckpointAgreed: _agreed,
+    MemberDropped: lambda state, event: _retire_member(state, event.name),
+    LeaderTransferRequested: _no_change,
+    CheckpointAgreed: _no_change,
     LevelRaised: _level_raised,
     ClockReset: apply_clock_reset,
     DefinitionDeclared: _declared,
@@ -454,7 +445,7 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     RunBound: _bound,
     AttemptStarted: _attempt_started,
     AttemptEnded: _attempt_ended,
-    OutputKept: _history_only,
+    OutputKept: _no_change,
     ImageNotPulled: _image_not_pulled,
     ImageWaitEnded: _image_wait_ended,
     ImageGivenUp: _image_given_up,
@@ -469,16 +460,3 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     ScheduleSkipped: _skipped,
     BackupRestored: apply_backup_restored,
 }
-
-
-def apply_without_runs(state: State, index: Index, record: Record) -> None:
-    """Folds a record. Afterwards, only the schedules, the cluster, the index and the time are those of the full fold.
-
-    Raises `BrokenLog`.
-    """
-    begin_record(state, index, record.at)
-    for event in record.events:
-        if isinstance(event, runs.RunSucceeded | runs.RunFailed | runs.RunDeleted):
-            state.schedules.finished(event.run)
-        elif type(event).__module__ != runs.__name__:
-            apply_events(state, (event,))

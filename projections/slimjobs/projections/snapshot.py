@@ -7,7 +7,7 @@ Tables have a fixed order, and rows have the order in which the log made them. T
 The event level in the first block is the version of the contents. A table that a level adds must stay empty below that
 level: it then has no blocks, and the bytes are those of the older version.
 
-Writing blocks the loop. So with 100,000 rows, work is done for many rows at once where that is possible.
+Encoding blocks the event loop, and a state may have 100,000 rows, so rows are encoded in batches where possible.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ _ENVELOPE: Final = b"\x91\x94\xa0\x93\xc2\xa0\x00"
 """Above level 1, all blocks but the first are wrapped as `[["", [false, "", 0], table, rows]]`; this is the start.
 
 Release 0.1.0 reads a whole snapshot before it checks the level, and reports an unknown table or event as damage. It
-takes the envelope for a dependency with extra fields, which it drops, and so goes on to ask for a newer version.
+reads the envelope as a dependency with extra fields, drops those, and then reports that a newer version is needed.
 """
 
 _Row = TypeVar("_Row")
@@ -215,7 +215,7 @@ def _queued_blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
             yield from _blocks_of(_Table.QUEUED, block, 1)
 
 
-# A block is in memory whole, and more than once. A caller may give 256 KiB to a run, so what may be long stands alone.
+# A block is copied in memory several times. A run may have 256 KiB of overrides, so such rows get a block each.
 def _blocks_of(
     table: _Table, rows: Iterable[object], block_rows: int = _BLOCK_ROWS
 ) -> Iterator[tuple[_Table, Sequence[object]]]:
@@ -277,7 +277,7 @@ def restore(frames: Iterable[bytes], *, with_runs: bool = True) -> State:
             newer = f"it has event level {state.level}, but this version supports only {EVENT_LEVEL}; use a newer one"
             raise UnreadableSnapshot(newer) from error
         raise UnreadableSnapshot(f"{type(error).__name__}: {error}") from error
-    # Active runs are restored before ended ones. So only here, admissions are not entered in their order.
+    # Active runs are restored before ended ones, so the admission numbers need sorting.
     for job in state.jobs.values():
         job.admitted = dict(sorted(job.admitted.items()))
     state.restored_from = state.index, hashed.digest
@@ -384,10 +384,6 @@ def _key(state: State, row: tuple[bytes, Key]) -> None:
     state.keys.add(KeyUsed(key, used.body, used.runs), used.at)
 
 
-def _key_chunk(state: State, row: ChunkRow) -> None:
-    state.keys.restore_chunk(row)
-
-
 def _clock(state: State, clock: ClockState) -> None:
     state.clock = clock
 
@@ -440,7 +436,7 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.DELETED: _rows_of(DeletedRun, enter_deleted),
     _Table.DEPARTURE: _rows_of(tuple[bytes, bytes], _departure),
     _Table.KEY: _rows_of(tuple[bytes, Key], _key),
-    _Table.KEY_CHUNK: _rows_of(ChunkRow, _key_chunk),
+    _Table.KEY_CHUNK: _rows_of(ChunkRow, lambda state, row: state.keys.restore_chunk(row)),
     _Table.CLOCK: _rows_of(ClockState, _clock),
     _Table.HISTORY_DROPPED: _rows_of(tuple[str, int], _history_dropped),
     _Table.REFUSED: _rows_of(tuple[str, tuple[str, ...]], _refused),

@@ -1,7 +1,10 @@
-"""The state of the service as tables: a fold of the log and of nothing else.
+"""The state of the service, as tables. It is derived from the log alone.
 
 Only `fold` writes it. `listing`, `why`, `snapshot` and the decisions read it. Queued and ended runs are kept as packed
 bytes, and decoded when needed: as frozen structs with an index they would take twice the memory.
+
+A run is *in the lists* while the API lists it: queued, active, or ended and neither expired nor deleted. Its *object*
+is its Kubernetes Job or its process. A definition or schedule is *in force* from its declaration until its removal.
 """
 
 from __future__ import annotations
@@ -50,7 +53,7 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
 
 
 class QueuedNumbers(msgspec.Struct, gc=False):
-    """The fixed numbers of a queued run: its place, the time and log index of its acceptance, and its definition."""
+    """The fixed numbers of a queued run: its ordinal, the time and log index of its acceptance, and its definition."""
 
     ordinal: int
     at: int
@@ -127,7 +130,6 @@ class Run(msgspec.Struct, array_like=True):
     given_up: bool = False
 
 
-encode_run = encode
 decode_run = msgspec.msgpack.Decoder(Run).decode
 
 
@@ -141,11 +143,11 @@ MEMORY_LEVEL: Final = 2
 def pack_finished(run: Run) -> bytes:
     """Packs an ended run as the state keeps it."""
     compressor = zlib.compressobj(zlib.Z_BEST_SPEED, zlib.DEFLATED, WINDOW_BITS, MEMORY_LEVEL)
-    return compressor.compress(encode_run(run)) + compressor.flush()
+    return compressor.compress(encode(run)) + compressor.flush()
 
 
 def encoded_finished(packed: bytes) -> bytes:
-    """Returns a packed run in the format of `encode_run`."""
+    """Decompresses a packed run, for `decode_run`."""
     return zlib.decompress(packed, WINDOW_BITS)
 
 
@@ -164,7 +166,7 @@ class DeletedRun(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Departure(msgspec.Struct, frozen=True, array_like=True):
-    """Remembers a run that left the lists: its job, when, and whether it was deleted (otherwise it expired).
+    """A tombstone for a run that left the lists: its job, when, and whether it was deleted (otherwise it expired).
 
     `index` is that of the record. `private`: the definition that had accepted the run was private.
     """
@@ -189,7 +191,7 @@ EFFECTS = "Effects"
 
 
 class Condition(msgspec.Struct, frozen=True, array_like=True):
-    """Why a part of the world cannot be observed or changed, and since when. An empty detail means that it can be."""
+    """Why a watch or the requests to the orchestrator fail, and since when. An empty detail means healthy."""
 
     detail: str
     since: int
@@ -270,7 +272,7 @@ class State:
 
     - `level`: the highest event level that may be written
     - `members`, `former_members`: the node that a name belongs to, and the nodes that lost theirs
-    - `refused`: the problems of CronJobs; `conditions`: what cannot be observed, and why `EFFECTS` fail
+    - `refused`: the problems of CronJobs; `conditions`: failing watches, and failing `EFFECTS`
     - `foreign_clusters`: the Jobs of other clusters that the leader reports
     - `history_dropped`: for each member that has dropped history, the last index that it has dropped
     - `needed`: for each dependency, the number of lanes and of active runs that need it

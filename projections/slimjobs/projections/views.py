@@ -1,4 +1,4 @@
-"""What readers get, as plain structs: `listing` makes them from the state, and each surface encodes them.
+"""The results of queries, as plain structs. The `listing` modules build them from the state, and `http` encodes them.
 
 JSON keys are PascalCase, as in SlimFaas. Timestamps are Unix ms, -1 for none.
 """
@@ -65,7 +65,7 @@ class Why(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class RunEvent(msgspec.Struct, frozen=True, rename="pascal"):
-    """One event of a run: its place in the log, its time, and its details."""
+    """One event of a run: its log index, its time, and its details."""
 
     index: int
     at: int
@@ -74,7 +74,7 @@ class RunEvent(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
-    """Everything about one run. `definition` is the effective one. `uid` is empty until the run is bound."""
+    """The details of one run. `definition` is the effective one. `uid` is empty until the run is bound."""
 
     row: RunRow
     job: str

@@ -203,7 +203,7 @@ def test_services_are_read() -> None:
         ('{"Imge": "a"}', ".Imge", "unknown key 'Imge'; did you mean 'Image'?"),
         ('{"Xyzzy": 1}', ".Xyzzy", "unknown key 'Xyzzy'"),
         ('{"Image": "a", "image": "b"}', ".image", "'Image' is given twice"),
-        ('{"Image": 1}', ".Image", "expected a text, found the number 1"),
+        ('{"Image": 1}', ".Image", "expected a string, found the number 1"),
         ('{"Image": "a b"}', ".Image", "expected an image without spaces"),
         ('{"ImagesWhitelist": "a"}', ".ImagesWhitelist", 'expected an array, found "a"'),
         ('{"Command": "sh -c \'a b\'"}', ".Command", 'expected an array such as ["sh", "-c", "a b"], found "sh'),
@@ -225,7 +225,7 @@ def test_services_are_read() -> None:
         ('{"ActiveDeadlineSeconds": 0}', ".ActiveDeadlineSeconds", "from 1"),
         ('{"ImagePullDeadlineSeconds": 0}', ".ImagePullDeadlineSeconds", "from 1"),
         ('{"AllowReferenceOverrides": "yes"}', ".AllowReferenceOverrides", "expected true or false"),
-        ('{"Args": [1]}', ".Args[0]", "expected a text, found the number 1"),
+        ('{"Args": [1]}', ".Args[0]", "expected a string, found the number 1"),
         ('{"Args": ["a\\u0000"]}', ".Args[0]", "NUL"),
         ('{"Args": ["' + "x" * 131072 + '"]}', ".Args[0]", "at most 131071 bytes"),
         ('{"Command": [""]}', ".Command", "must not be empty"),
@@ -244,7 +244,7 @@ def test_services_are_read() -> None:
         ),
         ('{"Environments": {}}', ".Environments", "expected an array, found an object"),
         ('{"Environments": [{"value": "1"}]}', ".Environments[0]", "'name' is missing"),
-        ('{"Environments": [{"name": "A", "value": 1}]}', ".Environments[0].value", "expected a text"),
+        ('{"Environments": [{"name": "A", "value": 1}]}', ".Environments[0].value", "expected a string"),
         ('{"Environments": [{"name": "A=B"}]}', ".Environments[0].name", "contain '='"),
         ('{"Environments": [{"name": "A"}, {"Name": "A"}]}', ".Environments[1]", "the variable 'A' is set twice"),
         ('{"Environments": [{"name": "A", "vlaue": "1"}]}', ".Environments[0].vlaue", "did you mean 'value'?"),
@@ -364,7 +364,9 @@ def test_problems_beyond_100_are_counted() -> None:
 
 def test_problem_formats_as_one_line() -> None:
     (problem,) = read_configuration('{"Configurations": {"my-job": {"Image": 5}}}').problems
-    assert str(problem) == ("$.Configurations['my-job'].Image (line 1, column 41): expected a text, found the number 5")
+    assert str(problem) == (
+        "$.Configurations['my-job'].Image (line 1, column 41): expected a string, found the number 5"
+    )
 
 
 def test_key_order_does_not_change_definition() -> None:

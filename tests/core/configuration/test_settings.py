@@ -1,4 +1,4 @@
-"""The settings: their names, their defaults by place, the values that they accept, and what is said about others."""
+"""The settings: their names, their defaults by environment, the values that they accept, and the errors for others."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Random histories: every run ends once, no cap is exceeded, and runs are admitted first in, first out.
 
-The onlooker checks every record, and the state's indexes are compared with a count from scratch.
+`LogChecker` checks every record, and the state's indexes are compared with a count from scratch.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def test_records_keep_cap_order_and_single_outcome(steps: list[tuple[int, int, i
     builder.configure(CONFIGURATIONS[0])
     for step in steps:
         builder.run_steps([step])
-        assert not list(builder.log_checker.idle_slots(builder.observed)), "somebody waits who could start"
+        assert not list(builder.log_checker.idle_slots(builder.observed)), "a startable run is waiting"
         builder.log_checker.assert_matches(builder.state)
         check_indexes(builder.state)
 

@@ -1,4 +1,4 @@
-"""The measures of the present state."""
+"""The gauges of the present state."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The life of a run as a table. The fold enforces it: an event that is not in the table means a broken log."""
+"""The state machine of a run. The fold enforces it: an event that is not in the table means a broken log."""
 
 from __future__ import annotations
 

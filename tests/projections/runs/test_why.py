@@ -1,4 +1,4 @@
-"""The reasons why a run has not started, as a table."""
+"""The reasons why a run has not started."""
 
 from __future__ import annotations
 

@@ -1,1 +1,4 @@
-"""Audits: compute what should have happened, and compare it with the log. Pure, with the log as the only source."""
+"""Offline audits: compute what should have happened, and compare it with the log.
+
+They take records as input and do no I/O. `schedules` backs `slimjobs schedule audit`.
+"""

@@ -1,7 +1,7 @@
 """The audit of schedules: every expected instant, and what happened to it according to the log.
 
 The expected instants come from the calendar alone, and the actual ones from events. Of what was computed at run time,
-only the begin and end of each schedule are used.
+only the start and end of each schedule are used.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class FireTable:
 
 
 MAX_FIRES_PER_PASS: Final = 100_000
-"""How many fires are kept from one reading of the log: 2.6 MB."""
+"""How many fires are kept in one pass over the log: 2.6 MB."""
 
 _SPAN_WEIGHT: Final = 8
 """A span of skipped instants takes as much memory as this many fires."""
@@ -153,7 +153,7 @@ class ScheduleAudit:
         self._current[schedule] = _Lifetime(number, schedule, job, plan, begin, paused_since=paused_since, fired=fired)
 
     def _count(self, schedule: ScheduleId, weight: int) -> _Lifetime:
-        """Count a fire or a skip. Above the limit, the first audit forgets them all."""
+        """Count a fire or a skip. Above the limit, the first pass drops all details."""
         lifetime = self._current[schedule]
         lifetime.weight += weight
         self._weight += weight
@@ -164,7 +164,7 @@ class ScheduleAudit:
         return lifetime
 
     def parts(self, job: str | None) -> list[set[int]]:
-        """The parts for further readings, in the order of their lines; none if this audit has all lines itself."""
+        """The parts for further passes, in the order of their lines; none if this audit has all lines itself."""
         parts: list[set[int]] = []
         weight = 0
         for lifetime in (*self._ended, *self._current.values()):
@@ -177,7 +177,7 @@ class ScheduleAudit:
         return parts
 
     def read(self, record: Record) -> None:
-        """Take in a record."""
+        """Process the next record."""
         self.at = record.at
         for event in record.events:
             match event:
@@ -221,7 +221,9 @@ class ScheduleAudit:
     def first_due_after_log(
         self, from_ms: int, to_ms: int, job: str | None, calendar: Callable[[Plan], Timetable]
     ) -> int | None:
-        """The first instant of this period after the last record, which so has no outcome; None if there is none."""
+        """The first instant of this period after the last record, which therefore has no outcome; None if there is
+        none.
+        """
         lifetimes = (
             lifetime
             for lifetime in self._current.values()

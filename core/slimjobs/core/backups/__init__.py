@@ -1,1 +1,4 @@
-"""Backups of the schedules that callers added: the document, and the folder that contains it."""
+"""Backups of the schedules that callers added. Only `folder` does I/O, and `node/backup_task.py` calls it.
+
+Reading order: `document` (the file format), `policy` (when to overwrite), `folder`, `summary` (a streaming check).
+"""

@@ -1,6 +1,6 @@
 """The folder of backups, on a volume of its own: one file, which is always replaced as a whole.
 
-Nothing is ever deleted here: a file that is in the way is kept under another name.
+Nothing is ever deleted here: a foreign or unreadable file is kept under another name.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class BackupFolder:
             raise UnusableBackup(f"it cannot be read: {error.strerror}") from error
 
     def save(self, own: BackupHead, restored: BackupRestored | None) -> str:
-        """Write the log's own schedules, if they should be. Returns what is wrong, or an empty text."""
+        """Write this cluster's backup if `next_action` says so. Returns an error message, or an empty string."""
         unusable = ""
         try:
             found = self.summary()
@@ -73,7 +73,7 @@ class BackupFolder:
     def _set_aside(self, cause: str) -> None:
         content = self.file.read_bytes()
         kept = self.file.with_name(f"{NAME}.kept-{hashlib.sha256(content).hexdigest()[:16]}")
-        write_atomically(kept, content)  # a copy: the file in the way stays until the new one replaces it
+        write_atomically(kept, content)  # a copy: the old file stays until the new one replaces it
         _log.warning("renamed a backup of another cluster", file=str(kept), cause=cause)
 
 

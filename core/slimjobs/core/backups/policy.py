@@ -25,13 +25,13 @@ class BackupAction(enum.Enum):
     LEAVE = "leave it"
     WRITE = "write"
     SET_ASIDE = "keep it under another name, and write"
-    REFUSE = "leave what is not ours"
+    REFUSE = "leave a foreign backup, and report it"
 
 
 def next_action(
     own: BackupHead, restored: BackupRestored | None, found: BackupHead | BackupSummary | None, *, exists: bool
 ) -> BackupAction:
-    """The step for the log's `own` schedules. `found` is the backup in the folder; None if it cannot be read."""
+    """The action for the log's `own` schedules. `found` is the backup in the folder; None if it cannot be read."""
     if not exists:
         return BackupAction.WRITE if own.schedules else BackupAction.LEAVE
     if found is None or not (found.cluster == own.cluster or _is_continued(found, restored)):

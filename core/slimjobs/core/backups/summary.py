@@ -1,4 +1,4 @@
-"""Finds out whose backup a file is and whether it is intact, one line at a time. A node does that every minute."""
+"""Reads a backup's header and verifies its checksum, one line at a time. A node does that every minute."""
 
 from __future__ import annotations
 

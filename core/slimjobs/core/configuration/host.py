@@ -28,8 +28,8 @@ class Environment(msgspec.Struct, frozen=True):
 def detect_environment(environment: Mapping[str, str], service_account: Path = SERVICE_ACCOUNT) -> Environment:
     """Find this machine's name, the pod's service account, and whether stderr is a terminal.
 
-    A kubeconfig counts only if the variable KUBECONFIG names it: the one in the home directory may belong to a cluster
-    that nobody meant.
+    A kubeconfig counts only if the variable KUBECONFIG names it: the one in the home directory may point to an
+    unrelated cluster.
     """
     namespace = _first_line(service_account / "namespace")
     return Environment(

@@ -23,7 +23,7 @@ KEYS: Final = known_keys("Configurations", "Schedules", "Dependencies")
 
 
 class Configuration(msgspec.Struct, frozen=True):
-    """What may be run and when, by lower-cased name. `definitions` always has `default`, if need be the built-in one.
+    """What may be run and when, by lower-cased name. `definitions` always has `default`, by default the built-in one.
 
     A schedule's name needs no definition of its own: like a trigger, it falls back to `default`.
     """

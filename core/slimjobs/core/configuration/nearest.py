@@ -18,6 +18,6 @@ def nearest(word: str, known: Iterable[str]) -> str | None:
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
-    """`"; did you mean 'Image'?"` for the end of a message, or an empty text if no known word is similar."""
+    """`"; did you mean 'Image'?"` for the end of a message, or an empty string if no known word is similar."""
     suggestion = nearest(word, known)
     return f"; did you mean '{suggestion}'?" if suggestion else ""

@@ -107,7 +107,7 @@ def read_string(location: JsonLocation) -> str | None:
     """A string that can be an argument or a variable of a process."""
     value = location.value
     if type(value) is not str:  # JsonNumber is a subclass
-        location.expected("a string" if location.document.is_body else "a text")
+        location.expected("a string")
     elif UNSAFE_CHARACTER.search(value):
         location.error("a string must not contain a NUL character or an unpaired surrogate")
     elif len(value) > MAX_TEXT_BYTES or len(value.encode()) > MAX_TEXT_BYTES:

@@ -285,7 +285,7 @@ class _Parser:
         quoted = _SINGLE_QUOTED.match(self.text, at)
         if quoted is not None:
             self.at = quoted.end()
-            self.report(at, "use double quotes for a text, not single ones")
+            self.report(at, "use double quotes for a string, not single ones")
             return _UNREADABLE
         match = _WORD.match(self.text, at)
         if match is None:
@@ -324,10 +324,10 @@ class _Parser:
                 case "\\":
                     yield self.escape()
                 case "" | "\n" | "\r":
-                    raise self.stop(opened, "unterminated text: expected '\"' on the same line")
+                    raise self.stop(opened, "unterminated string: expected '\"' on the same line")
                 case control:
                     escaped = f"\\u{ord(control):04x}"
-                    self.report(self.at, f"a control character must be written as {escaped} in a text")
+                    self.report(self.at, f"a control character must be written as {escaped} in a string")
                     self.at += 1
 
     def escape(self) -> str:
@@ -366,7 +366,7 @@ class _Parser:
 def _number_error(word: str) -> str | None:
     """Why this bare word is not an accepted number; None if it is one."""
     if _NUMBER.fullmatch(word) is None:
-        return f"expected a value, found '{shortened(word)}' (a text needs double quotes)"
+        return f"expected a value, found '{shortened(word)}' (a string needs double quotes)"
     if len(word) > MAX_NUMBER_CHARACTERS:
         return f"a number must have at most {MAX_NUMBER_CHARACTERS} characters"
     if JsonNumber(word).is_integer:

@@ -1,6 +1,6 @@
 """Reads `Dependencies` at the top of the configuration: services that the process runner starts when they are needed.
 
-They are put to sleep again, as Deployments are.
+They are stopped when idle, as Deployments are scaled to zero.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ KEYS: Final = known_keys("Command", "ReadyPort", "ReplicasAtStart", "TimeoutSeco
 
 
 class Service(msgspec.Struct, frozen=True):
-    """How a service is started, the local port on which it answers when it is ready, and when it is put to sleep."""
+    """A service's command, the local port on which it listens when ready, and the idle time before it is stopped."""
 
     command: tuple[str, ...]
     ready_port: int

@@ -1,4 +1,4 @@
-"""The kinds of values that settings have. Each kind reads a text, and describes in a few words what it accepts."""
+"""The types of settings. Each parses a string, and has a short description of what it accepts."""
 
 from __future__ import annotations
 
@@ -110,7 +110,7 @@ def one_of(words: type[E]) -> SettingType[E]:
 
 
 def matching(pattern: str, description: str) -> SettingType[str]:
-    """A text that matches the pattern."""
+    """A string that matches the pattern."""
     compiled = re.compile(pattern)
 
     def read(text: str) -> str:
@@ -122,7 +122,7 @@ def matching(pattern: str, description: str) -> SettingType[str]:
 
 
 def optional(kind: SettingType[T]) -> SettingType[T | None]:
-    """The same kind, but an empty text gives None."""
+    """The same type, but an empty string gives None."""
     return SettingType(kind.description, lambda text: kind.read(text) if text else None)
 
 

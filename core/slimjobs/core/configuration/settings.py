@@ -1,7 +1,7 @@
-"""All settings: the key, kind, default and meaning of each.
+"""All settings: the key, type, default and meaning of each.
 
 The struct `Settings` is the table from which the command line makes its flags, the documentation its page, and
-`read_settings` its values. Every default is a text that is read like what people write.
+`read_settings` its values. Every default is a string, parsed like user input.
 """
 
 # ruff: noqa: RUF009 - `setting` makes a dataclass field, as `dataclasses.field` does.
@@ -21,7 +21,7 @@ from slimjobs.core.configuration.relaxed_json import shortened
 from slimjobs.core.configuration.setting_types import Network, Peer, RunnerAddress, SettingType, T
 
 RECORD_BYTES: Final = 4 << 20
-"""What is accepted at once becomes one record, which must fit into half a segment of the log."""
+"""One request becomes one record, which must fit into half a segment of the log."""
 
 PREFIXES: Final = ("slimfaas__", "slimdata__")
 
@@ -47,7 +47,7 @@ class LogFormat(enum.StrEnum):
 
 @dataclass(frozen=True)
 class EnvironmentDefault:
-    """A default that depends on where the node starts: its description, and its value at a place."""
+    """A default that depends on where the node starts: its description, and a function that computes it."""
 
     description: str
     of: Callable[[Environment, OrchestratorKind], str]
@@ -74,7 +74,7 @@ class Setting:
         return self.default.description if isinstance(self.default, EnvironmentDefault) else self.default or "empty"
 
     def default_at(self, host: Environment, orchestrator: OrchestratorKind) -> str:
-        """The default at this place, as a text to be read."""
+        """The default on this host, as a string to parse."""
         return self.default.of(host, orchestrator) if isinstance(self.default, EnvironmentDefault) else self.default
 
 
@@ -370,12 +370,9 @@ class Settings:
     )
 
 
-def _table() -> Iterator[Setting]:
-    for field in dataclasses.fields(Settings):
-        yield dataclasses.replace(field.metadata["setting"], field=field.name)
-
-
-SETTINGS: Final[tuple[Setting, ...]] = tuple(_table())
+SETTINGS: Final[tuple[Setting, ...]] = tuple(
+    dataclasses.replace(field.metadata["setting"], field=field.name) for field in dataclasses.fields(Settings)
+)
 BY_KEY: Final[Mapping[str, Setting]] = {each.key.casefold(): each for each in SETTINGS}
 _NAMES: Final[Mapping[str, str]] = {each.key.partition("__")[2]: each.key for each in SETTINGS}
 
@@ -408,7 +405,7 @@ def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], host
 
 
 def _given(environment: Mapping[str, str], problems: list[str]) -> dict[str, tuple[str, str]]:
-    """What was given, by folded key: the key as it was written, and the value."""
+    """The given settings by folded key: the key as it was written, and the value."""
     given: dict[str, tuple[str, str]] = {}
     for key, value in environment.items():
         folded = key.casefold()
@@ -431,7 +428,7 @@ def _warnings(environment: Mapping[str, str]) -> Iterator[str]:
 
 
 def _values(given: Mapping[str, tuple[str, str]], host: Environment, problems: list[str]) -> dict[str, Any]:
-    """The value of each field. Any, because each has the type that its own kind reads."""
+    """The value of each field. Any, because each has its own type."""
     row = BY_KEY["slimfaas__orchestrator"]
     orchestrator = _read(row, given, host, OrchestratorKind.PROCESS, [])
     default_orchestrator = orchestrator if isinstance(orchestrator, OrchestratorKind) else OrchestratorKind.PROCESS

@@ -1,7 +1,8 @@
 """Derives the peers of a node from its pod's StatefulSet.
 
-Pure: `orchestrators/kubernetes/` asks the API server, and the command line joins the two. Pods of a StatefulSet have
-its name and a number, and its headless service gives each a stable DNS name (Kubernetes, "StatefulSets").
+Pure: `orchestrators/kubernetes/` queries the API server, and `deploy/server/peer_discovery.py` combines the two. Pods
+of a StatefulSet have its name and a number, and its headless service gives each a stable DNS name (Kubernetes,
+"StatefulSets").
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ _STATEFUL_SET_POD: Final = re.compile(r"(?P<of>.+)-(?P<ordinal>0|[1-9][0-9]{0,8}
 
 
 class StatefulSet(msgspec.Struct, frozen=True):
-    """What a StatefulSet says about its pods: their headless service, their number, and the ordinal of the first."""
+    """The fields of a StatefulSet that name its pods: the headless service, the replicas, and the first ordinal."""
 
     name: str
     namespace: str
@@ -62,7 +63,7 @@ def is_scaled_away(stateful_set: StatefulSet, ordinal: int) -> bool:
 
 
 def peers_of(stateful_set: StatefulSet, ordinal: int, port: int) -> tuple[Peer, ...]:
-    """All nodes that there should be, from the view of the pod of this ordinal, which is always among them.
+    """The expected nodes, from the view of the pod of this ordinal, which is always among them.
 
     A pod beyond the replicas is being removed, the highest first. It still counts all pods below itself, as before. So
     it is never the lowest, which may found a cluster; it waits for the same majority; and if it leads, it removes no

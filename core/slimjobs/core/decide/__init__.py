@@ -1,4 +1,8 @@
-"""Decisions, one module per subject: the state and a command give a record, or a refusal with its reason.
+"""Decision functions: each takes the state and a command, and returns events for one record, or a refusal.
 
-Pure: ids and instants come with the command, so the same question gets the same answer on every node.
+They are pure. Ids and times are arguments, so the same input gives the same result on every node. The package may not
+import anything that does I/O, reads a clock or draws random numbers.
+
+Reading order: `commands`, `errors` and `decision` (the types); `runs/`, `overrides/`, `schedules/`, `definitions`; then
+the operator's commands `clock` and `recovery`.
 """

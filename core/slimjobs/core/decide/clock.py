@@ -13,7 +13,7 @@ from slimjobs.projections.state import State
 
 
 def time_ahead(state: State, wall_ms: int) -> int | None:
-    """The time that the log or its restored schedules have reached, if that is further ahead than clocks differ."""
+    """The time that the log or its restored schedules have reached, if it is over `LOG_AHEAD_MS` in the future."""
     reached = max(state.at, state.clock.backup_at)
     return reached if reached > wall_ms + LOG_AHEAD_MS else None
 

@@ -1,4 +1,4 @@
-"""What callers may ask for. A command is complete: it contains new ids, and whether its caller is internal."""
+"""Commands and their results. A command is self-contained: it carries new ids, and whether its caller is internal."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ MAX_PATH_CHARACTERS: Final = 4096
 
 
 class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One run that a trigger asks for. `job` is a valid name; `pointer` is its place in the body ("" or "/3")."""
+    """One run of a trigger. `job` is a valid name; `pointer` is its JSON pointer in the body ("" or "/3")."""
 
     run: RunId
     job: str
@@ -55,7 +55,7 @@ class Trigger(msgspec.Struct, frozen=True, array_like=True, tag="Trigger", gc=Fa
 class DeleteRun(msgspec.Struct, frozen=True, array_like=True, tag="DeleteRun", gc=False):
     """Delete a run, whatever its state: nothing of it may start any more.
 
-    `repeated`: its node has forwarded it before without getting an answer, so this very command may have deleted the
+    `repeated`: its node has forwarded it before without getting a response, so this same command may have deleted the
     run.
     """
 
@@ -75,7 +75,7 @@ class DeclaredDefinition(msgspec.Struct, frozen=True, array_like=True, gc=False)
 class Configure(msgspec.Struct, frozen=True, array_like=True, tag="Configure", gc=False):
     """Put exactly these definitions (by name) and schedules (by job) in force, and remove all others.
 
-    `only_first`: nobody wrote this configuration, so it takes effect only if there is none yet.
+    `only_first`: the node was started without a configuration, so this one takes effect only if there is none yet.
     """
 
     definitions: Mapping[str, DeclaredDefinition]
@@ -128,7 +128,7 @@ class RunSchedule(msgspec.Struct, frozen=True, array_like=True, tag="RunSchedule
 
 @added(2, "has_more", "restored_before", name="a restore in parts")
 class RestoreBackup(msgspec.Struct, frozen=True, array_like=True, tag="RestoreBackup", gc=False):
-    """Add those schedules of a backup that are not in force. `expected`: only if the log waits for this very backup.
+    """Add those schedules of a backup that are not in force. `expected`: only if the log waits for exactly this backup.
 
     An expected backup may come in parts. The log waits until one without `has_more`, and records the number of its
     schedules plus `restored_before`.
@@ -201,7 +201,7 @@ class Configured(msgspec.Struct, frozen=True, tag="Configured", gc=False):
 
 
 class Transferred(msgspec.Struct, frozen=True, tag="Transferred", gc=False):
-    """The named node has been told to lead."""
+    """The named node has been asked to take over leadership."""
 
     to: str
 

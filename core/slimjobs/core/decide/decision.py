@@ -1,4 +1,4 @@
-"""The outcome of a decision: events for one record, with the result to answer once it is committed; or a refusal."""
+"""The outcome of a decision: events for one record, and the result to return once it is committed."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ class Decision(msgspec.Struct, frozen=True, gc=False):
 
 
 class Limits(msgspec.Struct, frozen=True):
-    """How much is kept for callers. Bytes are those of the overrides, and of ended runs, as stored."""
+    """Limits on the state that callers can create. Byte limits count overrides and ended runs as stored."""
 
     queued_jobs: int = 50_000
     queued_bytes: int = 8 << 20
@@ -40,9 +40,9 @@ class Limits(msgspec.Struct, frozen=True):
         return self.idempotency_keys
 
     def of(self, internal: bool) -> Limits:
-        """The limits for a caller. The last tenth is for internal ones, and not for schedules of callers.
+        """The limits for a caller. The last tenth is reserved for internal callers and declared schedules.
 
-        Otherwise a stranger could lock everybody out, with idempotency keys for a day.
+        Otherwise an external caller could lock out all others; with idempotency keys, for a whole day.
         """
         return self if internal else _without_last_tenth(self)
 

@@ -1,4 +1,4 @@
-"""Definitions discovered in the cluster, as annotated CronJobs, in addition to those of the configuration.
+"""Decides which definitions are in force: those of the configuration, and those discovered as annotated CronJobs.
 
 For the same name, the configuration wins over the CronJob, and the CronJob over the built-in definition. If a CronJob
 is broken, its last valid definition stays in force, and its problems are reported until it is corrected, deleted, or
@@ -25,10 +25,8 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
 
-
-# The configuration does not remove definitions that were discovered in the cluster.
-def _is_discovered(state: State, name: str) -> bool:
-    return state.versions[state.current[name]].source is Source.ANNOTATION
+MAX_PROBLEMS: Final = 20
+MAX_PROBLEM_LENGTH: Final = 500
 
 
 def decide_configuration(
@@ -41,29 +39,19 @@ def decide_configuration(
     events: list[Event] = []
     next_number = state.next_version
     for name in sorted(command.definitions):
-        proposed, number = command.definitions[name], state.current.get(name)
-        if number is not None:
-            version = state.versions[number]
-            if (version.source, version.definition) == (proposed.source, proposed.definition):
-                continue
-            if version.source is Source.ANNOTATION and proposed.source is Source.BUILT_IN:
-                continue
+        proposed = command.definitions[name]
+        if _is_in_force(state, name, proposed.source, proposed.definition):
+            continue
+        if proposed.source is Source.BUILT_IN and _source(state, name) is Source.ANNOTATION:
+            continue
         events.append(DefinitionDeclared(next_number, name, proposed.source, proposed.definition))
         next_number += 1
-        queue = state.queues.get(name)
-        if queue is not None:
-            free = proposed.definition.number_parallel_job - queue.taken
-            events += admit_next(state, queue, observed, free)
-    removed = sorted(
-        name for name in state.current.keys() - command.definitions.keys() if not _is_discovered(state, name)
-    )
-    events += (DefinitionRemoved(name) for name in removed)
+        if (queue := state.queues.get(name)) is not None:
+            events += admit_next(state, queue, observed, proposed.definition.number_parallel_job - queue.taken)
+    absent = sorted(state.current.keys() - command.definitions.keys())
+    events += (DefinitionRemoved(name) for name in absent if _source(state, name) is not Source.ANNOTATION)
     events += decide_declared(state, Source.CONFIGURATION, command.schedules, calendar, wall_ms)
     return Decision(Configured(bool(events)), tuple(events))
-
-
-MAX_PROBLEMS: Final = 20
-MAX_PROBLEM_LENGTH: Final = 500
 
 
 def decide_discovery(
@@ -74,7 +62,7 @@ def decide_discovery(
     time_zone: str,
     wall_ms: int,
 ) -> tuple[Event, ...]:
-    """The events that follow from all that was found; none if nothing changed."""
+    """The events for a complete list of discovered CronJobs; none if nothing changed."""
     discovered = {
         each.name: _within_level(each, state.level, time_zone)
         for each in found

@@ -13,7 +13,7 @@ from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
 
 
 class FieldError(msgspec.Struct, frozen=True):
-    """One thing that is wrong with a request body. `pointer` is a JSON pointer (RFC 6901) into it."""
+    """One error in a request body. `pointer` is a JSON pointer (RFC 6901) into it."""
 
     pointer: str
     detail: str
@@ -127,7 +127,7 @@ class KeyReused(msgspec.Struct, frozen=True, tag="KeyReused"):
 
 
 class DiskFull(msgspec.Struct, frozen=True, tag="NoRoom"):
-    """The disk has no room for new work. Existing runs go on."""
+    """The disk has no space for new work. Existing runs continue."""
 
     retry_after_seconds: int = 5
 
@@ -140,7 +140,7 @@ class DiskFull(msgspec.Struct, frozen=True, tag="NoRoom"):
 
 
 class NoLeader(msgspec.Struct, frozen=True, tag="NoLeader"):
-    """No leader could decide in time. Certainly nothing was done."""
+    """No leader could decide in time. The command was definitely not applied."""
 
     why: str = "no leader is known"
     retry_after_seconds: int = 1

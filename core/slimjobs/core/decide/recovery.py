@@ -1,6 +1,6 @@
-"""Makes one survivor a cluster of its own: the events that its log needs for that.
+"""The events that turn one surviving node into a new single-node cluster.
 
-The other nodes may still live somewhere, with the jobs that they started. So the new cluster has another id, and gives
+The other nodes may still be running, with the jobs that they started. So the new cluster has another id, and gives
 up every object of the old one. Nodes of the old cluster can join it only with empty directories.
 """
 

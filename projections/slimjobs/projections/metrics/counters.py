@@ -1,12 +1,12 @@
 """Counters that are part of the log's fold: equal on every node, unaffected by restarts, and never counting twice.
 
-Each definition has a tally as long as it has a queue; those beyond the limit share one. External callers see the sum of
-all definitions that they may not see by name. That sum must never decrease: a reader would take that for a restart from
-zero, and count everything again. So when a definition is removed or becomes public, its counts stay in the sum as a
-balance.
+Each definition has its own counters while it has a queue; those beyond `MAX_NAMED` share one set. External callers see
+the sum of all definitions that they may not see by name. That sum must never decrease: Prometheus would treat that as a
+counter reset, and count everything again. So when a definition is removed or becomes public, its counts stay in the sum
+as a balance.
 
-Nodes compare these numbers as part of the state. To change bounds or reasons is to change the fold, and takes a new
-event level.
+Nodes compare these numbers as part of the state. Changing bounds or reasons changes the fold, and needs a new event
+level.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ class DefinitionCounters(msgspec.Struct, array_like=True):
     instants: dict[str, int]
 
     def add(self, other: DefinitionCounters, times: int = 1) -> None:
-        """Adds all counts of the other tally; with `times=-1`, subtracts them."""
+        """Adds all counts of `other`; with `times=-1`, subtracts them."""
         self.accepted += times * other.accepted
         self.waited.add_all(other.waited, times)
         self.ran.add_all(other.ran, times)
@@ -76,33 +76,33 @@ def new_counters() -> DefinitionCounters:
 
 
 class Counters:
-    """The tallies by definition, and the balance in the sum that external callers see."""
+    """The counters by definition, and the balance that keeps the sum for external callers from decreasing."""
 
     def __init__(self) -> None:
         self.by_name = {OTHERS: new_counters()}
         self.balance = new_counters()
 
     def begin(self, name: str) -> None:
-        """Starts counting for a new definition, in a tally of its own if there are not too many."""
+        """Starts counting for a new definition, separately unless `MAX_NAMED` is reached."""
         if len(self.by_name) <= MAX_NAMED:
             self.by_name[name] = new_counters()
 
     def of(self, name: str) -> DefinitionCounters:
-        """The tally that counts for this definition."""
+        """The counters of this definition, which may be the shared ones."""
         return self.by_name.get(name) or self.by_name[OTHERS]
 
     def show(self, name: str) -> None:
-        """External callers see this definition by name from now on."""
+        """Takes a definition out of the hidden sum, which keeps its counts so far."""
         if name in self.by_name:
             self.balance.add(self.by_name[name])
 
     def hide(self, name: str) -> None:
-        """External callers see this definition only as a part of the sum from now on."""
+        """Adds a definition to the hidden sum, without its counts so far."""
         if name in self.by_name:
             self.balance.add(self.by_name[name], -1)
 
     def end(self, name: str, *, is_public: bool) -> None:
-        """A definition and its queue are gone."""
+        """Stops counting for a definition whose queue was dropped."""
         if not is_public:
             self.show(name)
         self.by_name.pop(name, None)

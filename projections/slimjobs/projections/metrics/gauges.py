@@ -1,7 +1,7 @@
-"""Measurements of the state for monitoring: current numbers, and what has been counted so far.
+"""Computes the gauges of the state for monitoring, and adds the counters.
 
 An external caller gets one row, `HIDDEN`, for everything that it may not see by name. An internal caller gets one row
-for each definition, and `OTHERS` if some definitions share a tally.
+for each definition, and `OTHERS` if some definitions share their counters.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ HOLDERS: Final = (RunStatus.PENDING, RunStatus.RUNNING, RunStatus.IMAGE_PULL_BAC
 
 
 class DefinitionGauges(msgspec.Struct, array_like=True):
-    """Measurements of one definition, or of several together.
+    """The gauges and counters of one definition, or of several together.
 
     `startable` counts queued runs that could start: their dependencies are ready and a slot is free.
-    `first_queued_at` is since when the first run waits (Unix ms; -1: none waits). `holders` counts the runs that hold a
-    slot by status.
+    `first_queued_at` is when the oldest queued run was enqueued (Unix ms; -1: none). `holders` counts the runs that
+    hold a slot by status.
     """
 
     definition: str
@@ -46,7 +46,7 @@ class DefinitionGauges(msgspec.Struct, array_like=True):
 
 @added(2, "most_keys", optional=True)
 class Gauges(msgspec.Struct, frozen=True, tag="Measures"):
-    """The measurements of all definitions, and how far the limits of the log's state are used.
+    """The gauges of all definitions, and the usage of each limit.
 
     `most_queued` has the queued runs and the limit of the definition closest to its own limit, or (0, 0) if none has
     one. `finished_jobs` and `most_schedules` are for the definition that has most. `problems` is only a number.
@@ -67,7 +67,7 @@ class Gauges(msgspec.Struct, frozen=True, tag="Measures"):
 
 
 def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
-    """Returns the measurements that an internal or external caller may see."""
+    """Returns the gauges that an internal or external caller may see."""
     by_name = state.counters.by_name
     row_names = {
         name: name if internal or (name != OTHERS and state.queues[name].is_public) else HIDDEN for name in by_name

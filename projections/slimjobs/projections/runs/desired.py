@@ -1,4 +1,4 @@
-"""Which objects the committed log wants, and in which condition.
+"""The desired state of each run's object (its Job or process), according to the committed log.
 
 The state also includes records that are not committed yet, but effects may follow only from committed ones. So this is
 a small separate fold, which advances when records commit.
@@ -36,7 +36,7 @@ class DesiredPhase(enum.StrEnum):
 
 
 class DesiredRun(msgspec.Struct, frozen=True, gc=False):
-    """The wanted condition of one run's object. `uid` is empty until the run is bound."""
+    """The desired state of one run's object. `uid` is empty until the run is bound."""
 
     phase: DesiredPhase
     uid: str = ""
@@ -49,7 +49,7 @@ _RELEVANT_EVENTS: Final = frozenset(
 
 
 class Desired:
-    """The runs whose objects are wanted in some condition. A run that is not here should have no object."""
+    """The desired state by run. A run without an entry should have no object."""
 
     __slots__ = ("runs",)
 
@@ -57,7 +57,7 @@ class Desired:
         self.runs: dict[RunId, DesiredRun] = {}
 
     def commit(self, record: Record) -> list[RunId]:
-        """Folds a committed record. Returns the runs for which something else is wanted now."""
+        """Folds a committed record. Returns the runs whose desired state changed."""
         changed: list[RunId] = []
         for event in record.events:
             if type(event) not in _RELEVANT_EVENTS:
@@ -98,7 +98,7 @@ class Desired:
 
 
 def desired_of(state: State) -> Desired:
-    """Derives the same from a state in which every record is committed."""
+    """Derives the desired state from a state in which every record is committed."""
     desired = Desired()
     for run in state.active.values():
         bound = DesiredPhase.GIVEN_UP if run.given_up else DesiredPhase.RELEASED

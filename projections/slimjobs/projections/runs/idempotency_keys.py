@@ -45,7 +45,7 @@ class Key(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 @added(2)
 class ChunkRow(msgspec.Struct, array_like=True):
-    """A chunk in a snapshot. `expired` of its rows, the first ones, are forgotten already."""
+    """A chunk in a snapshot. `expired` of its rows, the first ones, have expired."""
 
     definition: str
     lifetime_ms: int
@@ -178,7 +178,7 @@ class Keys:
     # Changes, by the fold only --------------------------------------------------------------------------------------
 
     def add(self, used: KeyUsed, at: int) -> None:
-        """Remember a key. `at` is not earlier than the time of any other."""
+        """Add a key. `at` is not earlier than the time of any other."""
         group = self._group(used.definition, used.lifetime_ms)
         chunk = group.chunks[-1] if group.chunks and group.chunks[-1].has_capacity(at) else self._new_chunk(group, at)
         chunk.delays.append(at - chunk.at)
@@ -189,7 +189,7 @@ class Keys:
         self.next_expiry = min(self.next_expiry, at + used.lifetime_ms)
 
     def expire(self, at: int) -> None:
-        """Forget the keys whose lifetime has ended by this time."""
+        """Remove the keys whose lifetime has ended by this time."""
         for name, group in [each for each in self._groups.items() if each[1].next_expiry <= at]:
             first = group.end - group.count(at)
             for chunk, row in group.rows(first):

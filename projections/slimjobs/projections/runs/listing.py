@@ -1,6 +1,6 @@
-"""Makes lists and details of runs from the state, for readers.
+"""Builds paged lists and details of runs from the state.
 
-A list has the queued runs in queue order, then the others, those admitted last first. A cursor names the last row
+A list has the queued runs in queue order, then the others, most recently admitted first. A cursor names the last row
 shown, so the next page continues there even if runs have moved or left meanwhile. No run is shown twice.
 """
 
@@ -36,7 +36,6 @@ from slimjobs.projections.state import (
     Departure,
     HistoryEvent,
     JobIndex,
-    Queue,
     Run,
     State,
     Version,
@@ -50,11 +49,11 @@ MAX_STATUS_ROWS = 100
 
 
 class ListCursor(msgspec.Struct, frozen=True):
-    """How far a reader of a list has come: the last queued row shown, then the last admission number.
+    """A position in a list: the last queued row shown, then the last admission number.
 
     `first_admission` was the next admission number when the first page was made, and `new_admissions` when this page
-    was made. A run admitted between the two was queued at first. Either it was shown there, or the next page shows it
-    as news.
+    was made. A run admitted between the two was queued at first. Either it was shown there, or the next page begins
+    with it.
     """
 
     first_admission: int = 0
@@ -85,12 +84,6 @@ def parse_cursor(text: str) -> ListCursor:
     return ListCursor(int(first_admission), int(new_admissions), queue, int(ordinals) - 1, int(admission) or None)
 
 
-def _cursor_text(cursor: ListCursor) -> str:
-    return (
-        f"{cursor.first_admission}-{cursor.new_admissions}-{cursor.admission or 0}-{cursor.ordinal + 1}-{cursor.queue}"
-    )
-
-
 def page_of_runs(state: State, job: str, status: RunStatus | None, limit: int, after: ListCursor) -> RunPage:
     """At most `limit` rows of the runs under this name, only those with `status` if it is given."""
     index = state.jobs.get(job)
@@ -98,7 +91,11 @@ def page_of_runs(state: State, job: str, status: RunStatus | None, limit: int, a
         return RunPage(())
     found = list(islice(_rows(state, index, status, after), limit + 1))
     rows = tuple(row for _, row in found[:limit])
-    return RunPage(rows, _cursor_text(found[limit - 1][0]) if len(found) > limit else None)
+    if len(found) <= limit:
+        return RunPage(rows)
+    last = found[limit - 1][0]
+    numbers = f"{last.first_admission}-{last.new_admissions}-{last.admission or 0}-{last.ordinal + 1}"
+    return RunPage(rows, f"{numbers}-{last.queue}")
 
 
 def _rows(
@@ -113,7 +110,7 @@ def _rows(
 
 
 def _newly_admitted_rows(state: State, index: JobIndex, after: ListCursor) -> Iterator[tuple[ListCursor, RunRow]]:
-    """Runs admitted since the previous page whose place in the queue no page had reached."""
+    """Runs admitted since the previous page whose queue position no page had reached."""
     since = takewhile(lambda admission: admission >= after.new_admissions, reversed(index.admitted))
     for admission in reversed(list(since)):
         run = state.left_queue(index.admitted[admission])
@@ -176,7 +173,7 @@ def status_of(state: State, run: RunId) -> RunStatus | None:
 
 
 def detail_of_run(state: State, run: RunId, observed: Collection[str]) -> RunDetail | None:
-    """Everything about a run in the lists; None if it is not there."""
+    """The details of a run in the lists; None if it is not there."""
     if (packed := state.queued.get(run)) is not None:
         numbers, queued = queued_numbers(packed), unpack_queued(packed)
         version = state.versions[numbers.definition]
@@ -255,6 +252,7 @@ def _status_of_definition(state: State, version: Version, is_visible: Callable[[
     waiting = (queue.order.run_at(ordinal) for ordinal in islice(queue.order.after(-1), MAX_STATUS_ROWS))
     active = (state.active[run] for run in queue.holders if run in state.active)
     schedules = (schedule for schedule in _schedules_under(state, version.name) if is_visible(schedule.job))
+    ended = next((unpack_finished(state.finished[run]) for run in reversed(queue.finished)), None)
     return DefinitionStatus(
         version.name,
         version.source,
@@ -265,13 +263,8 @@ def _status_of_definition(state: State, version: Version, is_visible: Callable[[
         tuple(admitted_row(run) for run in islice(active, MAX_STATUS_ROWS) if is_visible(run.job)),
         tuple(map(schedule_row, islice(schedules, MAX_STATUS_ROWS))),
         is_removed=version.name not in state.current,
-        last_ended=_last_ended(state, queue, is_visible),
+        last_ended=admitted_row(ended) if ended is not None and is_visible(ended.job) else None,
     )
-
-
-def _last_ended(state: State, queue: Queue, is_visible: Callable[[str], bool]) -> RunRow | None:
-    ended = next((unpack_finished(state.finished[run]) for run in reversed(queue.finished)), None)
-    return admitted_row(ended) if ended is not None and is_visible(ended.job) else None
 
 
 def _schedules_under(state: State, name: str) -> Iterator[Schedule]:

@@ -87,8 +87,8 @@ class Lane:
                 mask &= ~((2 << (ordinal & _OFFSET)) - 1)
             yield from _ordinals(chunk, mask)
 
-    # Empty chunks stay in the deque until they reach its front or are most of it. Any number of runs may come and go
-    # after one that waits for long.
+    # Empty chunks stay in the deque until they reach its front or are most of it. A blocked run at the front may be
+    # overtaken by any number of others.
     def _drop_emptied(self) -> None:
         while self._chunks and self._chunks[0] not in self._masks:
             self._chunks.popleft()
@@ -185,7 +185,7 @@ class QueueOrder:
                 below -= below & -below
             self._tree.append(total)
 
-    # Queues drain at the front, so the tree would grow for ever. It is rebuilt when most of it is for empty chunks.
+    # Queues drain at the front, so the tree would grow forever. It is rebuilt when most of it is for empty chunks.
     # That takes one step per chunk, and at least as many chunks were emptied before.
     def _drop_empty_front(self) -> None:
         last = self.next_ordinal >> CHUNK_BITS

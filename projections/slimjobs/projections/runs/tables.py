@@ -1,4 +1,4 @@
-"""The functions that put runs into tables and take them out, and keep the indexes up to date.
+"""Moves runs between the state's tables, and keeps the indexes up to date.
 
     enter_queue -> leave_queue, enter_active -> leave_active, enter_finished -> leave_lists
                                       deleted while it has an object: enter_deleted -> leave_deleted
@@ -34,7 +34,7 @@ from slimjobs.projections.state import (
 DEPARTURES_KEPT = 10_000
 
 MIN_LISTED_SECONDS = 10
-"""The least time that an ended run stays in the lists, so that clients see how it ended even with a TTL of 0."""
+"""The minimum time that an ended run stays in the lists, so that clients see how it ended even with a TTL of 0."""
 
 _K = TypeVar("_K")
 
@@ -64,7 +64,7 @@ def enter_queue(state: State, run: RunId, ordinal: int, version: Version, queued
 
 
 def leave_queue(state: State, run: RunId) -> tuple[QueuedNumbers, QueuedRun]:
-    """Removes a run from its queue. Returns what the queue had of it."""
+    """Removes a run from its queue. Returns its unpacked entry."""
     packed = state.queued.take(run)
     queued, numbers = unpack_queued(packed), queued_numbers(packed)
     queue = state.queue_of(numbers.definition)
@@ -97,7 +97,7 @@ def count_names(counts: dict[str, int], names: Iterable[str], delta: int) -> Non
             del counts[name]
 
 
-# Under way ----------------------------------------------------------------------------------------------------------
+# Active -------------------------------------------------------------------------------------------------------------
 
 
 def enter_active(state: State, run: Run) -> None:
@@ -147,7 +147,7 @@ def ttl_seconds(state: State, run: Run) -> int:
     return state.versions[run.definition].definition.ttl_seconds_after_finished
 
 
-# Out of the lists ---------------------------------------------------------------------------------------------------
+# Removal ------------------------------------------------------------------------------------------------------------
 
 
 def leave_lists(state: State, run: Run, *, deleted: bool) -> None:
@@ -171,7 +171,7 @@ def _drop_stale_expiries(state: State) -> None:
 
 
 def depart(state: State, run: RunId, job: str, definition: int, *, deleted: bool) -> None:
-    """Remembers that a run left the lists, and drops what only that run still needed."""
+    """Records that a run left the lists, and drops what only that run still needed."""
     if not state.jobs[job]:
         del state.jobs[job]
     version = state.versions[definition]
@@ -198,7 +198,7 @@ def leave_deleted(state: State, run: RunId) -> None:
     _drop_queue_if_unused(state, deleted.queue)
 
 
-# What runs were accepted with ---------------------------------------------------------------------------------------
+# Definition versions ------------------------------------------------------------------------------------------------
 
 
 def drop_version_if_unused(state: State, number: int) -> None:

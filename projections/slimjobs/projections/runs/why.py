@@ -1,4 +1,4 @@
-"""Why a run has not started: all current reasons, in the order in which a person would look for them.
+"""Lists the current reasons why a run has not started.
 
 A queued run waits for dependencies, for startable runs before it, or for a slot.
 """
@@ -72,7 +72,7 @@ def _cap_reason(state: State, queue: Queue) -> Why:
 
 
 def why_held_back(queue: Queue, predecessors: int) -> Why:
-    """Why an admitted run gets no Job yet: so many Jobs of predecessors turned out to hold slots."""
+    """Why an admitted run gets no Job yet: this number of Jobs of earlier clusters hold slots."""
     return Why(WhyKind.CAP, f"All slots of '{queue.name}' are held{_by_predecessors(predecessors)}.")
 
 
@@ -82,7 +82,7 @@ def _by_predecessors(count: int) -> str:
 
 
 def _by_deleted(count: int) -> str:
-    """Mentions deleted runs among the holders of slots, because requests for those are answered with 404."""
+    """Mentions deleted runs among the holders of slots, because requests for those get a 404."""
     match count:
         case 0:
             return ""

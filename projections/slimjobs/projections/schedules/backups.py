@@ -1,6 +1,6 @@
 """The contents of a backup: the schedules that callers created, with their progress, at one index of one log.
 
-Schedules from the configuration or a CronJob are not included, since they come back by themselves.
+Schedules from the configuration or a CronJob are not included, since their sources declare them again.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Backup(msgspec.Struct, frozen=True, array_like=True):
 
 
 class BackupView(msgspec.Struct, frozen=True, tag="BackupView"):
-    """The current backup, and what the log says about older ones."""
+    """The current backup, and the backups that the log expects or has restored."""
 
     backup: Backup
     expected: BackupExpected | None
@@ -58,5 +58,5 @@ def _backup_schedule(schedule: Schedule) -> BackupSchedule:
 
 
 def backup_view(state: State) -> BackupView:
-    """The backup of this state, and what the log says about older ones."""
+    """The backup of this state, and the backups that the log expects or has restored."""
     return BackupView(backup_of(state), state.schedules.expected, state.schedules.restored)

@@ -1,4 +1,4 @@
-"""Makes the lists of schedules and of their past instants from the state."""
+"""Builds the lists of schedules and of their past instants from the state."""
 
 from __future__ import annotations
 

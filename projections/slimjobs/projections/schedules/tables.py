@@ -1,7 +1,7 @@
 """The state of schedules: which are in force, when they are due, their unfinished runs and their past instants.
 
-Ten thousand schedules each have a ledger of past instants, so a ledger has only the last rows, packed into a few bytes
-each. The log has all of them (`slimjobs schedule audit`).
+Each schedule has a ledger of past instants. There may be 10,000 schedules, so a ledger keeps only its last 32 rows, of
+21 bytes each. The log has all of them (`slimjobs schedule audit`).
 """
 
 from __future__ import annotations
@@ -198,7 +198,7 @@ class Schedules:
         return (self.by_id[schedule] for schedule in self.by_job.get(job, ()))
 
     def hide(self, job: str, private: bool) -> None:
-        """Remembers the visibility of a removed definition for the schedules that it leaves behind."""
+        """Records the visibility of a removed definition for the schedules that it leaves behind."""
         for schedule in self.of(job):
             schedule.private = private
 
@@ -246,7 +246,7 @@ class Schedules:
         self.ledger_growth += _ledger_growth(schedule)
 
     def push_due(self, schedule: Schedule) -> None:
-        """Updates when a schedule is due next."""
+        """Pushes a schedule's next instant onto the heap of due times."""
         if schedule.next_due != NEVER and not schedule.is_paused:
             heapq.heappush(self._due, (schedule.next_due, schedule.schedule))
         self._drop_stale()
@@ -284,12 +284,12 @@ class Schedules:
         return known is not None and known.next_due == at and not known.is_paused
 
     def add_unfinished(self, schedule: Schedule, run: RunId) -> None:
-        """Remembers an unfinished run of a schedule whose concurrency policy needs that."""
+        """Tracks an unfinished run of a schedule whose concurrency policy needs that."""
         schedule.unfinished.append(run)
         self._unfinished[run] = schedule.schedule
 
     def finished(self, run: RunId) -> None:
-        """Forgets a run that ended or was deleted, whether or not it came from a schedule."""
+        """Stops tracking a run that ended or was deleted, whether or not it came from a schedule."""
         if (schedule := self._unfinished.pop(run, None)) is not None:
             self.by_id[schedule].unfinished.remove(run)
 

@@ -219,7 +219,7 @@ def test_definition_can_allow_new_references() -> None:
     assert check(definition, Overrides(environments=(EnvironmentVariable("A", value_from=SECRET),))) == NO_VIOLATIONS
 
 
-# The rest -----------------------------------------------------------------------------------------------------------
+# Other fields -------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("number", [0, 1, MAX_INTEGER])
@@ -269,7 +269,7 @@ def test_detail_length_is_bounded() -> None:
     assert violation.detail.endswith("'image8:*' and 91 more")
 
 
-# The promise --------------------------------------------------------------------------------------------------------
+# Properties ---------------------------------------------------------------------------------------------------------
 
 KEYS = st.sampled_from(["cpu", "memory", "x/gpu"])
 AMOUNTS = st.sampled_from(["0", "1n", "100m", "400m", "1", "1e0", "1024", "1Ki", "1k", "2Gi"])

@@ -215,7 +215,7 @@ def test_entries_are_read_in_canonical_spelling():
     ("written", "message"),
     [
         ("Args", "expected an array"),
-        ([1], "expected a text"),
+        ([1], "expected a string"),
         (["Arg"], "did you mean 'Args'"),
         (["Command"], "'Command' is not a key that a trigger can override"),
         (["*"], 'expected "Args", "Image"'),

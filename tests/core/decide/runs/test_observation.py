@@ -90,7 +90,7 @@ def test_admitted_run_binds_to_observed_object(observation: ObjectState, events:
         (BOUND, seen(Phase.RUNNING, ObservedAttempt(1, 10)), (AttemptStarted(RUN, 1, 10),)),
         (RUNS, seen(Phase.RUNNING, ObservedAttempt(1, 10)), ()),
         (RUNS, seen(Phase.PENDING, ObservedAttempt(1, 10, 20, 3, "Error")), (AttemptEnded(RUN, 1, 20, 3, "Error"),)),
-        # Nobody saw it end, so its end gets the time of the last record about the run.
+        # Its end was not observed, so its end gets the time of the last record about the run.
         (RUNS, seen(Phase.PENDING), (AttemptEnded(RUN, 1, 1_700_000_000_000, None, "Lost"),)),
         # An observer that missed earlier attempts numbers them from 1 again. The start time shows that this one is new.
         (ENDED_TWICE, seen(Phase.RUNNING, ObservedAttempt(2, 50)), (AttemptStarted(RUN, 2, 50),)),
@@ -113,7 +113,7 @@ def test_admitted_run_binds_to_observed_object(observation: ObjectState, events:
         (RUNS, GONE, (VANISHED,)),
         (RUNS, seen(Phase.SUCCEEDED, gone=True), (RunSucceeded(RUN),)),
         (RUNS, seen(Phase.FAILED, reason="R", gone=True), (RunFailed(RUN, "R"),)),
-        # Another one under its name. One that others have let start holds the slot until it is gone.
+        # Another object has its name. If another client started it, it holds the slot until it is gone.
         (RUNS, seen(Phase.SUSPENDED, uid="another"), (REPLACED,)),
         (RUNS, seen(Phase.SUCCEEDED, uid="another"), (REPLACED,)),
         (RUNS, seen(Phase.PENDING, uid="another"), ()),

@@ -109,7 +109,7 @@ def test_new_run_does_not_overtake_startable_run() -> None:
     builder = builder_of()
     builder.enqueue("fib", Overrides(depends_on=("db",)))
     builder.append(record_readiness(builder.state, "db", ready=True, reason=""))
-    builder.observed.add("db")  # as if the disk had room for this record, but not for the admission that follows
+    builder.observed.add("db")  # as if the disk had space for this record, but not for the admission that follows
     assert kinds(builder.trigger("fib")) == ["RunEnqueued"]
 
 
@@ -312,7 +312,7 @@ def test_queued_override_bytes_are_limited() -> None:
 LONG = Overrides(args=("x" * 100,))
 
 
-# Keys are kept for a day. Without a reserve, outsiders could use them all up, and nobody else could use one.
+# Keys are kept for a day. Without a reserve, external callers could use them all up.
 @pytest.mark.parametrize(
     "limits",
     [Limits(queued_jobs=10), Limits(queued_bytes=10 * len(msgspec.msgpack.encode(LONG))), Limits(idempotency_keys=10)],
@@ -320,12 +320,12 @@ LONG = Overrides(args=("x" * 100,))
 def test_capacity_is_reserved_for_internal_callers(limits: Limits) -> None:
     builder = builder_of(limits)
 
-    def is_taken(number: int, internal: bool) -> bool:
+    def is_accepted(number: int, internal: bool) -> bool:
         return isinstance(builder.trigger("fib", overrides=LONG, key=key(str(number)), internal=internal), Decision)
 
-    taken = [is_taken(number, internal=False) for number in range(20)]
+    taken = [is_accepted(number, internal=False) for number in range(20)]
     assert 9 <= taken.count(True) < 12
-    assert is_taken(20, internal=True)
+    assert is_accepted(20, internal=True)
 
 
 @pytest.mark.parametrize(("path", "taken"), [("a/b", True), ("a/long/path", False), ("\u00e9\u00e9\u00e9", False)])
@@ -355,7 +355,7 @@ def test_distinct_dependency_lists_are_limited() -> None:
     assert isinstance(decide(builder, known), Decision)
 
 
-# Every name is recorded and looked at in each call. A hundred lists of a thousand names would keep a node busy.
+# Every name is recorded and checked in each call. A hundred lists of a thousand names would keep a node busy.
 def test_dependency_names_are_limited() -> None:
     builder = builder_of()
 

@@ -174,7 +174,7 @@ def test_schedule_limit_is_enforced() -> None:
         assert isinstance(clock.add(schedule=add_command(number), job=job), Decision)
     assert refused_for(clock.add(schedule=add_command(2))) == "SlimFaas__MaxSchedules"
     assert isinstance(clock.add(schedule=add_command(1)), Decision), (
-        "it is in force: repeated, it is answered as before"
+        "it is in force: repeated, it gets the first result"
     )
     clock.remove(schedule=add_command(0))
     assert isinstance(clock.add(schedule=add_command(2)), Decision)
@@ -213,7 +213,7 @@ def test_key_limit_refuses_schedule() -> None:
     assert clock.add(schedule=add_command(1), key=IdempotencyKey(b"b" * 16, bytes(16))) == TooManyKeys(1, 86_400)
 
 
-# Made, paused, removed ------------------------------------------------------------------------------------------------
+# Add, pause, remove ---------------------------------------------------------------------------------------------------
 
 
 def test_new_schedule_is_due_at_next_instant(clock: Clock) -> None:

@@ -64,7 +64,7 @@ def run_of(number: int) -> RunId:
 
 
 class LogBuilder:
-    """A state, the log that gave it, and the onlooker that checks every record.
+    """A state, the log that produced it, and a `LogChecker` that checks every record.
 
     `observed`: the dependencies that the present leader has seen itself. `runs`: all requested runs with their jobs.
     """
@@ -129,10 +129,10 @@ class LogBuilder:
         """Delete a run."""
         return self._append_decision(decide_deletion(self.state, DeleteRun(job, run, internal), self.observed))
 
-    # What is seen ---------------------------------------------------------------------------------------------------
+    # Observations ---------------------------------------------------------------------------------------------------
 
     def observe(self, run: RunId, phase: Phase, *attempts: ObservedAttempt, uid: str = "", gone: bool = False) -> None:
-        """Observe the run's object, until the log has nothing more to learn from it."""
+        """Observe the run's object, until that gives no more events."""
         name = job_object_name(self.state.job_of(run) or "gone", run)
         job = ObservedJob(name, uid or f"uid-{run.hex()}", CLUSTER, run, phase, attempts=attempts)
         self._record_observation(run, ObjectState(job, gone))
@@ -146,7 +146,7 @@ class LogBuilder:
             self.append(with_consequences(self.state, events, self.observed, self.limits))
 
     def reject(self, run: RunId) -> None:
-        """Let the orchestrator refuse the run's object for good."""
+        """Let the orchestrator refuse the run's object permanently."""
         events = (RunFailed(run, "CreateRejected", "no such thing"),)
         self.append(with_consequences(self.state, events, self.observed, self.limits))
 

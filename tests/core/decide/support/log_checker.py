@@ -26,7 +26,7 @@ from slimjobs.projections.state import State
 
 
 class LogChecker:
-    """What the records alone say, kept as simply as possible. `deleting`: deleted runs whose object still exists."""
+    """A minimal model built from the records alone. `deleting`: deleted runs whose object still exists."""
 
     def __init__(self) -> None:
         self.versions: dict[int, tuple[str, Definition]] = {}

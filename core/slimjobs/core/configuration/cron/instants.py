@@ -1,6 +1,6 @@
 """The instants at which a schedule is due, in a time zone with clock changes.
 
-An expression matches local times ("on the wall"). The instants of a match:
+An expression matches local times (wall-clock times). The instants of a match:
 
     local time                      instants
     occurs once                     that one

@@ -1,4 +1,4 @@
-"""The additional rules for overrides that come from an external caller. `overrides` has those for everybody.
+"""The additional rules for overrides that come from an external caller. `checks` has those for all callers.
 
 If the definition has `AllowedOverrides`, every override must be listed there. With or without the list, a variable is
 refused if it

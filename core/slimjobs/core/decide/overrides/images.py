@@ -25,16 +25,16 @@ def _compiled(whitelist: tuple[str, ...]) -> tuple[tuple[str, ...], ...]:
 
 
 def split_pattern(pattern: str) -> tuple[str, ...]:
-    """The texts between the stars of a pattern. Several stars in a row mean the same as one."""
+    """The literal segments between the stars of a pattern. Several stars in a row mean the same as one."""
     first, *rest = pattern.split("*")
     return (first, *filter(None, rest[:-1]), *rest[-1:])
 
 
-# Not a regular expression: patterns such as `*a*a*a*a*b` would make it backtrack over input from strangers. One pass
-# from left to right is enough: the leftmost match of each piece is always good, since the next star takes whatever
+# Not a regular expression: patterns such as `*a*a*a*a*b` would make it backtrack on untrusted input. One pass
+# from left to right is enough: the leftmost match of each segment is always safe, since the next star takes whatever
 # follows.
 def segments_match(segments: tuple[str, ...], text: str) -> bool:
-    """Whether the whole text consists of the pieces, in order, with anything or nothing between them."""
+    """Whether the whole text consists of the segments, in order, with anything or nothing between them."""
     first, last = segments[0], segments[-1]
     if len(segments) == 1:
         return text == first

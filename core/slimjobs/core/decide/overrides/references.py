@@ -53,7 +53,7 @@ def defined_variables(definition: Definition) -> DefinedVariables:
     return _defined_variables(definition.environments, definition.pod_template)
 
 
-@lru_cache(maxsize=32)  # a batch asks ten thousand times about the same definition
+@lru_cache(maxsize=32)  # a batch may check the same definition ten thousand times
 def _defined_variables(environments: tuple[EnvironmentVariable, ...], template: bytes | None) -> DefinedVariables:
     container = first_container(template)
     sources = {variable.name: variable.value_from for variable in container.env or ()}

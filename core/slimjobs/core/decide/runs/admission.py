@@ -41,7 +41,7 @@ def admit_all(state: State, observed: Collection[str]) -> tuple[RunAdmitted, ...
 
 
 def without_slot(state: State, queue: Queue, predecessors: int) -> list[RunId]:
-    """The admitted runs that must not get an object yet, while Jobs of predecessors hold so many slots."""
+    """The admitted runs that must not get an object yet, while Jobs of earlier clusters hold `predecessors` slots."""
     unbound = [run for run in queue.holders if run in state.active and not state.active[run].uid]
     bound = len(queue.holders) - len(unbound)
     return unbound[max(queue.slots - predecessors - bound, 0) :]
@@ -86,8 +86,9 @@ def _surplus(queue: Queue, limits: Limits, ending: int = 0) -> Iterator[RunId]:
     return islice(queue.finished, max(0, len(queue.finished) + ending - limits.finished_jobs))
 
 
-# An ended run keeps its overrides, which may be long. Only the definitions that take most lose runs, so long arguments
-# of one job do not push out the outcomes of others. A run that ends now is counted when the next one ends.
+# An ended run keeps its overrides, which may be long. Runs are evicted from the definition that uses most bytes, so
+# long arguments of one job do not push out the outcomes of others. A run that ends now is counted when the next one
+# ends.
 def _over_byte_limit(state: State, limits: Limits, leaving: Sequence[RunId]) -> list[RunId]:
     """The ended runs that must leave, besides `leaving`, until the rest fits into `finished_bytes`."""
     kept = {name: queue.finished_bytes for name, queue in state.queues.items()}

@@ -1,9 +1,11 @@
-"""Ended runs leave the lists when their time to live is over, by a record like every other change."""
+"""Deadlines of runs: the image pull deadline, and the TTL of ended runs. Both take effect through events."""
 
 from __future__ import annotations
 
 from slimjobs.eventlog.events.runs import ImageGivenUp, RunId, RunsExpired
 from slimjobs.projections.state import State
+
+MAX_EXPIRIES_PER_RECORD = 1000
 
 
 def give_up_overdue_pulls(state: State, at: int) -> tuple[ImageGivenUp, ...]:
@@ -22,16 +24,13 @@ def _deadline(state: State, run: RunId) -> int:
     return state.without_image[run] + 1000 * definition.image_pull_deadline_seconds
 
 
-MAX_EXPIRIES_PER_RECORD = 1000
-
-
 def next_expiry(state: State) -> int | None:
     """When the next run must leave the lists, in Unix ms; None if none must."""
     return state.expiries[0][0] if state.expiries else None
 
 
 def expire_due(state: State, at: int) -> tuple[RunsExpired, ...]:
-    """The runs whose time to live is over at this time, at most a thousand at once."""
+    """The runs whose time to live is over at this time, at most `MAX_EXPIRIES_PER_RECORD`."""
     # `expiries` is a heap: if an entry is not due, neither are those below it.
     due: list[RunId] = []
     pending = [0]

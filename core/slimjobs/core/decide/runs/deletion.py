@@ -21,7 +21,9 @@ def decide_deletion(state: State, command: DeleteRun, observed: Collection[str])
     if (forbidden := forbid_if_private(state, command.job, command.internal)) is not None:
         return forbidden
     if state.job_of(command.run) != command.job:
-        if command.repeated and _was_deleted(state, command):
+        # An earlier delivery of this command may have deleted the run, and its response was lost.
+        departure = departure_of(state, command.run) if command.repeated else None
+        if departure is not None and departure.job == command.job and departure.deleted:
             return Decision(Deleted(promised=command.run not in state.deleted))
         return unknown_run(state, command.job, command.run)
     events: tuple[Event, ...] = (RunDeleted(command.run),)
@@ -33,14 +35,8 @@ def decide_deletion(state: State, command: DeleteRun, observed: Collection[str])
     return Decision(Deleted(promised=admitted is None or not admitted.uid), events)
 
 
-# The command may be a repetition of one whose answer was lost.
-def _was_deleted(state: State, command: DeleteRun) -> bool:
-    departure = departure_of(state, command.run)
-    return departure is not None and departure.job == command.job and departure.deleted
-
-
 def unknown_run(state: State, job: str, run: RunId) -> UnknownRun:
-    """The run is not in the lists. Says when and why it left them, if that is remembered."""
+    """The refusal for a run that is not in the lists, with when and why it left them if that is still known."""
     departure = departure_of(state, run)
     if departure is None or departure.job != job:
         return UnknownRun(job, run)

@@ -19,14 +19,14 @@ WARNING_PERCENT = 80
 
 
 def previous_result(state: State, key: IdempotencyKey | None, at: int) -> bytes | KeyReused | None:
-    """The ids (`pack_ids`) with which an earlier request with this key was answered; None if there was none."""
+    """The ids (`pack_ids`) returned to an earlier request with this key; None if there was none."""
     if key is None or (used := state.keys.get(key.key, at)) is None:
         return None
     return used.runs if used.body == key.body else KeyReused()
 
 
 def key_used(state: State, key: IdempotencyKey, runs: bytes, definition: str, limits: Limits) -> KeyUsed:
-    """The event that records a new key and its answer."""
+    """The event that records a new key and its result."""
     if state.level == FIRST_LEVEL:
         return KeyUsed(key.key, key.body, runs)
     return KeyUsed(key.key, key.body, runs, definition, limits.key_lifetime_ms)

@@ -1,7 +1,7 @@
 """Turns an observation of a run's object into the events that the log does not have yet.
 
-Level-based: it compares what is seen with the state. So it may be called any number of times, in any order and after
-any pause, and gives no events for what the log already has.
+Level-triggered: it compares the observation with the state. So it may be called any number of times, in any order and
+after any pause, and gives no events for what the log already has.
 """
 
 from __future__ import annotations
@@ -54,11 +54,14 @@ def _active_run_events(run: Run, observed: ObjectState) -> tuple[Event, ...]:
         return _progress_events(run, job) + _end_events(run, job, observed.gone)
     if not _is_gone(observed, run.uid):
         return ()
-    return (_vanished(run.run) if job is None else _replaced(run.run),)
+    if job is None:
+        return (_vanished(run.run),)
+    detail = "Its Job was replaced from outside before it ended. The new one was deleted."
+    return (RunFailed(run.run, "JobVanished", detail),)
 
 
-# Each name is used only once, so another object of the same name proves that the bound one is gone. If somebody else
-# let that one start (`kubectl replace --force`), it is deleted, and the slot stays taken until it is gone as well.
+# Each name is used only once, so another object of the same name proves that the bound one is gone. If another client
+# started that one (`kubectl replace --force`), it is deleted, and the slot stays taken until it is gone as well.
 def _is_gone(observed: ObjectState, uid: str) -> bool:
     """Whether the object of this uid is gone, and nothing runs of an object that replaced it."""
     return observed.gone or (
@@ -110,11 +113,6 @@ def _end_events(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
     if job.phase is Phase.FAILED:
         return (RunFailed(run.run, job.reason or "Failed", job.detail),)
     return (_vanished(run.run),) if gone else ()
-
-
-def _replaced(run: RunId) -> RunFailed:
-    detail = "Its Job was replaced from outside before it ended. The new one was deleted."
-    return RunFailed(run, "JobVanished", detail)
 
 
 def _vanished(run: RunId) -> RunFailed:

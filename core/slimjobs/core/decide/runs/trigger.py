@@ -1,7 +1,6 @@
-"""Decides whether the runs that a caller asks for are accepted, all or none.
+"""Decides whether the runs of a trigger are accepted, all or none.
 
-The checks are made in this order: may the caller see the job, was this request answered before, is what it asks for
-allowed, is there room in the queues.
+The checks, in order: the job's visibility, an earlier result of the same request, the overrides, the queue limits.
 """
 
 from __future__ import annotations
@@ -39,10 +38,10 @@ ResolvedRequest = Sequence[tuple[RunRequest, Version]]
 """The requested runs, each with the version of the definition that applies to it."""
 
 REPEATED_WITHIN_MS = 15_000
-"""The greatest age of a repeated request: its caller waits for 5 s, and the clocks of leaders may differ."""
+"""The maximum age of a repeated request: its caller waits for 5 s, and the clocks of leaders may differ."""
 
 MAX_REPORTED_PROBLEMS = 10_000
-"""After so many problems, the remaining runs of a batch are not checked. This bounds the answer."""
+"""After this many problems, the remaining runs of a batch are not checked. This bounds the response."""
 
 _BATCH_INDEX = re.compile(r"/([0-9]{1,9})(?:/|$)")
 
@@ -87,13 +86,13 @@ def decide_trigger(
 
 
 def forbid_if_private(state: State, job: str, internal: bool) -> Forbidden | None:
-    """Refuse an external caller everything about a job that is not public, whether or not the job exists."""
+    """Refuse an external caller any access to a job that is not public, whether or not the job exists."""
     if internal or is_public(state, job):
         return None
     return Forbidden(f"Job '{job}' is private: only internal callers may use it.")
 
 
-# A name whose definition was removed falls back to Default. What was accepted while it was private stays private.
+# A name whose definition was removed falls back to Default. Runs and schedules accepted as private stay private.
 def is_public(state: State, job: str) -> bool:
     """Whether external callers may use this job, and learn that it exists."""
     version = state.definition_for(job)
@@ -119,7 +118,7 @@ def _forbid_private_jobs(state: State, command: Trigger) -> Forbidden | None:
 # A request may come twice: forwarded again by its node (same ids), or sent again by its caller (same key). Refusals are
 # not remembered, since the same request may be accepted later.
 def previous_outcome(state: State, command: Trigger, at: int) -> Decision | Refusal | None:
-    """The answer if this trigger was decided before, or may have been; None if it certainly was not."""
+    """The result if this trigger was decided before, or may have been; None if it certainly was not."""
     previous = previous_result(state, command.key, at)
     if previous is not None:
         if isinstance(previous, KeyReused):
@@ -128,7 +127,7 @@ def previous_outcome(state: State, command: Trigger, at: int) -> Decision | Refu
     for requested in command.runs:
         if state.run_state(requested.run) is not None:
             return Decision(RunsAccepted(tuple([requested.run for requested in command.runs])))
-    # So many runs may leave the lists at once that even one enqueued a moment ago is forgotten.
+    # The table of departures is bounded, so a burst may have evicted even a run that was enqueued a moment ago.
     oldest = oldest_departure(state) if command.repeated else None
     if oldest is not None and oldest.at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown(tuple([requested.run for requested in command.runs]))
@@ -173,7 +172,7 @@ def _field_error(job: str, version: Version, violation: Violation, suggestion: s
 
 
 def _batch_index(problem: FieldError) -> int:
-    """The position in a batch, by which problems are sorted; -1 for a problem of the whole."""
+    """The position in a batch, by which problems are sorted; -1 for a problem of the whole body."""
     match = _BATCH_INDEX.match(problem.pointer)
     return int(match[1]) if match is not None else -1
 

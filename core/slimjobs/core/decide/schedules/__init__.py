@@ -1,1 +1,4 @@
-"""Decisions about schedules: adding, firing and restoring them."""
+"""Decisions about schedules. Pure, like all of `decide`: the time and the timetables are arguments.
+
+Reading order: `management` (add, pause, remove, declare), `firing` (due instants), `restore` (backups).
+"""

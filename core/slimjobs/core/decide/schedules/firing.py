@@ -30,7 +30,7 @@ MAX_DETAIL_LENGTH: Final = 500
 
 
 class FiringContext(msgspec.Struct, frozen=True):
-    """The cluster that decides, the time that the record will have, and since when its leader leads (Unix ms)."""
+    """The cluster that decides, the time that the record will have, and when its leader was elected (Unix ms)."""
 
     cluster: str
     at: int
@@ -66,7 +66,8 @@ def decide_due(
     """The events for all due instants of a schedule; always at least one."""
     first, latest = schedule.next_due, timetable.latest(context.at, schedule.next_due)
     if _is_too_late(schedule, latest, context):
-        return (skip(schedule, timetable, context.at, _late_reason(latest, context), _how_late(latest, context)),)
+        detail = f"seen {(context.at - latest) / 1000:.0f} s after the last of them"
+        return (skip(schedule, timetable, context.at, _late_reason(latest, context), detail),)
     missed: tuple[Event, ...] = ()
     if first < latest:
         last = timetable.latest(latest - 1, first)
@@ -108,7 +109,3 @@ def _is_too_late(schedule: Schedule, instant: int, context: FiringContext) -> bo
 
 def _late_reason(instant: int, context: FiringContext) -> SkipReason:
     return SkipReason.NO_LEADER if instant < context.leader_since else SkipReason.DEADLINE
-
-
-def _how_late(instant: int, context: FiringContext) -> str:
-    return f"seen {(context.at - instant) / 1000:.0f} s after the last of them"

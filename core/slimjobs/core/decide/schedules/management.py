@@ -62,7 +62,7 @@ REMOVAL_DETAIL: Final = "removed or changed before the service saw that it was d
 def decide_add_schedule(
     state: State, command: AddSchedule, limits: Limits, calendar: Calendar, image_required: bool, wall_ms: int
 ) -> Decision | Refusal:
-    """Add a schedule, if a trigger with its overrides would be allowed. A repeated request gets the first answer."""
+    """Add a schedule, if a trigger with its overrides would be allowed. A repeated request gets the first result."""
     if (forbidden := forbid_if_private(state, command.job, command.internal)) is not None:
         return forbidden
     at = max(state.at, wall_ms)
@@ -72,7 +72,7 @@ def decide_add_schedule(
     if previous is not None or command.schedule in state.schedules.by_id:
         schedule = ScheduleId(previous) if previous is not None else command.schedule
         return Decision(ScheduleCreated(schedule, replayed=previous is not None))
-    # The schedule may have been added, and since been removed by somebody. It must not come back.
+    # An earlier delivery may have added the schedule, and another caller removed it since. It must stay removed.
     if command.repeated and state.schedules.removed_at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown()
     version = state.definition_for(command.job)
@@ -148,7 +148,7 @@ def decide_pause(state: State, command: PauseSchedule, calendar: Calendar, wall_
     if command.paused == found.is_paused:
         return Decision(ScheduleUpdated())
     at = max(state.at, wall_ms)
-    # It may have been done, and since been undone by somebody. That must stand.
+    # An earlier delivery may have been applied, and another caller reverted it since. Do not overwrite that.
     switched_at = state.schedules.switched_at.get(command.schedule, state.schedules.snapshot_at)
     if command.repeated and switched_at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown()
@@ -159,7 +159,7 @@ def decide_pause(state: State, command: PauseSchedule, calendar: Calendar, wall_
     return Decision(ScheduleUpdated(), (*skipped, ScheduleResumed(command.schedule, next_due, command.job)))
 
 
-# A new leader may handle a command before it has looked at the schedules. What was due until then must be recorded.
+# A new leader may handle a command before it checks the schedules. Overdue instants must still be recorded.
 def _skip_due(schedule: Schedule, calendar: Calendar, at: int, reason: SkipReason, detail: str = "") -> Iterator[Event]:
     """Skip the instants of a schedule that are due and undecided."""
     schedule = _with_next_instant(schedule, calendar)
@@ -182,7 +182,7 @@ def _removal(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]
 
 
 def trigger_of(state: State, command: RunSchedule, wall_ms: int) -> Trigger | Decision | Refusal:
-    """The trigger that runs a schedule now; or the answer, if it was triggered before and the schedule is gone."""
+    """The trigger that runs a schedule now; or the earlier result, if it was triggered before and the schedule is gone."""
     found = _find_schedule(state, command.job, command.schedule, command.internal)
     if not isinstance(found, Schedule | UnknownSchedule):
         return found
@@ -201,7 +201,7 @@ def _find_schedule(state: State, job: str, schedule: ScheduleId, internal: bool)
     return found if found is not None and found.job == job else UnknownSchedule(job, schedule)
 
 
-# What the configuration declares --------------------------------------------------------------------------------------
+# Declared schedules ---------------------------------------------------------------------------------------------------
 
 
 def decide_declared(
@@ -232,7 +232,7 @@ def _timing_key(job: str, plan: Plan) -> tuple[str, str, str]:
     return job, plan.expression, plan.time_zone
 
 
-# A rollout of other arguments at noon must not lose the run that is due at noon, nor resume a paused schedule.
+# Rolling out new arguments at noon must not lose the run that is due at noon, nor resume a paused schedule.
 def _continue_from(previous: Schedule, added: ScheduleAdded) -> ScheduleAdded:
     tracks_runs = added.plan.concurrency is not ConcurrencyPolicy.ALLOW
     return msgspec.structs.replace(

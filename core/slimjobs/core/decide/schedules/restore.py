@@ -1,11 +1,10 @@
-"""Restores the schedules of a backup: by the first leader of a new cluster, or by hand in any cluster.
+"""Restores the schedules of a backup: automatically in a new cluster, or manually in any cluster.
 
-What fired after the backup was written is in a log that is lost. So instants before the restore do not fire. They are
-skipped, as one event, and the first instant after the restore fires.
+Fires after the backup was written are recorded only in the lost log. So all instants before the restore are skipped,
+as one event, and the first instant after the restore fires.
 
-The times in a backup may be in the future. Then some clock was wrong, and nobody can tell which. A restore by the
-cluster itself keeps these times, so that nothing fires twice. A restore by hand implies that the clock is right now,
-and the schedules follow it.
+The times in a backup may be in the future, if either clock was wrong. An automatic restore keeps these times, so that
+nothing fires twice. A manual restore implies that the current clock is right, and the schedules follow it.
 """
 
 from __future__ import annotations

@@ -111,7 +111,7 @@ class NumberOutOfRange(msgspec.Struct, frozen=True):
 class ReferenceNotAllowed(msgspec.Struct, frozen=True):
     """A reference to a Secret or ConfigMap that the definition does not have.
 
-    The message names only the variable. An external caller may get it for a schedule that somebody else has written.
+    The message names only the variable. An external caller may get it for a schedule of another author.
     """
 
     pointer: str

@@ -182,7 +182,7 @@ def _removal(schedule: Schedule, calendar: Calendar, at: int) -> Iterator[Event]
 
 
 def trigger_of(state: State, command: RunSchedule, wall_ms: int) -> Trigger | Decision | Refusal:
-    """The trigger that runs a schedule now; or the earlier result, if it was triggered before and the schedule is gone."""
+    """The trigger that runs a schedule now; or the earlier result of this command, if the schedule is gone since."""
     found = _find_schedule(state, command.job, command.schedule, command.internal)
     if not isinstance(found, Schedule | UnknownSchedule):
         return found

@@ -30,11 +30,11 @@ from slimjobs.projections.runs.desired import DesiredPhase
 from slimjobs.projections.runs.states import RUN_STATES
 from slimjobs.projections.views import WhyKind
 
-HOUSE: Final = Path(__file__).parent.parent
-SETTINGS_PAGE: Final = HOUSE / "docs" / "settings.md"
-METRICS_PAGE: Final = HOUSE / "docs" / "metrics.md"
-PAGES: Final = sorted((*HOUSE.glob("*.md"), *HOUSE.glob("docs/**/*.md")))
-GUIDES: Final = ("README.md", *sorted(str(page.relative_to(HOUSE)) for page in HOUSE.glob("docs/*.md")))
+REPOSITORY: Final = Path(__file__).parent.parent
+SETTINGS_PAGE: Final = REPOSITORY / "docs" / "settings.md"
+METRICS_PAGE: Final = REPOSITORY / "docs" / "metrics.md"
+PAGES: Final = sorted((*REPOSITORY.glob("*.md"), *REPOSITORY.glob("docs/**/*.md")))
+GUIDES: Final = ("README.md", *sorted(str(page.relative_to(REPOSITORY)) for page in REPOSITORY.glob("docs/*.md")))
 
 BLOCK: Final = re.compile(r"^```(?P<language>\w*)\n(?P<text>.*?)^```$", re.M | re.S)
 LINK: Final = re.compile(r"\[(?P<text>[^\]]+)\]\((?P<target>[^)#\s]+)(?:#[^)]*)?\)")
@@ -45,7 +45,7 @@ SHELL_OPERATORS: Final = frozenset({"&&", "||", "&", "|", ";"})
 REDIRECTION: Final = re.compile(r" 2?>>? [\w.]+")
 RESULT: Final = re.compile(r"^[\[{].*[\]}]$", re.M)
 
-HEAD: Final = """\
+SETTINGS_HEAD: Final = """\
 # Settings
 
 <!-- Written by tests/test_documents.py from core/slimjobs/core/configuration/settings.py. -->
@@ -76,21 +76,21 @@ network to `SlimFaas__TrustedNetworks`, which also grants full access.
 After the first hundred jobs, the others are summed up as `(others)`.
 """
 
-OF_LOG: Final = """\
+LOG_SECTION: Final = """\
 ## Counted in the log
 
 These have the same values at every node, and survive restarts: take `max by (...)` over the nodes, never `sum`. A node
 reports them once it has caught up.
 """
 
-OF_NODE: Final = """\
+NODE_SECTION: Final = """\
 ## Measured by each node
 
 These start from zero with the process: `sum` them, or look at each `instance`. Memory, processor time and open files of
 the process are there too, as `slimfaas_jobs_process_...`.
 """
 
-OF_LIMITS: Final = """\
+LIMITS_SECTION: Final = """\
 ## Limits
 
 The values of `limit`:
@@ -98,7 +98,7 @@ The values of `limit`:
 
 
 def read(path: str) -> str:
-    return (HOUSE / path).read_text(encoding="utf-8")
+    return (REPOSITORY / path).read_text(encoding="utf-8")
 
 
 def blocks(page: str, language: str) -> Iterator[str]:
@@ -135,7 +135,7 @@ def table(page: str, *header: str) -> list[list[str]]:
 
 
 def settings_page() -> str:
-    lines = [HEAD, "| variable | flag | type | default | meaning |", "|---|---|---|---|---|"]
+    lines = [SETTINGS_HEAD, "| variable | flag | type | default | meaning |", "|---|---|---|---|---|"]
     for each in SETTINGS:
         cells = (f"`{each.key}`", f"`{each.flag}`", each.kind.description, each.default_text, each.meaning)
         lines.append(f"| {' | '.join(cell.replace('|', '&#124;') for cell in cells)} |")
@@ -144,21 +144,21 @@ def settings_page() -> str:
 
 def metrics_page() -> str:
     lines = [METRICS_HEAD]
-    for origin, head in ((Origin.LOG, OF_LOG), (Origin.NODE, OF_NODE)):
+    for origin, head in ((Origin.LOG, LOG_SECTION), (Origin.NODE, NODE_SECTION)):
         lines += [head, "| metric | kind | labels | meaning |", "|---|---|---|---|"]
         for each in METRICS:
             if each.origin is origin:
                 labels = ", ".join(f"`{label}`" for label in each.labels)
                 lines.append(f"| `{PREFIX}{each.name}` | {each.kind.value} | {labels} | {each.help} |")
         lines.append("")
-    lines += [OF_LIMITS, "| limit | meaning |", "|---|---|"]
+    lines += [LIMITS_SECTION, "| limit | meaning |", "|---|---|"]
     lines += [f"| `{name}` | {about} |" for name, about in LIMITS.items()]
     return "\n".join([*lines, ""])
 
 
-def _is_heeded(field: str) -> bool:
-    table_itself = HOUSE / "core/slimjobs/core/configuration/settings.py"
-    sources = [path for root in ("core", "http", "deploy") for path in (HOUSE / root).rglob("*.py")]
+def _is_used(field: str) -> bool:
+    table_itself = REPOSITORY / "core/slimjobs/core/configuration/settings.py"
+    sources = [path for root in ("core", "http", "deploy") for path in (REPOSITORY / root).rglob("*.py")]
     use = re.compile(rf"\bsettings\.{field}\b")
     return any(use.search(path.read_text(encoding="utf-8")) for path in sources if path != table_itself)
 
@@ -166,8 +166,8 @@ def _is_heeded(field: str) -> bool:
 # Links and names ----------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(HOUSE)))
-def test_every_link_leads_to_a_file_and_to_the_name_that_it_shows(page: Path) -> None:
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(REPOSITORY)))
+def test_links_resolve(page: Path) -> None:
     broken = []
     for link in LINK.finditer(page.read_text(encoding="utf-8")):
         target = page.parent / link["target"]
@@ -182,8 +182,8 @@ def _defines(source: Path, name: str) -> bool:
     return re.search(pattern, source.read_text(encoding="utf-8"), re.M) is not None
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(HOUSE)))
-def test_every_link_to_a_section_leads_to_one(page: Path) -> None:
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(REPOSITORY)))
+def test_section_links_resolve(page: Path) -> None:
     for link in SECTION.finditer(page.read_text(encoding="utf-8")):
         target = page.parent / link["page"] if link["page"] else page
         assert link["heading"] in headings(target), link[0]
@@ -196,14 +196,14 @@ def headings(page: Path) -> set[str]:
 
 
 def test_every_decision_is_in_the_index() -> None:
-    pages = {path.name for path in (HOUSE / "docs/decisions").glob("*.md")} - {"README.md"}
+    pages = {path.name for path in (REPOSITORY / "docs/decisions").glob("*.md")} - {"README.md"}
     assert {link["target"] for link in LINK.finditer(read("docs/decisions/README.md"))} == pages
 
 
 # Commands and configurations ----------------------------------------------------------------------------------------
 
 
-def test_every_command_that_people_are_told_to_type_is_one() -> None:
+def test_documented_commands_parse() -> None:
     typed = [words for page in GUIDES for words in commands(page) if words[0] in ("slimjobs", "make")]
     assert {words[0] for words in typed} == {"slimjobs", "make"}
     targets = set(re.findall(r"^([\w-]+):", read("Makefile"), re.M))
@@ -228,7 +228,7 @@ def _parse(group: click.Group, arguments: list[str]) -> None:
         command.make_context(name, rest)
 
 
-def test_configurations_that_are_shown_are_such_and_answers_are_json() -> None:
+def test_documented_configurations_and_json_parse() -> None:
     readings = [read_configuration(text) for page in GUIDES for text in blocks(page, "jsonc")]
     assert len(readings) == 3  # in the tour, and on the pages about dependencies and schedules
     for reading in readings:
@@ -242,50 +242,50 @@ def test_configurations_that_are_shown_are_such_and_answers_are_json() -> None:
 # Lists --------------------------------------------------------------------------------------------------------------
 
 
-def test_the_page_of_settings_is_their_table() -> None:
+def test_settings_page_is_current() -> None:
     assert SETTINGS_PAGE.read_text(encoding="utf-8") == settings_page(), "write it: python tests/test_documents.py"
 
 
-def test_the_page_of_metrics_is_their_table() -> None:
+def test_metrics_page_is_current() -> None:
     assert METRICS_PAGE.read_text(encoding="utf-8") == metrics_page(), "write it: python tests/test_documents.py"
 
 
-def test_every_setting_is_heeded() -> None:
-    assert [setting.key for setting in SETTINGS if not _is_heeded(setting.field)] == []
+def test_every_setting_is_used() -> None:
+    assert [setting.key for setting in SETTINGS if not _is_used(setting.field)] == []
 
 
-def test_the_page_of_schedules_lists_every_key_that_a_trigger_does_not_have() -> None:
+def test_schedules_page_lists_every_key() -> None:
     keys = [key for key, *_ in table("docs/schedules.md", "key", "default", "meaning")]
     assert sorted(keys) == sorted(set(schedules.KEYS.values()) - set(job_fields.DEFINITION_KEYS.values()))
 
 
-def test_the_page_of_jobs_lists_every_key_of_a_definition() -> None:
+def test_jobs_page_lists_every_key() -> None:
     keys = [key for key, *_ in table("docs/jobs.md", "key", "if absent", "meaning")]
     assert sorted(keys) == sorted(job_fields.DEFINITION_KEYS.values())
 
 
-def test_the_page_of_dependencies_lists_every_key_of_a_service() -> None:
+def test_dependencies_page_lists_every_key() -> None:
     keys = [key for key, *_ in table("docs/dependencies.md", "key", "if absent", "meaning")]
     assert sorted(keys) == sorted(services.KEYS.values())
 
 
-def test_the_page_on_kubernetes_lists_every_manifest() -> None:
+def test_kubernetes_page_lists_every_manifest() -> None:
     listed = [*table("docs/kubernetes.md", "file of the base", "what it is for")]
     listed += table("docs/kubernetes.md", "file of the demonstration", "what it is for")
     listed += table("docs/kubernetes.md", "file of a component", "what it is for")
-    there = {f"../{file.relative_to(HOUSE)}" for file in HOUSE.glob("deploy/kubernetes/**/*.yaml")}
+    existing = {f"../{file.relative_to(REPOSITORY)}" for file in REPOSITORY.glob("deploy/kubernetes/**/*.yaml")}
     assert {link["target"] for cell, _ in listed for link in LINK.finditer(cell)} == {
-        each for each in there if not each.endswith("/kustomization.yaml")
+        each for each in existing if not each.endswith("/kustomization.yaml")
     }
 
 
-def test_the_page_of_rest_lists_every_route() -> None:
+def test_rest_page_lists_every_route() -> None:
     listed = {cell for cell, *_ in table("docs/rest.md", "route", "response")}
     routes = {f"{route.method} {route.path}" for route in ROUTES} - {"POST /job/{name}/{id}/logs"}
     assert {re.sub("{(path|schedule)}", "{id}", cell) for cell in listed} == routes
 
 
-def test_the_page_of_the_command_line_lists_every_command_and_exit_code() -> None:
+def test_cli_page_lists_commands_and_exit_codes() -> None:
     assert sorted(name for name, *_ in table("docs/command-line.md", "command", "what it does", "reads")) == sorted(
         slimjobs.commands
     )
@@ -306,7 +306,7 @@ def test_failures_page_lists_every_reason(header: tuple[str, ...], reasons: Iter
 
 
 def test_failures_page_matches_reasons_in_source() -> None:
-    source = "".join(path.read_text(encoding="utf-8") for path in (HOUSE / "core").rglob("*.py"))
+    source = "".join(path.read_text(encoding="utf-8") for path in (REPOSITORY / "core").rglob("*.py"))
     failures = set(re.findall(r'RunFailed\([^"\n]*"(\w+)"', source))
     assert failures
     assert failures <= REASONS
@@ -315,14 +315,14 @@ def test_failures_page_matches_reasons_in_source() -> None:
     assert [reason for reason in attempts if f'"{reason}"' not in source] == []
 
 
-def test_the_readme_lists_every_page() -> None:
+def test_readme_lists_every_page() -> None:
     listed = {
         link["target"] for cell, _ in table("README.md", "page", "what it covers") for link in LINK.finditer(cell)
     }
     assert listed == {"ARCHITECTURE.md", "docs/decisions/README.md", *GUIDES} - {"README.md"}
 
 
-def test_the_tables_of_states_are_those_of_the_code() -> None:
+def test_state_tables_match_the_code() -> None:
     runs = table("docs/invariants.md", "state", "what may follow", "holds a slot")
     assert _table_of(runs) == {str(state): {event.__name__ for event in events} for state, events in RUN_STATES.items()}
     objects = table("docs/invariants.md", "stage", "what may follow")

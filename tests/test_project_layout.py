@@ -15,10 +15,10 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-HOUSE: Final = Path(__file__).parent.parent
+REPOSITORY: Final = Path(__file__).parent.parent
 ROOTS: Final = ("eventlog", "projections", "core", "http", "deploy")
 LOCKS: Final = ("requirements.lock", "requirements-dev.lock", "requirements-cluster.lock")
-NOT_OURS: Final = frozenset({"__pycache__", "data", "dist", "build"})
+IGNORED_FOLDERS: Final = frozenset({"__pycache__", "data", "dist", "build"})
 
 MACHINE_PATH: Final = re.compile(r"/(work|root|home)/")
 REGISTRY: Final = re.compile(r"\b(pypi|pythonhosted|npmjs|crates|proxy\.golang|maven|deb\.debian)\.(org|io|com)\b")
@@ -29,7 +29,7 @@ POSSESSIVE_GROUP: Final = re.compile(r"\)[*+?]\+")
 
 
 def read(path: str) -> str:
-    return (HOUSE / path).read_text(encoding="utf-8")
+    return (REPOSITORY / path).read_text(encoding="utf-8")
 
 
 def pins(lock: str) -> Mapping[str, str]:
@@ -38,21 +38,23 @@ def pins(lock: str) -> Mapping[str, str]:
 
 def files() -> Iterator[Path]:
     """Every file of the repository, found without git, so that this also works in a downloaded archive."""
-    for folder, below, names in os.walk(HOUSE):
-        below[:] = [name for name in below if name not in NOT_OURS and (name == ".ci" or not name.startswith("."))]
+    for folder, subfolders, names in os.walk(REPOSITORY):
+        subfolders[:] = [
+            name for name in subfolders if name not in IGNORED_FOLDERS and (name == ".ci" or not name.startswith("."))
+        ]
         yield from (Path(folder, name) for name in names if not name.startswith(".coverage"))
 
 
 @pytest.mark.parametrize("root", ROOTS)
-def test_a_root_is_no_package_and_slimjobs_is_a_namespace(root: str) -> None:
+def test_slimjobs_is_a_namespace_package(root: str) -> None:
     # A top-level http/__init__.py would shadow the standard library; a slimjobs/__init__.py would hide four roots.
-    assert not (HOUSE / root / "__init__.py").exists()
-    assert not (HOUSE / root / "slimjobs" / "__init__.py").exists()
-    assert (HOUSE / root / "slimjobs" / root / "__init__.py").is_file()
+    assert not (REPOSITORY / root / "__init__.py").exists()
+    assert not (REPOSITORY / root / "slimjobs" / "__init__.py").exists()
+    assert (REPOSITORY / root / "slimjobs" / root / "__init__.py").is_file()
 
 
 @pytest.mark.parametrize("lock", LOCKS)
-def test_every_line_of_a_lock_is_a_pin_with_hashes_and_nothing_else(lock: str) -> None:
+def test_locks_contain_only_hashed_pins(lock: str) -> None:
     assert all(pin["hashes"] for pin in PIN.finditer(read(lock)))
     assert PIN.sub("", read(lock)).strip() == ""
 
@@ -61,23 +63,23 @@ def test_every_line_of_a_lock_is_a_pin_with_hashes_and_nothing_else(lock: str) -
     ("lock", "parts"),
     [(LOCKS[0], ["project", "build"]), (LOCKS[1], ["project", "build", "dev"]), (LOCKS[2], ["cluster"])],
 )
-def test_a_lock_has_what_the_project_asks_for(lock: str, parts: list[str]) -> None:
+def test_lock_satisfies_the_requirements(lock: str, parts: list[str]) -> None:
     project = tomllib.loads(read("pyproject.toml"))
     groups = {"project": project["project"]["dependencies"], **project["dependency-groups"]}
-    asked = [line for part in parts for line in groups[part]]
+    required = [line for part in parts for line in groups[part]]
     locked = pins(lock)
-    for requirement in map(Requirement, asked):
+    for requirement in map(Requirement, required):
         assert requirement.specifier.contains(locked[canonicalize_name(requirement.name)]), requirement
 
 
-def test_what_is_tested_is_what_is_installed() -> None:
+def test_dev_lock_matches_the_runtime_lock() -> None:
     tested = pins("requirements-dev.lock")
     assert {name: tested[name] for name in pins("requirements.lock")} == pins("requirements.lock")
 
 
-def test_the_wheel_holds_all_five_packages_and_works_unpacked(tmp_path: Path) -> None:
+def test_wheel_has_all_packages_and_runs(tmp_path: Path) -> None:
     build = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", str(tmp_path)]
-    subprocess.run(build, cwd=HOUSE, check=True, capture_output=True)
+    subprocess.run(build, cwd=REPOSITORY, check=True, capture_output=True)
     (wheel,) = tmp_path.glob("slimjobs-*.whl")
     unpacked = tmp_path / "unpacked"
     zipfile.ZipFile(wheel).extractall(unpacked)
@@ -97,16 +99,16 @@ runpy.run_module("slimjobs", run_name="__main__")
     assert modules.split() == [str(unpacked / "slimjobs" / root / "__init__.py") for root in ROOTS]
 
 
-def test_no_file_names_a_package_registry_or_a_path_of_some_machine() -> None:
+def test_no_file_names_a_registry_or_local_path() -> None:
     seen = {path: path.read_text(encoding="utf-8", errors="replace") for path in files()}
-    assert HOUSE / "Makefile" in seen
+    assert REPOSITORY / "Makefile" in seen
     assert [path for path, text in seen.items() if REGISTRY.search(text) or MACHINE_PATH.search(text)] == []
 
 
-def test_make_without_a_fitting_python_says_what_it_needs(tmp_path: Path) -> None:
+def test_make_reports_a_missing_python(tmp_path: Path) -> None:
     environment = {name: value for name, value in os.environ.items() if not name.startswith(("MAKE", "MFLAGS"))}
     make = ["make", f"VENV={tmp_path}/venv", "PYTHON=false", f"{tmp_path}/venv/.locked"]
-    run = subprocess.run(make, cwd=HOUSE, env=environment, capture_output=True, text=True, check=False)
+    run = subprocess.run(make, cwd=REPOSITORY, env=environment, capture_output=True, text=True, check=False)
     assert run.returncode == 2
     assert "slimjobs needs Python 3.11 or newer with its venv module" in run.stderr
     assert not (tmp_path / "venv").exists()
@@ -114,6 +116,6 @@ def test_make_without_a_fitting_python_says_what_it_needs(tmp_path: Path) -> Non
 
 def test_no_pattern_has_a_possessive_group() -> None:
     # Before 3.11.5, such a group moves the position even if it fails: "1e" was a number, and open comments were closed.
-    sources = [path for root in ROOTS for path in (HOUSE / root).rglob("*.py")]
+    sources = [path for root in ROOTS for path in (REPOSITORY / root).rglob("*.py")]
     assert sources
     assert [path for path in sources if POSSESSIVE_GROUP.search(path.read_text(encoding="utf-8"))] == []

@@ -28,7 +28,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 import msgspec
 
 from slimjobs.deploy.demo.measurements import is_complete, post_request, summarize
-from slimjobs.deploy.server.process import allow_descriptors
+from slimjobs.deploy.server.process import raise_descriptor_limit
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
@@ -172,7 +172,7 @@ def main() -> None:
     parser.add_argument("--marks", action="store_true")
     parser.add_argument("--pids", default="")
     given = parser.parse_args()
-    allow_descriptors(given.callers + 64)
+    raise_descriptor_limit(given.callers + 64)
     callers = Callers([int(port) for port in given.ports.split(",")], given.callers, given.timeout, given.marks)
     pids = [int(pid) for pid in filter(None, given.pids.split(","))]
     callers.run(given.warm_up)

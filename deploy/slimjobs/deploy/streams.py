@@ -25,7 +25,7 @@ _progress_shown = False
 
 # The next file that is opened would get the number of a missing stream. If that is a socket or a segment of the log,
 # everything that a library or the interpreter writes to "stderr" would end up in it.
-def complete_streams() -> None:
+def open_missing_streams() -> None:
     """Open /dev/null for each of stdin, stdout and stderr that is closed. Call it before anything else is opened."""
     for number in (0, 1, STDERR):
         try:
@@ -47,17 +47,17 @@ def print_stderr(message: str) -> None:
 
 
 def _write(text: str) -> None:
-    said = text.encode(errors="backslashreplace")
+    data = text.encode(errors="backslashreplace")
     with contextlib.suppress(OSError):
-        for at in range(0, len(said), select.PIPE_BUF):
-            if not _takes_more():
+        for at in range(0, len(data), select.PIPE_BUF):
+            if not _is_writable():
                 return
-            os.write(STDERR, said[at : at + select.PIPE_BUF])
+            os.write(STDERR, data[at : at + select.PIPE_BUF])
 
 
 # Without this check, a stuck reader of stderr would block the node at its next message, which callers can provoke. A
 # pipe that polls as writable takes PIPE_BUF bytes without blocking (pipe(7)).
-def _takes_more() -> bool:
+def _is_writable() -> bool:
     poll = select.poll()
     poll.register(STDERR, select.POLLOUT)
     return bool(poll.poll(0))

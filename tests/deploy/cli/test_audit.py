@@ -23,7 +23,7 @@ from slimjobs.projections.snapshot import snapshot_frames
 from slimjobs.projections.state import State
 
 START_MS, STEP_MS, FIRES = 1_700_000_100_000, 300_000, 100
-TICKING, PAUSED = b"ticking---", b"paused----"
+ACTIVE, PAUSED = b"ticking---", b"paused----"
 
 
 def instant(number):
@@ -33,14 +33,14 @@ def instant(number):
 def records():
     """The record of index N + 1 has the Nth fire. A second schedule is paused before its first instant."""
     added = (
-        ScheduleAdded(TICKING, "fib", Source.API, Plan("*/5 * * * *", "UTC"), instant(1)),
+        ScheduleAdded(ACTIVE, "fib", Source.API, Plan("*/5 * * * *", "UTC"), instant(1)),
         ScheduleAdded(PAUSED, "other", Source.API, Plan("*/5 * * * *", "UTC"), instant(1)),
     )
     defined = DefinitionDeclared(1, "fib", Source.BUILT_IN, Definition(command=("true",)))
     yield Record(START_MS, "internal", (ClusterFounded("c1"), defined, *added, SchedulePaused(PAUSED)))
     for number in range(1, FIRES + 1):
         run = secrets.token_bytes(10)
-        fired = ScheduleFired(TICKING, instant(number), run, instant(number + 1))
+        fired = ScheduleFired(ACTIVE, instant(number), run, instant(number + 1))
         yield Record(instant(number), "time", (RunEnqueued(run, "fib", 1), fired, RunDeleted(run)))
 
 
@@ -89,13 +89,13 @@ def test_audit_knows_a_pause_from_before_the_log(directory, capfd):
     ("first", "last", "message", "lines"),
     [(1, 5, "begins later", 0), (90, 101, "when a schedule was due", 11), (200, 300, "when a schedule was due", 0)],
 )
-def test_audit_beyond_the_log_fails_and_prints_what_it_has(directory, capfd, first, last, message, lines):
-    with pytest.raises(CommandError, match=message) as ended:
+def test_audit_beyond_the_log_fails(directory, capfd, first, last, message, lines):
+    with pytest.raises(CommandError, match=message) as error:
         audit(directory, instant(first), instant(last), "fib", as_json=True)
-    assert (ended.value.code, len(printed(capfd))) == (ExitCode.FAILED, lines)
+    assert (error.value.code, len(printed(capfd))) == (ExitCode.FAILED, lines)
 
 
-def test_audit_lists_fires_before_the_oldest_snapshot_as_partial(directory, capfd):
+def test_audit_marks_early_fires_as_partial(directory, capfd):
     for file in [*directory.glob("log-start-*"), *sorted(directory.glob("*.snap"))[:-2]]:
         file.unlink()  # as release 0.1.0 leaves it
     with pytest.raises(CommandError, match="to 80 are partial"):

@@ -18,26 +18,26 @@ from slimjobs.deploy.cli.client import RequestRefused
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
-from tests.deploy.cluster.support.machines import NAMES, Machine, cluster
+from tests.deploy.cluster.support.machines import NAMES, ClusterMember, cluster
 from tests.deploy.support.nodes import Node, node, slimjobs, until
 
 REPORT = {"report": {"Command": ["/bin/true"]}}
 
 
 @pytest.fixture
-def often(tmp_path: Path) -> Mapping[str, str]:
+def backup_settings(tmp_path: Path) -> Mapping[str, str]:
     return {"SlimData__BackupDirectory": str(tmp_path / "backup"), "SlimData__BackupIntervalSeconds": "0.1"}
 
 
 def schedules(running: Node) -> dict[str, Mapping[str, Any]]:
-    said = running.ready().client.request("GET", "/job-schedules/report").body
-    return {each["Id"]: each for each in said}
+    result = running.ready().client.request("GET", "/job-schedules/report").body
+    return {each["Id"]: each for each in result}
 
 
 def add(running: Node, expression: str, **more: Any) -> str:
     body = {"Schedule": expression, **more}
-    made: str = running.ready().client.request("POST", "/job-schedules/report", body).body["Id"]
-    return made
+    created: str = running.ready().client.request("POST", "/job-schedules/report", body).body["Id"]
+    return created
 
 
 def backed_up(folder: Path) -> set[str]:
@@ -46,20 +46,20 @@ def backed_up(folder: Path) -> set[str]:
 
 
 def problems(running: Node) -> list[str]:
-    said: list[str] = running.client.request("GET", "/jobs/status").body["Problems"]
-    return said
+    result: list[str] = running.client.request("GET", "/jobs/status").body["Problems"]
+    return result
 
 
-def test_a_node_that_lost_its_log_has_its_schedules_again(tmp_path: Path, often: Mapping[str, str]) -> None:
+def test_schedules_are_restored_after_log_loss(tmp_path: Path, backup_settings: Mapping[str, str]) -> None:
     folder = tmp_path / "backup"
-    with node(tmp_path / "data", REPORT, **often) as running:
+    with node(tmp_path / "data", REPORT, **backup_settings) as running:
         yearly = add(running, "@yearly", TimeZone="Europe/Berlin", Args=["--all"])
         paused = add(running, "*/5 * * * *", Paused=True)
         until(lambda: backed_up(folder) == {yearly, paused}, "they are backed up")
         before = schedules(running)
         running.kill()
     shutil.rmtree(tmp_path / "data")
-    with node(tmp_path / "data", REPORT, **often) as running:
+    with node(tmp_path / "data", REPORT, **backup_settings) as running:
         until(lambda: schedules(running) == before, "they are restored")
         until(lambda: problems(running) == [], "nothing is waited for")
         running.client.request("DELETE", f"/job-schedules/report/{yearly}")
@@ -68,17 +68,15 @@ def test_a_node_that_lost_its_log_has_its_schedules_again(tmp_path: Path, often:
     assert (folder / NAME).exists()
 
 
-def test_an_empty_node_never_writes_over_a_backup_and_a_damaged_one_is_kept_and_told(
-    tmp_path: Path, often: Mapping[str, str]
-) -> None:
+def test_damaged_backup_is_kept_and_reported(tmp_path: Path, backup_settings: Mapping[str, str]) -> None:
     file = tmp_path / "backup" / NAME
     file.parent.mkdir()
     file.write_text('{"Format": 1, "Cluster": "c1", "Ind')
-    with node(tmp_path / "data", REPORT, **often) as running:
+    with node(tmp_path / "data", REPORT, **backup_settings) as running:
         until(lambda: any("is not overwritten" in each for each in running_problems(running)), "it is told")
         assert file.read_text().endswith("Ind")
-        made = add(running, "@yearly")
-        until(lambda: made in file.read_text(), "what is there now is backed up")
+        created = add(running, "@yearly")
+        until(lambda: created in file.read_text(), "what is there now is backed up")
         until(lambda: problems(running) == [], "it is told no more")
     [kept] = file.parent.glob(f"{NAME}.kept-*")
     assert kept.read_text().endswith("Ind")
@@ -90,12 +88,12 @@ def running_problems(running: Node) -> list[str]:
 
 
 @pytest.mark.slow
-def test_by_hand_a_log_gives_a_backup_and_a_running_service_takes_it(tmp_path: Path) -> None:
+def test_backup_and_restore_commands(tmp_path: Path) -> None:
     file = tmp_path / "by hand.json"
     with node(tmp_path / "old", REPORT) as running:
-        made = {add(running, "@yearly"), add(running, "0 12 1 * *")}
-        said = slimjobs("backup", "--directory", str(tmp_path / "old"))  # while the node runs
-        assert {each["Id"] for each in json.loads(said.stdout)["Schedules"]} == made
+        created = {add(running, "@yearly"), add(running, "0 12 1 * *")}
+        result = slimjobs("backup", "--directory", str(tmp_path / "old"))  # while the node runs
+        assert {each["Id"] for each in json.loads(result.stdout)["Schedules"]} == created
         dry = slimjobs("backup", str(file), "--dry-run", "--directory", str(tmp_path / "old"))
         assert "2 schedules" in dry.stderr
         assert not file.exists()
@@ -109,14 +107,14 @@ def test_by_hand_a_log_gives_a_backup_and_a_running_service_takes_it(tmp_path: P
         assert schedules(running) == {}
         done = slimjobs("restore", str(file), "--url", url, "--json")
         assert json.loads(done.stdout) == {"Restored": 2, "Known": 0}
-        assert set(schedules(running)) == made
-        again = slimjobs("restore", "-", "--url", url, given=file.read_text())
+        assert set(schedules(running)) == created
+        again = slimjobs("restore", "-", "--url", url, stdin=file.read_text())
         assert again.stdout == "0 schedules restored; 2 already existed and were not changed\n"
         assert slimjobs("backup", str(file), "--directory", str(tmp_path / "new")).returncode == 0
 
 
 @pytest.mark.slow
-def test_a_pipe_or_a_link_in_the_place_of_the_file_stays_what_it_is(tmp_path: Path) -> None:
+def test_backup_writes_through_pipe_and_link(tmp_path: Path) -> None:
     with node(tmp_path / "data", REPORT) as running:
         add(running, "@yearly")
     pipe, link, file = (tmp_path / name for name in ("pipe", "link", "file"))
@@ -124,8 +122,8 @@ def test_a_pipe_or_a_link_in_the_place_of_the_file_stays_what_it_is(tmp_path: Pa
     link.symlink_to(file)
     reader = os.open(pipe, os.O_RDONLY | os.O_NONBLOCK)
     try:
-        for place in (pipe, link):
-            assert slimjobs("backup", str(place), "--directory", str(tmp_path / "data")).returncode == 0
+        for target in (pipe, link):
+            assert slimjobs("backup", str(target), "--directory", str(tmp_path / "data")).returncode == 0
         assert os.read(reader, 10_000) == file.read_bytes()
     finally:
         os.close(reader)
@@ -133,7 +131,7 @@ def test_a_pipe_or_a_link_in_the_place_of_the_file_stays_what_it_is(tmp_path: Pa
 
 
 @pytest.mark.slow
-def test_by_hand_too_the_backup_of_a_node_that_is_behind_replaces_no_newer_one(tmp_path: Path) -> None:
+def test_backup_never_replaces_a_newer_one(tmp_path: Path) -> None:
     file = tmp_path / "backup.json"
     with node(tmp_path / "data", REPORT) as running:
         add(running, "@monthly")  # what is acknowledged is on the disk, so also in the copy
@@ -147,7 +145,7 @@ def test_by_hand_too_the_backup_of_a_node_that_is_behind_replaces_no_newer_one(t
 
 
 @pytest.mark.slow
-def test_what_cannot_be_used_is_refused_and_changes_nothing(tmp_path: Path) -> None:
+def test_invalid_backup_changes_nothing(tmp_path: Path) -> None:
     file = tmp_path / "backup.json"
     with node(tmp_path / "data", REPORT) as running:
         add(running, "@yearly")
@@ -168,7 +166,7 @@ def test_what_cannot_be_used_is_refused_and_changes_nothing(tmp_path: Path) -> N
 
 
 @pytest.mark.slow
-def test_many_are_restored_in_parts(tmp_path: Path) -> None:
+def test_large_schedules_are_restored_in_parts(tmp_path: Path) -> None:
     file = tmp_path / "many.json"
     with node(tmp_path / "old", REPORT) as running:
         for _ in range(6):
@@ -183,19 +181,19 @@ def test_many_are_restored_in_parts(tmp_path: Path) -> None:
 
 # Three thousand in one request took their leader more than a second. It was deposed, and nobody knew what was restored.
 @pytest.mark.slow
-def test_short_ones_are_restored_a_few_hundred_at_once(tmp_path: Path) -> None:
+def test_restore_limits_schedules_per_request(tmp_path: Path) -> None:
     file, ids = tmp_path / "many.json", (ScheduleId(number.to_bytes(10, "big")) for number in range(1000))
-    backed = tuple(BackupSchedule(each, "report", Plan("@yearly", "UTC"), next_due=1_700_000_000_000) for each in ids)
-    file.write_bytes(document(head_of(Backup("before", 500, 1_700_000_000_000, backed))))
+    entries = tuple(BackupSchedule(each, "report", Plan("@yearly", "UTC"), next_due=1_700_000_000_000) for each in ids)
+    file.write_bytes(document(head_of(Backup("before", 500, 1_700_000_000_000, entries))))
     with node(tmp_path / "new", REPORT) as running:
-        told = slimjobs("restore", str(file), "--url", running.url).stderr.splitlines()
-    restored = [int(line.split()[1]) for line in told if line.endswith("of 1000 schedules")]
+        lines = slimjobs("restore", str(file), "--url", running.url).stderr.splitlines()
+    restored = [int(line.split()[1]) for line in lines if line.endswith("of 1000 schedules")]
     assert restored[-1] == 1000
     assert max(later - before for before, later in pairwise([0, *restored])) < 500
 
 
 @pytest.mark.slow
-def test_a_cluster_that_lost_every_log_takes_the_newest_backup_of_any_node(tmp_path: Path) -> None:
+def test_cluster_restores_newest_backup(tmp_path: Path) -> None:
     folders = {name: tmp_path / f"backup of {name}" for name in NAMES}
     with cluster(tmp_path, REPORT, SlimData__BackupIntervalSeconds="0.1") as running:
         for machine in running.machines:  # each has its own folder, from its next start on
@@ -222,21 +220,21 @@ def test_a_cluster_that_lost_every_log_takes_the_newest_backup_of_any_node(tmp_p
             machine.start()
         running.until_ready()
 
-        def has_both(machine: Machine) -> bool:
-            said = machine.request("GET", "/job-schedules/report")[1]
-            return {each["Id"] for each in said} == {old, new}
+        def has_both(machine: ClusterMember) -> bool:
+            result = machine.request("GET", "/job-schedules/report")[1]
+            return {each["Id"] for each in result} == {old, new}
 
         until(lambda: all(map(has_both, running.machines)), "every node shows both")
         until(lambda: all(backed_up(folder) == {old, new} for folder in folders.values()), "and has them backed up")
 
 
 @pytest.mark.slow
-def test_long_backup_is_restored_in_parts(tmp_path, often):
+def test_long_backup_is_restored_in_parts(tmp_path, backup_settings):
     plan = Plan("@yearly", "UTC", Overrides(args=("x" * 30_000,)))
-    backed = tuple(BackupSchedule(ScheduleId(b"schedule-%d" % number), "report", plan, -1) for number in range(7))
+    entries = tuple(BackupSchedule(ScheduleId(b"schedule-%d" % number), "report", plan, -1) for number in range(7))
     (tmp_path / "backup").mkdir()
-    (tmp_path / "backup" / NAME).write_bytes(document(head_of(Backup("c1", 50, 1000, backed))))
-    with node(tmp_path / "data", REPORT, **often) as running:
+    (tmp_path / "backup" / NAME).write_bytes(document(head_of(Backup("c1", 50, 1000, entries))))
+    with node(tmp_path / "data", REPORT, **backup_settings) as running:
         until(lambda: running.logged("schedules restored"), "they are restored")
         assert (len(schedules(running)), problems(running)) == (7, [])
         events = [*map(json.loads, slimjobs("events", "--json", "--url", running.url).stdout.splitlines())]

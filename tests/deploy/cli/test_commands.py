@@ -45,17 +45,17 @@ DEFINITIONS: Definitions = {
     "image": {"Image": "busybox"},
     "flood": {"Command": ["/bin/sh", "-c", "yes | head -n 100000"]},
 }
-NOBODY = "http://127.0.0.1:1"
+CLOSED_URL = "http://127.0.0.1:1"
 
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
-    place = tmp_path_factory.mktemp("commands") / "data"
-    with node(place, DEFINITIONS, SlimFaas__BackoffSeconds="0.01", SlimFaas__GraceSeconds="1") as running:
+    directory = tmp_path_factory.mktemp("commands") / "data"
+    with node(directory, DEFINITIONS, SlimFaas__BackoffSeconds="0.01", SlimFaas__GraceSeconds="1") as running:
         yield running.ready()
 
 
-def ask(served: Node, *arguments: str) -> subprocess.CompletedProcess[str]:
+def run_command(served: Node, *arguments: str) -> subprocess.CompletedProcess[str]:
     """Run a client command. The environment tells it where the service is."""
     return slimjobs(*arguments, SLIMJOBS_URL=served.url)
 
@@ -63,134 +63,136 @@ def ask(served: Node, *arguments: str) -> subprocess.CompletedProcess[str]:
 # run ------------------------------------------------------------------------------------------------------------------
 
 
-def test_run_prints_what_show_takes(served: Node) -> None:
-    ran = ask(served, "run", "echo", "a", "b")
-    assert (ran.returncode, ran.stderr) == (0, "")
-    named = ran.stdout.strip()
-    until(lambda: "succeeded" in ask(served, "show", named).stdout, "it has succeeded")
-    assert ask(served, "logs", named).stdout == "said: a b\n"
+def test_run_prints_name_and_id(served: Node) -> None:
+    result = run_command(served, "run", "echo", "a", "b")
+    assert (result.returncode, result.stderr) == (0, "")
+    run_name = result.stdout.strip()
+    until(lambda: "succeeded" in run_command(served, "show", run_name).stdout, "it has succeeded")
+    assert run_command(served, "logs", run_name).stdout == "said: a b\n"
 
 
-def test_run_wait_says_how_it_ended_and_messages_are_on_stderr(served: Node) -> None:
-    ran = ask(served, "run", "echo", "--wait")
-    assert ran.returncode == 0
-    assert ran.stdout.splitlines()[0].startswith("echo/")
-    assert ran.stdout.endswith(" succeeded\n")
-    assert "was accepted" in ran.stderr
+def test_run_wait_prints_the_outcome(served: Node) -> None:
+    result = run_command(served, "run", "echo", "--wait")
+    assert result.returncode == 0
+    assert result.stdout.splitlines()[0].startswith("echo/")
+    assert result.stdout.endswith(" succeeded\n")
+    assert "was accepted" in result.stderr
 
 
-def test_run_wait_exits_with_1_for_a_job_that_failed(served: Node) -> None:
-    ran = ask(served, "run", "fail", "--wait")
-    assert ran.returncode == 1
-    run = ran.stdout.split()[0]
-    assert ran.stdout.startswith(f"{run} failed: BackoffLimitExceeded: ")
-    assert ran.stderr.splitlines()[-1] == f"slimjobs: see `slimjobs logs {run}`"
+def test_run_wait_exits_1_on_failure(served: Node) -> None:
+    result = run_command(served, "run", "fail", "--wait")
+    assert result.returncode == 1
+    run = result.stdout.split()[0]
+    assert result.stdout.startswith(f"{run} failed: BackoffLimitExceeded: ")
+    assert result.stderr.splitlines()[-1] == f"slimjobs: see `slimjobs logs {run}`"
 
 
-def test_run_wait_names_no_output_of_a_run_that_was_never_started(served: Node) -> None:
-    ran = ask(served, "run", "image", "--wait")
-    assert ran.returncode == 1
-    assert " failed: CreateRejected: " in ran.stdout
-    assert "slimjobs logs" not in ran.stderr
+def test_run_wait_omits_logs_hint_without_attempt(served: Node) -> None:
+    result = run_command(served, "run", "image", "--wait")
+    assert result.returncode == 1
+    assert " failed: CreateRejected: " in result.stdout
+    assert "slimjobs logs" not in result.stderr
 
 
-def test_run_logs_shows_the_output_of_every_attempt_and_nothing_else_on_stdout(served: Node) -> None:
-    ran = ask(served, "run", "twice", "--logs")
-    assert ran.returncode == 1
-    assert ran.stdout == "once more\nonce more\n"
-    assert ask(served, "run", "echo", "--logs").stderr.endswith(" succeeded\n")
+def test_run_logs_prints_every_attempt(served: Node) -> None:
+    result = run_command(served, "run", "twice", "--logs")
+    assert result.returncode == 1
+    assert result.stdout == "once more\nonce more\n"
+    assert run_command(served, "run", "echo", "--logs").stderr.endswith(" succeeded\n")
 
 
-def test_arguments_that_look_like_options_reach_the_job(served: Node) -> None:
-    assert ask(served, "run", "echo", "--logs", "--", "-x", "--wait").stdout == "said: -x --wait\n"
-    assert ask(served, "run", "echo", "--logs", "--wiat").stdout == "said: --wiat\n"
+def test_run_passes_unknown_options_to_the_job(served: Node) -> None:
+    assert run_command(served, "run", "echo", "--logs", "--", "-x", "--wait").stdout == "said: -x --wait\n"
+    assert run_command(served, "run", "echo", "--logs", "--wiat").stdout == "said: --wiat\n"
     assert "Unknown options are passed on as ARGS" in slimjobs("run", "--help", COLUMNS="120").stdout
 
 
-def test_run_with_a_key_starts_nothing_twice(served: Node) -> None:
-    first, second = (ask(served, "run", "echo", "--key", "only-once").stdout for _ in range(2))
+def test_run_with_key_is_idempotent(served: Node) -> None:
+    first, second = (run_command(served, "run", "echo", "--key", "only-once").stdout for _ in range(2))
     assert first == second
 
 
-def test_run_wait_with_json_gives_the_whole_run(served: Node) -> None:
-    ran = ask(served, "run", "fail", "--wait", "--json")
-    assert ran.returncode == 1
-    assert json.loads(ran.stdout)["Reason"] == "BackoffLimitExceeded"
+def test_run_wait_json_prints_the_run(served: Node) -> None:
+    result = run_command(served, "run", "fail", "--wait", "--json")
+    assert result.returncode == 1
+    assert json.loads(result.stdout)["Reason"] == "BackoffLimitExceeded"
 
 
 @pytest.mark.slow
-def test_run_wait_goes_on_though_the_service_is_started_again(tmp_path: Path) -> None:
+def test_run_wait_survives_a_service_restart(tmp_path: Path) -> None:
     [port] = free_ports(1)
     script = f"while ! [ -e {tmp_path}/go ]; do sleep 0.02; done"
-    patient = {"patient": {"Command": ["/bin/sh", "-c", script]}}
+    jobs = {"patient": {"Command": ["/bin/sh", "-c", script]}}
     settings = {"SlimFaas__HttpPort": str(port), "SlimFaas__BackoffSeconds": "0.01"}
     with (
-        node(tmp_path / "data", patient, **settings) as first,
+        node(tmp_path / "data", jobs, **settings) as first,
         client(first.url, "run", "patient", "--wait") as command,
     ):
-        until_told(command, "is running")
+        wait_for_stderr(command, "is running")
         first.kill()
-        until_told(command, "; retrying")
-        with node(tmp_path / "data", patient, **settings):
+        wait_for_stderr(command, "; retrying")
+        with node(tmp_path / "data", jobs, **settings):
             (tmp_path / "go").touch()
             assert command.communicate(timeout=TIMEOUT_SECONDS)[0].endswith(" succeeded\n")
             assert command.returncode == 0
 
 
-def test_who_interrupts_run_wait_is_told_that_the_run_goes_on(served: Node) -> None:
+def test_interrupted_run_wait_leaves_the_run(served: Node) -> None:
     with client(served.url, "run", "sleep", "--wait") as command:
-        run = until_told(command, "was accepted").split()[0]
-        until_told(command, "is running")
+        run = wait_for_stderr(command, "was accepted").split()[0]
+        wait_for_stderr(command, "is running")
         command.send_signal(signal.SIGINT)
         assert command.communicate(timeout=TIMEOUT_SECONDS) == (
             "",
             f"slimjobs: {run} continues; `slimjobs delete {run}` stops it\n",
         )
         assert command.returncode == 130
-    assert ask(served, "delete", run).returncode == 0
+    assert run_command(served, "delete", run).returncode == 0
 
 
-def until_told(command: subprocess.Popen[str], words: str) -> str:
+def wait_for_stderr(command: subprocess.Popen[str], words: str) -> str:
     """The next line on its stderr that contains these words."""
     assert command.stderr is not None
     return next(line for line in command.stderr if words in line)
 
 
-def test_a_request_that_the_service_refuses_is_told_with_every_reason(served: Node) -> None:
-    ran = ask(served, "run", "a_name")
-    assert ran.returncode == 2
-    assert ran.stderr.startswith("slimjobs: 400 ")
-    assert "a_name" in ran.stderr
+def test_run_reports_an_invalid_name(served: Node) -> None:
+    result = run_command(served, "run", "a_name")
+    assert result.returncode == 2
+    assert result.stderr.startswith("slimjobs: 400 ")
+    assert "a_name" in result.stderr
 
 
 # list, show, logs, delete ---------------------------------------------------------------------------------------------
 
 
-def test_list_shows_definitions_and_the_runs_of_one(served: Node) -> None:
-    ran = ask(served, "run", "echo", "--wait").stdout.split()[0].partition("/")[2]
-    definitions, runs = ask(served, "list"), ask(served, "list", "echo")
+def test_list_shows_definitions_and_runs(served: Node) -> None:
+    result = run_command(served, "run", "echo", "--wait").stdout.split()[0].partition("/")[2]
+    definitions, runs = run_command(served, "list"), run_command(served, "list", "echo")
     assert definitions.returncode == runs.returncode == 0
     assert all(name in definitions.stdout for name in DEFINITIONS)
-    assert ran in runs.stdout
-    assert {row["Name"] for row in json.loads(ask(served, "list", "--json").stdout)["Definitions"]} > set(DEFINITIONS)
-    assert ran in {row["Id"] for row in json.loads(ask(served, "list", "echo", "--json").stdout)}
-    assert json.loads(ask(served, "list", "echo", "--status", "Failed", "--json").stdout) == []
-    none, hint = ask(served, "list", "echo", "--status", "Failed").stderr.splitlines()
+    assert result in runs.stdout
+    assert {row["Name"] for row in json.loads(run_command(served, "list", "--json").stdout)["Definitions"]} > set(
+        DEFINITIONS
+    )
+    assert result in {row["Id"] for row in json.loads(run_command(served, "list", "echo", "--json").stdout)}
+    assert json.loads(run_command(served, "list", "echo", "--status", "Failed", "--json").stdout) == []
+    none, hint = run_command(served, "list", "echo", "--status", "Failed").stderr.splitlines()
     assert (none, "`slimjobs history echo`" in hint) == ("no runs of 'echo' with the status Failed", True)
 
 
-def test_a_narrow_terminal_cuts_off_nothing_that_one_has_to_type(served: Node) -> None:
-    run = ask(served, "run", "echo", "--wait").stdout.split()[0].partition("/")[2]
+def test_narrow_terminal_keeps_ids_whole(served: Node) -> None:
+    run = run_command(served, "run", "echo", "--wait").stdout.split()[0].partition("/")[2]
     assert run in slimjobs("list", "echo", SLIMJOBS_URL=served.url, FORCE_COLOR="1", COLUMNS="60").stdout
 
 
 @pytest.mark.parametrize("command", ["list", "run", "schedule list"])
 @pytest.mark.slow
-def test_a_run_where_a_job_belongs_is_refused(served: Node, command: str) -> None:
-    run = ask(served, "run", "echo").stdout.strip()
-    asked = ask(served, *command.split(), run)
-    assert (asked.returncode, asked.stdout) == (2, "")
-    assert asked.stderr == f"slimjobs: expected a name alone, not '{run}'\n"
+def test_run_id_as_job_name_is_bad_usage(served: Node, command: str) -> None:
+    run = run_command(served, "run", "echo").stdout.strip()
+    result = run_command(served, *command.split(), run)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert result.stderr == f"slimjobs: expected a name alone, not '{run}'\n"
 
 
 @pytest.mark.parametrize(
@@ -204,66 +206,68 @@ def test_a_run_where_a_job_belongs_is_refused(served: Node, command: str) -> Non
     ],
 )
 @pytest.mark.slow
-def test_what_no_request_can_hold_is_bad_usage(served: Node, arguments: list[str]) -> None:
-    asked = ask(served, *arguments)
-    assert (asked.returncode, asked.stdout) == (2, "")
-    assert asked.stderr.startswith("slimjobs: ")
+def test_unsendable_argument_is_bad_usage(served: Node, arguments: list[str]) -> None:
+    result = run_command(served, *arguments)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert result.stderr.startswith("slimjobs: ")
 
 
-def test_list_of_a_name_that_nobody_used_says_so_and_is_no_error(served: Node) -> None:
-    listed = ask(served, "list", "nobody")
+def test_list_of_unknown_job_is_empty(served: Node) -> None:
+    listed = run_command(served, "list", "nobody")
     assert (listed.returncode, listed.stdout, listed.stderr) == (0, "", "no runs of 'nobody'\n")
-    assert ask(served, "list", "ecko").stderr.endswith("slimjobs: 'ecko' is not defined; did you mean 'echo'?\n")
+    assert run_command(served, "list", "ecko").stderr.endswith(
+        "slimjobs: 'ecko' is not defined; did you mean 'echo'?\n"
+    )
 
 
-def test_list_goes_through_all_pages(served: Node) -> None:
+def test_list_reads_all_pages(served: Node) -> None:
     served.client.request("POST", "/jobs", [{"Name": "long"}] * 1200)
-    assert len(json.loads(ask(served, "list", "long", "--json").stdout)) >= 1200
+    assert len(json.loads(run_command(served, "list", "long", "--json").stdout)) >= 1200
 
 
 def test_show_says_why_a_run_waits(served: Node) -> None:
     served.trigger("long")
-    named = ask(served, "run", "long").stdout.strip()
-    shown = ask(served, "show", named).stdout
+    run_name = run_command(served, "run", "long").stdout.strip()
+    shown = run_command(served, "show", run_name).stdout
     assert "/bin/sh -c 'echo begun; exec sleep 1000'" in shown
     assert "queued" in shown
     assert "waiting (Cap)" in shown
-    assert "Cap" in {why["Kind"] for why in json.loads(ask(served, "show", named, "--json").stdout)["Why"]}
+    assert "Cap" in {why["Kind"] for why in json.loads(run_command(served, "show", run_name, "--json").stdout)["Why"]}
 
 
 @pytest.mark.slow
-def test_logs_follow_goes_on_until_the_run_is_deleted(served: Node) -> None:
+def test_logs_follow_ends_when_run_is_deleted(served: Node) -> None:
     served.trigger("long")  # takes the slot, unless an earlier test left a run in it
     for row in served.client.request("GET", "/job/long?status=Queued").body:
         served.client.request("DELETE", f"/job/long/{row['Id']}")
     (running,) = (row for row in served.client.request("GET", "/job/long").body if row["Status"] != "Queued")
-    named = f"long/{running['Id']}"
+    run_name = f"long/{running['Id']}"
     served.until_status("long", running["Id"], "Running")
     following = subprocess.Popen(
-        [*SLIMJOBS, "logs", "-f", named, "--url", served.url], env=environment({}), stdout=subprocess.PIPE, text=True
+        [*SLIMJOBS, "logs", "-f", run_name, "--url", served.url], env=environment({}), stdout=subprocess.PIPE, text=True
     )
     assert following.stdout is not None
     assert following.stdout.readline() == "begun\n"
-    deleted = ask(served, "delete", named)
-    assert (deleted.returncode, deleted.stdout) == (0, f"{named} is deleted\n")
+    deleted = run_command(served, "delete", run_name)
+    assert (deleted.returncode, deleted.stdout) == (0, f"{run_name} is deleted\n")
     assert following.communicate(timeout=10)[0] == ""
     assert following.returncode == 0
-    assert ask(served, "show", named).stdout.splitlines()[0].endswith("  deleted")
+    assert run_command(served, "show", run_name).stdout.splitlines()[0].endswith("  deleted")
 
 
 @pytest.mark.slow
 def test_logs_follow_waits_for_the_first_output(served: Node) -> None:
-    running, waiting = (ask(served, "run", "behind").stdout.strip() for _ in range(2))
+    running, waiting = (run_command(served, "run", "behind").stdout.strip() for _ in range(2))
     with client(served.url, "logs", "-f", waiting) as following:
-        assert "is queued, number 1" in until_told(following, waiting)
-        ask(served, "delete", running)
+        assert "is queued, number 1" in wait_for_stderr(following, waiting)
+        run_command(served, "delete", running)
         assert following.stdout is not None
         assert following.stdout.readline() == "begun\n"
-        ask(served, "delete", waiting)
+        run_command(served, "delete", waiting)
         assert following.wait(TIMEOUT_SECONDS) == 0
 
 
-def test_a_day_that_is_not_today_is_named() -> None:
+def test_local_time_omits_only_todays_date() -> None:
     today, then = datetime.now().astimezone(), datetime(2026, 3, 1, 6, 30).astimezone()
     assert [local_time(int(at.timestamp() * 1000)) for at in (today, then)] == [
         f"{today:%H:%M:%S %Z}",
@@ -271,85 +275,89 @@ def test_a_day_that_is_not_today_is_named() -> None:
     ]
 
 
-def test_delete_twice_is_a_no(served: Node) -> None:
-    named = ask(served, "run", "echo", "--wait").stdout.split()[0]
-    assert json.loads(ask(served, "delete", named, "--json").stdout)["Certain"] is True
-    again = ask(served, "delete", named)
+def test_second_delete_fails(served: Node) -> None:
+    run_name = run_command(served, "run", "echo", "--wait").stdout.split()[0]
+    assert json.loads(run_command(served, "delete", run_name, "--json").stdout)["Certain"] is True
+    again = run_command(served, "delete", run_name)
     assert (again.returncode, again.stdout) == (1, "")
     assert again.stderr.startswith("slimjobs: 404 ")
 
 
-def test_a_run_that_is_not_named_as_list_shows_it_is_bad_usage(served: Node) -> None:
+def test_run_id_without_job_is_bad_usage(served: Node) -> None:
     for command in ("show", "logs", "delete"):
-        asked = ask(served, command, "just-an-id")
-        assert asked.returncode == 2
-        assert asked.stderr == "slimjobs: 'just-an-id' is not NAME/ID; 'slimjobs list NAME' shows the ids\n"
+        result = run_command(served, command, "just-an-id")
+        assert result.returncode == 2
+        assert result.stderr == "slimjobs: 'just-an-id' is not NAME/ID; 'slimjobs list NAME' shows the ids\n"
 
 
 @pytest.mark.slow
-def test_a_schedule_that_is_not_named_as_its_list_shows_it_is_bad_usage() -> None:
-    for deed in ("run", "pause", "resume", "remove"):
-        asked = slimjobs("schedule", deed, "echo")
-        said = "slimjobs: 'echo' is not NAME/ID; 'slimjobs schedule list NAME' shows the ids\n"
-        assert (asked.returncode, asked.stderr) == (2, said)
+def test_schedule_without_id_is_bad_usage() -> None:
+    for action in ("run", "pause", "resume", "remove"):
+        result = slimjobs("schedule", action, "echo")
+        expected = "slimjobs: 'echo' is not NAME/ID; 'slimjobs schedule list NAME' shows the ids\n"
+        assert (result.returncode, result.stderr) == (2, expected)
 
 
-def test_a_refusal_with_one_reason_tells_it_once(served: Node) -> None:
-    asked = ask(served, "schedule", "add", "echo", "30 6 * *")
-    assert (asked.returncode, asked.stderr.count("expected five fields")) == (2, 1)
-    several = ask(served, "schedule", "add", "echo", "30 6 * *", "--time-zone", "Mars")
+def test_single_error_is_printed_once(served: Node) -> None:
+    result = run_command(served, "schedule", "add", "echo", "30 6 * *")
+    assert (result.returncode, result.stderr.count("expected five fields")) == (2, 1)
+    several = run_command(served, "schedule", "add", "echo", "30 6 * *", "--time-zone", "Mars")
     assert [line.split(":")[0] for line in several.stderr.splitlines()[1:]] == ["  /Schedule", "  /TimeZone"]
 
 
-def test_a_schedule_is_made_listed_paused_run_and_removed(served: Node) -> None:
-    schedule = ask(served, "schedule", "add", "echo", "30 6 * * MON-FRI", "hi", "--time-zone", "Europe/Paris").stdout
+def test_schedule_commands(served: Node) -> None:
+    schedule = run_command(
+        served, "schedule", "add", "echo", "30 6 * * MON-FRI", "hi", "--time-zone", "Europe/Paris"
+    ).stdout
     schedule = schedule.strip()
-    listed = ask(served, "schedule", "list", "echo").stdout
+    listed = run_command(served, "schedule", "list", "echo").stdout
     assert schedule in listed
     assert "30 6 * * MON-FRI Europe/Paris" in listed
-    assert schedule in ask(served, "schedule", "list").stdout
-    assert ask(served, "schedule", "pause", schedule).stdout == f"{schedule} is paused\n"
-    [row] = json.loads(ask(served, "schedule", "list", "echo", "--json").stdout)
+    assert schedule in run_command(served, "schedule", "list").stdout
+    assert run_command(served, "schedule", "pause", schedule).stdout == f"{schedule} is paused\n"
+    [row] = json.loads(run_command(served, "schedule", "list", "echo", "--json").stdout)
     assert (row["Paused"], row["Args"]) == (True, ["hi"])
-    assert ask(served, "schedule", "resume", schedule).stdout == f"{schedule} is resumed\n"
-    run = ask(served, "schedule", "run", schedule).stdout.strip()
-    assert ask(served, "show", run).returncode == 0
-    assert ask(served, "schedule", "remove", schedule).stdout == f"{schedule} is removed\n"
-    again = ask(served, "schedule", "remove", schedule)
+    assert run_command(served, "schedule", "resume", schedule).stdout == f"{schedule} is resumed\n"
+    run = run_command(served, "schedule", "run", schedule).stdout.strip()
+    assert run_command(served, "show", run).returncode == 0
+    assert run_command(served, "schedule", "remove", schedule).stdout == f"{schedule} is removed\n"
+    again = run_command(served, "schedule", "remove", schedule)
     assert (again.returncode, again.stdout) == (1, "")
-    assert ask(served, "schedule", "list", "echo").stderr == "no schedules of 'echo'\n"
-    assert ask(served, "schedule", "add", "echo", "whenever").returncode == 2
+    assert run_command(served, "schedule", "list", "echo").stderr == "no schedules of 'echo'\n"
+    assert run_command(served, "schedule", "add", "echo", "whenever").returncode == 2
 
 
 @pytest.mark.slow
-def test_what_callers_chose_is_no_command_to_the_terminal_that_shows_it(served: Node) -> None:
-    chosen = {"Args": ["\x1b]0;mine\x07\x9b31m\u202e\n"]}
-    run = served.client.request("POST", "/job/echo", chosen).body["Id"]
-    schedule = served.client.request("POST", "/job-schedules/echo", {"Schedule": "0 0 1 1 *", **chosen}).body["Id"]
+def test_output_escapes_control_characters(served: Node) -> None:
+    overrides = {"Args": ["\x1b]0;mine\x07\x9b31m\u202e\n"]}
+    run = served.client.request("POST", "/job/echo", overrides).body["Id"]
+    schedule = served.client.request("POST", "/job-schedules/echo", {"Schedule": "0 0 1 1 *", **overrides}).body["Id"]
     where = ("--directory", str(served.directory))
     for shown in (
-        ask(served, "show", f"echo/{run}"),
-        ask(served, "schedule", "list", "echo"),
-        ask(served, "events", "--job", "echo"),
-        ask(served, "events", "--job", "echo", "--json"),
+        run_command(served, "show", f"echo/{run}"),
+        run_command(served, "schedule", "list", "echo"),
+        run_command(served, "events", "--job", "echo"),
+        run_command(served, "events", "--job", "echo", "--json"),
         slimjobs("log", "cat", "--job", "echo", *where),
         slimjobs("explain", f"echo/{run}", *where),
     ):
         assert "mine" in shown.stdout
         assert all(line.isprintable() for line in shown.stdout.split("\n"))
-    told = [json.loads(line) for line in ask(served, "events", "--job", "echo", "--json").stdout.splitlines()]
-    assert chosen in [event.get("Overrides") for event in told]
+    printed = [
+        json.loads(line) for line in run_command(served, "events", "--job", "echo", "--json").stdout.splitlines()
+    ]
+    assert overrides in [event.get("Overrides") for event in printed]
     served.client.request("DELETE", f"/job-schedules/echo/{schedule}")
 
 
 @pytest.mark.slow
-def test_a_mistyped_option_of_a_schedule_is_no_argument_of_its_job(served: Node) -> None:
-    mistyped = ask(served, "schedule", "add", "echo", "30 6 * * *", "--timezone", "CET")
+def test_schedule_add_rejects_unknown_options(served: Node) -> None:
+    mistyped = run_command(served, "schedule", "add", "echo", "30 6 * * *", "--timezone", "CET")
     assert (mistyped.returncode, "--time-zone" in mistyped.stderr) == (2, True)
-    schedule = ask(served, "schedule", "add", "echo", "30 6 * * *", "--", "--timezone", "CET").stdout.strip()
-    [row] = json.loads(ask(served, "schedule", "list", "echo", "--json").stdout)
+    schedule = run_command(served, "schedule", "add", "echo", "30 6 * * *", "--", "--timezone", "CET").stdout.strip()
+    [row] = json.loads(run_command(served, "schedule", "list", "echo", "--json").stdout)
     assert row["Args"] == ["--timezone", "CET"]
-    assert ask(served, "schedule", "remove", schedule).returncode == 0
+    assert run_command(served, "schedule", "remove", schedule).returncode == 0
 
 
 # Readers that stop early ----------------------------------------------------------------------------------------------
@@ -359,8 +367,8 @@ def test_a_mistyped_option_of_a_schedule_is_no_argument_of_its_job(served: Node)
 @pytest.mark.parametrize(
     "command", ["logs {flood}", "log cat --directory {directory}", "events", "list long --json", "--help"]
 )
-def test_a_reader_that_leaves_early_is_no_error(served: Node, command: str) -> None:
-    flood = ask(served, "run", "flood", "--wait").stdout.split()[0]
+def test_closed_stdout_is_not_an_error(served: Node, command: str) -> None:
+    flood = run_command(served, "run", "flood", "--wait").stdout.split()[0]
     directory = str(served.directory)
     arguments = [word.format(flood=flood, directory=directory) for word in command.split()]
     reading = subprocess.Popen(
@@ -376,7 +384,7 @@ def test_a_reader_that_leaves_early_is_no_error(served: Node, command: str) -> N
     assert reading.returncode == 0
 
 
-def test_run_logs_still_says_whether_the_job_failed_when_its_reader_leaves(served: Node) -> None:
+def test_run_logs_keeps_exit_code_if_stdout_closes(served: Node) -> None:
     reading = subprocess.Popen(
         [*SLIMJOBS, "run", "twice", "--logs", "--url", served.url], env=environment({}), stdout=subprocess.PIPE
     )
@@ -385,7 +393,7 @@ def test_run_logs_still_says_whether_the_job_failed_when_its_reader_leaves(serve
     assert reading.wait(20) == 1
 
 
-def test_output_to_a_full_disk_is_told_in_one_line(served: Node) -> None:
+def test_full_stdout_is_reported_in_one_line(served: Node) -> None:
     with open("/dev/full", "w") as full:
         listed = subprocess.run(
             [*SLIMJOBS, "list", "--url", served.url], stdout=full, stderr=subprocess.PIPE, text=True, check=False
@@ -396,18 +404,18 @@ def test_output_to_a_full_disk_is_told_in_one_line(served: Node) -> None:
 # The log, beside a running node ---------------------------------------------------------------------------------------
 
 
-def test_log_commands_read_beside_the_running_node(served: Node) -> None:
+def test_log_commands_work_beside_a_running_node(served: Node) -> None:
     directory = str(served.directory)
-    named = ask(served, "run", "echo", "--wait").stdout.split()[0]
+    run_name = run_command(served, "run", "echo", "--wait").stdout.split()[0]
     verified = json.loads(slimjobs("log", "verify", "--json", "--directory", directory).stdout)
     assert (verified["Usable"], verified["Problems"]) == (True, [])
-    of_nodes = {"SlimData__Peers": "a=127.0.0.1:3262,b=127.0.0.1:3263"}  # a node's shell may contain these
-    stat = json.loads(slimjobs("log", "stat", "--json", "--directory", directory, **of_nodes).stdout)
+    node_settings = {"SlimData__Peers": "a=127.0.0.1:3262,b=127.0.0.1:3263"}  # a node's shell may contain these
+    stat = json.loads(slimjobs("log", "stat", "--json", "--directory", directory, **node_settings).stdout)
     assert stat["LastIndex"] >= verified["LastIndex"] > 0
     assert stat["Events"]["RunSucceeded"] >= 1
     cat = slimjobs("log", "cat", "--json", "--job", "echo", "--directory", directory)
     lines = [json.loads(line) for line in cat.stdout.splitlines()]
-    assert [line["Type"] for line in lines if line.get("Id") == named.partition("/")[2]] == [
+    assert [line["Type"] for line in lines if line.get("Id") == run_name.partition("/")[2]] == [
         "RunEnqueued",
         "RunAdmitted",
         "RunBound",
@@ -420,22 +428,22 @@ def test_log_commands_read_beside_the_running_node(served: Node) -> None:
 
 
 @pytest.mark.slow
-def test_events_are_told_by_the_service_in_the_words_of_its_log(served: Node) -> None:
-    ask(served, "run", "echo", "--wait")
+def test_events_output_equals_log_cat(served: Node) -> None:
+    run_command(served, "run", "echo", "--wait")
     for words in ((), ("--json",), ("--job", "echo"), ("--job", "echo", "--json"), ("--from", "3"), ("--from", "4.1")):
         read = slimjobs("log", "cat", *words, "--directory", str(served.directory)).stdout.splitlines()
-        told = ask(served, "events", *words).stdout.splitlines()
+        printed = run_command(served, "events", *words).stdout.splitlines()
         assert len(read) > 3
-        assert told[: len(read)] == read
-    asked = slimjobs("log", "cat", "--from", "begin", "--directory", str(served.directory))
-    assert (asked.returncode, asked.stderr) == (
+        assert printed[: len(read)] == read
+    result = slimjobs("log", "cat", "--from", "begin", "--directory", str(served.directory))
+    assert (result.returncode, result.stderr) == (
         2,
         "slimjobs: --from must be an index such as 17 or 17.2, not 'begin'\n",
     )
 
 
 @pytest.mark.slow
-def test_who_follows_a_service_is_told_what_happens_though_it_is_started_again(tmp_path: Path) -> None:
+def test_events_follow_survives_a_restart(tmp_path: Path) -> None:
     [port] = free_ports(1)
     echo = {"echo": {"Command": ["/bin/echo"]}}
     with node(tmp_path, echo, SlimFaas__HttpPort=str(port)) as first:
@@ -449,24 +457,24 @@ def test_who_follows_a_service_is_told_what_happens_though_it_is_started_again(t
         )
         try:
             assert following.stdout is not None
-            told = [json.loads(following.stdout.readline())]
+            printed = [json.loads(following.stdout.readline())]
             first.kill()
             with node(tmp_path, echo, SlimFaas__HttpPort=str(port)) as second:
                 run = second.trigger("echo")
-                while told[-1].get("Id") != run:
-                    told.append(json.loads(following.stdout.readline()))
+                while printed[-1].get("Id") != run:
+                    printed.append(json.loads(following.stdout.readline()))
                 read = slimjobs("log", "cat", "--json", "--directory", str(tmp_path)).stdout.splitlines()
         finally:
             following.kill()
             following.communicate()
-    assert told == [json.loads(line) for line in read[: len(told)]]
+    assert printed == [json.loads(line) for line in read[: len(printed)]]
 
 
 @pytest.mark.slow
-def test_the_past_is_shown_as_the_service_shows_the_present(served: Node) -> None:
+def test_replay_output_equals_live_output(served: Node) -> None:
     directory = str(served.directory)
-    ahead = [ask(served, "run", "long").stdout.strip() for _ in range(2)]
-    waits = ask(served, "run", "long").stdout.strip()
+    ahead = [run_command(served, "run", "long").stdout.strip() for _ in range(2)]
+    waits = run_command(served, "run", "long").stdout.strip()
     read = [json.loads(line) for line in slimjobs("log", "cat", "--json", "--directory", directory).stdout.splitlines()]
     enqueued = next(each["Index"] for each in read if each.get("Id") == waits.partition("/")[2])
     index = enqueued.partition(".")[0]
@@ -475,9 +483,9 @@ def test_the_past_is_shown_as_the_service_shows_the_present(served: Node) -> Non
         return slimjobs("replay", *arguments, "--at", at, "--directory", directory)
 
     shown = json.loads(replay("--job", waits, "--json").stdout)
-    assert shown == json.loads(ask(served, "show", waits, "--json").stdout)
+    assert shown == json.loads(run_command(served, "show", waits, "--json").stdout)
     for run in (*ahead, waits):
-        ask(served, "delete", run)
+        run_command(served, "delete", run)
     assert json.loads(replay("--job", waits, "--json").stdout) == shown
     assert waits.partition("/")[2] in {row["Id"] for row in json.loads(replay("--job", "long", "--json").stdout)}
     assert {each["Name"] for each in json.loads(replay("--json").stdout)["Definitions"]} > set(DEFINITIONS)
@@ -488,32 +496,32 @@ def test_the_past_is_shown_as_the_service_shows_the_present(served: Node) -> Non
 
 
 @pytest.mark.slow
-def test_what_held_a_run_back_is_told_also_when_the_service_shows_it_no_more(served: Node) -> None:
+def test_explain_shows_waits_of_a_deleted_run(served: Node) -> None:
     directory = str(served.directory)
-    runs = [ask(served, "run", "long").stdout.strip() for _ in range(3)]
+    runs = [run_command(served, "run", "long").stdout.strip() for _ in range(3)]
     assert " waits: " in slimjobs("explain", runs[2], "--directory", directory).stdout
     for run in reversed(runs):
-        ask(served, "delete", run)
+        run_command(served, "delete", run)
     lines = slimjobs("explain", runs[2], "--directory", directory).stdout.splitlines()
     assert "RunEnqueued" in lines[0]
     assert any("waited " in line and "slots of 'long' are held" in line for line in lines)
     assert "RunDeleted" in lines[-1]
-    told = json.loads(slimjobs("explain", runs[2], "--json", "--directory", directory).stdout)
-    assert {each["Kind"] for each in told["HeldBack"]} >= {"Cap"}
-    nobody = slimjobs("explain", "long/aaaaaaaaaaaaaaaa", "--directory", directory)
-    assert (nobody.returncode, nobody.stdout) == (1, "")
+    printed = json.loads(slimjobs("explain", runs[2], "--json", "--directory", directory).stdout)
+    assert {each["Kind"] for each in printed["HeldBack"]} >= {"Cap"}
+    unknown = slimjobs("explain", "long/aaaaaaaaaaaaaaaa", "--directory", directory)
+    assert (unknown.returncode, unknown.stdout) == (1, "")
     assert slimjobs("explain", "long/x", "--directory", directory).returncode == 2
 
 
 @pytest.mark.slow
-def test_log_commands_say_where_there_is_no_log(tmp_path: Path) -> None:
+def test_log_commands_report_a_missing_log(tmp_path: Path) -> None:
     for command in ("cat", "verify", "stat"):
-        asked = slimjobs("log", command, "--directory", str(tmp_path / "none"))
-        assert asked.returncode == 2
-        assert asked.stderr == f"slimjobs: the directory {tmp_path}/none holds no event log\n"
+        result = slimjobs("log", command, "--directory", str(tmp_path / "none"))
+        assert result.returncode == 2
+        assert result.stderr == f"slimjobs: the directory {tmp_path}/none holds no event log\n"
 
 
-def test_where_it_is_not_known_whether_something_was_done_it_is_said_where_to_look() -> None:
+def test_unknown_outcome_suggests_show() -> None:
     problem = {"title": "Not known", "detail": "Look it up.", "Location": "/job/greet/aaaaaaaaaaaaaaab"}
     assert str(RequestRefused(504, problem)).splitlines()[-1] == "  slimjobs show greet/aaaaaaaaaaaaaaab"
 
@@ -521,38 +529,38 @@ def test_where_it_is_not_known_whether_something_was_done_it_is_said_where_to_lo
 # `check`, and other commands without a service ------------------------------------------------------------------------
 
 
-def test_check_says_what_a_configuration_holds_or_every_problem_of_it(tmp_path: Path) -> None:
-    good = slimjobs("check", "-", given='{"Configurations": {"echo": {"Command": ["/bin/echo"],},}} // as people write')
+def test_check_prints_summary_or_problems(tmp_path: Path) -> None:
+    good = slimjobs("check", "-", stdin='{"Configurations": {"echo": {"Command": ["/bin/echo"],},}} // as people write')
     assert (good.returncode, good.stdout) == (0, "valid: 2 definitions (default, echo), 0 schedules\n")
-    bad = slimjobs("check", "-", "--json", given='{"Configurations": {"echo": {"Imag": "x", "BackoffLimit": -1}}}')
+    bad = slimjobs("check", "-", "--json", stdin='{"Configurations": {"echo": {"Imag": "x", "BackoffLimit": -1}}}')
     assert bad.returncode == 2
     assert json.loads(bad.stdout)["Valid"] is False
     assert len(json.loads(bad.stdout)["Problems"]) == 2
     schedules = (
         '{"Configurations": {"echo": {"Command": ["/bin/echo"]}}, "Schedules": {"ecko": [{"Schedule": "@daily"}]}}'
     )
-    [_, warning] = slimjobs("check", "-", given=schedules).stdout.splitlines()
+    [_, warning] = slimjobs("check", "-", stdin=schedules).stdout.splitlines()
     assert warning.startswith(
         "warning: the schedule '@daily' of ecko would never start a run: 'ecko' is not defined (did you"
     )
     (tmp_path / "jobs.json").write_text("{")
-    named = slimjobs("check", str(tmp_path / "jobs.json"))
+    run_name = slimjobs("check", str(tmp_path / "jobs.json"))
     from_environment = slimjobs("check", SlimFaas__JobsConfigurationFile=str(tmp_path / "jobs.json"))
-    assert named.returncode == from_environment.returncode == 2
-    assert named.stderr == from_environment.stderr
+    assert run_name.returncode == from_environment.returncode == 2
+    assert run_name.stderr == from_environment.stderr
 
 
-def test_what_a_configuration_holds_is_no_command_to_the_terminal_that_shows_its_mistakes() -> None:
+def test_check_escapes_control_characters() -> None:
     given = '{"\\u001b[31m": 1, "Schedules": {"echo": [{"Schedule": "\\u001b[31m * * * *"}]}}'
-    told = slimjobs("check", "-", given=given).stderr
-    assert told.count("\\u001b[31m") == 3
-    assert all(line.isprintable() for line in told.split("\n"))
+    printed = slimjobs("check", "-", stdin=given).stderr
+    assert printed.count("\\u001b[31m") == 3
+    assert all(line.isprintable() for line in printed.split("\n"))
 
 
-def test_check_warns_of_a_job_that_would_wait_for_another() -> None:
+def test_check_warns_of_dependency_on_a_job() -> None:
     jobs = '"one": {"Command": ["true"]}, "two": {"Command": ["true"], "DependsOn": ["one", "site"]}'
     site = '"Dependencies": {"site": {"Command": ["true"], "ReadyPort": 8081}}'
-    [_, warning] = slimjobs("check", "-", given=f'{{"Configurations": {{{jobs}}}, {site}}}').stdout.splitlines()
+    [_, warning] = slimjobs("check", "-", stdin=f'{{"Configurations": {{{jobs}}}, {site}}}').stdout.splitlines()
     assert warning == (
         "warning: two would wait for a service named 'one', not for the job; to chain jobs, let the first one trigger "
         "the next"
@@ -561,19 +569,19 @@ def test_check_warns_of_a_job_that_would_wait_for_another() -> None:
 
 @pytest.mark.parametrize("command", ["serve", "check", "backup", "restore"])
 @pytest.mark.slow
-def test_an_empty_name_of_a_file_is_not_taken_for_none(command: str, tmp_path: Path) -> None:
-    asked = slimjobs(command, "", SlimData__Directory=str(tmp_path))
-    assert (asked.returncode, asked.stdout) == (2, "")
-    assert "the name of the file is empty" in asked.stderr
+def test_empty_file_name_is_bad_usage(command: str, tmp_path: Path) -> None:
+    result = slimjobs(command, "", SlimData__Directory=str(tmp_path))
+    assert (result.returncode, result.stdout) == (2, "")
+    assert "the name of the file is empty" in result.stderr
 
 
-def test_check_says_that_it_was_given_nothing() -> None:
+def test_check_reports_absent_configuration() -> None:
     nothing = slimjobs("check")
     assert (nothing.returncode, nothing.stdout) == (0, "valid: 1 definition (default), 0 schedules\n")
     assert nothing.stderr.startswith("slimjobs: no FILE given and none set in the environment")
 
 
-def test_version_help_and_completion_need_nothing() -> None:
+def test_version_help_and_completion() -> None:
     assert slimjobs("--version").stdout.startswith("slimjobs, version ")
     for shell in ("bash", "zsh", "fish"):
         assert "_SLIMJOBS_COMPLETE" in slimjobs("completion", shell).stdout
@@ -589,7 +597,7 @@ def test_module_runs_and_help_groups_commands():
 
 
 @pytest.mark.parametrize(
-    ("arguments", "told"),
+    ("arguments", "printed"),
     [
         (["frobnicate"], "No such command"),
         (["run"], "Missing argument 'NAME'"),
@@ -604,11 +612,11 @@ def test_module_runs_and_help_groups_commands():
         (["serve", "jobs.json", "--jobs-configuration-file", "jobs.json"], "give only one"),
     ],
 )
-def test_bad_usage_is_told_on_stderr_with_exit_code_2(arguments: list[str], told: str) -> None:
-    asked = slimjobs(*arguments)
-    assert (asked.returncode, asked.stdout) == (2, "")
-    assert "Usage: slimjobs" in asked.stderr
-    assert told in asked.stderr
+def test_bad_usage_exits_2(arguments: list[str], printed: str) -> None:
+    result = slimjobs(*arguments)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert "Usage: slimjobs" in result.stderr
+    assert printed in result.stderr
 
 
 INTERRUPTED_IMPORT = f"""
@@ -624,13 +632,13 @@ main()
 """
 
 
-def test_ctrl_c_ends_a_command_quietly_that_is_still_being_imported() -> None:
+def test_ctrl_c_during_import_is_quiet() -> None:
     ended = subprocess.run([sys.executable, "-c", INTERRUPTED_IMPORT], capture_output=True, text=True, check=False)
     assert (ended.returncode, ended.stdout, ended.stderr) == (130, "", "")
 
 
 @pytest.mark.parametrize(("open_stderr", "expected"), [(os.pipe, b""), (os.openpty, b"\r\n")], ids=["pipe", "terminal"])
-def test_ctrl_c_writes_an_empty_line_only_to_a_terminal(open_stderr, expected):
+def test_ctrl_c_prints_newline_only_on_a_terminal(open_stderr, expected):
     reading, writing = open_stderr()
     with (
         socket.create_server(("127.0.0.1", 0)) as server,
@@ -670,21 +678,21 @@ CLIENTS = (
 
 @pytest.mark.slow
 @pytest.mark.parametrize("arguments", CLIENTS)
-def test_a_service_that_cannot_be_reached_is_told_in_one_line(arguments: list[str]) -> None:
-    asked = slimjobs(*arguments, "--url", NOBODY)
-    assert (asked.returncode, asked.stdout) == (1, "")
-    assert asked.stderr.startswith(f"slimjobs: no service answers at {NOBODY} (Connection refused); start ")
-    assert len(asked.stderr.splitlines()) == 1
+def test_unreachable_service_is_one_line(arguments: list[str]) -> None:
+    result = slimjobs(*arguments, "--url", CLOSED_URL)
+    assert (result.returncode, result.stdout) == (1, "")
+    assert result.stderr.startswith(f"slimjobs: no service answers at {CLOSED_URL} (Connection refused); start ")
+    assert len(result.stderr.splitlines()) == 1
 
 
-def test_what_a_command_is_for_is_said_in_a_line_that_is_not_cut_off() -> None:
+def test_command_summaries_are_not_truncated() -> None:
     for group in ((), ("cluster",), ("schedule",), ("log",)):
         listed = slimjobs(*group, "--help", COLUMNS="80").stdout.partition("Options:\n")[2]
         assert listed
         assert "..." not in listed
 
 
-def test_the_help_of_a_client_names_the_variable_that_spares_its_url() -> None:
+def test_client_help_names_the_url_variable() -> None:
     assert "SLIMJOBS_URL" in slimjobs("list", "--help").stdout
 
 
@@ -692,18 +700,18 @@ def test_the_help_of_a_client_names_the_variable_that_spares_its_url() -> None:
     "url", ["here", "http://[", "http://127.0.0.1:abc", "ftp://127.0.0.1", "http://127.0.0.1:99999"]
 )
 @pytest.mark.slow
-def test_a_url_that_is_none_is_bad_usage(url: str) -> None:
-    asked = slimjobs("list", "--url", url)
-    assert (asked.returncode, asked.stderr) == (2, f"slimjobs: --url must be http://HOST:PORT, not '{url}'\n")
+def test_invalid_url_is_bad_usage(url: str) -> None:
+    result = slimjobs("list", "--url", url)
+    assert (result.returncode, result.stderr) == (2, f"slimjobs: --url must be http://HOST:PORT, not '{url}'\n")
 
 
-class _SomebodyElse(BaseHTTPRequestHandler):
+class _OtherServer(BaseHTTPRequestHandler):
     """A web server that knows nothing of jobs. It answers everything, and records the tokens that it gets."""
 
-    shown: ClassVar[list[str | None]] = []
+    tokens: ClassVar[list[str | None]] = []
 
     def do_GET(self) -> None:
-        self.shown.append(self.headers["Authorization"])
+        self.tokens.append(self.headers["Authorization"])
         self.send_response(200)
         self.send_header("Content-Length", "5")
         self.end_headers()
@@ -714,10 +722,10 @@ class _SomebodyElse(BaseHTTPRequestHandler):
 
 
 @pytest.fixture
-def elsewhere(request: pytest.FixtureRequest) -> Iterator[str]:
+def other_server(request: pytest.FixtureRequest) -> Iterator[str]:
     """The URL of a server that is not ours."""
-    _SomebodyElse.shown.clear()
-    with MockServer(getattr(request, "param", _SomebodyElse)) as server:
+    _OtherServer.tokens.clear()
+    with MockServer(getattr(request, "param", _OtherServer)) as server:
         thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01})
         thread.start()
         yield f"http://127.0.0.1:{server.server_port}"
@@ -726,37 +734,37 @@ def elsewhere(request: pytest.FixtureRequest) -> Iterator[str]:
 
 
 @pytest.mark.slow
-def test_a_token_is_shown_to_the_service_and_one_that_is_none_is_not(elsewhere: str) -> None:
-    slimjobs("list", "--url", elsewhere)
-    slimjobs("list", "--url", elsewhere, SLIMJOBS_TOKEN="of.an.account\n")
-    assert _SomebodyElse.shown == [None, "Bearer of.an.account"]
-    asked = slimjobs("list", "--url", elsewhere, SLIMJOBS_TOKEN="two\nlines")
-    assert (asked.returncode, asked.stderr) == (
+def test_token_is_validated_and_sent(other_server: str) -> None:
+    slimjobs("list", "--url", other_server)
+    slimjobs("list", "--url", other_server, SLIMJOBS_TOKEN="of.an.account\n")
+    assert _OtherServer.tokens == [None, "Bearer of.an.account"]
+    result = slimjobs("list", "--url", other_server, SLIMJOBS_TOKEN="two\nlines")
+    assert (result.returncode, result.stderr) == (
         2,
         "slimjobs: SLIMJOBS_TOKEN is not a valid token: it must be one line of ASCII\n",
     )
-    assert len(_SomebodyElse.shown) == 2
+    assert len(_OtherServer.tokens) == 2
 
 
-class _WithoutOutputs(_SomebodyElse):
+class _WithoutOutputs(_OtherServer):
     """A service behind a proxy. It is down at first, and can never read the output of its only run, which has ended."""
 
-    asked: ClassVar[list[str]] = []
+    paths: ClassVar[list[str]] = []
 
     def do_POST(self) -> None:
         self.rfile.read(int(self.headers["Content-Length"]))
-        self.say(202, {"Id": "a" * 16})
+        self.respond(202, {"Id": "a" * 16})
 
     def do_GET(self) -> None:
-        self.asked.append(self.path)
-        if len(self.asked) == 1:
-            self.say(502, "bad gateway", "text/html")
+        self.paths.append(self.path)
+        if len(self.paths) == 1:
+            self.respond(502, "bad gateway", "text/html")
         elif "/logs" in self.path:
-            self.say(503, {"title": "Away", "detail": "its machine is lost"}, "application/problem+json")
+            self.respond(503, {"title": "Away", "detail": "its machine is lost"}, "application/problem+json")
         else:
-            self.say(200, {"Status": "Succeeded", "Attempts": 1, "Reason": "", "Events": [], "Why": []})
+            self.respond(200, {"Status": "Succeeded", "Attempts": 1, "Reason": "", "Events": [], "Why": []})
 
-    def say(self, status: int, body: object, kind: str = "application/json") -> None:
+    def respond(self, status: int, body: object, kind: str = "application/json") -> None:
         content = json.dumps(body).encode()
         self.send_response(status)
         self.send_header("Content-Type", kind)
@@ -768,14 +776,14 @@ class _WithoutOutputs(_SomebodyElse):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("elsewhere", [_WithoutOutputs], indirect=True)
-def test_who_waits_for_a_run_outlasts_a_proxy_and_an_output_that_is_not_to_be_had(elsewhere: str) -> None:
-    ran = slimjobs("run", "echo", "--logs", "--url", elsewhere)
-    assert (ran.returncode, ran.stdout) == (0, "")
-    assert "(it answered 502); check --url; retrying" in ran.stderr
-    assert "the output of attempt 1 is not available: 503 Away: its machine is lost" in ran.stderr
+def test_run_logs_survives_proxy_and_output_errors(elsewhere: str) -> None:
+    result = slimjobs("run", "echo", "--logs", "--url", elsewhere)
+    assert (result.returncode, result.stdout) == (0, "")
+    assert "(it answered 502); check --url; retrying" in result.stderr
+    assert "the output of attempt 1 is not available: 503 Away: its machine is lost" in result.stderr
 
 
-class _OtherJson(_SomebodyElse):
+class _OtherJson(_OtherServer):
     """Another service that speaks JSON."""
 
     def send_response(self, code: int, message: str | None = None) -> None:
@@ -784,10 +792,10 @@ class _OtherJson(_SomebodyElse):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("elsewhere", [_SomebodyElse, _OtherJson], indirect=True)
+@pytest.mark.parametrize("elsewhere", [_OtherServer, _OtherJson], indirect=True)
 @pytest.mark.parametrize("arguments", CLIENTS)
-def test_somebody_else_at_the_address_is_told_in_one_line(arguments: list[str], elsewhere: str) -> None:
-    asked = slimjobs(*arguments, "--url", elsewhere)
-    assert (asked.returncode, asked.stdout) == (1, "")
-    assert "is not slimjobs" in asked.stderr
-    assert len(asked.stderr.splitlines()) == 1
+def test_other_server_is_reported_in_one_line(arguments: list[str], elsewhere: str) -> None:
+    result = slimjobs(*arguments, "--url", elsewhere)
+    assert (result.returncode, result.stdout) == (1, "")
+    assert "is not slimjobs" in result.stderr
+    assert len(result.stderr.splitlines()) == 1

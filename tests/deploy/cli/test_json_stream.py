@@ -20,7 +20,7 @@ def reader_of(content, block_bytes=1):
 
 
 @given(VALUES, st.integers(1, 9), st.integers(0, 4), st.sampled_from([None, 1]))
-def test_pieces_equal_dumps_wherever_blocks_end(value, block_bytes, depth, indent):
+def test_chunks_equal_dumps_for_any_block_size(value, block_bytes, depth, indent):
     content = json.dumps(value, ensure_ascii=False, indent=indent).encode()
     assert "".join(reader_of(content, block_bytes).chunks(depth)) == json.dumps(value)
 
@@ -38,7 +38,7 @@ def test_truncated_input_is_an_error_at_every_length():
 
 
 @pytest.mark.parametrize("content", [b"{}", b"[1 2]", b"[1,]", b"[nothing]"])
-def test_values_rejects_what_is_no_array(content):
+def test_values_rejects_invalid_arrays(content):
     with pytest.raises(MalformedJson):
         list(reader_of(content).values())
 

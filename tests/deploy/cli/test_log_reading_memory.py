@@ -80,11 +80,11 @@ def test_command_memory_does_not_grow_with_the_log(logs, command):
 
 
 @pytest.mark.parametrize("limit", [1, 250])
-def test_audit_in_parts_prints_the_same_as_in_one_reading(tmp_path, monkeypatch, capfd, limit):
+def test_audit_in_parts_equals_one_pass(tmp_path, monkeypatch, capfd, limit):
     write_log(tmp_path, 60)
     audit.audit(tmp_path, 0, 1 << 50, None, as_json=True)
-    at_once = capfd.readouterr()
+    single_pass = capfd.readouterr()
     monkeypatch.setattr(audit, "MAX_FIRES_PER_PASS", limit)
     audit.audit(tmp_path, 0, 1 << 50, None, as_json=True)
-    assert capfd.readouterr() == at_once
-    assert sum(json.loads(line)["Count"] for line in at_once.out.splitlines()) == 60 * len(SCHEDULES)
+    assert capfd.readouterr() == single_pass
+    assert sum(json.loads(line)["Count"] for line in single_pass.out.splitlines()) == 60 * len(SCHEDULES)

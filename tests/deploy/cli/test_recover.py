@@ -29,7 +29,7 @@ def cluster_of(running: Node) -> Mapping[str, Any]:
 
 
 @pytest.mark.slow
-def test_a_survivor_goes_on_under_a_new_id_and_gives_up_what_ran(tmp_path: Path) -> None:
+def test_recover_changes_id_and_fails_active_runs(tmp_path: Path) -> None:
     with node(tmp_path, DEFINITIONS, SlimData__Name="a") as before:
         ended = before.ready().trigger("short")
         before.until_status("short", ended, "Succeeded")
@@ -51,7 +51,7 @@ def test_a_survivor_goes_on_under_a_new_id_and_gives_up_what_ran(tmp_path: Path)
 
 
 @pytest.mark.slow
-def test_a_survivor_whose_log_begins_with_a_snapshot_keeps_all_its_runs(tmp_path: Path) -> None:
+def test_recover_from_snapshot_keeps_runs(tmp_path: Path) -> None:
     with node(tmp_path, DEFINITIONS, SlimData__Name="a", SlimData__SnapshotIntervalEntries="20") as before:
         started, *queued = (before.trigger("long") for _ in range(30))
         before.until_status("long", started, "Running")
@@ -76,7 +76,7 @@ def test_recovering_twice_is_harmless(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_it_has_to_be_meant(tmp_path: Path) -> None:
+def test_recover_requires_yes(tmp_path: Path) -> None:
     with node(tmp_path, DEFINITIONS) as running:
         running.ready()
     refused = slimjobs("cluster", "recover", SlimData__Directory=str(tmp_path))
@@ -86,7 +86,7 @@ def test_it_has_to_be_meant(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_running_node_is_not_recovered(tmp_path: Path) -> None:
+def test_recover_refuses_a_running_node(tmp_path: Path) -> None:
     with node(tmp_path, DEFINITIONS) as running:
         running.ready()
         refused = slimjobs("cluster", "recover", "--yes", SlimData__Directory=str(tmp_path))
@@ -95,7 +95,7 @@ def test_a_running_node_is_not_recovered(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("exists", [True, False])
-def test_where_there_is_nothing_it_says_so(tmp_path: Path, exists: bool) -> None:
+def test_recover_fails_without_a_log(tmp_path: Path, exists: bool) -> None:
     directory = tmp_path if exists else tmp_path / "missing"
     refused = slimjobs("cluster", "recover", "--yes", SlimData__Directory=str(directory))
     assert refused.returncode == 1
@@ -103,7 +103,7 @@ def test_where_there_is_nothing_it_says_so(tmp_path: Path, exists: bool) -> None
 
 
 @pytest.mark.slow
-def test_a_directory_that_is_of_no_use_is_refused_and_left_as_it_is(tmp_path: Path) -> None:
+def test_recover_leaves_unusable_directory_unchanged(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     (tmp_path / "empty").mkdir()
     for name, code in (("file", 2), ("empty", 1)):

@@ -15,7 +15,7 @@ JOBS: Definitions = {
     "long": {"Command": ["/bin/sleep", "1000"]},
     "asleep": {"Command": ["/bin/true"], "DependsOn": ["nobody"]},
 }
-FORGETS = {
+MINIMAL_RETENTION = {
     "SlimData__SnapshotIntervalEntries": "10",
     "SlimData__RetentionBytes": "0",
 }
@@ -23,13 +23,13 @@ FIRST_SEGMENT = "segment-000000000001.log"
 
 
 @pytest.fixture
-def forgetful(tmp_path: Path) -> Iterator[Node]:
+def compacting(tmp_path: Path) -> Iterator[Node]:
     """A node that keeps two snapshots, and the log after them."""
-    with node(tmp_path, JOBS, **FORGETS) as running:
+    with node(tmp_path, JOBS, **MINIMAL_RETENTION) as running:
         yield running.ready()
 
 
-def forget(served: Node) -> None:
+def compact(served: Node) -> None:
     """Trigger until two more snapshots are written."""
     before = set(served.directory.glob("*.snap"))
     while before & set(served.directory.glob("*.snap")) or len(list(served.directory.glob("*.snap"))) < 2:
@@ -37,13 +37,13 @@ def forget(served: Node) -> None:
 
 
 @pytest.mark.slow
-def test_explain_marks_a_run_from_before_the_log_as_incomplete(forgetful: Node) -> None:
-    directory = ("--directory", str(forgetful.directory))
-    run = f"asleep/{forgetful.trigger('asleep')}"
-    while (forgetful.directory / FIRST_SEGMENT).exists():
-        forgetful.client.request("DELETE", f"/job/asleep/{forgetful.trigger('asleep', 'x' * 130_000)}")
-    assert forgetful.stop() == 0
-    for file in forgetful.directory.glob("history.sqlite*"):
+def test_explain_marks_early_run_as_incomplete(compacting: Node) -> None:
+    directory = ("--directory", str(compacting.directory))
+    run = f"asleep/{compacting.trigger('asleep')}"
+    while (compacting.directory / FIRST_SEGMENT).exists():
+        compacting.client.request("DELETE", f"/job/asleep/{compacting.trigger('asleep', 'x' * 130_000)}")
+    assert compacting.stop() == 0
+    for file in compacting.directory.glob("history.sqlite*"):
         file.unlink()
     rebuilt = slimjobs("explain", run, *directory)
     assert "RunEnqueued" in rebuilt.stdout
@@ -52,16 +52,16 @@ def test_explain_marks_a_run_from_before_the_log_as_incomplete(forgetful: Node) 
 
 
 @pytest.mark.slow
-def test_snapshot_from_before_the_log_is_ignored(forgetful: Node) -> None:
+def test_snapshot_from_before_the_log_is_ignored(compacting: Node) -> None:
     """A follower that was sent a snapshot restarts its log there, and still has its own older snapshot."""
-    forget(forgetful)
-    older = max(forgetful.directory.glob("*.snap"))
+    compact(compacting)
+    older = max(compacting.directory.glob("*.snap"))
     content, index = older.read_bytes(), str(int(older.stem.removeprefix("snapshot-")) + 1)
-    while (forgetful.directory / FIRST_SEGMENT).exists():
-        forgetful.client.request("DELETE", f"/job/asleep/{forgetful.trigger('asleep', 'x' * 130_000)}")
-    assert forgetful.stop() == 0
+    while (compacting.directory / FIRST_SEGMENT).exists():
+        compacting.client.request("DELETE", f"/job/asleep/{compacting.trigger('asleep', 'x' * 130_000)}")
+    assert compacting.stop() == 0
     older.write_bytes(content)
-    directory = ("--directory", str(forgetful.directory))
+    directory = ("--directory", str(compacting.directory))
     for command in ("verify", "stat"):
         result = slimjobs("log", command, *directory)
         assert result.returncode == 0, result.stderr
@@ -69,37 +69,37 @@ def test_snapshot_from_before_the_log_is_ignored(forgetful: Node) -> None:
 
 
 @pytest.mark.slow
-def test_a_snapshot_that_is_removed_meanwhile_is_not_missed(forgetful: Node) -> None:
-    forget(forgetful)
-    log = open_replayer(forgetful.directory)
-    forget(forgetful)
+def test_replay_tolerates_a_removed_snapshot(compacting: Node) -> None:
+    compact(compacting)
+    log = open_replayer(compacting.directory)
+    compact(compacting)
     assert sum(1 for _ in log) > 0
 
 
 @pytest.mark.slow
-def test_who_reads_what_is_removed_meanwhile_starts_over(tmp_path: Path) -> None:
+def test_replay_retries_after_compaction(tmp_path: Path) -> None:
     second, third = (tmp_path / f"segment-{number:012}.log" for number in (2, 3))
-    with node(tmp_path, JOBS, **{**FORGETS, "SlimData__SnapshotIntervalEntries": "80"}) as forgetful:
-        forgetful.ready()
+    with node(tmp_path, JOBS, **{**MINIMAL_RETENTION, "SlimData__SnapshotIntervalEntries": "80"}) as compacting:
+        compacting.ready()
 
         def fill(is_enough: Callable[[], bool]) -> None:
             while not is_enough():
-                forgetful.client.request("DELETE", f"/job/asleep/{forgetful.trigger('asleep', *['x' * 120_000] * 2)}")
+                compacting.client.request("DELETE", f"/job/asleep/{compacting.trigger('asleep', *['x' * 120_000] * 2)}")
 
         fill(third.exists)  # it is made when the second one is begun
-        not_begun, begun = open_replayer(tmp_path), iter(open_replayer(tmp_path))
-        next(begun)
+        unstarted, started = open_replayer(tmp_path), iter(open_replayer(tmp_path))
+        next(started)
         fill(lambda: not second.exists())
-        for reading in (not_begun, begun):
+        for replayer in (unstarted, started):
             with pytest.raises(LogCompacted):
-                deque(reading)
-        overtaken = iter([not_begun])
-        assert retry_if_compacted(lambda: len(deque(next(overtaken, open_replayer(tmp_path))))) > 0
+                deque(replayer)
+        stale = iter([unstarted])
+        assert retry_if_compacted(lambda: len(deque(next(stale, open_replayer(tmp_path))))) > 0
 
 
-def test_a_job_is_named_as_the_service_lets_it_be_named(forgetful: Node) -> None:
-    run = forgetful.trigger("long")
-    directory = ("--directory", str(forgetful.directory))
+def test_job_names_are_case_insensitive(compacting: Node) -> None:
+    run = compacting.trigger("long")
+    directory = ("--directory", str(compacting.directory))
     assert run in slimjobs("replay", "--job", "LONG", *directory).stdout
     assert run in slimjobs("replay", "--job", f"LONG/{run}", *directory).stdout
     assert "RunEnqueued" in slimjobs("explain", f"LONG/{run}", *directory).stdout
@@ -107,7 +107,7 @@ def test_a_job_is_named_as_the_service_lets_it_be_named(forgetful: Node) -> None
 
 
 @pytest.mark.slow
-def test_damage_is_told_as_such(tmp_path: Path) -> None:
+def test_damaged_log_exits_4(tmp_path: Path) -> None:
     with node(tmp_path, JOBS) as running:
         run = f"long/{running.ready().trigger('long')}"
         assert running.stop() == 0  # after a kill, damage in the last batches may count as an incomplete write

@@ -12,24 +12,24 @@ import pytest
 from slimjobs.deploy.cli.client import RequestRefused
 from tests.deploy.support.nodes import Node, node, slimjobs, until
 
-HEEDED_SECONDS = 2.0
+RELOAD_SECONDS = 2.0
 
 
-def declaring(*expressions: str) -> str:
+def with_schedules(*expressions: str) -> str:
     job = {"Command": ["/bin/true"], "Visibility": "Public"}
     schedules = [{"Schedule": expression} for expression in expressions]
     return json.dumps({"Configurations": {"report": job}, "Schedules": {"report": schedules}})
 
 
 def schedules(running: Node) -> list[Mapping[str, Any]]:
-    said: list[Mapping[str, Any]] = running.client.request("GET", "/job-schedules/report").body
-    return said
+    body: list[Mapping[str, Any]] = running.client.request("GET", "/job-schedules/report").body
+    return body
 
 
 @pytest.mark.slow
-def test_declared_schedules_follow_their_file_and_are_not_for_callers_to_remove(tmp_path: Path) -> None:
+def test_declared_schedules_follow_their_file(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
-    file.write_text(declaring("0 0 1 1 *", "0 0 1 1 *"))
+    file.write_text(with_schedules("0 0 1 1 *", "0 0 1 1 *"))
     settings = {
         "SlimFaas__JobsConfiguration": "",
         "SlimFaas__JobsConfigurationFile": str(file),
@@ -42,23 +42,23 @@ def test_declared_schedules_follow_their_file_and_are_not_for_callers_to_remove(
         assert first["Id"] != second["Id"]
         with pytest.raises(RequestRefused, match="declared by the configuration"):
             running.client.request("DELETE", f"/job-schedules/report/{first['Id']}")
-        file.write_text(declaring("0 0 1 1 *", "@yearly"))
-        until(lambda: len({each["Schedule"] for each in schedules(running)}) == 2, "it is heeded", HEEDED_SECONDS)
+        file.write_text(with_schedules("0 0 1 1 *", "@yearly"))
+        until(lambda: len({each["Schedule"] for each in schedules(running)}) == 2, "it is heeded", RELOAD_SECONDS)
         assert first["Id"] in {each["Id"] for each in schedules(running)}
-        file.write_text(declaring())
-        until(lambda: schedules(running) == [], "they are gone", HEEDED_SECONDS)
+        file.write_text(with_schedules())
+        until(lambda: schedules(running) == [], "they are gone", RELOAD_SECONDS)
 
 
-def test_schedules_outlive_a_kill(tmp_path: Path) -> None:
+def test_schedules_survive_a_kill(tmp_path: Path) -> None:
     with node(tmp_path / "data", {"report": {"Command": ["/bin/true"]}}) as running:
-        made = running.ready().client.request("POST", "/job-schedules/report", {"Schedule": "@yearly"}).body["Id"]
+        created = running.ready().client.request("POST", "/job-schedules/report", {"Schedule": "@yearly"}).body["Id"]
         running.kill()
     with node(tmp_path / "data", {"report": {"Command": ["/bin/true"]}}) as running:
-        assert [each["Id"] for each in schedules(running.ready())] == [made]
+        assert [each["Id"] for each in schedules(running.ready())] == [created]
 
 
 @pytest.mark.slow
-def test_the_audit_reads_a_log_and_says_how_far_it_reaches(tmp_path: Path) -> None:
+def test_audit_reports_period_and_bad_times(tmp_path: Path) -> None:
     with node(tmp_path / "data", {"report": {"Command": ["/bin/true"]}}) as running:
         running.ready().client.request("POST", "/job-schedules/report", {"Schedule": "@yearly"})
         running.stop()

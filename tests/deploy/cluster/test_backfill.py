@@ -66,7 +66,7 @@ def assert_catches_up(nodes, machine, runs):
     return found
 
 
-def test_node_that_was_sent_a_snapshot_gets_the_whole_history(tmp_path):
+def test_history_is_backfilled_after_a_snapshot(tmp_path):
     with cluster(tmp_path, JOBS, SlimData__SnapshotIntervalEntries="20") as nodes:
         leader = nodes.until_ready()
         failed, in_flight = trigger(leader, "fail"), trigger(leader, "held")

@@ -11,20 +11,26 @@ from slimjobs.eventlog.events.runs import RunEnqueued, RunId, run_id_text
 from slimjobs.eventlog.raft import Index
 from slimjobs.projections.fold import apply
 from slimjobs.projections.state import State
-from tests.deploy.cluster.support.client_history import Listed, ResponseInfo, Shown, contradiction, steps_back
+from tests.deploy.cluster.support.client_history import (
+    ListedRuns,
+    ResponseInfo,
+    ShownRun,
+    contradiction,
+    stale_responses,
+)
 
 RUN = RunId(b"0123456789")
 ID = run_id_text(RUN)
 
 
-def answered(begun: float, ended: float, index: int) -> ResponseInfo:
-    return ResponseInfo(0, begun, ended, index)
+def response(sent_at: float, received_at: float, index: int) -> ResponseInfo:
+    return ResponseInfo(0, sent_at, received_at, index)
 
 
-def test_who_asks_after_an_answer_came_may_not_be_told_less() -> None:
-    first, meanwhile, later, stale = answered(0, 1, 7), answered(0.5, 2, 5), answered(2, 3, 7), answered(1.1, 1.2, 6)
-    assert list(steps_back([first, meanwhile, later])) == []
-    assert list(steps_back([later, stale, meanwhile, first])) == [(first, stale)]
+def test_stale_response_is_detected() -> None:
+    first, meanwhile, later, stale = response(0, 1, 7), response(0.5, 2, 5), response(2, 3, 7), response(1.1, 1.2, 6)
+    assert list(stale_responses([first, meanwhile, later])) == []
+    assert list(stale_responses([later, stale, meanwhile, first])) == [(first, stale)]
 
 
 def state_with_a_run() -> State:
@@ -38,16 +44,20 @@ def state_with_a_run() -> State:
     return state
 
 
-ONE = answered(0, 1, 1)
-WRONG = (Listed("true", (), ONE), Shown("true", ID, "Running", ONE), Shown("true", ID, None, ONE))
-RIGHT = (Listed("true", ((ID, "Queued"),), ONE), Shown("true", ID, "Queued", ONE), Shown("other", ID, None, ONE))
+ONE = response(0, 1, 1)
+WRONG = (ListedRuns("true", (), ONE), ShownRun("true", ID, "Running", ONE), ShownRun("true", ID, None, ONE))
+RIGHT = (
+    ListedRuns("true", ((ID, "Queued"),), ONE),
+    ShownRun("true", ID, "Queued", ONE),
+    ShownRun("other", ID, None, ONE),
+)
 
 
-@pytest.mark.parametrize("told", WRONG)
-def test_who_is_told_what_the_log_does_not_say_is_told_wrong(told: Listed | Shown) -> None:
-    assert contradiction(state_with_a_run(), told)
+@pytest.mark.parametrize("observation", WRONG)
+def test_wrong_read_is_a_contradiction(observation: ListedRuns | ShownRun) -> None:
+    assert contradiction(state_with_a_run(), observation)
 
 
-@pytest.mark.parametrize("told", RIGHT)
-def test_who_is_told_what_the_log_says_is_told_right(told: Listed | Shown) -> None:
-    assert not contradiction(state_with_a_run(), told)
+@pytest.mark.parametrize("observation", RIGHT)
+def test_correct_read_is_no_contradiction(observation: ListedRuns | ShownRun) -> None:
+    assert not contradiction(state_with_a_run(), observation)

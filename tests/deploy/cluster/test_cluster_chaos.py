@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.deploy.cluster.support.client_history import steps_back
+from tests.deploy.cluster.support.client_history import stale_responses
 from tests.deploy.cluster.support.committed_log import (
     assert_ended,
     assert_kept,
@@ -37,14 +37,14 @@ SEED: Final = int(os.environ.get("SLIMJOBS_SEED") or secrets.randbits(32))
 THINK_SECONDS: Final = 0.5
 CALM_SECONDS: Final = 0.5
 SLOW_SECONDS: Final = 0.02
-HURRIED: Final = ("the leader is killed",)
+TIMED_FAULTS: Final = ("the leader is killed",)
 """Faults that must be over in time, on a network as fast as a cluster's. In other rounds it may be slow."""
 
 DRAIN_SECONDS: Final = 60 + 3 * ROUNDS
 """For everything that is left in the queues."""
 
 CAPS: Final = {"steady": 8, "flaky": 4}
-WISHES: Final = ("steady", "steady", "steady", "flaky")
+JOB_MIX: Final = ("steady", "steady", "steady", "flaky")
 ATTEMPTS: Final = {"steady": 1, "flaky": 2}
 SETTINGS: Final = {
     "SlimFaas__BackoffSeconds": "0.01",
@@ -58,16 +58,16 @@ STEADY: Final = 'printf "%s\\n" "$SLIMFAAS_JOB_ID" >> "$PLACE/starts"'
 FLAKY: Final = f'{STEADY}; test -e "$PLACE/$SLIMFAAS_JOB_ID" || {{ : > "$PLACE/$SLIMFAAS_JOB_ID"; exit 1; }}'
 
 
-def say(line: str) -> None:
+def report(line: str) -> None:
     """Print a line that explains what the test did, or why it failed."""
     sys.stdout.write(f"{line}\n")
     sys.stdout.flush()
 
 
-def definition(script: str, cap: int, place: Path) -> dict[str, Any]:
+def definition(script: str, cap: int, directory: Path) -> dict[str, Any]:
     return {
         "Command": ["/bin/sh", "-c", script],
-        "Environments": [{"name": "PLACE", "value": str(place)}],
+        "Environments": [{"name": "PLACE", "value": str(directory)}],
         "NumberParallelJob": cap,
         "TtlSecondsAfterFinished": 36000,
     }
@@ -82,28 +82,30 @@ def rounds() -> Iterator[str]:
         yield order[number % len(order)]
 
 
-def play(scene: FaultContext) -> None:
+def run_rounds(context: FaultContext) -> None:
     """Play the rounds: cause a fault, then wait until everything has healed."""
     for number, name in enumerate(rounds()):
-        begun, outcome = time.monotonic(), "FAILED"
-        scene.reports.clear()
-        if name not in HURRIED and scene.random.random() < 0.3:
-            scene.cluster.network.slow_down(SLOW_SECONDS)
-            scene.reports.append("slow links")
+        started, outcome = time.monotonic(), "FAILED"
+        context.reports.clear()
+        if name not in TIMED_FAULTS and context.random.random() < 0.3:
+            context.cluster.network.slow_down(SLOW_SECONDS)
+            context.reports.append("slow links")
         try:
-            FAULTS[name](scene)
-            scene.cluster.network.heal()
-            scene.healed()
-            scene.load.check()
+            FAULTS[name](context)
+            context.cluster.network.heal()
+            context.wait_until_healed()
+            context.load.check()
             outcome = "healed"
         finally:
-            say(f"round {number}: {name}: {'; '.join(scene.reports)}: {outcome} after {time.monotonic() - begun:.1f} s")
+            report(
+                f"round {number}: {name}: {'; '.join(context.reports)}: {outcome} after {time.monotonic() - started:.1f} s"
+            )
         time.sleep(CALM_SECONDS)
 
 
 def all_ended(running: Cluster) -> bool:
-    status, said, _ = running.leader().request("GET", "/jobs/status")
-    return status == 200 and not any(each["Queued"] or each["Active"] for each in said["Definitions"])
+    status, result, _ = running.leader().request("GET", "/jobs/status")
+    return status == 200 and not any(each["Queued"] or each["Active"] for each in result["Definitions"])
 
 
 def assert_checkpoints_agree(running: Cluster) -> None:
@@ -111,47 +113,47 @@ def assert_checkpoints_agree(running: Cluster) -> None:
 
     In a quiet cluster they need not: a node that came back from a snapshot has no hash before the next checkpoint.
     """
-    said: list[tuple[int, str]] = []
+    result: list[tuple[int, str]] = []
 
-    def all_tell_of_one() -> bool:
-        said[:] = [(row["CheckpointIndex"], row["CheckpointHash"]) for row in running.rows().values()]
-        return len({index for index, _ in said}) == 1
+    def same_checkpoint() -> bool:
+        result[:] = [(row["CheckpointIndex"], row["CheckpointHash"]) for row in running.rows().values()]
+        return len({index for index, _ in result}) == 1
 
-    until(all_tell_of_one, "all tell of one checkpoint")
-    assert len(set(said)) == 1, said
-    assert all(digest for _, digest in said), said
+    until(same_checkpoint, "all tell of one checkpoint")
+    assert len(set(result)) == 1, result
+    assert all(digest for _, digest in result), result
 
 
 @pytest.mark.slow
-def test_what_was_acknowledged_is_there_once_whatever_happens_to_the_nodes(tmp_path: Path) -> None:
-    say(f"SLIMJOBS_SEED={SEED}")
-    place = tmp_path / "runs"
-    place.mkdir()
+def test_acknowledged_runs_survive_random_faults(tmp_path: Path) -> None:
+    report(f"SLIMJOBS_SEED={SEED}")
+    directory = tmp_path / "runs"
+    directory.mkdir()
     jobs = {"steady": STEADY, "flaky": FLAKY}
-    definitions = {job: definition(script, CAPS[job], place) for job, script in jobs.items()}
+    definitions = {job: definition(script, CAPS[job], directory) for job, script in jobs.items()}
     with cluster(tmp_path, definitions, SEED, **SETTINGS) as running:
         running.until_ready()
-        load = Load(running.ports, WISHES, SEED, THINK_SECONDS)
-        scene = FaultContext(running, load, tmp_path, SEED)
+        load = Load(running.ports, JOB_MIX, SEED, THINK_SECONDS)
+        context = FaultContext(running, load, tmp_path, SEED)
         with load.running():
-            play(scene)
+            run_rounds(context)
             assert_checkpoints_agree(running)
             load.finish()
         until(lambda: all_ended(running), "every run has ended", DRAIN_SECONDS)
-        even, chronicle = running.until_caught_up(), scene.log
-        chronicle.refresh(running)
+        commit_index, log = running.until_caught_up(), context.log
+        log.refresh(running)
         running.stop_all()
-        assert len(chronicle.entries) == even
+        assert len(log.entries) == commit_index
 
-        assert_same_everywhere(running, chronicle, even)
+        assert_same_everywhere(running, log, commit_index)
         history = load.history
-        found = run_records(chronicle)
+        found = run_records(log)
         assert_kept(history, found)
         assert_refused_absent(history, found)
-        assert_ended(found, Counter((place / "starts").read_text().split()), ATTEMPTS)
-        assert next(steps_back(history.responses), None) is None
-        reads = assert_reads_consistent(history, chronicle)
+        assert_ended(found, Counter((directory / "starts").read_text().split()), ATTEMPTS)
+        assert next(stale_responses(history.responses), None) is None
+        reads = assert_reads_consistent(history, log)
 
-        say(f"{len(found)} runs, {len(history.deleted)} deletions, {reads} reads, {even} entries")
-        say(f"{len(history.unknown)} of unknown outcome, {len(history.rejected)} refused")
-        assert max(scene.failovers) <= FAILOVER_SECONDS
+        report(f"{len(found)} runs, {len(history.deleted)} deletions, {reads} reads, {commit_index} entries")
+        report(f"{len(history.unknown)} of unknown outcome, {len(history.rejected)} refused")
+        assert max(context.failovers) <= FAILOVER_SECONDS

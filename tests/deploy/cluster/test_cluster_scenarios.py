@@ -24,11 +24,11 @@ import msgspec
 import pytest
 
 from slimjobs.eventlog.storage.log_reader import read_log
-from tests.deploy.cluster.support.machines import NAMES, Cluster, Machine, Response, cluster
+from tests.deploy.cluster.support.machines import NAMES, Cluster, ClusterMember, HttpResult, cluster
 from tests.deploy.cluster.support.network import LOOPBACK, Cut
 from tests.deploy.support.nodes import SLIMJOBS, Definitions, environment, node, slimjobs, until
 
-PATIENCE_SECONDS: Final = 5.0
+LEADER_WAIT_SECONDS: Final = 5.0
 STOP_SECONDS: Final = 2.0
 FAILOVER_SECONDS: Final = 2.5
 TRUE: Final[Definitions] = {
@@ -69,28 +69,28 @@ def running(shared: Cluster) -> Iterator[Cluster]:
     sys.stdout.write(shared.diagnostics())
 
 
-def trigger(machine: Machine, job: str = "true") -> str:
-    status, said, _ = machine.request("POST", f"/job/{job}", {})
-    assert status == 202, said
-    run: str = said["Id"]
+def trigger(machine: ClusterMember, job: str = "true") -> str:
+    status, body, _ = machine.request("POST", f"/job/{job}", {})
+    assert status == 202, body
+    run: str = body["Id"]
     return run
 
 
 def assert_all_know(running: Cluster, *runs: str, job: str = "true") -> None:
     for machine in running.machines:
         for run in runs:
-            status, said, _ = machine.request("GET", f"/job/{job}/{run}")
-            assert status == 200, (machine.name, said)
+            status, body, _ = machine.request("GET", f"/job/{job}/{run}")
+            assert status == 200, (machine.name, body)
 
 
-def index_of(answer: Response) -> int:
-    return int(answer[2]["x-slimfaas-index"])
+def index_of(response: HttpResult) -> int:
+    return int(response[2]["x-slimfaas-index"])
 
 
 # Joining -------------------------------------------------------------------------------------------------------------
 
 
-def test_three_nodes_found_one_cluster_and_any_of_them_answers_anything(running: Cluster) -> None:
+def test_any_node_serves_any_request(running: Cluster) -> None:
     views = [machine.cluster() for machine in running.machines]
     assert len({view["ClusterId"] for view in views}) == 1
     assert len({view["Leader"] for view in views}) == 1
@@ -111,26 +111,26 @@ def test_three_nodes_found_one_cluster_and_any_of_them_answers_anything(running:
 
 
 @pytest.mark.slow
-def test_nobody_founds_a_cluster_while_one_of_its_nodes_has_not_been_met(tmp_path: Path) -> None:
+def test_founding_waits_for_all_nodes(tmp_path: Path) -> None:
     with cluster(tmp_path, TRUE) as founding:
-        away = founding["node-2"]
-        away.kill()
+        absent = founding["node-2"]
+        absent.kill()
         for machine in founding.machines[:2]:
-            until(partial(is_waiting_for, machine, away), f"{machine.name} waits for {away.name}")
-        away.start()
+            until(partial(is_waiting_for, machine, absent), f"{machine.name} waits for {absent.name}")
+        absent.start()
         founding.until_ready()
 
 
-def is_waiting_for(machine: Machine, away: Machine) -> bool:
+def is_waiting_for(machine: ClusterMember, absent: ClusterMember) -> bool:
     """Whether the machine says that no cluster can be founded, because it has not met the other one."""
     with suppress(OSError, http.client.HTTPException):
-        status, said, _ = machine.request("GET", "/ready")
-        return status == 503 and f"the cluster is not formed yet; not connected: {away.name}." in said["detail"]
+        status, body, _ = machine.request("GET", "/ready")
+        return status == 503 and f"the cluster is not formed yet; not connected: {absent.name}." in body["detail"]
     return False
 
 
 @pytest.mark.slow
-def test_a_node_that_lost_its_disk_comes_back_by_itself_as_another_incarnation(running: Cluster) -> None:
+def test_node_rejoins_after_disk_loss(running: Cluster) -> None:
     runs = [trigger(machine) for machine in running.machines]
     for machine in running.machines:  # one of them leads
         before = read_log(machine.directory).stat().incarnation
@@ -146,7 +146,7 @@ def test_a_node_that_lost_its_disk_comes_back_by_itself_as_another_incarnation(r
 
 
 @pytest.mark.slow
-def test_a_node_whose_log_was_damaged_sets_it_aside_and_joins_anew(running: Cluster) -> None:
+def test_node_rejoins_after_log_damage(running: Cluster) -> None:
     runs = [trigger(machine) for machine in running.machines for _ in range(10)]
     follower = running.followers()[0]
     before = read_log(follower.directory).stat()
@@ -156,15 +156,15 @@ def test_a_node_whose_log_was_damaged_sets_it_aside_and_joins_anew(running: Clus
 
     follower.start()
     running.until_ready()
-    (said,) = follower.logged("the directory is damaged; it was renamed")
-    aside = follower.directory / said["folder"]
+    (body,) = follower.logged("the directory is damaged; it was renamed")
+    aside = follower.directory / body["folder"]
     assert segment.name in os.listdir(aside)
     assert read_log(follower.directory).stat().incarnation != before.incarnation
     assert_all_know(running, *runs, trigger(follower))
 
 
 @pytest.mark.slow
-def test_a_node_whose_state_differs_ends_and_comes_back_with_an_empty_directory(tmp_path: Path) -> None:
+def test_diverged_node_exits_and_rejoins_empty(tmp_path: Path) -> None:
     with cluster(tmp_path, TRUE, SlimData__SnapshotIntervalEntries="20") as running:
         running.until_ready()
         wrong, right = running.followers()
@@ -192,37 +192,37 @@ def flip_a_byte_in_the_middle(file: Path) -> None:
 
 
 @pytest.mark.slow
-def test_a_node_of_another_cluster_is_refused_and_told_so(running: Cluster, tmp_path: Path) -> None:
-    stranger = running.followers()[0]
-    stranger.stop()
-    own = stranger.directory.rename(tmp_path / "own")
-    with node(stranger.directory, TRUE, SlimData__Name=stranger.name) as alone:
+def test_node_of_another_cluster_is_refused(running: Cluster, tmp_path: Path) -> None:
+    outsider = running.followers()[0]
+    outsider.stop()
+    own = outsider.directory.rename(tmp_path / "own")
+    with node(outsider.directory, TRUE, SlimData__Name=outsider.name) as alone:
         alone.ready()
         alone.stop()
-    foreign = read_log(stranger.directory).stat()
+    foreign = read_log(outsider.directory).stat()
 
-    stranger.start()
-    refusal = f"no connection to {stranger.name} at"
-    others = [machine for machine in running.machines if machine is not stranger]
+    outsider.start()
+    refusal = f"no connection to {outsider.name} at"
+    others = [machine for machine in running.machines if machine is not outsider]
     until(lambda: all(belongs_elsewhere(each, refusal) for each in others), "both others refuse it")
-    assert not stranger.is_ready
-    assert_all_know_but(running, stranger, trigger(others[0]))
-    stranger.stop()
-    assert read_log(stranger.directory).stat().incarnation == foreign.incarnation
+    assert not outsider.is_ready
+    assert_all_know_but(running, outsider, trigger(others[0]))
+    outsider.stop()
+    assert read_log(outsider.directory).stat().incarnation == foreign.incarnation
 
-    shutil.rmtree(stranger.directory)
-    own.rename(stranger.directory)
-    stranger.start()
+    shutil.rmtree(outsider.directory)
+    own.rename(outsider.directory)
+    outsider.start()
     running.until_ready()
 
 
-def belongs_elsewhere(machine: Machine, refusal: str) -> bool:
+def belongs_elsewhere(machine: ClusterMember, refusal: str) -> bool:
     return any("it belongs to another cluster" in message["event"] for message in machine.logged(refusal))
 
 
-def assert_all_know_but(running: Cluster, stranger: Machine, run: str) -> None:
+def assert_all_know_but(running: Cluster, outsider: ClusterMember, run: str) -> None:
     for machine in running.machines:
-        if machine is not stranger:
+        if machine is not outsider:
             assert machine.request("GET", f"/job/true/{run}")[0] == 200
 
 
@@ -230,53 +230,53 @@ def assert_all_know_but(running: Cluster, stranger: Machine, run: str) -> None:
 
 
 @pytest.mark.slow
-def test_a_leader_that_is_told_to_stop_hands_over_and_loses_no_request(running: Cluster) -> None:
-    leader, over = running.leader(), threading.Event()
+def test_leader_shutdown_loses_no_request(running: Cluster) -> None:
+    leader, stop = running.leader(), threading.Event()
     machines = [machine for machine in running.machines for _ in range(5)]
     with ThreadPoolExecutor(len(machines)) as threads:
-        clients = [threads.submit(trigger_until, over, machine) for machine in machines]
+        clients = [threads.submit(trigger_until, stop, machine) for machine in machines]
         try:
             time.sleep(0.5)
             took = leader.stop()
             time.sleep(0.5)
         finally:
-            over.set()
-        told = [client.result() for client in clients]
+            stop.set()
+        results = [client.result() for client in clients]
     assert took < STOP_SECONDS
-    statuses = Counter(status for each in told for status, _ in each)
+    statuses = Counter(status for each in results for status, _ in each)
     assert statuses.keys() == {202}, statuses
     successor = running.leader()
     assert successor is not leader
     leader.start()
     running.until_ready()
-    runs = [run for each in told for _, run in each]
+    runs = [run for each in results for _, run in each]
     assert len(set(runs)) == len(runs)
     assert_all_know(running, *random.Random(1).sample(runs, 50))
     assert set(runs) <= all_runs(successor)
 
 
-def trigger_until(over: threading.Event, machine: Machine) -> list[tuple[int, str]]:
+def trigger_until(stop: threading.Event, machine: ClusterMember) -> list[tuple[int, str]]:
     """Trigger on one connection until the node closes it between two requests.
 
     Returns the status and id of each answer.
     """
-    connection, told = http.client.HTTPConnection(LOOPBACK, machine.port, timeout=20), list[tuple[int, str]]()
-    while not over.is_set():
+    connection, results = http.client.HTTPConnection(LOOPBACK, machine.port, timeout=20), list[tuple[int, str]]()
+    while not stop.is_set():
         try:
             connection.request("POST", "/job/true", b"{}")
-            answer = connection.getresponse()
+            response = connection.getresponse()
         except (ConnectionError, http.client.RemoteDisconnected):
             break
-        said = json.loads(answer.read())
-        told.append((answer.status, said.get("Id", said)))
-        if answer.will_close:
+        body = json.loads(response.read())
+        results.append((response.status, body.get("Id", body)))
+        if response.will_close:
             break
         time.sleep(0.02)
     connection.close()
-    return told
+    return results
 
 
-def all_runs(machine: Machine) -> set[str]:
+def all_runs(machine: ClusterMember) -> set[str]:
     found, path = set[str](), "/job/true"
     while path:
         status, rows, headers = machine.request("GET", path)
@@ -287,50 +287,50 @@ def all_runs(machine: Machine) -> set[str]:
 
 
 @pytest.mark.slow
-def test_who_follows_a_node_that_is_killed_misses_nothing_at_another(running: Cluster) -> None:
+def test_events_follow_fails_over_without_gaps(running: Cluster) -> None:
     leader, (first, last) = running.leader(), running.followers()
     begin = index_of(first.request("GET", "/job/true")) + 1
-    with following([first, leader, last], begin) as told:  # the reader tries them in this order
-        until_told(told, [trigger(machine) for _ in range(20) for machine in running.machines])
+    with following([first, leader, last], begin) as results:  # the reader tries them in this order
+        wait_for_events(results, [trigger(machine) for _ in range(20) for machine in running.machines])
         first.kill()
-        until_told(told, [trigger(machine) for _ in range(20) for machine in (leader, last)])
+        wait_for_events(results, [trigger(machine) for _ in range(20) for machine in (leader, last)])
         first.start()
         running.until_ready()
         leader.kill()
-        until_told(told, [trigger(machine) for _ in range(20) for machine in (first, last)])
+        wait_for_events(results, [trigger(machine) for _ in range(20) for machine in (first, last)])
     read = slimjobs(
         "log", "cat", "--json", "--from", str(begin), "--directory", str(last.directory)
     ).stdout.splitlines()
-    assert told == read[: len(told)]
+    assert results == read[: len(results)]
 
 
 @contextmanager
-def following(machines: Sequence[Machine], begin: int) -> Iterator[list[str]]:
+def following(machines: Sequence[ClusterMember], begin: int) -> Iterator[list[str]]:
     """The lines that `slimjobs events --follow` prints during this block."""
     urls = ",".join(f"http://{LOOPBACK}:{machine.port}" for machine in machines)
     command = [*SLIMJOBS, "events", "--follow", "--json", "--from", str(begin), "--url", urls]
-    told: list[str] = []
+    results: list[str] = []
     with subprocess.Popen(command, env=environment({}), stdout=subprocess.PIPE, text=True) as reader:
         assert reader.stdout is not None
-        listener = threading.Thread(target=lambda lines: told.extend(map(str.rstrip, lines)), args=(reader.stdout,))
+        listener = threading.Thread(target=lambda lines: results.extend(map(str.rstrip, lines)), args=(reader.stdout,))
         listener.start()
         try:
-            yield told
+            yield results
         finally:
             reader.kill()
             listener.join()
 
 
-def until_told(told: Sequence[str], runs: Sequence[str]) -> None:
+def wait_for_events(results: Sequence[str], runs: Sequence[str]) -> None:
     """Wait for an event of the last of these runs. Events come in the order of the log, so the others have come too."""
-    until(lambda: any(runs[-1] in line for line in reversed(told)), "the reader is told of the last run")
+    until(lambda: any(runs[-1] in line for line in reversed(results)), "the reader is told of the last run")
 
 
 # No majority ---------------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.slow
-def test_a_node_that_is_left_alone_does_nothing_says_so_and_shows_what_it_has(running: Cluster) -> None:
+def test_minority_serves_only_stale_reads(running: Cluster) -> None:
     survivor = running.followers()[0]
     run = trigger(survivor, "held")
     survivor.request("GET", f"/job/held/{run}")
@@ -344,13 +344,13 @@ def test_a_node_that_is_left_alone_does_nothing_says_so_and_shows_what_it_has(ru
         "it knows: nobody can have done what it is asked from now on",
     )
     one = f"/job/held/{run}"
-    questions = (("POST", "/job/true"), ("GET", one), ("GET", "/job/held"), ("DELETE", one))
-    with ThreadPoolExecutor(len(questions)) as threads:
-        for told in [threads.submit(refused_after, survivor, *question) for question in questions]:
-            assert PATIENCE_SECONDS - 0.5 < told.result() < PATIENCE_SECONDS + 1.5
-    status, said, _ = survivor.request("GET", "/ready")
-    away = ", ".join(sorted(machine.name for machine in others))
-    assert (status, said["detail"]) == (503, f"This node is not ready: no leader is known; not reachable: {away}.")
+    requests = (("POST", "/job/true"), ("GET", one), ("GET", "/job/held"), ("DELETE", one))
+    with ThreadPoolExecutor(len(requests)) as threads:
+        for results in [threads.submit(refused_after, survivor, *request) for request in requests]:
+            assert LEADER_WAIT_SECONDS - 0.5 < results.result() < LEADER_WAIT_SECONDS + 1.5
+    status, body, _ = survivor.request("GET", "/ready")
+    absent = ", ".join(sorted(machine.name for machine in others))
+    assert (status, body["detail"]) == (503, f"This node is not ready: no leader is known; not reachable: {absent}.")
     assert survivor.request("GET", "/health")[0] == 200
     status, rows, _ = survivor.request("GET", "/job/held?consistency=stale")
     assert (status, run in {row["Id"] for row in rows}) == (200, True)
@@ -362,38 +362,38 @@ def test_a_node_that_is_left_alone_does_nothing_says_so_and_shows_what_it_has(ru
     running.until_ready()
 
 
-def refused_after(machine: Machine, method: str, path: str) -> float:
+def refused_after(machine: ClusterMember, method: str, path: str) -> float:
     """Check that this is refused as certainly not done, with `Retry-After`. Returns how many seconds that took."""
-    begun = time.monotonic()
-    status, said, headers = machine.request(method, path, {} if method == "POST" else None)
-    assert (status, "retry-after" in headers) == (503, True), (path, said)
-    return time.monotonic() - begun
+    started = time.monotonic()
+    status, body, headers = machine.request(method, path, {} if method == "POST" else None)
+    assert (status, "retry-after" in headers) == (503, True), (path, body)
+    return time.monotonic() - started
 
 
-def test_a_leader_that_is_cut_off_promises_nothing_and_another_one_leads(running: Cluster) -> None:
+def test_isolated_leader_is_replaced(running: Cluster) -> None:
     leader = running.leader()
     others = [machine for machine in running.machines if machine is not leader]
     running.network.isolate(leader.name, Cut.SILENT)
     with ThreadPoolExecutor(2) as threads:
-        begun = time.monotonic()
-        promise = threads.submit(leader.request, "POST", "/job/held", {})
-        look = threads.submit(leader.request, "GET", "/job/held")
+        started = time.monotonic()
+        write = threads.submit(leader.request, "POST", "/job/held", {})
+        read = threads.submit(leader.request, "GET", "/job/held")
         assert others[0].cluster(stale=True)["Leader"] == leader.name, "it is not known yet"
         run = trigger(others[0])
-        assert time.monotonic() - begun < FAILOVER_SECONDS
-        status, said, _ = promise.result()
-        assert (status, look.result()[0]) == (504, 503), said
+        assert time.monotonic() - started < FAILOVER_SECONDS
+        status, body, _ = write.result()
+        assert (status, read.result()[0]) == (504, 503), body
 
-    maybe = said["Id"]
+    unknown_run = body["Id"]
     running.network.heal()
     running.until_ready()
     assert_all_know(running, run)
-    assert {machine.request("GET", f"/job/held/{maybe}")[0] for machine in running.machines} == {404}
+    assert {machine.request("GET", f"/job/held/{unknown_run}")[0] for machine in running.machines} == {404}
     assert running.leader() is not leader
 
 
 @pytest.mark.slow
-def test_a_leader_that_is_heard_but_hears_nobody_gives_way(running: Cluster) -> None:
+def test_leader_that_receives_nothing_steps_down(running: Cluster) -> None:
     leader = running.leader()
     others = [machine for machine in running.machines if machine is not leader]
     for other in others:
@@ -423,7 +423,7 @@ GARBAGE: Final = (
 )
 
 
-WRONG: Final = (
+INVALID_BODIES: Final = (
     {"Resources": {"Requests": {"cpu": "much"}}},
     {"Resources": {"Limits": {"cpu": "-1"}}},
     {"DependsOn": ["No Service"]},
@@ -432,25 +432,25 @@ WRONG: Final = (
 )
 
 
-def test_what_cannot_be_taken_is_refused_at_any_node_and_ends_none(running: Cluster) -> None:
+def test_invalid_request_is_refused_at_every_node(running: Cluster) -> None:
     before = running.leader().cluster()["Term"]
     for machine in running.machines:
-        for body in WRONG:
+        for body in INVALID_BODIES:
             assert machine.request("POST", "/job/true", body)[0] == 400, (machine.name, body)
             assert machine.request("POST", "/job-schedules/true", {"Schedule": "@yearly", **body})[0] == 400
         assert_all_know(running, trigger(machine))
     assert running.leader().cluster()["Term"] == before, "nobody had to be elected"
 
 
-def test_garbage_at_the_port_for_peers_ends_its_connection_and_nothing_else(running: Cluster) -> None:
+def test_garbage_at_peer_port_is_harmless(running: Cluster) -> None:
     before = running.leader().cluster()["Term"]
     waiting = [socket.create_connection((LOOPBACK, machine.raft_port)) for machine in running.machines]
     for machine in running.machines:
         for garbage in GARBAGE:
-            with socket.create_connection((LOOPBACK, machine.raft_port), timeout=20) as stranger, suppress(OSError):
-                stranger.sendall(garbage)
-                stranger.shutdown(socket.SHUT_WR)
-                while stranger.recv(4096):
+            with socket.create_connection((LOOPBACK, machine.raft_port), timeout=20) as outsider, suppress(OSError):
+                outsider.sendall(garbage)
+                outsider.shutdown(socket.SHUT_WR)
+                while outsider.recv(4096):
                     pass
         assert_all_know(running, trigger(machine))
     for each in waiting:

@@ -26,12 +26,12 @@ OTHER_ADDRESS = "127.0.0.9"
 TLS_ALERT = 21
 
 
-def greet(machine, source):
+def send_hello(machine, source):
     """Greets a node in plaintext as node-2, from this address. Returns its greeting or refusal; None if it closes."""
-    greeting = Hello(PROTOCOL, "", "node-2", 77, empty=True, guest=False, level=2, version="test")
+    hello = Hello(PROTOCOL, "", "node-2", 77, empty=True, guest=False, level=2, version="test")
     frames = FrameReader()
     with socket.create_connection((LOOPBACK, machine.raft_port), 10, (source, 0)) as connection:
-        connection.sendall(frame(msgspec.msgpack.encode(greeting)))
+        connection.sendall(frame(msgspec.msgpack.encode(hello)))
         try:
             while (body := frames.take()) is None:
                 if not (received := connection.recv(4096)) or received[0] == TLS_ALERT:
@@ -62,7 +62,7 @@ def is_listening(machine):
 
 
 def assert_refuses_other_address(machine):
-    refusal = greet(machine, OTHER_ADDRESS)
+    refusal = send_hello(machine, OTHER_ADDRESS)
     assert isinstance(refusal, str), refusal
     assert OTHER_ADDRESS in refusal
     assert f"{SETTING}=false" in refusal
@@ -78,11 +78,11 @@ def test_new_cluster_checks_addresses(tmp_path):
 
         start_alone(node)
         assert_refuses_other_address(node)
-        assert isinstance(greet(node, LOOPBACK), Hello)
+        assert isinstance(send_hello(node, LOOPBACK), Hello)
         node.stop()
 
         start_alone(node, **{SETTING: "false"})
-        assert isinstance(greet(node, OTHER_ADDRESS), Hello)
+        assert isinstance(send_hello(node, OTHER_ADDRESS), Hello)
         node.stop()
 
         shutil.rmtree(node.directory)
@@ -108,7 +108,7 @@ def test_upgraded_cluster_behind_nat_warns_and_replaces_a_member(tmp_path):
         nodes.stop_all()
 
         start_alone(node)
-        assert isinstance(greet(node, OTHER_ADDRESS), Hello)
+        assert isinstance(send_hello(node, OTHER_ADDRESS), Hello)
         node.stop()
 
         start_alone(node, **{SETTING: "true"})
@@ -156,7 +156,7 @@ def test_move_to_tls_under_load(tmp_path):
         deleted = {each.id for each in load.history.deleted}
         assert accepted - deleted
         assert {leader.request("GET", f"/job/held/{run}")[0] for run in accepted - deleted} == {200}
-        assert [greet(machine, LOOPBACK) for machine in nodes.machines] == [None, None, None]
+        assert [send_hello(machine, LOOPBACK) for machine in nodes.machines] == [None, None, None]
 
 
 def assert_all_accept(machines):

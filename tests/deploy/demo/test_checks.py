@@ -17,28 +17,28 @@ def row(attempts: int = 1, status: str = "Succeeded", reason: str = "") -> dict[
     return {"Id": "a", "Status": status, "Attempts": attempts, "Reason": reason}
 
 
-def verdict(lines: Iterable[str], *rows: dict[str, Any] | None, older: bool = False) -> list[str]:
+def failures(lines: Iterable[str], *rows: dict[str, Any] | None, older: bool = False) -> list[str]:
     """The reported problems of run `a`, when the nodes list these rows."""
     accepted, before = ([], ["a"]) if older else (["a"], [])
     listed = {f"node-{number}": {"a": each} if each else {} for number, each in enumerate(rows)}
     return list(failed_checks(accepted, before, listed, count_processes(list(lines))))
 
 
-def test_a_run_that_ran_once_and_succeeded_on_every_node_keeps_every_promise() -> None:
-    assert verdict(ONCE, row(), row(), row()) == []
+def test_successful_run_passes() -> None:
+    assert failures(ONCE, row(), row(), row()) == []
 
 
-def test_a_run_from_before_may_have_had_another_attempt() -> None:
-    assert verdict(TWICE, row(2), older=True) == []
-    assert verdict(ONCE, row(2), older=True) == [], "its process was ended before it had written anything"
+def test_older_run_may_have_two_attempts() -> None:
+    assert failures(TWICE, row(2), older=True) == []
+    assert failures(ONCE, row(2), older=True) == [], "its process was ended before it had written anything"
 
 
-def test_a_run_that_ended_twice_is_told_even_if_it_is_from_before() -> None:
-    assert verdict((*ONCE, *ONCE), row(1), older=True) == ["a ran 2 times, in 1 attempts"]
+def test_older_run_must_not_run_twice() -> None:
+    assert failures((*ONCE, *ONCE), row(1), older=True) == ["a ran 2 times, in 1 attempts"]
 
 
 @pytest.mark.parametrize(
-    ("lines", "rows", "told"),
+    ("lines", "rows", "expected"),
     [
         (ONCE, [row(), None], "a was accepted, but node-1 does not know it"),
         (ONCE, [row(), row(status="Queued")], "a is not the same on every node"),
@@ -49,9 +49,9 @@ def test_a_run_that_ended_twice_is_told_even_if_it_is_from_before() -> None:
         ((), [row()], "a is reported as succeeded, but none of its processes finished"),
     ],
 )
-def test_what_was_not_kept_is_told(lines: tuple[str, ...], rows: list[dict[str, Any] | None], told: str) -> None:
-    assert verdict(lines, *rows) == [told]
+def test_failed_check_is_reported(lines: tuple[str, ...], rows: list[dict[str, Any] | None], expected: str) -> None:
+    assert failures(lines, *rows) == [expected]
 
 
-def test_a_run_that_no_node_knows_is_told_for_each() -> None:
-    assert len(verdict(ONCE, None, None, None)) == 3
+def test_lost_run_is_reported_for_each_node() -> None:
+    assert len(failures(ONCE, None, None, None)) == 3

@@ -23,29 +23,29 @@ PORT = 5000
 class Demo:
     """A demonstration as a process. Its output goes to files, which can be read at any moment."""
 
-    def __init__(self, place: Path, *arguments: str, **settings: str) -> None:
-        self._shown, self._told = place / "stdout", place / "stderr"
-        with self._shown.open("w") as stdout, self._told.open("w") as stderr:
+    def __init__(self, directory: Path, *arguments: str, **settings: str) -> None:
+        self._stdout, self._stderr = directory / "stdout", directory / "stderr"
+        with self._stdout.open("w") as stdout, self._stderr.open("w") as stderr:
             self.process = subprocess.Popen(
-                [*SLIMJOBS, "demo", "--directory", str(place / "data"), *arguments],
+                [*SLIMJOBS, "demo", "--directory", str(directory / "data"), *arguments],
                 env=environment({"PYTHONUNBUFFERED": "1", **settings}),
                 stdout=stdout,
                 stderr=stderr,
             )
 
     @property
-    def shown(self) -> str:
-        return self._shown.read_text()
+    def stdout(self) -> str:
+        return self._stdout.read_text()
 
     @property
-    def told(self) -> str:
-        return self._told.read_text()
+    def stderr(self) -> str:
+        return self._stderr.read_text()
 
-    def until_shown(self, pattern: str, times: int = 1) -> None:
+    def wait_for_output(self, pattern: str, times: int = 1) -> None:
         def is_shown() -> bool:
             over = self.process.poll() is not None
-            found = len(re.findall(pattern, self.shown)) >= times
-            assert found or not over, (pattern, self.process.returncode, self.shown, self.told)
+            found = len(re.findall(pattern, self.stdout)) >= times
+            assert found or not over, (pattern, self.process.returncode, self.stdout, self.stderr)
             return found
 
         until(is_shown, f"{pattern} is shown {times} times", DEMO_SECONDS)
@@ -55,9 +55,9 @@ class Demo:
 
 
 @contextmanager
-def demonstration(place: Path, *arguments: str, **settings: str) -> Iterator[Demo]:
-    place.mkdir(exist_ok=True)
-    started = Demo(place, *arguments, **settings)
+def demonstration(directory: Path, *arguments: str, **settings: str) -> Iterator[Demo]:
+    directory.mkdir(exist_ok=True)
+    started = Demo(directory, *arguments, **settings)
     try:
         yield started
     finally:
@@ -65,37 +65,37 @@ def demonstration(place: Path, *arguments: str, **settings: str) -> Iterator[Dem
         started.process.wait()
 
 
-def pid_of(name: str, shown: str) -> int:
+def pid_of(name: str, output: str) -> int:
     """The process id of a node or of the runner, as shown at the start."""
-    return int(re.findall(rf"^  {name}  \S+  pid (\d+)", shown, re.MULTILINE)[0])
+    return int(re.findall(rf"^  {name}  \S+  pid (\d+)", output, re.MULTILINE)[0])
 
 
-def running_at_most(shown: str) -> int:
+def max_running(output: str) -> int:
     """The most runs that held a slot at the same time, as shown."""
     most, occupied = 0, set[str]()
-    for run, state in re.findall(r"^  (\w{16})  (\w+)", shown, re.MULTILINE):
+    for run, state in re.findall(r"^  (\w{16})  (\w+)", output, re.MULTILINE):
         occupied = occupied | {run} if state in ("pending", "running") else occupied - {run}
         most = max(most, len(occupied))
     return most
 
 
-def in_order(shown: str, *patterns: str) -> list[str]:
+def in_order(output: str, *patterns: str) -> list[str]:
     """What the groups of these patterns match, each pattern after the one before it."""
-    match = re.search(".*?".join(patterns), shown, re.DOTALL)
-    assert match is not None, shown
+    match = re.search(".*?".join(patterns), output, re.DOTALL)
+    assert match is not None, output
     return list(match.groups())
 
 
-def witnesses(place: Path, word: str) -> list[str]:
+def recorded_runs(directory: Path, word: str) -> list[str]:
     """The runs whose processes wrote that they `began` or `ended`, once for each process."""
-    return re.findall(rf"(\w{{16}}) {word}\n", (place / "data" / "witnessed").read_text())
+    return re.findall(rf"(\w{{16}}) {word}\n", (directory / "data" / "witnessed").read_text())
 
 
 # What it shows --------------------------------------------------------------------------------------------------------
 
 
-def test_the_leader_is_killed_while_runs_run_and_all_is_well(tmp_path: Path) -> None:
-    disturbing = {
+def test_demo_survives_the_leaders_death(tmp_path: Path) -> None:
+    unrelated = {
         "SlimFaas__Orchestrator": "Kubernetes",
         "SlimFaas__JobsConfiguration": "{ no json",
         "SlimFaas__HttpPort": "none",
@@ -103,13 +103,13 @@ def test_the_leader_is_killed_while_runs_run_and_all_is_well(tmp_path: Path) -> 
         "SlimData__Directory": str(tmp_path / "elsewhere"),
         "SLIMDATA__PEERS": "nobody",
     }
-    with demonstration(tmp_path, "--exit-when-done", **disturbing) as demo:
-        demo.until_shown("accepted by", 9)
+    with demonstration(tmp_path, "--exit-when-done", **unrelated) as demo:
+        demo.wait_for_output("accepted by", 9)
         children = descendants(demo.process.pid)
         assert demo.exit_code() == 0
-        assert demo.told == ""
+        assert demo.stderr == ""
         leader, killed, ms, *_, back, _, _ = in_order(
-            demo.shown,
+            demo.stdout,
             r"fibonacci1  was asleep and has been started for them: it answers on port \d+\n.*\w{16}  running",
             r"\n(node-\d) is the leader, and 3 runs are running: kill -9 (\d+)",
             r"accepted by the other nodes (\d+) ms later",
@@ -118,53 +118,53 @@ def test_the_leader_is_killed_while_runs_run_and_all_is_well(tmp_path: Path) -> 
             r"(node-\d) has been restarted, pid (\d+)",
             r"has caught up \S+ s after its start: it had missed (\d+) records",
         )
-        assert PORT <= int(in_order(demo.shown, r"node-0  http://127\.0\.0\.1:(\d+) ")[0]) <= PORT + 100
-        assert int(killed) == pid_of(leader, demo.shown)
+        assert PORT <= int(in_order(demo.stdout, r"node-0  http://127\.0\.0\.1:(\d+) ")[0]) <= PORT + 100
+        assert int(killed) == pid_of(leader, demo.stdout)
         assert back == leader
         assert int(ms) < 10_000
-        assert "All 9 runs have ended: none was lost, none ran twice, none failed." in demo.shown
-        assert len(set(re.findall(r"(\w{16})  succeeded: fibonacci", demo.shown))) == 9
-        assert running_at_most(demo.shown) == 3
-        assert len(re.findall(r"^ node-\d .* yes ", demo.shown, re.MULTILINE)) == 3
+        assert "All 9 runs have ended: none was lost, none ran twice, none failed." in demo.stdout
+        assert len(set(re.findall(r"(\w{16})  succeeded: fibonacci", demo.stdout))) == 9
+        assert max_running(demo.stdout) == 3
+        assert len(re.findall(r"^ node-\d .* yes ", demo.stdout, re.MULTILINE)) == 3
         until(lambda: not any(map(alive, children)), "nothing is left")
     assert not (tmp_path / "elsewhere").exists()
-    assert len(witnesses(tmp_path, "ended")) == 9
+    assert len(recorded_runs(tmp_path, "ended")) == 9
 
 
 @pytest.mark.slow
-def test_it_is_killed_and_started_again_and_what_broke_is_told(tmp_path: Path) -> None:
+def test_demo_resumes_after_sigkill(tmp_path: Path) -> None:
     with demonstration(tmp_path) as first:
-        first.until_shown(" running\n", 3)
+        first.wait_for_output(" running\n", 3)
         children = descendants(first.process.pid)
-        (all_of_it,) = re.findall(r"kill -9 (\d+) +kills everything", first.shown)
-        assert int(all_of_it) == first.process.pid
-        os.kill(int(all_of_it), signal.SIGKILL)
+        (demo_pid,) = re.findall(r"kill -9 (\d+) +kills everything", first.stdout)
+        assert int(demo_pid) == first.process.pid
+        os.kill(int(demo_pid), signal.SIGKILL)
         assert first.exit_code() == -signal.SIGKILL
-        accepted = set(re.findall(r"(\w{16})  accepted", first.shown))
+        accepted = set(re.findall(r"(\w{16})  accepted", first.stdout))
         assert len(accepted) == 8
         until(lambda: not any(map(alive, children)), "no child outlives it", 5)
     with demonstration(tmp_path, "--exit-when-done") as second:
-        second.until_shown("accepted by the other nodes")
-        assert re.search(r"Recovered: 8 earlier runs, [1-8] of them not ended yet", second.shown)
-        (newest,) = re.findall(r"(\w{16})  accepted by the other nodes", second.shown)
-        until(lambda: newest in witnesses(tmp_path, "began"), "a process of it runs", DEMO_SECONDS)
-        os.kill(pid_of("runner", second.shown), signal.SIGKILL)
+        second.wait_for_output("accepted by the other nodes")
+        assert re.search(r"Recovered: 8 earlier runs, [1-8] of them not ended yet", second.stdout)
+        (newest,) = re.findall(r"(\w{16})  accepted by the other nodes", second.stdout)
+        until(lambda: newest in recorded_runs(tmp_path, "began"), "a process of it runs", DEMO_SECONDS)
+        os.kill(pid_of("runner", second.stdout), signal.SIGKILL)
         assert second.exit_code() == 1
-        assert "runner (pid" in second.shown
-        assert f"{newest} took 2 attempts" in second.told
-        assert not any(run in second.told for run in accepted)
-    assert accepted | {newest} <= set(witnesses(tmp_path, "ended"))
+        assert "runner (pid" in second.stdout
+        assert f"{newest} took 2 attempts" in second.stderr
+        assert not any(run in second.stderr for run in accepted)
+    assert accepted | {newest} <= set(recorded_runs(tmp_path, "ended"))
 
 
 @pytest.mark.slow
-def test_it_takes_the_next_free_ports_and_its_lines_to_try_work(tmp_path: Path) -> None:
+def test_demo_uses_free_ports_and_its_hints_work(tmp_path: Path) -> None:
     with (
         socket.create_server(("127.0.0.1", 0)) as taken,
         demonstration(tmp_path, "--port", str(taken.getsockname()[1])) as demo,
     ):
-        demo.until_shown("accepted by")
+        demo.wait_for_output("accepted by")
         trigger, job, runs, node = in_order(
-            demo.shown,
+            demo.stdout,
             r"\n  curl -X POST (http://127\S+)/(job/fibonacci) -d '{\"Args\": \[\"50\"\]}'",
             r"\n  curl (http://127\S+)/job/fibonacci",
             r"\n  kill -9 (\d+) +kills one node",
@@ -173,22 +173,22 @@ def test_it_takes_the_next_free_ports_and_its_lines_to_try_work(tmp_path: Path) 
         run_id = Client(trigger).request("POST", f"/{job}", {"Args": ["50"]}).body["Id"]
         assert run_id in [row["Id"] for row in Client(runs).request("GET", f"/{job}").body]
         os.kill(int(node), signal.SIGKILL)
-        demo.until_shown(rf"node-2 \(pid {node}\) was killed from outside; restarting it")
+        demo.wait_for_output(rf"node-2 \(pid {node}\) was killed from outside; restarting it")
         demo.process.send_signal(signal.SIGINT)
         assert demo.exit_code() == 0
-        assert demo.told == ""
+        assert demo.stderr == ""
 
 
 @pytest.mark.slow
-def test_a_second_one_in_the_same_directory_is_told_that_it_is_taken(tmp_path: Path) -> None:
+def test_second_demo_in_a_directory_exits_3(tmp_path: Path) -> None:
     with demonstration(tmp_path) as first:
-        first.until_shown("started")
-        second_place = tmp_path / "second"
-        second_place.mkdir()
-        (second_place / "data").symlink_to(tmp_path / "data")
-        with demonstration(second_place) as second:
+        first.wait_for_output("started")
+        second_directory = tmp_path / "second"
+        second_directory.mkdir()
+        (second_directory / "data").symlink_to(tmp_path / "data")
+        with demonstration(second_directory) as second:
             assert second.exit_code() == 3
-            assert re.fullmatch(r"slimjobs: the directory \S+ is held by process \d+ .*\n", second.told)
+            assert re.fullmatch(r"slimjobs: the directory \S+ is held by process \d+ .*\n", second.stderr)
 
 
 # How it ends ----------------------------------------------------------------------------------------------------------
@@ -196,26 +196,26 @@ def test_a_second_one_in_the_same_directory_is_told_that_it_is_taken(tmp_path: P
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_it_may_be_stopped_before_anything_is_ready(tmp_path: Path, number: signal.Signals) -> None:
+def test_demo_stops_during_startup(tmp_path: Path, number: signal.Signals) -> None:
     with demonstration(tmp_path, "--exit-when-done") as demo:
-        demo.until_shown("Starting three nodes")
+        demo.wait_for_output("Starting three nodes")
         demo.process.send_signal(number)
         assert demo.exit_code() == 0
-        assert demo.told == ""
+        assert demo.stderr == ""
 
 
 @pytest.mark.slow
-def test_a_process_that_cannot_start_ends_it_with_that_ones_words_and_exit_code(tmp_path: Path) -> None:
+def test_demo_reports_a_childs_failure(tmp_path: Path) -> None:
     objects = tmp_path / "data" / "runner" / "objects"
     objects.mkdir(parents=True)
     (objects / "torn.json").write_bytes(b"{")
     with demonstration(tmp_path) as demo:
         assert demo.exit_code() == 4
-        assert re.fullmatch(r"slimjobs: runner: .*torn\.json.*\n", demo.told)
+        assert re.fullmatch(r"slimjobs: runner: .*torn\.json.*\n", demo.stderr)
 
 
 @pytest.mark.slow
-def test_it_ends_without_a_traceback_when_its_reader_leaves(tmp_path: Path) -> None:
+def test_demo_ends_quietly_if_stdout_closes(tmp_path: Path) -> None:
     process = subprocess.Popen(
         [*SLIMJOBS, "demo", "--directory", str(tmp_path)],
         env=environment({}),

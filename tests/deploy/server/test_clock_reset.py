@@ -25,7 +25,7 @@ def output(*arguments):
 
 
 @pytest.mark.slow
-def test_reset_clock_recovers_a_node_and_its_log_stays_readable(tmp_path):
+def test_reset_clock_keeps_the_log_readable(tmp_path):
     settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__JobsConfiguration": configuration(JOBS)}
     wrong = Node(settings, program=A_DAY_AHEAD)
     try:
@@ -52,7 +52,7 @@ def test_reset_clock_recovers_a_node_and_its_log_stays_readable(tmp_path):
     replayed = output("replay", "--at", str(int(time.time() * 1000)), "--job", "asleep", *directory)
     assert late in replayed
     assert early not in replayed
-    story = output("explain", f"asleep/{early}", *directory).splitlines()
+    lines = output("explain", f"asleep/{early}", *directory).splitlines()
     words = ("RunEnqueued", "waited", "ClockReset", "RunDeleted")
-    assert [word for word, line in zip(words, story, strict=True) if word in line] == list(words)
-    assert "waited -" not in story[1]
+    assert [word for word, line in zip(words, lines, strict=True) if word in line] == list(words)
+    assert "waited -" not in lines[1]

@@ -53,7 +53,7 @@ def test_copy_of_node_spares_live_job(tmp_path):
         assert live.row("stay", run)["Status"] == "Running"
 
 
-def test_process_of_the_release_is_spared_while_kept_and_ended_as_an_orphan(tmp_path):
+def test_released_process_is_ended_only_as_an_orphan(tmp_path):
     release, live = extract_release(tmp_path / "release"), tmp_path / "live"
     definitions = jobs(tmp_path)
     definitions["stay"]["Command"][-1] = f"sleep 60 & echo $! >> {tmp_path}/pids; wait"

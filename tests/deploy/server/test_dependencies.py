@@ -23,7 +23,7 @@ from tests.deploy.cluster.support.machines import free_ports
 from tests.deploy.support.nodes import Node, alive, descendants, node, until
 
 # Like LISTENING, but it waits for a file first.
-WHEN_TOLD: Final = f"""
+GATED: Final = f"""
 import os, sys, time
 with open(os.path.join(sys.argv[2], "begun"), "a") as begun:
     begun.write("once\\n")
@@ -34,9 +34,11 @@ while not os.path.exists(os.path.join(sys.argv[2], "go")):
 LONG: Final = 300
 
 
-def a_service(place: Path, port: int, program: str = LISTENING, sleep_after: int = LONG) -> Mapping[str, Any]:
+def service_definition(
+    directory: Path, port: int, program: str = LISTENING, sleep_after: int = LONG
+) -> Mapping[str, Any]:
     return {
-        "Command": [sys.executable, "-I", "-S", "-c", program, str(port), str(place)],
+        "Command": [sys.executable, "-I", "-S", "-c", program, str(port), str(directory)],
         "ReadyPort": port,
         "TimeoutSecondBeforeSetReplicasMin": sleep_after,
     }
@@ -49,31 +51,34 @@ def configured(service: Mapping[str, Any]) -> str:
 
 
 @contextmanager
-def a_node(place: Path, service: Mapping[str, Any], **settings: str) -> Iterator[Node]:
+def node_with_service(directory: Path, service: Mapping[str, Any], **settings: str) -> Iterator[Node]:
     given = {"SlimFaas__JobsConfiguration": configured(service), "SlimFaas__BackoffSeconds": "0.05"}
-    with node(place / "data", **{**given, **settings}) as running:
+    with node(directory / "data", **{**given, **settings}) as running:
         yield running
 
 
-def why(running: Node, run_id: str) -> list[str]:
+def wait_reasons(running: Node, run_id: str) -> list[str]:
     return [reason["Detail"] for reason in running.row("fibonacci", run_id).get("Why", [])]
 
 
-def until_started(place: Path, processes: int) -> None:
-    until(lambda: len(started(place)) >= processes, f"{processes} processes were started")
+def until_started(directory: Path, processes: int) -> None:
+    until(lambda: len(started(directory)) >= processes, f"{processes} processes were started")
 
 
 def until_waits(running: Node, run_id: str, reason: str) -> None:
-    said = f"'fibonacci1' is not ready: {reason}"
-    until(lambda: any(detail.startswith(said) for detail in why(running, run_id)), f"{run_id} waits: {reason}")
+    expected = f"'fibonacci1' is not ready: {reason}"
+    until(
+        lambda: any(detail.startswith(expected) for detail in wait_reasons(running, run_id)),
+        f"{run_id} waits: {reason}",
+    )
 
 
 # Waking and sleeping --------------------------------------------------------------------------------------------------
 
 
-def test_a_service_is_woken_for_a_run_that_waits_and_says_so_until_it_answers(tmp_path: Path) -> None:
+def test_service_is_scaled_up_for_a_waiting_run(tmp_path: Path) -> None:
     port = free_port()
-    with a_node(tmp_path, a_service(tmp_path, port, WHEN_TOLD)) as running:
+    with node_with_service(tmp_path, service_definition(tmp_path, port, GATED)) as running:
         running.ready()
         assert not (tmp_path / "begun").exists()
         run_id = running.trigger("fibonacci")
@@ -87,8 +92,8 @@ def test_a_service_is_woken_for_a_run_that_waits_and_says_so_until_it_answers(tm
 
 
 @pytest.mark.slow
-def test_a_service_sleeps_again_when_nobody_has_needed_it_for_a_while(tmp_path: Path) -> None:
-    with a_node(tmp_path, a_service(tmp_path, free_port(), sleep_after=1)) as running:
+def test_idle_service_is_scaled_down(tmp_path: Path) -> None:
+    with node_with_service(tmp_path, service_definition(tmp_path, free_port(), sleep_after=1)) as running:
         running.until_status("fibonacci", running.trigger("fibonacci"), "Succeeded")
         (pid,) = started(tmp_path)
         until(lambda: not alive(pid), "it is scaled to 0")
@@ -97,8 +102,8 @@ def test_a_service_sleeps_again_when_nobody_has_needed_it_for_a_while(tmp_path: 
 
 
 @pytest.mark.slow
-def test_one_that_is_awake_is_not_started_again_for_the_next_run(tmp_path: Path) -> None:
-    with a_node(tmp_path, a_service(tmp_path, free_port())) as running:
+def test_running_service_is_reused(tmp_path: Path) -> None:
+    with node_with_service(tmp_path, service_definition(tmp_path, free_port())) as running:
         for _ in range(3):
             running.until_status("fibonacci", running.trigger("fibonacci"), "Succeeded")
         assert len(started(tmp_path)) == 1
@@ -108,18 +113,18 @@ def test_one_that_is_awake_is_not_started_again_for_the_next_run(tmp_path: Path)
 
 
 @pytest.mark.slow
-def test_a_service_that_dies_is_back_for_the_next_run(tmp_path: Path) -> None:
-    with a_node(tmp_path, a_service(tmp_path, free_port())) as running:
-        for lives in (1, 2, 3):
+def test_dead_service_is_restarted(tmp_path: Path) -> None:
+    with node_with_service(tmp_path, service_definition(tmp_path, free_port())) as running:
+        for starts in (1, 2, 3):
             running.until_status("fibonacci", running.trigger("fibonacci"), "Succeeded")
-            assert len(started(tmp_path)) == lives
+            assert len(started(tmp_path)) == starts
             os.kill(started(tmp_path)[-1], signal.SIGKILL)
-            until_started(tmp_path, lives + 1)
+            until_started(tmp_path, starts + 1)
 
 
-def test_a_port_that_another_has_taken_is_why_a_run_waits(tmp_path: Path) -> None:
+def test_occupied_port_is_a_wait_reason(tmp_path: Path) -> None:
     port = free_port()
-    with a_node(tmp_path, a_service(tmp_path, port)) as running:
+    with node_with_service(tmp_path, service_definition(tmp_path, port)) as running:
         with socket.create_server(("127.0.0.1", port)):
             run_id = running.trigger("fibonacci")
             until_waits(running, run_id, f"port {port} is taken by another process")
@@ -128,27 +133,27 @@ def test_a_port_that_another_has_taken_is_why_a_run_waits(tmp_path: Path) -> Non
 
 
 @pytest.mark.slow
-def test_a_command_that_is_not_found_is_why_a_run_waits_until_the_configuration_is_mended(tmp_path: Path) -> None:
+def test_missing_command_is_a_wait_reason(tmp_path: Path) -> None:
     file, port = tmp_path / "jobs.json", free_port()
     broken = {"Command": ["no-such-program"], "ReadyPort": port}
     file.write_text(configured(broken))
     settings = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(file)}
-    with a_node(tmp_path, broken, **settings) as running:
+    with node_with_service(tmp_path, broken, **settings) as running:
         run_id = running.trigger("fibonacci")
         until_waits(running, run_id, "its program cannot be started: No such file or directory")
-        file.write_text(configured(a_service(tmp_path, port)))
+        file.write_text(configured(service_definition(tmp_path, port)))
         running.until_status("fibonacci", run_id, "Succeeded")
 
 
 @pytest.mark.slow
-def test_a_command_that_is_changed_in_the_file_replaces_what_runs(tmp_path: Path) -> None:
+def test_changed_command_replaces_the_process(tmp_path: Path) -> None:
     file, port = tmp_path / "jobs.json", free_port()
     (tmp_path / "old").mkdir()
     (tmp_path / "new").mkdir()
-    old, new = a_service(tmp_path / "old", port), a_service(tmp_path / "new", port)
+    old, new = service_definition(tmp_path / "old", port), service_definition(tmp_path / "new", port)
     file.write_text(configured(old))
     settings = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(file)}
-    with a_node(tmp_path, old, **settings) as running:
+    with node_with_service(tmp_path, old, **settings) as running:
         running.until_status("fibonacci", running.trigger("fibonacci"), "Succeeded")
         file.write_text(configured(new))
         until_started(tmp_path / "new", 1)
@@ -157,18 +162,18 @@ def test_a_command_that_is_changed_in_the_file_replaces_what_runs(tmp_path: Path
 
 
 @pytest.mark.slow
-def test_a_node_that_is_killed_takes_its_services_with_it_and_the_next_wakes_them_when_a_run_waits(
+def test_service_dies_with_its_node(
     tmp_path: Path,
 ) -> None:
-    service = a_service(tmp_path, free_port(), WHEN_TOLD)
-    with a_node(tmp_path, service) as running:
+    service = service_definition(tmp_path, free_port(), GATED)
+    with node_with_service(tmp_path, service) as running:
         run_id = running.trigger("fibonacci")
         until(lambda: (tmp_path / "begun").exists(), "it is being started")
         children = descendants(running.pid)
         running.kill()
         until(lambda: not any(map(alive, children)), "nothing of it is left", 5)
     (tmp_path / "go").touch()
-    with a_node(tmp_path, service) as running:
+    with node_with_service(tmp_path, service) as running:
         running.until_status("fibonacci", run_id, "Succeeded")
         assert (tmp_path / "begun").read_text() == "once\nonce\n"
         assert sum(map(alive, started(tmp_path))) == 1
@@ -178,20 +183,20 @@ def test_a_node_that_is_killed_takes_its_services_with_it_and_the_next_wakes_the
 
 
 @contextmanager
-def three_nodes(place: Path, service: Mapping[str, Any]) -> Iterator[tuple[Node, dict[str, Node]]]:
+def three_nodes(directory: Path, service: Mapping[str, Any]) -> Iterator[tuple[Node, dict[str, Node]]]:
     """A runner and three nodes that share it, all ready."""
     ports = free_ports(3)
     peers = ",".join(f"node-{number}=127.0.0.1:{port}" for number, port in enumerate(ports))
     with ExitStack() as stack:
         address = f"unix:{stack.enter_context(tempfile.TemporaryDirectory())}/runner.sock"
         shared = {"SlimFaas__Runner": address, "SlimFaas__BackoffSeconds": "0.05"}
-        runner = Node({**shared, "SlimData__Directory": str(place / "runner")}, "runner")
+        runner = Node({**shared, "SlimData__Directory": str(directory / "runner")}, "runner")
         stack.callback(runner.kill)
         runner.ready()
         nodes = {}
         for name in ("node-0", "node-1", "node-2"):
             own = {"SlimData__Name": name, "SlimData__Peers": peers, **shared}
-            nodes[name] = stack.enter_context(a_node(place / name, service, **own))
+            nodes[name] = stack.enter_context(node_with_service(directory / name, service, **own))
         for each in nodes.values():
             each.ready()
         yield runner, nodes
@@ -211,9 +216,9 @@ def leader(nodes: Mapping[str, Node]) -> str:
 
 
 @pytest.mark.slow
-def test_the_leader_is_killed_while_a_service_starts_and_the_run_gets_it_all_the_same(tmp_path: Path) -> None:
+def test_service_start_survives_a_failover(tmp_path: Path) -> None:
     port = free_port()
-    with three_nodes(tmp_path, a_service(tmp_path, port, WHEN_TOLD, sleep_after=1)) as (runner, nodes):
+    with three_nodes(tmp_path, service_definition(tmp_path, port, GATED, sleep_after=1)) as (runner, nodes):
         lost = leader(nodes)
         run_id = nodes[lost].trigger("fibonacci")
         until(lambda: (tmp_path / "begun").exists(), "it is being started")
@@ -230,8 +235,8 @@ def test_the_leader_is_killed_while_a_service_starts_and_the_run_gets_it_all_the
 
 
 @pytest.mark.slow
-def test_a_runner_that_comes_back_without_its_services_is_asked_to_wake_them_again(tmp_path: Path) -> None:
-    with three_nodes(tmp_path, a_service(tmp_path, free_port(), WHEN_TOLD)) as (runner, nodes):
+def test_restarted_runner_restarts_services(tmp_path: Path) -> None:
+    with three_nodes(tmp_path, service_definition(tmp_path, free_port(), GATED)) as (runner, nodes):
         some = nodes["node-0"]
         run_id = some.trigger("fibonacci")
         until(lambda: (tmp_path / "begun").exists(), "it is being started")

@@ -19,8 +19,8 @@ from tests.deploy.cluster.support.machines import free_ports
 from tests.deploy.support.nodes import Definitions, Node, configuration, node, until
 
 DEFINITIONS: Definitions = {"long": {"Command": ["/bin/sleep", "1000"]}, "echo": {"Command": ["/bin/echo"]}}
-ROOMY = {"SlimFaas__MaxQueuedJobs": "1000000", "SlimFaas__MaxQueuedBytes": "1Gi"}
-NO_ROOM = 507
+LARGE_QUEUE = {"SlimFaas__MaxQueuedJobs": "1000000", "SlimFaas__MaxQueuedBytes": "1Gi"}
+DISK_FULL = 507
 LARGE = {"Environments": [{"name": "FILL", "value": "x" * 100_000}]}
 
 
@@ -44,7 +44,7 @@ def fits(running: Node, job: str, body: object) -> bool:
     try:
         running.client.request("POST", f"/job/{job}", body)
     except RequestRefused as refused:
-        if refused.status != NO_ROOM:
+        if refused.status != DISK_FULL:
             raise
         return False
     return True
@@ -62,8 +62,8 @@ def queued(running: Node, job: str) -> int:
     return int(found["Queued"]) + int(found["Occupied"])
 
 
-def test_a_full_disk_refuses_writes_with_507_and_nothing_else_until_there_is_room(tmp_path: Path) -> None:
-    with node(tmp_path, DEFINITIONS, **ROOMY) as running:
+def test_full_disk_refuses_only_writes(tmp_path: Path) -> None:
+    with node(tmp_path, DEFINITIONS, **LARGE_QUEUE) as running:
         first = running.trigger("long")
         running.until_status("long", first, "Running")
         limit_files(running, FIRST_SEGMENT_BYTES - 1)
@@ -79,13 +79,13 @@ def test_a_full_disk_refuses_writes_with_507_and_nothing_else_until_there_is_roo
         limit_files(running, resource.RLIM_INFINITY)
         until(lambda: fits(running, "echo", {}), "writes return")
         assert running.stop() == 0
-    with node(tmp_path, DEFINITIONS, **ROOMY) as again:
+    with node(tmp_path, DEFINITIONS, **LARGE_QUEUE) as again:
         assert queued(again.ready(), "long") == accepted
 
 
 @pytest.mark.slow
-def test_what_runs_may_end_and_be_deleted_on_a_full_disk(tmp_path: Path) -> None:
-    with node(tmp_path, DEFINITIONS, **ROOMY) as running:
+def test_run_can_be_deleted_on_a_full_disk(tmp_path: Path) -> None:
+    with node(tmp_path, DEFINITIONS, **LARGE_QUEUE) as running:
         first = running.trigger("long")
         running.until_status("long", first, "Running")
         limit_files(running, FIRST_SEGMENT_BYTES - 1)
@@ -97,12 +97,12 @@ def test_what_runs_may_end_and_be_deleted_on_a_full_disk(tmp_path: Path) -> None
 
 
 @pytest.mark.slow
-def test_a_node_starts_on_a_full_disk_and_reads(tmp_path: Path) -> None:
-    with node(tmp_path, DEFINITIONS, **ROOMY) as running:
+def test_node_starts_on_a_full_disk(tmp_path: Path) -> None:
+    with node(tmp_path, DEFINITIONS, **LARGE_QUEUE) as running:
         limit_files(running.ready(), FIRST_SEGMENT_BYTES - 1)
         accepted = fill(running)
         running.kill()
-    with limited(FIRST_SEGMENT_BYTES - 1), node(tmp_path, DEFINITIONS, **ROOMY) as again:
+    with limited(FIRST_SEGMENT_BYTES - 1), node(tmp_path, DEFINITIONS, **LARGE_QUEUE) as again:
         assert queued(again, "long") == accepted
         assert not fits(again, "long", LARGE)
         limit_files(again, resource.RLIM_INFINITY)
@@ -110,7 +110,7 @@ def test_a_node_starts_on_a_full_disk_and_reads(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-def test_who_asks_a_node_that_never_had_room_is_told_of_the_disk(tmp_path: Path) -> None:
+def test_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:
     [port] = free_ports(1)
     client = Client(f"http://127.0.0.1:{port}")
     with limited(FIRST_SEGMENT_BYTES - 1), node(tmp_path, DEFINITIONS, SlimFaas__HttpPort=str(port)):
@@ -131,7 +131,7 @@ def defined(running: Node, job: str) -> bool:
 
 
 @pytest.mark.slow
-def test_a_changed_configuration_waits_for_room_and_reads_go_on_meanwhile(tmp_path: Path) -> None:
+def test_configuration_change_waits_for_space(tmp_path: Path) -> None:
     file, directory = tmp_path / "jobs.json", tmp_path / "data"
     added = {
         "added": {
@@ -140,7 +140,7 @@ def test_a_changed_configuration_waits_for_room_and_reads_go_on_meanwhile(tmp_pa
         }
     }
     file.write_text(configuration({**DEFINITIONS, **added}))
-    with node(directory, DEFINITIONS, **ROOMY) as running:
+    with node(directory, DEFINITIONS, **LARGE_QUEUE) as running:
         limit_files(running.ready(), FIRST_SEGMENT_BYTES - 1)
         accepted = fill(running)
         running.kill()
@@ -149,7 +149,7 @@ def test_a_changed_configuration_waits_for_room_and_reads_go_on_meanwhile(tmp_pa
         "SlimFaas__JobsConfigurationFile": str(file),
         "SlimFaas__HttpPort": "0",
     }
-    with limited(FIRST_SEGMENT_BYTES - 1), node(directory, **ROOMY, **in_file) as again:
+    with limited(FIRST_SEGMENT_BYTES - 1), node(directory, **LARGE_QUEUE, **in_file) as again:
         until(lambda: bool(again.logged("the configuration is not active yet")), "it says so")
         assert queued(again, "long") == accepted
         assert not defined(again, "added")

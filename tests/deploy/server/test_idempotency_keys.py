@@ -30,7 +30,7 @@ def request(running, method, path, **headers):
     ],
     ids=["defaults", "raised-total", "both"],
 )
-def test_explicit_total_applies_at_every_level_and_to_one_job(variables, expected):
+def test_explicit_total_applies_everywhere(variables, expected):
     limits = machine_settings(settings(**variables)).limits
     assert (limits.total_keys(1), limits.total_keys(2), limits.idempotency_keys_per_job) == expected
 
@@ -38,7 +38,7 @@ def test_explicit_total_applies_at_every_level_and_to_one_job(variables, expecte
 @pytest.mark.parametrize(
     ("volume_mib", "expected"), [(4, (10_000, 10_000)), (10, (20_480, 10_240)), (2048, (100_000, 50_000))]
 )
-def test_default_key_limits_leave_a_small_volume_room_for_runs(volume_mib, expected):
+def test_default_key_limits_fit_a_small_volume(volume_mib, expected):
     limits = machine_settings(settings(), volume_mib << 20).limits
     assert (limits.total_keys(2), limits.idempotency_keys_per_job) == expected
 

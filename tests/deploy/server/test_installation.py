@@ -8,7 +8,7 @@ from structlog.testing import capture_logs
 from slimjobs.core.configuration import setting_types
 from slimjobs.core.configuration.host import Environment
 from slimjobs.core.configuration.stateful_set import StatefulSet
-from slimjobs.deploy.cli.options import settings_of
+from slimjobs.deploy.cli.options import load_settings
 from slimjobs.deploy.server.installation import MOUNT_INFO, warn_without_volume, with_installation
 from slimjobs.deploy.server.peer_discovery import OwnPod
 from tests.deploy.support.nodes import node, slimjobs
@@ -20,7 +20,7 @@ def installation(monkeypatch):
         for name, value in {"SlimFaas__Namespace": "jobs", "SlimFaas__Orchestrator": "Kubernetes", **variables}.items():
             monkeypatch.setenv(name, value)
         pod = OwnPod(StatefulSet(stateful_set, namespace, "service", 3), 1) if stateful_set else None
-        return with_installation(settings_of({}), Environment(host, namespace=namespace), pod).installation
+        return with_installation(load_settings({}), Environment(host, namespace=namespace), pod).installation
 
     return derive
 
@@ -31,7 +31,7 @@ def test_installation_is_the_stateful_set_unless_set(installation):
     assert installation("blue", SlimFaas__Installation="green") == "green"
 
 
-def test_stateful_sets_of_other_namespaces_get_distinct_label_values(installation):
+def test_other_namespaces_get_distinct_labels(installation):
     names = {installation("s" * 50, namespace=each) for each in ("jobs", "a", "n" * 62 + "1", "n" * 62 + "2")}
     assert len(names) == 4
     assert {setting_types.LABEL_VALUE.read(name) for name in names} == names
@@ -46,7 +46,7 @@ def test_stateful_sets_of_other_namespaces_get_distinct_label_values(installatio
         ("blue-7d4b9c8f6d-x2k4p", "blue-1=127.0.0.1:3262", None),
     ],
 )
-def test_installation_with_configured_peers_needs_pod_zero_among_them(installation, host, peers, expected):
+def test_installation_from_peers_needs_pod_zero(installation, host, peers, expected):
     assert installation(host=host, SlimData__Name="blue-1", SlimData__Peers=peers) == expected
 
 

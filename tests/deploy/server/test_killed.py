@@ -30,7 +30,7 @@ SEED: Final = int(os.environ.get("SLIMJOBS_SEED") or secrets.randbits(32))
 CLIENTS: Final = 16
 WATCHERS: Final = 2
 CAPS: Final[Mapping[str, int]] = {"wide": 3, "narrow": 1}
-NOBODY: Final = 1  # a port without a node, for requests at the moment of a death
+CLOSED_PORT: Final = 1  # a port without a node, for requests at the moment of a death
 ENDED: Final = ("Succeeded", "Failed")
 
 # Each run has a file. Its process writes there what it was asked for, when it begins and when it ends. The kernel holds
@@ -52,24 +52,24 @@ say("ends")
 """
 
 
-def say(line: str) -> None:
+def report(line: str) -> None:
     """Print a line that explains what the test did, or why it failed."""
     sys.stdout.write(f"{line}\n")
 
 
-class Scene:
+class SharedState:
     """What clients and watchers share: the current port of the node, and what they were told."""
 
     def __init__(self) -> None:
         self.port: int | None = None
-        self.over = threading.Event()
+        self.stopping = threading.Event()
         self.abandoned = False  # the test has failed elsewhere, so clients must stop asking
-        self.accepted: dict[Asking, str] = {}  # run ids
-        self.unknown: set[Asking] = set()  # requests without a key whose connection broke before the answer
+        self.accepted: dict[Intent, str] = {}  # run ids
+        self.unknown: set[Intent] = set()  # requests without a key whose connection broke before the answer
         self.listings = 0
 
 
-class Asking(msgspec.Struct, frozen=True):
+class Intent(msgspec.Struct, frozen=True):
     """A run that a client wants once. With a key, it is safe to ask again."""
 
     job: str
@@ -77,104 +77,104 @@ class Asking(msgspec.Struct, frozen=True):
     keyed: bool
 
 
-class Caller:
+class ReconnectingClient:
     """A keep-alive connection to the current node, made again when it breaks."""
 
-    def __init__(self, scene: Scene) -> None:
-        self._scene = scene
+    def __init__(self, shared: SharedState) -> None:
+        self._shared = shared
         self._connection: http.client.HTTPConnection | None = None
 
-    def ask(
+    def request(
         self, method: str, path: str, body: object, headers: Mapping[str, str]
     ) -> tuple[int, Any, Mapping[str, str]]:
         """Status, body and headers of the answer. Raises OSError or HTTPException when the connection breaks."""
-        assert not self._scene.abandoned
+        assert not self._shared.abandoned
         if self._connection is None:
-            until(lambda: self._scene.port is not None or self._scene.abandoned, "a node is there", 120)
-            self._connection = http.client.HTTPConnection("127.0.0.1", self._scene.port or NOBODY, timeout=20)
+            until(lambda: self._shared.port is not None or self._shared.abandoned, "a node is there", 120)
+            self._connection = http.client.HTTPConnection("127.0.0.1", self._shared.port or CLOSED_PORT, timeout=20)
         try:
             self._connection.request(
                 method, path, json.dumps(body).encode() if body is not None else None, dict(headers)
             )
-            answer = self._connection.getresponse()
-            return answer.status, json.loads(answer.read()), dict(answer.getheaders())
+            response = self._connection.getresponse()
+            return response.status, json.loads(response.read()), dict(response.getheaders())
         except (OSError, http.client.HTTPException):
-            self.leave()
+            self.close()
             raise
 
-    def leave(self) -> None:
+    def close(self) -> None:
         if self._connection is not None:
             self._connection.close()
             self._connection = None
 
 
-def trigger_until_over(scene: Scene, number: int) -> None:
+def run_client(shared: SharedState, number: int) -> None:
     """A client: it triggers runs, half of them with a key, and repeats some of those on a new connection."""
-    caller, mine = Caller(scene), random.Random(SEED + number)
-    while not scene.over.is_set():
-        token = f"{number}-{len(scene.accepted)}-{mine.getrandbits(40)}"
-        asking = Asking(mine.choice(list(CAPS)), token, keyed=mine.random() < 0.5)
-        accepted = trigger(scene, caller, asking)
-        if accepted and asking.keyed and mine.random() < 0.3:
-            caller.leave()
-            repeat(scene, caller, asking)
-        time.sleep(mine.uniform(0.1, 0.4))
-    caller.leave()
+    caller, rng = ReconnectingClient(shared), random.Random(SEED + number)
+    while not shared.stopping.is_set():
+        token = f"{number}-{len(shared.accepted)}-{rng.getrandbits(40)}"
+        intent = Intent(rng.choice(list(CAPS)), token, keyed=rng.random() < 0.5)
+        accepted = trigger(shared, caller, intent)
+        if accepted and intent.keyed and rng.random() < 0.3:
+            caller.close()
+            repeat(shared, caller, intent)
+        time.sleep(rng.uniform(0.1, 0.4))
+    caller.close()
 
 
-def trigger(scene: Scene, caller: Caller, asking: Asking) -> bool:
+def trigger(shared: SharedState, caller: ReconnectingClient, intent: Intent) -> bool:
     """Ask until it is accepted. Without a key, a client must not ask again if the outcome is unknown."""
     while True:
         try:
-            status, body, _ = send(caller, asking)
+            status, body, _ = send(caller, intent)
         except (OSError, http.client.HTTPException):
-            if not asking.keyed:
-                scene.unknown.add(asking)
+            if not intent.keyed:
+                shared.unknown.add(intent)
                 return False
         else:
             assert status in (202, 503), (status, body)
             if status == 202:
-                scene.accepted[asking] = body["Id"]
+                shared.accepted[intent] = body["Id"]
                 return True
         time.sleep(0.05)
 
 
-def repeat(scene: Scene, caller: Caller, asking: Asking) -> None:
+def repeat(shared: SharedState, caller: ReconnectingClient, intent: Intent) -> None:
     """Ask again with the same key. The answer is the first one, and nothing new happens."""
     while True:
         try:
-            status, body, headers = send(caller, asking)
+            status, body, headers = send(caller, intent)
         except (OSError, http.client.HTTPException):
             time.sleep(0.05)
             continue
         if status != 503:
-            assert (status, body["Id"]) == (202, scene.accepted[asking])
+            assert (status, body["Id"]) == (202, shared.accepted[intent])
             assert headers["idempotent-replayed"] == "true"
             return
 
 
-def send(caller: Caller, asking: Asking) -> tuple[int, Any, Mapping[str, str]]:
-    headers = {"Idempotency-Key": asking.token} if asking.keyed else {}
-    return caller.ask("POST", f"/job/{asking.job}", {"Args": [asking.token]}, headers)
+def send(caller: ReconnectingClient, intent: Intent) -> tuple[int, Any, Mapping[str, str]]:
+    headers = {"Idempotency-Key": intent.token} if intent.keyed else {}
+    return caller.request("POST", f"/job/{intent.job}", {"Args": [intent.token]}, headers)
 
 
-def watch_until_over(scene: Scene) -> None:
+def run_watcher(shared: SharedState) -> None:
     """A watcher: every listing that it gets must be consistent."""
-    caller = Caller(scene)
-    while not scene.over.is_set():
+    caller = ReconnectingClient(shared)
+    while not shared.stopping.is_set():
         for job, cap in CAPS.items():
             try:
-                status, rows, _ = caller.ask("GET", f"/job/{job}", None, {})
+                status, rows, _ = caller.request("GET", f"/job/{job}", None, {})
             except (OSError, http.client.HTTPException):
                 time.sleep(0.02)
                 continue
             if status == 200:
                 check_listing(rows, cap)
-                scene.listings += 1
+                shared.listings += 1
             else:
                 assert status == 503, (status, rows)
         time.sleep(0.02)
-    caller.leave()
+    caller.close()
 
 
 def check_listing(rows: list[Mapping[str, Any]], cap: int) -> None:
@@ -186,25 +186,25 @@ def check_listing(rows: list[Mapping[str, Any]], cap: int) -> None:
     assert len({row["Id"] for row in rows}) == len(rows)
 
 
-def live_and_die(scene: Scene, directory: Path, settings: Mapping[str, str]) -> None:
+def kill_repeatedly(shared: SharedState, directory: Path, settings: Mapping[str, str]) -> None:
     """Start and kill the node at random moments, some of them before it is ready."""
     moments = random.Random(SEED)
     for number in range(ROUNDS):
         early, seconds = moments.random() < 0.3, moments.uniform(0.0, 0.8)
-        say(f"round {number}: killed {seconds:.3f} s after it {'started' if early else 'was ready'}")
+        report(f"round {number}: killed {seconds:.3f} s after it {'started' if early else 'was ready'}")
         with node(directory, **settings) as running:
             if not early:
-                scene.port = running.port
+                shared.port = running.port
             time.sleep(seconds)
-            scene.port = None
+            shared.port = None
 
 
 def all_rows(running: Node, job: str) -> Iterator[Mapping[str, Any]]:
     path: str | None = f"/job/{job}"
     while path is not None:
-        answer = running.client.request("GET", path)
-        yield from answer.body
-        link = answer.headers.get("link", "")
+        response = running.client.request("GET", path)
+        yield from response.body
+        link = response.headers.get("link", "")
         path = link[1 : link.index(">")] if link else None
 
 
@@ -213,13 +213,13 @@ def all_ended(running: Node) -> bool:
 
 
 @pytest.mark.slow
-def test_what_was_acknowledged_outlives_every_death_and_nothing_runs_twice_at_once(tmp_path: Path) -> None:
-    say(f"SLIMJOBS_SEED={SEED}")
-    place, directory, scene = tmp_path / "runs", tmp_path / "data", Scene()
-    place.mkdir()
+def test_acknowledged_runs_survive_repeated_kills(tmp_path: Path) -> None:
+    report(f"SLIMJOBS_SEED={SEED}")
+    run_files, directory, shared = tmp_path / "runs", tmp_path / "data", SharedState()
+    run_files.mkdir()
     job = {
         "Command": [sys.executable, "-I", "-S", "-c", JOB],
-        "Environments": [{"name": "PLACE", "value": str(place)}],
+        "Environments": [{"name": "PLACE", "value": str(run_files)}],
         "BackoffLimit": 1000,
         "TtlSecondsAfterFinished": 3600,
     }
@@ -233,40 +233,40 @@ def test_what_was_acknowledged_outlives_every_death_and_nothing_runs_twice_at_on
         "SlimData__SnapshotIntervalEntries": "200",
     }
     with ThreadPoolExecutor(CLIENTS + WATCHERS) as threads:
-        others = [threads.submit(trigger_until_over, scene, number) for number in range(CLIENTS)]
-        others += [threads.submit(watch_until_over, scene) for _ in range(WATCHERS)]
+        others = [threads.submit(run_client, shared, number) for number in range(CLIENTS)]
+        others += [threads.submit(run_watcher, shared) for _ in range(WATCHERS)]
         try:
-            live_and_die(scene, directory, settings)
+            kill_repeatedly(shared, directory, settings)
             with node(directory, **settings) as running:
-                scene.port = running.port
+                shared.port = running.port
                 time.sleep(0.5)
-                scene.over.set()
+                shared.stopping.set()
                 for other in others:
                     other.result()
                 until(lambda: all_ended(running), "every run has ended", 60 + ROUNDS)
                 rows = [row for job in CAPS for row in all_rows(running, job)]
                 assert running.stop() == 0
         finally:
-            scene.over.set()
-            scene.abandoned = True
+            shared.stopping.set()
+            shared.abandoned = True
 
     listed = Counter(row["Id"] for row in rows)
     assert set(listed.values()) == {1}
     assert {row["Status"] for row in rows} == {"Succeeded"}
-    assert set(scene.accepted.values()) <= set(listed)
-    assert len(set(scene.accepted.values())) == len(scene.accepted)
+    assert set(shared.accepted.values()) <= set(listed)
+    assert len(set(shared.accepted.values())) == len(shared.accepted)
 
-    lines = [(file.name, *line.split()) for file in place.iterdir() for line in file.read_text().splitlines()]
+    lines = [(file.name, *line.split()) for file in run_files.iterdir() for line in file.read_text().splitlines()]
     words = Counter(word for _, word, _, _ in lines)
     runs_of = {token: {run for run, _, of, _ in lines if of == token} for token in {of for _, _, of, _ in lines}}
     assert words["overlaps"] == 0
     assert {run for run, word, _, _ in lines if word == "ends"} == set(listed)
-    assert {asking.token: {run} for asking, run in scene.accepted.items()}.items() <= runs_of.items()
-    assert set(runs_of) - {asking.token for asking in scene.accepted} <= {asking.token for asking in scene.unknown}
+    assert {intent.token: {run} for intent, run in shared.accepted.items()}.items() <= runs_of.items()
+    assert set(runs_of) - {intent.token for intent in shared.accepted} <= {intent.token for intent in shared.unknown}
     assert {len(runs) for runs in runs_of.values()} == {1}
 
-    say(f"{len(listed)} runs, {len(scene.unknown)} of unknown outcome, {words['begins']} attempts")
-    say(f"{scene.listings} listings")
-    assert len(scene.accepted) > ROUNDS
-    assert scene.listings > ROUNDS
+    report(f"{len(listed)} runs, {len(shared.unknown)} of unknown outcome, {words['begins']} attempts")
+    report(f"{shared.listings} listings")
+    assert len(shared.accepted) > ROUNDS
+    assert shared.listings > ROUNDS
     assert slimjobs("log", "verify", "--directory", str(directory)).returncode == 0

@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-SAY = """
+SCRIPT = """
 import logging
 import structlog
 from slimjobs.core.configuration.settings import LogFormat, LogLevel
@@ -23,19 +23,19 @@ logging.error(theirs)  # as libraries do
 
 
 @pytest.mark.parametrize("form", ["console", "json"])
-def test_what_callers_say_is_no_command_to_the_terminal_that_shows_it(form: str) -> None:
-    told = subprocess.run(
-        [sys.executable, "-c", SAY.format(form)], stderr=subprocess.PIPE, text=True, check=True
+def test_log_messages_escape_control_characters(form: str) -> None:
+    stderr = subprocess.run(
+        [sys.executable, "-c", SCRIPT.format(form)], stderr=subprocess.PIPE, text=True, check=True
     ).stderr
-    assert told.count("mine") == 3
-    assert all(line.isprintable() for line in told.splitlines())
-    assert form == "console" or all(line.startswith("{") for line in told.splitlines())
+    assert stderr.count("mine") == 3
+    assert all(line.isprintable() for line in stderr.splitlines())
+    assert form == "console" or all(line.startswith("{") for line in stderr.splitlines())
 
 
-def test_a_node_whose_messages_nobody_reads_is_not_stopped_by_having_something_to_say() -> None:
-    talk = "from slimjobs.deploy.streams import print_stderr\nfor _ in range(1000): print_stderr('x' * 5000)"
-    with subprocess.Popen([sys.executable, "-c", talk], stderr=subprocess.PIPE) as talker:
+def test_unread_stderr_does_not_block() -> None:
+    script = "from slimjobs.deploy.streams import print_stderr\nfor _ in range(1000): print_stderr('x' * 5000)"
+    with subprocess.Popen([sys.executable, "-c", script], stderr=subprocess.PIPE) as process:
         try:
-            assert talker.wait(30) == 0
+            assert process.wait(30) == 0
         finally:
-            talker.kill()
+            process.kill()

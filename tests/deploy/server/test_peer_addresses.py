@@ -49,25 +49,25 @@ async def dns():
     ],
 )
 async def test_source_must_be_the_configured_address(host, source, accepted):
-    refusal = await PeerAddressCheck(None, lambda: True, None).refusal(PeerAddress("b", host, 1), source)
+    refusal = await PeerAddressCheck(None, lambda: True, None).verify(PeerAddress("b", host, 1), source)
     assert refusal == "" if accepted else "SlimData__CheckPeerAddresses" in refusal
 
 
 @pytest.mark.parametrize("default", [True, False])
 @pytest.mark.parametrize("setting", [True, False, None])
 async def test_setting_overrides_the_cluster_default(setting, default, dns):
-    refusal = await PeerAddressCheck(setting, lambda: default, None).refusal(PEER, "10.0.0.2")
+    refusal = await PeerAddressCheck(setting, lambda: default, None).verify(PEER, "10.0.0.2")
     assert bool(refusal) == (default if setting is None else setting)
 
 
 @pytest.mark.parametrize("addresses", [["10.0.0.2"], []], ids=["moved", "gone"])
 async def test_old_address_is_refused_after_dns_changes(addresses, dns, autojump_clock):
     check = PeerAddressCheck(True, lambda: True, None)
-    assert not await check.refusal(PEER, "10.0.0.1")
+    assert not await check.verify(PEER, "10.0.0.1")
     dns.addresses = addresses
     await trio.sleep(CACHE_SECONDS)
-    assert await check.refusal(PEER, "10.0.0.1")
-    assert bool(await check.refusal(PEER, "10.0.0.2")) == (not addresses)
+    assert await check.verify(PEER, "10.0.0.1")
+    assert bool(await check.verify(PEER, "10.0.0.2")) == (not addresses)
 
 
 async def test_restarted_pod_is_accepted_while_dns_is_stale(dns, autojump_clock):
@@ -77,11 +77,11 @@ async def test_restarted_pod_is_accepted_while_dns_is_stale(dns, autojump_clock)
     )
     pods.confirm(trio.current_time())
     check = PeerAddressCheck(True, lambda: True, KubernetesAuthenticator(pods, None))
-    assert not await check.refusal(PEER, "10.0.0.2")
-    assert await check.refusal(PEER, "10.0.0.3")
+    assert not await check.verify(PEER, "10.0.0.2")
+    assert await check.verify(PEER, "10.0.0.3")
     await trio.sleep(MAX_STALE_SECONDS + 1)
-    assert await check.refusal(PEER, "10.0.0.2")
-    assert not await check.refusal(PEER, "10.0.0.1")
+    assert await check.verify(PEER, "10.0.0.2")
+    assert not await check.verify(PEER, "10.0.0.1")
 
 
 @pytest.mark.parametrize("seconds", [0.01, 60], ids=["DNS answers", "DNS hangs"])
@@ -91,5 +91,5 @@ async def test_concurrent_connections_share_one_bounded_lookup(seconds, dns, aut
     with trio.fail_after(LOOKUP_SECONDS + 0.1):
         async with trio.open_nursery() as nursery:
             for _ in range(64):
-                nursery.start_soon(check.refusal, PEER, "10.0.0.9")
+                nursery.start_soon(check.verify, PEER, "10.0.0.9")
     assert dns.lookups == 1

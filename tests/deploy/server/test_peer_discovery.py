@@ -25,25 +25,25 @@ SHORT = Timeouts(total_seconds=0.3, attempt_seconds=20, pause_seconds=0.1)
 
 def settings(pod_name: str, **given: str) -> Settings:
     environment = {"SlimData__Name": pod_name, "SlimFaas__Orchestrator": "Process", "SlimFaas__Runner": "unix:r"}
-    reading = read_settings(environment | given, {}, detect_environment({}))
-    assert reading.settings is not None, reading.problems
-    return reading.settings
+    result = read_settings(environment | given, {}, detect_environment({}))
+    assert result.settings is not None, result.problems
+    return result.settings
 
 
-async def peers(server: ApiServer, of: Settings, environment: Mapping[str, str] | None = None) -> list[str]:
+async def peers(server: ApiServer, node_settings: Settings, environment: Mapping[str, str] | None = None) -> list[str]:
     given = server.environment if environment is None else environment
-    found, _ = await find_peers(of, given, server.service_account, SHORT)
+    found, _ = await find_peers(node_settings, given, server.service_account, SHORT)
     return [f"{peer.name}={peer.host}:{peer.port}" for peer in found.peers]
 
 
-async def why(server: ApiServer, of: Settings) -> str:
-    with pytest.raises(CommandError) as ended:
-        await peers(server, of)
-    assert ended.value.code == ExitCode.USAGE
-    return str(ended.value)
+async def error_text(server: ApiServer, node_settings: Settings) -> str:
+    with pytest.raises(CommandError) as error:
+        await peers(server, node_settings)
+    assert error.value.code == ExitCode.USAGE
+    return str(error.value)
 
 
-async def test_in_a_stateful_set_its_pods_are_the_peers(api: ApiServer) -> None:
+async def test_stateful_set_pods_are_the_peers(api: ApiServer) -> None:
     assert await peers(api, settings("slimjobs-1")) == [
         "slimjobs-0=slimjobs-0.nodes.demo.svc:3262",
         "slimjobs-1=slimjobs-1.nodes.demo.svc:3262",
@@ -51,38 +51,38 @@ async def test_in_a_stateful_set_its_pods_are_the_peers(api: ApiServer) -> None:
     ]
 
 
-async def test_all_listen_at_the_port_that_is_set(api: ApiServer) -> None:
+async def test_peers_use_the_configured_port(api: ApiServer) -> None:
     api.respond_with(stateful_set(1))
     assert await peers(api, settings("slimjobs-0", SlimData__Port="4000")) == [
         "slimjobs-0=slimjobs-0.nodes.demo.svc:4000"
     ]
 
 
-async def test_peers_that_are_set_are_the_peers(api: ApiServer) -> None:
+async def test_configured_peers_take_precedence(api: ApiServer) -> None:
     given = "slimjobs-1=10.0.0.1:1,b=10.0.0.2:2"
     assert await peers(api, settings("slimjobs-1", SlimData__Peers=given)) == given.split(",")
     assert api.requests == []
 
 
-async def test_outside_a_pod_there_are_none(api: ApiServer) -> None:
+async def test_no_peers_outside_a_pod(api: ApiServer) -> None:
     assert await peers(api, settings("slimjobs-1"), environment={}) == []
     assert api.requests == []
 
 
-async def test_a_pod_whose_name_has_no_ordinal_is_alone_and_needs_no_api_server(api: ApiServer) -> None:
+async def test_pod_without_ordinal_is_alone(api: ApiServer) -> None:
     shutil.rmtree(api.service_account)
     assert await peers(api, settings("slimjobs-6b9f7c5d8-x2kqz")) == []
     assert api.requests == []
 
 
-async def test_a_pod_of_no_stateful_set_is_alone(api: ApiServer) -> None:
+async def test_pod_without_stateful_set_is_alone(api: ApiServer) -> None:
     api.respond_with(no_such("job"))
     assert await peers(api, settings("job-1")) == []
 
 
-async def test_a_pod_that_may_not_ask_is_told_what_is_missing(api: ApiServer) -> None:
+async def test_forbidden_lookup_names_the_permission(api: ApiServer) -> None:
     api.respond_with(FORBIDDEN)
-    assert (await why(api, settings("slimjobs-1"))).splitlines() == [
+    assert (await error_text(api, settings("slimjobs-1"))).splitlines() == [
         "SlimData__Peers is not set, and the peers of slimjobs-1 cannot be determined: the API server did not answer "
         "whether the StatefulSet slimjobs exists in demo: status 403: cannot get resource statefulsets",
         "Allow its service account to get statefulsets of the API group apps there (RBAC).",
@@ -91,31 +91,29 @@ async def test_a_pod_that_may_not_ask_is_told_what_is_missing(api: ApiServer) ->
 
 
 @pytest.mark.parametrize(("name", "reason"), [("token", "token file does not exist"), ("namespace", "cannot be read")])
-async def test_a_pod_without_a_service_account_is_not_taken_for_one_that_is_alone(
-    api: ApiServer, name: str, reason: str
-) -> None:
+async def test_missing_service_account_is_an_error(api: ApiServer, name: str, reason: str) -> None:
     (api.service_account / name).unlink()
-    assert reason in await why(api, settings("slimjobs-1"))
+    assert reason in await error_text(api, settings("slimjobs-1"))
 
 
-async def test_a_stateful_set_that_names_nobody_is_told(api: ApiServer) -> None:
+async def test_unusable_stateful_set_is_an_error(api: ApiServer) -> None:
     api.respond_with(stateful_set(0))
-    assert "has 0 replicas" in await why(api, settings("slimjobs-0"))
+    assert "has 0 replicas" in await error_text(api, settings("slimjobs-0"))
     api.respond_with(stateful_set(3, serviceName=""))
-    assert "has no serviceName" in await why(api, settings("slimjobs-0"))
+    assert "has no serviceName" in await error_text(api, settings("slimjobs-0"))
 
 
-async def test_settings_that_do_not_fit_to_several_nodes_are_told(api: ApiServer) -> None:
-    assert "SlimFaas__Runner: several nodes" in await why(api, settings("slimjobs-1", SlimFaas__Runner=""))
-    assert "SlimData__Port is 0" in await why(api, settings("slimjobs-1", SlimData__Port="0"))
+async def test_settings_must_suit_several_nodes(api: ApiServer) -> None:
+    assert "SlimFaas__Runner: several nodes" in await error_text(api, settings("slimjobs-1", SlimFaas__Runner=""))
+    assert "SlimData__Port is 0" in await error_text(api, settings("slimjobs-1", SlimData__Port="0"))
 
 
-async def test_a_node_of_another_name_than_its_pod_is_told(api: ApiServer, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_node_name_must_match_the_pod(api: ApiServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("socket.gethostname", lambda: "slimjobs-1")
-    assert "'first' is not among the names" in await why(api, settings("first"))
+    assert "'first' is not among the names" in await error_text(api, settings("first"))
     api.respond_with(no_such("node"), stateful_set())
-    assert "'node-1' is not among the names" in await why(api, settings("node-1"))
-    assert [asked.path.rpartition("/")[2] for asked in api.requests] == ["slimjobs", "node", "slimjobs"]
+    assert "'node-1' is not among the names" in await error_text(api, settings("node-1"))
+    assert [request.path.rpartition("/")[2] for request in api.requests] == ["slimjobs", "node", "slimjobs"]
 
 
 # The whole command ----------------------------------------------------------------------------------------------------
@@ -125,17 +123,17 @@ def names(node: Node) -> list[str]:
     return [row["Name"] for row in node.ready().client.request("GET", "/cluster").body["Members"]]
 
 
-def test_the_only_pod_of_a_stateful_set_founds_its_cluster(api: ApiServer, tmp_path: Path) -> None:
+def test_single_pod_founds_its_cluster(api: ApiServer, tmp_path: Path) -> None:
     api.respond_with(stateful_set(1))
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         assert names(node) == ["slimjobs-0"]
-        (told,) = node.logged("using the pods of the StatefulSet as peers")
-        assert (told["name"], told["peers"]) == ("slimjobs", ["slimjobs-0"])
+        (message,) = node.logged("using the pods of the StatefulSet as peers")
+        assert (message["name"], message["peers"]) == ("slimjobs", ["slimjobs-0"])
         assert node.stop() == 0
 
 
 @pytest.mark.slow
-def test_a_pod_of_no_stateful_set_says_that_it_is_alone(api: ApiServer, tmp_path: Path) -> None:
+def test_single_node_logs_that_it_is_alone(api: ApiServer, tmp_path: Path) -> None:
     api.respond_with(no_such())
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         assert names(node) == ["slimjobs-0"]
@@ -144,7 +142,7 @@ def test_a_pod_of_no_stateful_set_says_that_it_is_alone(api: ApiServer, tmp_path
 
 
 @pytest.mark.slow
-def test_a_node_that_is_stopped_while_it_asks_ends_and_has_started_nothing(api: ApiServer, tmp_path: Path) -> None:
+def test_sigterm_during_lookup_starts_nothing(api: ApiServer, tmp_path: Path) -> None:
     api.respond_with(FORBIDDEN)
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "it has asked")
@@ -154,7 +152,7 @@ def test_a_node_that_is_stopped_while_it_asks_ends_and_has_started_nothing(api: 
 
 
 @pytest.mark.slow
-def test_a_node_whose_peers_cannot_be_known_ends_and_has_started_nothing(api: ApiServer, tmp_path: Path) -> None:
+def test_unknown_peers_start_nothing(api: ApiServer, tmp_path: Path) -> None:
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         assert node.exit_code() == ExitCode.USAGE
         assert node.messages[-2]["event"].startswith(

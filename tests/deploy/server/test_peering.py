@@ -21,25 +21,25 @@ from slimjobs.eventlog.transport.sockets import listen
 
 ME, PEER, OTHER = NodeId(1), NodeId(2), NodeId(3)
 HEARTBEAT = Heartbeat(PEER, ME, Term(4), Index(7))
-QUESTION = ForwardedRequest(PEER, ME, 12, ShowRun("fib", RunId(b"0123456789"), False), "")
+REQUEST = ForwardedRequest(PEER, ME, 12, ShowRun("fib", RunId(b"0123456789"), False), "")
 
 
-def greeting(node: NodeId) -> Hello:
+def hello(node: NodeId) -> Hello:
     return Hello(PROTOCOL, "c1", "b", node, empty=False, guest=False, level=1, version="1")
 
 
-@pytest.mark.parametrize("message", [HEARTBEAT, QUESTION])
-def test_a_peer_says_what_it_says_in_its_own_name(message: PeerMessage) -> None:
-    assert MessageCodec().decode(encode_message(message), greeting(PEER)) == message
+@pytest.mark.parametrize("message", [HEARTBEAT, REQUEST])
+def test_sender_must_match_the_connection(message: PeerMessage) -> None:
+    assert MessageCodec().decode(encode_message(message), hello(PEER)) == message
     with pytest.raises(ValueError, match="sent by b as node 3"):
-        MessageCodec().decode(encode_message(message), greeting(OTHER))
+        MessageCodec().decode(encode_message(message), hello(OTHER))
 
 
 RUN = RunId(b"0123456789")
 
 
 @pytest.mark.parametrize(
-    "said",
+    "request",
     [
         Trigger((RunRequest(RUN, "../fib"),), True),
         Trigger((RunRequest(RUN, "fib"), RunRequest(RunId(b"short"), "fib")), True),
@@ -51,14 +51,14 @@ RUN = RunId(b"0123456789")
         Trigger((RunRequest(RUN, "fib"), RunRequest(RUN, "fib")), True),
     ],
 )
-def test_what_rest_would_refuse_is_refused_here_too(said: Command | Query) -> None:
-    message = ForwardedRequest(PEER, ME, 12, said, "")
+def test_invalid_forwarded_request_is_rejected(request: Command | Query) -> None:
+    message = ForwardedRequest(PEER, ME, 12, request, "")
     with pytest.raises(ValueError, match="a "):
-        MessageCodec().decode(encode_message(message), greeting(PEER))
+        MessageCodec().decode(encode_message(message), hello(PEER))
 
 
-def entries(*places: tuple[int, int]) -> tuple[Entry, ...]:
-    return tuple(Entry(Index(index), Term(term), EntryKind.RECORD, b"") for index, term in places)
+def entries(*positions: tuple[int, int]) -> tuple[Entry, ...]:
+    return tuple(Entry(Index(index), Term(term), EntryKind.RECORD, b"") for index, term in positions)
 
 
 @pytest.mark.parametrize(
@@ -71,18 +71,18 @@ def entries(*places: tuple[int, int]) -> tuple[Entry, ...]:
         Append(PEER, ME, Term(4), Index(1), Term(1), Index(1), entries((2, 5))),
     ],
 )
-def test_what_no_node_ever_sends_is_no_letter(message: PeerMessage) -> None:
+def test_invalid_raft_message_is_rejected(message: PeerMessage) -> None:
     with pytest.raises((ValueError, msgspec.MsgspecError), match=r"Expected `int` <=|cannot be|follow"):
-        MessageCodec().decode(encode_message(message), greeting(PEER))
+        MessageCodec().decode(encode_message(message), hello(PEER))
 
 
-async def test_a_taken_port_is_an_error_that_says_which() -> None:
+async def test_occupied_peer_port_is_named() -> None:
     [taken] = await listen("127.0.0.1", 0)
     async with taken:
         port: int = taken.socket.getsockname()[1]
         peers = f"a=127.0.0.1:{port},b=127.0.0.2:{port}"
         environment = {"SlimData__Name": "a", "SlimData__Peers": peers, "SlimFaas__Runner": "unix:r"}
-        reading = read_settings(environment, {}, detect_environment({}))
-        assert reading.settings is not None, reading.problems
+        result = read_settings(environment, {}, detect_environment({}))
+        assert result.settings is not None, result.problems
         with pytest.raises(PortUnavailable, match=f"^cannot listen for peers on 127.0.0.1 port {port}: "):
-            await listen_for_peers(reading.settings)
+            await listen_for_peers(result.settings)

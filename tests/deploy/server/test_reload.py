@@ -12,7 +12,7 @@ import pytest
 from tests.deploy.support.nodes import Node, configuration, node, until
 
 # The file is checked every second. Its content is in force one fsync later.
-HEEDED_SECONDS = 2.0
+RELOAD_SECONDS = 2.0
 
 
 def job(cap: int) -> str:
@@ -20,8 +20,8 @@ def job(cap: int) -> str:
 
 
 def status(running: Node) -> Mapping[str, Any]:
-    said: Mapping[str, Any] = running.client.request("GET", "/jobs/status").body
-    return said
+    body: Mapping[str, Any] = running.client.request("GET", "/jobs/status").body
+    return body
 
 
 def definition(running: Node) -> Mapping[str, Any]:
@@ -29,7 +29,7 @@ def definition(running: Node) -> Mapping[str, Any]:
     return found
 
 
-def test_a_raised_cap_admits_at_once_and_a_lowered_one_stops_admissions_not_runs(tmp_path: Path) -> None:
+def test_changed_cap_affects_only_admissions(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     file.write_text(job(1))
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as running:
@@ -37,45 +37,45 @@ def test_a_raised_cap_admits_at_once_and_a_lowered_one_stops_admissions_not_runs
             running.trigger("long")
         assert (definition(running)["Occupied"], definition(running)["Queued"]) == (1, 3)
         file.write_text(job(3))
-        until(lambda: bool(definition(running)["Occupied"] == 3), "three are admitted", HEEDED_SECONDS)
+        until(lambda: bool(definition(running)["Occupied"] == 3), "three are admitted", RELOAD_SECONDS)
         assert definition(running)["Queued"] == 1
         file.write_text(job(2))
-        until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the cap is lowered", HEEDED_SECONDS)
+        until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the cap is lowered", RELOAD_SECONDS)
         assert (definition(running)["Occupied"], definition(running)["Queued"]) == (3, 1)
 
 
 @pytest.mark.slow
-def test_a_bad_change_keeps_what_is_in_force_and_is_shown_until_it_is_mended(tmp_path: Path) -> None:
+def test_invalid_change_keeps_the_configuration(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     file.write_text(job(1))
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as running:
         assert status(running)["Problems"] == []
         file.write_text(job(2).replace("NumberParallelJob", "NumberParalelJob"))
-        until(lambda: bool(status(running)["Problems"]), "the problem is shown", HEEDED_SECONDS)
+        until(lambda: bool(status(running)["Problems"]), "the problem is shown", RELOAD_SECONDS)
         (problem,) = status(running)["Problems"]
         assert "unknown key 'NumberParalelJob'; did you mean 'NumberParallelJob'?" in problem
         assert definition(running)["NumberParallelJob"] == 1
         until(lambda: bool(running.logged("the changed configuration is invalid")), "it is in the messages")
         running.trigger("long")
         file.write_text(job(2))
-        until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the mended one holds", HEEDED_SECONDS)
-        until(lambda: status(running)["Problems"] == [], "the problem is gone", HEEDED_SECONDS)
+        until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the mended one holds", RELOAD_SECONDS)
+        until(lambda: status(running)["Problems"] == [], "the problem is gone", RELOAD_SECONDS)
 
 
 @pytest.mark.slow
-def test_a_file_that_is_gone_keeps_what_is_in_force(tmp_path: Path) -> None:
+def test_removed_file_keeps_the_configuration(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     file.write_text(job(1))
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as running:
         running.ready()
         file.unlink()
-        until(lambda: bool(status(running)["Problems"]), "the problem is shown", HEEDED_SECONDS)
+        until(lambda: bool(status(running)["Problems"]), "the problem is shown", RELOAD_SECONDS)
         assert "No such file or directory" in status(running)["Problems"][0]
         assert definition(running)["NumberParallelJob"] == 1
 
 
 @pytest.mark.slow
-def test_a_file_that_did_not_change_writes_nothing_however_often_the_node_starts(tmp_path: Path) -> None:
+def test_unchanged_file_writes_nothing(tmp_path: Path) -> None:
     file = tmp_path / "jobs.json"
     file.write_text(job(1))
     given = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(file)}
@@ -91,7 +91,7 @@ def test_a_file_that_did_not_change_writes_nothing_however_often_the_node_starts
 
 
 @pytest.mark.slow
-def test_who_starts_without_a_configuration_takes_nobodys_jobs_away(tmp_path: Path) -> None:
+def test_absent_configuration_keeps_definitions(tmp_path: Path) -> None:
     def names(running: Node) -> list[str]:
         return [each["Name"] for each in status(running.ready())["Definitions"]]
 
@@ -102,7 +102,7 @@ def test_who_starts_without_a_configuration_takes_nobodys_jobs_away(tmp_path: Pa
 
 
 @pytest.mark.slow
-def test_schedule_of_a_renamed_job_reaches_problems_log_and_metrics(tmp_path):
+def test_orphaned_schedule_is_reported(tmp_path):
     file = tmp_path / "jobs.json"
     file.write_text(job(1))
     with node(tmp_path / "data", SlimFaas__JobsConfiguration="", SlimFaas__JobsConfigurationFile=str(file)) as running:

@@ -60,22 +60,22 @@ def refused_runner(directory: Path, **settings: str) -> subprocess.CompletedProc
     return slimjobs("runner", "--directory", str(directory), **settings)
 
 
-def waiting_for(place: Path) -> Definitions:
+def gated_job(directory: Path) -> Definitions:
     """A job that writes a line for each attempt, and succeeds when it is told to."""
-    script = f"echo attempt >> {place}/attempts; while ! [ -e {place}/go ]; do sleep 0.02; done"
+    script = f"echo attempt >> {directory}/attempts; while ! [ -e {directory}/go ]; do sleep 0.02; done"
     return {"patient": {"Command": ["/bin/sh", "-c", script], "BackoffLimit": 2}}
 
 
-def attempts(place: Path) -> int:
-    written = place / "attempts"
+def attempts(directory: Path) -> int:
+    written = directory / "attempts"
     return len(written.read_text().splitlines()) if written.exists() else 0
 
 
 # What it is for -------------------------------------------------------------------------------------------------------
 
 
-def test_a_job_outlives_the_node_that_started_it(tmp_path: Path, address: str) -> None:
-    jobs = waiting_for(tmp_path)
+def test_job_outlives_its_node(tmp_path: Path, address: str) -> None:
+    jobs = gated_job(tmp_path)
     with runner(tmp_path / "runner", address):
         with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as first:
             run_id = first.trigger("patient")
@@ -91,8 +91,8 @@ def test_a_job_outlives_the_node_that_started_it(tmp_path: Path, address: str) -
 
 
 @pytest.mark.slow
-def test_a_job_that_ends_while_there_is_no_node_is_known_to_the_next(tmp_path: Path, address: str) -> None:
-    jobs = waiting_for(tmp_path)
+def test_job_may_end_while_no_node_runs(tmp_path: Path, address: str) -> None:
+    jobs = gated_job(tmp_path)
     with runner(tmp_path / "runner", address) as running:
         with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as first:
             run_id = first.trigger("patient")
@@ -105,10 +105,8 @@ def test_a_job_that_ends_while_there_is_no_node_is_known_to_the_next(tmp_path: P
             assert second.row("patient", run_id)["Attempts"] == 1
 
 
-def test_a_runner_that_is_killed_takes_its_jobs_with_it_and_the_next_tries_them_again(
-    tmp_path: Path, address: str
-) -> None:
-    jobs = waiting_for(tmp_path)
+def test_killed_runners_jobs_are_retried(tmp_path: Path, address: str) -> None:
+    jobs = gated_job(tmp_path)
     with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as serving:
         with runner(tmp_path / "runner", address) as first:
             run_id = serving.trigger("patient")
@@ -125,9 +123,9 @@ def test_a_runner_that_is_killed_takes_its_jobs_with_it_and_the_next_tries_them_
             assert "NodeLost" in str(row["Events"])
 
 
-def test_what_is_triggered_while_there_is_no_runner_is_started_when_there_is_one(tmp_path: Path, address: str) -> None:
+def test_run_waits_for_the_runner(tmp_path: Path, address: str) -> None:
     (tmp_path / "go").touch()
-    with node(tmp_path / "data", waiting_for(tmp_path), SlimFaas__Runner=address) as serving:
+    with node(tmp_path / "data", gated_job(tmp_path), SlimFaas__Runner=address) as serving:
         run_id = serving.trigger("patient")
         until(lambda: bool(serving.logged("cannot reach the runner")), "it is told")
         assert attempts(tmp_path) == 0
@@ -136,8 +134,8 @@ def test_what_is_triggered_while_there_is_no_runner_is_started_when_there_is_one
             assert attempts(tmp_path) == 1
 
 
-def test_two_services_share_a_runner_and_do_not_touch_each_others_jobs(tmp_path: Path, address: str) -> None:
-    jobs = waiting_for(tmp_path)
+def test_two_services_share_a_runner(tmp_path: Path, address: str) -> None:
+    jobs = gated_job(tmp_path)
     with (
         runner(tmp_path / "runner", address),
         node(tmp_path / "one", jobs, SlimFaas__Runner=address) as one,
@@ -151,7 +149,7 @@ def test_two_services_share_a_runner_and_do_not_touch_each_others_jobs(tmp_path:
         assert attempts(tmp_path) == 2
 
 
-def test_output_is_read_through_any_node_and_without_a_runner_there_is_none(tmp_path: Path, address: str) -> None:
+def test_output_needs_the_runner(tmp_path: Path, address: str) -> None:
     jobs = {"echo": {"Command": ["/bin/echo", "hello"]}}
     with node(tmp_path / "data", jobs, SlimFaas__Runner=address) as serving:
         with runner(tmp_path / "runner", address):
@@ -164,7 +162,7 @@ def test_output_is_read_through_any_node_and_without_a_runner_there_is_none(tmp_
 
 
 @pytest.mark.slow
-def test_run_logs_shows_an_output_once_though_the_node_that_tells_it_is_killed(tmp_path: Path, address: str) -> None:
+def test_run_logs_resumes_after_a_node_kill(tmp_path: Path, address: str) -> None:
     [port] = free_ports(1)
     script = f"echo begun; while ! [ -e {tmp_path}/go ]; do sleep 0.02; done; echo done"
     jobs = {"patient": {"Command": ["/bin/sh", "-c", script]}}
@@ -189,11 +187,9 @@ def test_run_logs_shows_an_output_once_though_the_node_that_tells_it_is_killed(t
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_runner_that_is_told_to_stop_ends_its_jobs_and_removes_its_socket(
-    tmp_path: Path, address: str, number: signal.Signals
-) -> None:
+def test_stopped_runner_ends_jobs_and_removes_socket(tmp_path: Path, address: str, number: signal.Signals) -> None:
     with (
-        node(tmp_path / "data", waiting_for(tmp_path), SlimFaas__Runner=address) as serving,
+        node(tmp_path / "data", gated_job(tmp_path), SlimFaas__Runner=address) as serving,
         runner(tmp_path / "runner", address) as running,
     ):
         serving.trigger("patient")
@@ -206,46 +202,44 @@ def test_a_runner_that_is_told_to_stop_ends_its_jobs_and_removes_its_socket(
         assert running.logged("stopping")[0]["signal"] == number.name
 
 
-def test_a_runner_says_where_it_is_when_it_is_ready(tmp_path: Path, address: str) -> None:
+def test_runner_logs_its_address(tmp_path: Path, address: str) -> None:
     with runner(tmp_path, address) as running:
-        (said,) = running.logged("ready")
-        assert (said["runner"], said["pid"], said["directory"]) == (address, running.pid, str(tmp_path))
+        (message,) = running.logged("ready")
+        assert (message["runner"], message["pid"], message["directory"]) == (address, running.pid, str(tmp_path))
 
 
-def test_a_runner_does_as_well_on_a_loopback_port(tmp_path: Path) -> None:
+def test_runner_works_on_a_loopback_port(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         address = f"127.0.0.1:{probe.getsockname()[1]}"
     (tmp_path / "go").touch()
     with (
         runner(tmp_path / "runner", address),
-        node(tmp_path / "data", waiting_for(tmp_path), SlimFaas__Runner=address) as serving,
+        node(tmp_path / "data", gated_job(tmp_path), SlimFaas__Runner=address) as serving,
     ):
         serving.until_status("patient", serving.trigger("patient"), "Succeeded")
 
 
-def test_an_address_where_a_runner_answers_is_told_in_one_line(tmp_path: Path, address: str) -> None:
+def test_occupied_address_exits_3(tmp_path: Path, address: str) -> None:
     with runner(tmp_path / "one", address):
-        ended = refused_runner(tmp_path / "other", SlimFaas__Runner=address)
-        assert ended.returncode == 3
-        said = f"slimjobs: SlimFaas__Runner: cannot listen on {address}: another runner already listens there\n"
-        assert ended.stderr == said
+        result = refused_runner(tmp_path / "other", SlimFaas__Runner=address)
+        assert result.returncode == 3
+        message = f"slimjobs: SlimFaas__Runner: cannot listen on {address}: another runner already listens there\n"
+        assert result.stderr == message
         assert not (tmp_path / "other").exists()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("by", ["runner", "node"])
-def test_a_directory_that_another_process_holds_is_told_in_one_line(tmp_path: Path, address: str, by: str) -> None:
+def test_locked_directory_exits_3(tmp_path: Path, address: str, by: str) -> None:
     with runner(tmp_path, address) if by == "runner" else node(tmp_path) as holder:
         holder.ready()
-        ended = refused_runner(tmp_path, SlimFaas__Runner=f"{address}.another")
-        assert ended.returncode == 3
-        said = f"slimjobs: the directory {tmp_path} is held by process {holder.pid} (or a process started by it)\n"
-        assert ended.stderr == said
+        result = refused_runner(tmp_path, SlimFaas__Runner=f"{address}.another")
+        assert result.returncode == 3
+        message = f"slimjobs: the directory {tmp_path} is held by process {holder.pid} (or a process started by it)\n"
+        assert result.stderr == message
 
 
-def test_a_runner_that_waits_for_its_directory_is_stopped_at_once_though_it_is_told_twice(
-    tmp_path: Path, address: str
-) -> None:
+def test_runner_stops_while_waiting_for_the_lock(tmp_path: Path, address: str) -> None:
     with runner(tmp_path, address):
         settings = {"SlimData__Directory": str(tmp_path), "SlimFaas__Runner": f"{address}.another"}
         waiting = Node(settings, "runner", AT_A_TERMINAL)
@@ -254,41 +248,41 @@ def test_a_runner_that_waits_for_its_directory_is_stopped_at_once_though_it_is_t
         until(lambda: bool(waiting.logged("stopping")), "it stops")
         waiting.signal(signal.SIGINT)
         assert waiting.exit_code() in (0, 130, -signal.SIGINT), "the second may come at any moment of its end"
-        assert [said["event"] for said in waiting.messages] == ["stopping"]
+        assert [message["event"] for message in waiting.messages] == ["stopping"]
 
 
 @pytest.mark.slow
-def test_the_directory_of_the_runner_inside_a_node_is_held_too(tmp_path: Path, address: str) -> None:
+def test_embedded_runner_locks_its_directory(tmp_path: Path, address: str) -> None:
     with node(tmp_path) as holder:
         holder.ready()
-        ended = refused_runner(tmp_path / "runner", SlimFaas__Runner=address)
-        assert (ended.returncode, f"is held by process {holder.pid}" in ended.stderr) == (3, True)
+        result = refused_runner(tmp_path / "runner", SlimFaas__Runner=address)
+        assert (result.returncode, f"is held by process {holder.pid}" in result.stderr) == (3, True)
 
 
-def test_a_damaged_object_is_told_by_its_name(tmp_path: Path, address: str) -> None:
+def test_damaged_object_is_named(tmp_path: Path, address: str) -> None:
     (tmp_path / "objects").mkdir()
     (tmp_path / "objects" / "torn.json").write_bytes(b"{")
-    ended = refused_runner(tmp_path, SlimFaas__Runner=address)
-    assert ended.returncode == 4
-    assert "torn.json" in ended.stderr
-    assert len(ended.stderr.splitlines()) == 1
+    result = refused_runner(tmp_path, SlimFaas__Runner=address)
+    assert result.returncode == 4
+    assert "torn.json" in result.stderr
+    assert len(result.stderr.splitlines()) == 1
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("wrong", ["10.0.0.1:5001", "0.0.0.0:5001", "[::]:5001", "example.com:5001", "unix:", "5001"])
-def test_it_listens_on_this_machine_only(tmp_path: Path, wrong: str) -> None:
-    ended = refused_runner(tmp_path, SlimFaas__Runner=wrong)
-    assert ended.returncode == 2
-    said = "must be unix:PATH or a loopback address such as 127.0.0.1:5001"
-    assert ended.stderr == f"slimjobs: SlimFaas__Runner: {wrong!r} is not valid; {said}\n"
+def test_runner_listens_only_locally(tmp_path: Path, wrong: str) -> None:
+    result = refused_runner(tmp_path, SlimFaas__Runner=wrong)
+    assert result.returncode == 2
+    message = "must be unix:PATH or a loopback address such as 127.0.0.1:5001"
+    assert result.stderr == f"slimjobs: SlimFaas__Runner: {wrong!r} is not valid; {message}\n"
 
 
-def test_its_flags_are_the_settings_that_it_heeds() -> None:
-    heeded = set(re.findall(r"\bsettings\.(\w+)", inspect.getsource(runner_module)))
-    assert {each.name for each in nodes.runner.params} == heeded
+def test_runner_flags_match_the_settings_it_uses() -> None:
+    used = set(re.findall(r"\bsettings\.(\w+)", inspect.getsource(runner_module)))
+    assert {each.name for each in nodes.runner.params} == used
 
 
-def test_without_an_address_it_says_what_is_missing(tmp_path: Path) -> None:
-    ended = refused_runner(tmp_path)
-    assert ended.returncode == 2
-    assert ended.stderr.startswith("slimjobs: SlimFaas__Runner is not set; it must be unix:PATH")
+def test_runner_requires_an_address(tmp_path: Path) -> None:
+    result = refused_runner(tmp_path)
+    assert result.returncode == 2
+    assert result.stderr.startswith("slimjobs: SlimFaas__Runner is not set; it must be unix:PATH")

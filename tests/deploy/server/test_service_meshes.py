@@ -14,7 +14,7 @@ from slimjobs.deploy.local_token import local_token_headers, write_local_token
 from tests.deploy.support.nodes import configuration, slimjobs, until
 from tests.deploy.support.pods import pod
 
-POD, OTHER_POD, STRANGER = "127.0.1.1", "127.0.1.2", "127.0.9.9"
+POD, OTHER_POD, EXTERNAL = "127.0.1.1", "127.0.1.2", "127.0.9.9"
 SIDECARS = {"linkerd": POD, "istio": "127.0.0.6"}
 """The address from which each mesh's sidecar connects to the application."""
 
@@ -51,10 +51,10 @@ def sidecar(source, port):
 
     def serve():
         with listener.accept()[0] as outer, socket.create_connection((POD, port), 20, (source, 0)) as inner:
-            answers = threading.Thread(target=copy, args=(inner, outer))
-            answers.start()
+            responses = threading.Thread(target=copy, args=(inner, outer))
+            responses.start()
             copy(outer, inner)
-            answers.join()
+            responses.join()
 
     with socket.create_server((POD, 0)) as listener:
         listener.settimeout(20)
@@ -78,24 +78,24 @@ def status(port, source, method, path, headers=()):
     [{}, {"X-Forwarded-For": OTHER_POD}, {"Forwarded": f"for={OTHER_POD}"}, {"X-SlimFaas-Local-Token": "0" * 64}],
     ids=str,
 )
-def test_stranger_behind_a_sidecar_is_external(node, mesh, headers):
+def test_external_caller_behind_sidecar_stays_external(node, mesh, headers):
     for method, path, expected in (("POST", "/job/closed", 403), ("GET", "/cluster", 403), ("POST", "/job/open", 202)):
         with sidecar(SIDECARS[mesh], node.port) as port:
-            assert status(port, STRANGER, method, path, headers) == expected
+            assert status(port, EXTERNAL, method, path, headers) == expected
     until(lambda: len(node.logged("requests from this pod's own address")) == 1, "the node has warned once")
 
 
-def test_callers_that_bypass_the_sidecar_are_judged_by_their_address(node):
+def test_direct_callers_are_trusted_by_address(node):
     assert status(node.port, OTHER_POD, "GET", "/cluster") == 200
-    assert status(node.port, STRANGER, "GET", "/cluster") == 403
-    assert status(node.port, OTHER_POD, "GET", "/cluster", {"X-Forwarded-For": STRANGER}) == 403
+    assert status(node.port, EXTERNAL, "GET", "/cluster") == 403
+    assert status(node.port, OTHER_POD, "GET", "/cluster", {"X-Forwarded-For": EXTERNAL}) == 403
 
 
 def cluster_status(node, directory):
     return slimjobs("cluster", "status", "--json", "--url", node.url, SlimData__Directory=str(directory))
 
 
-def test_command_in_the_pod_is_internal_only_with_access_to_the_data_directory(node, tmp_path):
+def test_local_command_needs_the_token(node, tmp_path):
     assert json.loads(cluster_status(node, node.directory).stdout)["Leader"] == "jobs"
     assert "403" in cluster_status(node, tmp_path).stderr
 
@@ -109,13 +109,13 @@ def test_local_token_is_sent_only_inside_the_pod(peer, is_sent, tmp_path, monkey
 
 
 @pytest.mark.slow
-def test_local_token_is_private_and_changes_with_every_start(tmp_path):
+def test_local_token_is_private_and_rotates(tmp_path):
     tokens = []
     for _ in range(2):
         with start_pod(tmp_path) as started:
             file = started.ready().directory / "local-token"
             tokens.append(file.read_text())
             assert stat.S_IMODE(file.stat().st_mode) == 0o600
-            answers = [status(started.port, POD, "GET", "/cluster", {"X-SlimFaas-Local-Token": t}) for t in tokens]
+            responses = [status(started.port, POD, "GET", "/cluster", {"X-SlimFaas-Local-Token": t}) for t in tokens]
             file.chmod(0o660)  # as the kubelet does for a volume with an fsGroup
-    assert answers == [403, 200]
+    assert responses == [403, 200]

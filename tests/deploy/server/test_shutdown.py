@@ -24,14 +24,14 @@ STUBBORN: Definitions = {
 
 def stopped_in(running: Node, number: signal.Signals) -> float:
     """Send this signal, and expect exit code 0. Returns how many seconds that took."""
-    begun = time.monotonic()
+    started = time.monotonic()
     running.signal(number)
     assert running.exit_code(2 * STOP_SECONDS) == 0, running.messages
-    return time.monotonic() - begun
+    return time.monotonic() - started
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_node_that_is_told_to_stop_ends_its_jobs_and_itself(tmp_path: Path, number: signal.Signals) -> None:
+def test_signal_stops_node_and_jobs(tmp_path: Path, number: signal.Signals) -> None:
     with node(tmp_path, LONG) as running:
         for _ in range(2):
             running.until_status("long", running.trigger("long"), "Running")
@@ -39,12 +39,12 @@ def test_a_node_that_is_told_to_stop_ends_its_jobs_and_itself(tmp_path: Path, nu
         assert len(children) >= 3
         assert stopped_in(running, number) < STOP_SECONDS
         assert [pid for pid in children if alive(pid)] == []
-        (said,) = running.logged("stopping")
-        assert said["signal"] == number.name
+        (message,) = running.logged("stopping")
+        assert message["signal"] == number.name
 
 
 @pytest.mark.slow
-def test_jobs_that_ignore_sigterm_and_clients_that_do_not_leave_cannot_hold_it_up(tmp_path: Path) -> None:
+def test_stubborn_jobs_and_clients_do_not_block_exit(tmp_path: Path) -> None:
     with node(tmp_path, STUBBORN) as running:
         run_id = running.trigger("stubborn")
         output = running.client.stream(f"/job/stubborn/{run_id}/logs?follow=true")
@@ -58,15 +58,15 @@ def test_jobs_that_ignore_sigterm_and_clients_that_do_not_leave_cannot_hold_it_u
 
 
 @pytest.mark.slow
-def test_a_client_that_waits_for_a_change_is_told_how_things_are(tmp_path: Path) -> None:
+def test_shutdown_completes_long_polls(tmp_path: Path) -> None:
     with node(tmp_path, LONG) as running, ThreadPoolExecutor() as threads:
         run_id = running.trigger("long")
         running.until_status("long", run_id, "Running")
         waiting = threads.submit(running.client.request, "GET", f"/job/long/{run_id}?wait=30")
         until(lambda: has_request(running.port), "the request is there")
         assert stopped_in(running, signal.SIGTERM) < STOP_SECONDS
-        answer = waiting.result(STOP_SECONDS)
-        assert (answer.status, answer.body["Status"]) == (200, "Running")
+        response = waiting.result(STOP_SECONDS)
+        assert (response.status, response.body["Status"]) == (200, "Running")
 
 
 def has_request(port: int) -> bool:
@@ -77,49 +77,49 @@ def has_request(port: int) -> bool:
 
 
 @pytest.mark.slow
-def test_every_trigger_that_was_begun_is_answered_and_what_was_answered_is_kept(tmp_path: Path) -> None:
-    over = threading.Event()
+def test_shutdown_keeps_every_accepted_trigger(tmp_path: Path) -> None:
+    stop = threading.Event()
     with node(tmp_path, LONG, SlimFaas__MaxQueuedJobs="1000000") as running, ThreadPoolExecutor() as threads:
         port = running.port
-        clients = [threads.submit(trigger_until_it_is_over, port, over) for _ in range(8)]
+        clients = [threads.submit(trigger_until, port, stop) for _ in range(8)]
         try:
             until(
                 lambda: bool(running.client.request("GET", "/jobs/status").body["Definitions"][-1]["Queued"] > 100), ""
             )
             assert stopped_in(running, signal.SIGTERM) < STOP_SECONDS
         finally:
-            over.set()
-        told = [run_id for client in clients for run_id in client.result()]
+            stop.set()
+        accepted = [run_id for client in clients for run_id in client.result()]
     with node(tmp_path, LONG, SlimFaas__MaxQueuedJobs="1000000") as again:
         kept, path = set[str](), "/job/long"
         while path:
-            answer = again.client.request("GET", path)
-            kept |= {row["Id"] for row in answer.body}
-            path = answer.headers.get("link", "").partition(">")[0].removeprefix("<")
-    assert set(told) == kept
-    assert len(told) == len(set(told))
+            response = again.client.request("GET", path)
+            kept |= {row["Id"] for row in response.body}
+            path = response.headers.get("link", "").partition(">")[0].removeprefix("<")
+    assert set(accepted) == kept
+    assert len(accepted) == len(set(accepted))
 
 
-def trigger_until_it_is_over(port: int, over: threading.Event) -> list[str]:
+def trigger_until(port: int, stop: threading.Event) -> list[str]:
     """Trigger on one connection until the node closes it between two requests. Returns the ids of the runs."""
-    connection, told = http.client.HTTPConnection("127.0.0.1", port, timeout=20), list[str]()
-    while not over.is_set():
+    connection, accepted = http.client.HTTPConnection("127.0.0.1", port, timeout=20), list[str]()
+    while not stop.is_set():
         try:
             connection.request("POST", "/job/long", b"{}")
-            answer = connection.getresponse()
+            response = connection.getresponse()
         except (ConnectionError, http.client.RemoteDisconnected):
             break
-        content = json.loads(answer.read())
-        assert answer.status == 202, content
-        told.append(content["Id"])
-        if answer.will_close:
+        content = json.loads(response.read())
+        assert response.status == 202, content
+        accepted.append(content["Id"])
+        if response.will_close:
             break
     connection.close()
-    return told
+    return accepted
 
 
 @pytest.mark.slow
-def test_a_second_signal_ends_it_at_once_with_one_line(tmp_path: Path) -> None:
+def test_second_signal_exits_immediately(tmp_path: Path) -> None:
     with node(tmp_path, STUBBORN) as running:
         running.until_status("stubborn", running.trigger("stubborn"), "Running")
         children = descendants(running.pid)
@@ -134,7 +134,7 @@ def test_a_second_signal_ends_it_at_once_with_one_line(tmp_path: Path) -> None:
         until(lambda: not any(alive(pid) for pid in children), "its children are gone")
 
 
-def test_nothing_that_it_started_outlives_a_node_that_is_killed(tmp_path: Path) -> None:
+def test_no_process_outlives_a_killed_node(tmp_path: Path) -> None:
     with node(tmp_path, {**LONG, **STUBBORN}) as running:
         for job in ("long", "stubborn"):
             running.until_status(job, running.trigger(job), "Running")
@@ -144,7 +144,7 @@ def test_nothing_that_it_started_outlives_a_node_that_is_killed(tmp_path: Path) 
 
 
 @pytest.mark.slow
-def test_what_a_stopped_node_was_running_is_lost_to_the_next_one_and_tried_again(tmp_path: Path) -> None:
+def test_interrupted_attempt_is_retried(tmp_path: Path) -> None:
     with node(tmp_path, LONG, SlimFaas__BackoffSeconds="0.01") as running:
         run_id = running.trigger("long")
         running.until_status("long", run_id, "Running")

@@ -15,7 +15,7 @@ from tests.deploy.support.volumes import MIB, VOLUME_BYTES, Volumes, max_bytes, 
 
 pytestmark = pytest.mark.slow
 
-NO_ROOM = 507
+DISK_FULL = 507
 LARGE = {"Environments": [{"name": "FILL", "value": "x" * 100_000}]}
 
 both_kinds = pytest.mark.parametrize("volume", [tmpfs, max_bytes])
@@ -59,7 +59,7 @@ def try_trigger(running, job, body=LARGE):
     try:
         return running.client.request("POST", f"/job/{job}", body).body["Id"]
     except RequestRefused as refused:
-        if refused.status != NO_ROOM:
+        if refused.status != DISK_FULL:
             raise
         return None
 
@@ -118,7 +118,7 @@ def test_small_volume_serves_successive_runs(tmp_path, volume):
 
 
 @both_kinds
-def test_full_queue_is_refused_and_listed_until_it_drains(tmp_path, volume):
+def test_full_queue_is_refused_until_it_drains(tmp_path, volume):
     with volume(tmp_path / "data") as volumes:
         with serving(tmp_path, volumes) as running:
             accepted = fill(running, "gated")
@@ -144,7 +144,7 @@ def test_output_of_runs_does_not_fill_the_volume(tmp_path, volume):
         assert 4 * MIB < max(sizes) <= VOLUME_BYTES
 
 
-def test_volume_filled_by_another_writer_is_listed_until_it_is_freed(tmp_path):
+def test_externally_filled_volume_is_reported(tmp_path):
     with tmpfs(tmp_path / "data") as volumes, serving(tmp_path, volumes) as running:
         ballast = volumes.path(tmp_path / "data") / "ballast"
         with pytest.raises(OSError, match="No space left"):
@@ -167,7 +167,7 @@ def fill_until_stuck(running):
     assert accepted > 65
 
 
-def test_directory_that_the_release_left_full_recovers_and_stays_readable_for_it(tmp_path, release):
+def test_full_release_directory_recovers(tmp_path, release):
     with tmpfs(tmp_path / "data") as volumes:
         with serving(tmp_path, volumes, release) as old:
             waiting = old.trigger("gated")
@@ -204,10 +204,10 @@ def test_directory_above_a_new_limit_shrinks_below_it(tmp_path):
 
 
 @both_kinds
-def test_three_small_volumes_compact_and_a_lagging_node_gets_a_snapshot(tmp_path, volume):
+def test_small_volumes_compact_in_a_cluster(tmp_path, volume):
     def trigger(job):
         code, body, _ = nodes.leader().request("POST", f"/job/{job}", LARGE)
-        assert code in (202, NO_ROOM, 503), body
+        assert code in (202, DISK_FULL, 503), body
         return code == 202
 
     def leader_status():
@@ -240,7 +240,7 @@ def test_three_small_volumes_compact_and_a_lagging_node_gets_a_snapshot(tmp_path
                 assert not machine.logged("the disk accepts no writes")
 
 
-def test_cluster_that_the_release_left_full_recovers_in_a_rolling_upgrade(tmp_path, release):
+def test_full_release_cluster_recovers_on_upgrade(tmp_path, release):
     def trigger():
         return nodes.leader().request("POST", "/job/quick", LARGE)[0]
 
@@ -248,7 +248,7 @@ def test_cluster_that_the_release_left_full_recovers_in_a_rolling_upgrade(tmp_pa
         programs = dict.fromkeys(NAMES, (*volumes.prefix, *release))
         with cluster(tmp_path, definitions(tmp_path), programs=programs) as nodes:
             nodes.until_ready()
-            until(lambda: trigger() == NO_ROOM, "the log is full", 120)
+            until(lambda: trigger() == DISK_FULL, "the log is full", 120)
             for machine in nodes.machines:
                 machine.stop()
                 machine.start((*volumes.prefix, *SLIMJOBS))

@@ -35,42 +35,42 @@ def serve(directory: Path, **settings: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-def test_an_unreadable_configuration_is_told_with_every_problem_and_nothing_is_started(tmp_path: Path) -> None:
+def test_invalid_configuration_lists_every_problem(tmp_path: Path) -> None:
     jobs = '{"Configurations": {"good": {}, "x": {}, "bad": {"Imag": "a", "NumberParallelJob": "two"}}}'
-    ended = serve(tmp_path / "data", SlimFaas__JobsConfiguration=jobs)
-    assert ended.returncode == 2
-    assert ended.stdout == ""
-    assert "$.Configurations.x (line 1, column 33)" in ended.stderr
-    assert "unknown key 'Imag'; did you mean 'Image'?" in ended.stderr
-    assert "$.Configurations.bad.NumberParallelJob" in ended.stderr
-    assert "Traceback" not in ended.stderr
+    result = serve(tmp_path / "data", SlimFaas__JobsConfiguration=jobs)
+    assert result.returncode == 2
+    assert result.stdout == ""
+    assert "$.Configurations.x (line 1, column 33)" in result.stderr
+    assert "unknown key 'Imag'; did you mean 'Image'?" in result.stderr
+    assert "$.Configurations.bad.NumberParallelJob" in result.stderr
+    assert "Traceback" not in result.stderr
     assert not (tmp_path / "data").exists()
 
 
-def test_a_name_of_a_file_where_the_configuration_belongs_is_told_where_it_belongs(tmp_path: Path) -> None:
-    ended = serve(tmp_path / "data", SlimFaas__JobsConfiguration="/etc/jobs.json")
-    assert (ended.returncode, "to name a file, use SlimFaas__JobsConfigurationFile" in ended.stderr) == (2, True)
+def test_file_name_as_configuration_gets_a_hint(tmp_path: Path) -> None:
+    result = serve(tmp_path / "data", SlimFaas__JobsConfiguration="/etc/jobs.json")
+    assert (result.returncode, "to name a file, use SlimFaas__JobsConfigurationFile" in result.stderr) == (2, True)
 
 
-def test_a_missing_configuration_file_is_told_by_its_name(tmp_path: Path) -> None:
-    ended = serve(tmp_path / "data", SlimFaas__JobsConfigurationFile=str(tmp_path / "jobs.json"))
-    assert ended.returncode == 2
-    assert f"the file {tmp_path}/jobs.json cannot be read: No such file or directory" in ended.stderr
+def test_missing_configuration_file_is_named(tmp_path: Path) -> None:
+    result = serve(tmp_path / "data", SlimFaas__JobsConfigurationFile=str(tmp_path / "jobs.json"))
+    assert result.returncode == 2
+    assert f"the file {tmp_path}/jobs.json cannot be read: No such file or directory" in result.stderr
 
 
-def test_configuration_in_both_the_variable_and_a_file_is_an_error(tmp_path: Path) -> None:
-    ended = serve(tmp_path / "data", SlimFaas__JobsConfiguration="{}", SlimFaas__JobsConfigurationFile="jobs.json")
-    assert ended.returncode == 2
-    assert "are both set; set only one" in ended.stderr
+def test_two_configuration_sources_are_an_error(tmp_path: Path) -> None:
+    result = serve(tmp_path / "data", SlimFaas__JobsConfiguration="{}", SlimFaas__JobsConfigurationFile="jobs.json")
+    assert result.returncode == 2
+    assert "are both set; set only one" in result.stderr
 
 
-def test_an_unknown_setting_is_a_warning_with_the_nearest_one(tmp_path: Path) -> None:
+def test_unknown_setting_gets_a_suggestion(tmp_path: Path) -> None:
     with node(tmp_path / "data", SlimFaas__MaxQueuedJob="5") as started:
         warning = "slimjobs: SlimFaas__MaxQueuedJob: unknown setting, ignored; did you mean 'SlimFaas__MaxQueuedJobs'?"
         assert started.ready().logged(warning)
 
 
-def test_services_of_the_configuration_that_kubernetes_does_not_start_are_a_warning(tmp_path: Path) -> None:
+def test_dependencies_on_kubernetes_are_a_warning(tmp_path: Path) -> None:
     nowhere = {"name": "nowhere", "cluster": {"server": "http://127.0.0.1:1"}}
     context = {"name": "nowhere", "context": {"cluster": "nowhere", "user": "nobody"}}
     users = [{"name": "nobody", "user": {}}]
@@ -86,34 +86,34 @@ def test_services_of_the_configuration_that_kubernetes_does_not_start_are_a_warn
         assert not started.ready().logged("ignoring Dependencies in the configuration")
 
 
-def test_settings_that_cannot_be_read_are_told_a_line_each(tmp_path: Path) -> None:
-    ended = serve(tmp_path / "data", SlimFaas__LogLevel="loud", SlimFaas__MaxQueuedJobs="many")
-    assert ended.returncode == 2
-    assert ended.stderr.splitlines() == [
+def test_invalid_settings_get_a_line_each(tmp_path: Path) -> None:
+    result = serve(tmp_path / "data", SlimFaas__LogLevel="loud", SlimFaas__MaxQueuedJobs="many")
+    assert result.returncode == 2
+    assert result.stderr.splitlines() == [
         "slimjobs: SlimFaas__LogLevel: 'loud' is not valid; must be debug or info or warning or error",
         "SlimFaas__MaxQueuedJobs: 'many' is not valid; must be a whole number of jobs, 1 or more",
     ]
 
 
 def test_flags_win_over_variables(tmp_path: Path) -> None:
-    ended = slimjobs("serve", "--directory", str(tmp_path), "--log-level", "loud", SlimFaas__LogLevel="info")
-    assert ended.returncode == 2
-    assert "'loud' is not valid" in ended.stderr
+    result = slimjobs("serve", "--directory", str(tmp_path), "--log-level", "loud", SlimFaas__LogLevel="info")
+    assert result.returncode == 2
+    assert "'loud' is not valid" in result.stderr
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("place", "reason"),
+    ("path", "reason"),
     [("file", "File exists"), ("file/below", "Not a directory"), ("/proc/none", "No such file or directory")],
 )
-def test_a_directory_that_cannot_be_made_is_told_in_one_line(tmp_path: Path, place: str, reason: str) -> None:
+def test_uncreatable_directory_exits_2(tmp_path: Path, path: str, reason: str) -> None:
     (tmp_path / "file").touch()
-    ended = serve(tmp_path / place)
-    assert ended.returncode == 2
-    assert ended.stderr == f"slimjobs: SlimData__Directory: {tmp_path / place} cannot be used: {reason}\n"
+    result = serve(tmp_path / path)
+    assert result.returncode == 2
+    assert result.stderr == f"slimjobs: SlimData__Directory: {tmp_path / path} cannot be used: {reason}\n"
 
 
-USED_BY_NOBODY: Final = """
+UNPRIVILEGED_SCRIPT: Final = """
 import os, pathlib, sys
 from slimjobs.deploy.server.directory import DirectoryUnusable, usable
 if os.getuid() == 0:
@@ -125,46 +125,46 @@ except DirectoryUnusable as refused:
 """
 
 
-def test_a_directory_that_another_user_has_used_is_told_before_it_looks_like_damage() -> None:
-    with tempfile.TemporaryDirectory() as place:
-        Path(place).chmod(0o777)
-        Path(place, "lock").touch(0o000)
-        command = [sys.executable, "-c", USED_BY_NOBODY, place]
-        ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+def test_directory_of_another_user_is_refused() -> None:
+    with tempfile.TemporaryDirectory() as path:
+        Path(path).chmod(0o777)
+        Path(path, "lock").touch(0o000)
+        command = [sys.executable, "-c", UNPRIVILEGED_SCRIPT, path]
+        result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
     reason = "it contains files of another user, which this user cannot write"
-    assert ended.stderr == f"SlimData__Directory: {place} cannot be used: {reason}\n"
+    assert result.stderr == f"SlimData__Directory: {path} cannot be used: {reason}\n"
 
 
 @pytest.mark.slow
-def test_a_directory_that_another_process_holds_is_told_in_one_line(tmp_path: Path) -> None:
+def test_locked_directory_exits_3(tmp_path: Path) -> None:
     with node(tmp_path) as holder:
         holder.ready()
-        ended = serve(tmp_path)
-        assert ended.returncode == 3
-        assert ended.stderr == (
+        result = serve(tmp_path)
+        assert result.returncode == 3
+        assert result.stderr == (
             f"slimjobs: the directory {tmp_path} is held by process {holder.pid} (or a process started by it)\n"
         )
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
-def test_a_node_that_waits_for_its_directory_is_stopped_at_once(tmp_path: Path, number: signal.Signals) -> None:
+def test_node_stops_while_waiting_for_the_lock(tmp_path: Path, number: signal.Signals) -> None:
     with node(tmp_path) as holder:
         holder.ready()
         with node(tmp_path) as waiting:
             until(lambda: listening_port(waiting.pid) is not None, "it listens, and then takes its directory")
             waiting.signal(number)
             assert waiting.exit_code() == 0
-            assert [said["event"] for said in waiting.messages] == ["stopping"]
+            assert [message["event"] for message in waiting.messages] == ["stopping"]
 
 
-def test_a_port_that_is_taken_is_told_in_one_line(tmp_path: Path) -> None:
+def test_occupied_port_exits_3(tmp_path: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
-        ended = slimjobs("serve", "--directory", str(tmp_path / "data"), "--http-port", str(port))
-    assert ended.returncode == 3
-    told = f"cannot listen on 127.0.0.1 port {port}: Address already in use (SlimFaas__HttpHost, SlimFaas__HttpPort)"
-    assert ended.stderr == f"slimjobs: {told}\n"
+        result = slimjobs("serve", "--directory", str(tmp_path / "data"), "--http-port", str(port))
+    assert result.returncode == 3
+    message = f"cannot listen on 127.0.0.1 port {port}: Address already in use (SlimFaas__HttpHost, SlimFaas__HttpPort)"
+    assert result.stderr == f"slimjobs: {message}\n"
     assert not (tmp_path / "data").exists()
 
 
@@ -179,16 +179,16 @@ def used_directory(directory: Path) -> Path:
     return next(iter(sorted(directory.glob("segment-*.log"))))
 
 
-def test_a_flipped_byte_in_the_log_stops_the_start_and_names_segment_and_offset(tmp_path: Path) -> None:
+def test_flipped_byte_names_segment_and_offset(tmp_path: Path) -> None:
     segment = used_directory(tmp_path)
     content = bytearray(segment.read_bytes())
     at = content.index(b"echo")
     content[at] ^= 1
     segment.write_bytes(content)
-    ended = serve(tmp_path)
-    assert ended.returncode == 4
-    assert f"{segment.name} is damaged at byte " in ended.stderr
-    assert len(ended.stderr.splitlines()) == 1
+    result = serve(tmp_path)
+    assert result.returncode == 4
+    assert f"{segment.name} is damaged at byte " in result.stderr
+    assert len(result.stderr.splitlines()) == 1
     verified = slimjobs("log", "verify", "--directory", str(tmp_path))
     last = json.loads(slimjobs("log", "verify", "--json", "--directory", str(tmp_path)).stdout)["LastIndex"]
     assert (verified.returncode, last > 0) == (4, True)
@@ -197,7 +197,7 @@ def test_a_flipped_byte_in_the_log_stops_the_start_and_names_segment_and_offset(
     assert segment.read_bytes() == content
 
 
-def test_a_torn_tail_is_cut_and_told_and_everything_before_it_is_there(tmp_path: Path) -> None:
+def test_torn_tail_is_truncated(tmp_path: Path) -> None:
     segment = used_directory(tmp_path)
     end = len(segment.read_bytes().rstrip(b"\0"))
     with segment.open("r+b") as file:
@@ -206,21 +206,21 @@ def test_a_torn_tail_is_cut_and_told_and_everything_before_it_is_there(tmp_path:
     with node(tmp_path, ECHO) as started:
         (row,) = started.ready().client.request("GET", "/job/echo").body
         assert row["Status"] == "Succeeded"
-        (told,) = started.logged("removed an incomplete write at the end of the log")
-        assert told["file"] == segment.name
-        assert told["dropped_bytes"] > 0
+        (message,) = started.logged("removed an incomplete write at the end of the log")
+        assert message["file"] == segment.name
+        assert message["dropped_bytes"] > 0
         assert started.stop() == 0
 
 
 @pytest.mark.slow
-def test_a_directory_of_a_later_version_is_refused_clearly(tmp_path: Path) -> None:
+def test_newer_directory_format_is_refused(tmp_path: Path) -> None:
     used_directory(tmp_path)
     line = b"slimjobs-log 2 and what only that version knows"
     (tmp_path / "identity").write_bytes(b"%s %s\n" % (line, hashlib.blake2b(line, digest_size=8).hexdigest().encode()))
-    ended = serve(tmp_path)
-    assert ended.returncode == 2
-    assert len(ended.stderr.splitlines()) == 1
-    assert "format 2" in ended.stderr
+    result = serve(tmp_path)
+    assert result.returncode == 2
+    assert len(result.stderr.splitlines()) == 1
+    assert "format 2" in result.stderr
 
 
 # Standard streams -----------------------------------------------------------------------------------------------------
@@ -263,7 +263,7 @@ def listening_port(pid: int) -> int | None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("redirection", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-", "2>/dev/full"])
-def test_a_node_serves_and_stops_whatever_its_standard_streams_are(tmp_path: Path, redirection: str) -> None:
+def test_node_works_with_any_standard_streams(tmp_path: Path, redirection: str) -> None:
     with started_by_shell(tmp_path / "data", redirection) as process:
         until(lambda: process.poll() is not None or listening_port(process.pid) is not None, "it listens")
         assert process.poll() is None
@@ -276,7 +276,7 @@ def test_a_node_serves_and_stops_whatever_its_standard_streams_are(tmp_path: Pat
 
 
 @pytest.mark.slow
-def test_a_node_goes_on_when_nobody_reads_its_messages_any_more(tmp_path: Path) -> None:
+def test_node_survives_a_closed_stderr(tmp_path: Path) -> None:
     with started_by_shell(tmp_path / "data", "") as process:
         until(lambda: listening_port(process.pid) is not None, "it listens")
         assert process.stderr is not None
@@ -291,7 +291,7 @@ def test_a_node_goes_on_when_nobody_reads_its_messages_any_more(tmp_path: Path) 
         assert process.wait(5) == 0
 
 
-def test_a_node_that_is_told_to_stop_before_it_is_ready_stops(tmp_path: Path) -> None:
+def test_node_stops_before_it_is_ready(tmp_path: Path) -> None:
     with node(tmp_path) as started:
         until(lambda: (tmp_path / "lock").exists() or started.process.poll() is not None, "it has its directory")
         assert started.stop() == 0
@@ -301,13 +301,13 @@ def names(started: Node) -> list[str]:
     return [each["Name"] for each in started.client.request("GET", "/jobs/status").body["Definitions"]]
 
 
-def test_a_node_without_any_configuration_serves_the_default_one(tmp_path: Path) -> None:
+def test_node_without_configuration_has_default_job(tmp_path: Path) -> None:
     with node(tmp_path, SlimFaas__JobsConfiguration="") as started:
         assert names(started) == ["default"]
 
 
 @pytest.mark.slow
-def test_a_log_of_a_higher_event_level_ends_a_node_with_the_advice_to_upgrade(tmp_path: Path) -> None:
+def test_higher_event_level_asks_for_an_upgrade(tmp_path: Path) -> None:
     with node(tmp_path, ECHO) as running:
         assert running.ready().stop() == 0
     storage = Storage.open(DirectoryOnDisk(tmp_path), "0" * 32)
@@ -315,7 +315,7 @@ def test_a_log_of_a_higher_event_level_ends_a_node_with_the_advice_to_upgrade(tm
     storage.append(None, [Entry(Index(storage.last_index + 1), storage.hard_state.term, EntryKind.RECORD, raised)])
     storage.sync()
     storage.close()
-    ended = serve(tmp_path)
-    assert ended.returncode == 2
-    assert f"the cluster uses event level {EVENT_LEVEL + 1}" in ended.stderr
-    assert "No data is lost; start a newer version" in ended.stderr
+    result = serve(tmp_path)
+    assert result.returncode == 2
+    assert f"the cluster uses event level {EVENT_LEVEL + 1}" in result.stderr
+    assert "No data is lost; start a newer version" in result.stderr

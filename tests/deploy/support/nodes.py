@@ -22,21 +22,23 @@ AT_A_TERMINAL: Final = (sys.executable, "-c", f"{DEFAULT_SIGINT}; from slimjobs.
 """The same, for tests that press ctrl-C. A process that is started in the background would ignore it."""
 
 TIMEOUT_SECONDS: Final = 30.0
-OURS: Final = ("slimfaas__", "slimdata__", "slimjobs", "kube")
+SETTING_PREFIXES: Final = ("slimfaas__", "slimdata__", "slimjobs", "kube")
 
 Definitions = Mapping[str, Mapping[str, Any]]
 
 
 def environment(settings: Mapping[str, str]) -> dict[str, str]:
     """The environment for a process, without those of the tests' own variables that would configure the service."""
-    return {name: value for name, value in os.environ.items() if not name.lower().startswith(OURS)} | dict(settings)
+    return {name: value for name, value in os.environ.items() if not name.lower().startswith(SETTING_PREFIXES)} | dict(
+        settings
+    )
 
 
-def slimjobs(*arguments: str, given: str = "", **settings: str) -> subprocess.CompletedProcess[str]:
-    """Run a command. `given` is its stdin, and the settings are variables of its environment."""
+def slimjobs(*arguments: str, stdin: str = "", **settings: str) -> subprocess.CompletedProcess[str]:
+    """Run a command. `stdin` is its stdin, and the settings are variables of its environment."""
     return subprocess.run(
         [*SLIMJOBS, *arguments],
-        input=given,
+        input=stdin,
         env=environment(settings),
         capture_output=True,
         text=True,
@@ -73,11 +75,11 @@ def configuration(definitions: Definitions) -> str:
     )
 
 
-def until(holds: Callable[[], bool], what: str, seconds: float = TIMEOUT_SECONDS) -> None:
+def until(predicate: Callable[[], bool], description: str, seconds: float = TIMEOUT_SECONDS) -> None:
     """Return as soon as this holds. Fail if it does not within this time."""
     deadline = time.monotonic() + seconds
-    while not holds():
-        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
+    while not predicate():
+        assert time.monotonic() < deadline, f"not within {seconds} s: {description}"
         time.sleep(0.01)
 
 

@@ -4,7 +4,7 @@ import shutil
 import time
 from contextlib import suppress
 
-from slimjobs.deploy.cli.client import INDEX, RequestRefused, ResponseLost, ServiceUnreachable
+from slimjobs.deploy.cli.client import INDEX_HEADER, RequestRefused, ResponseLost, ServiceUnreachable
 from tests.cluster.components import free_ports
 from tests.deploy.support.nodes import until
 from tests.e2e.support.cgroups import memory_group
@@ -84,7 +84,7 @@ class LimitedCluster:
     def snapshot_and_back_up(self, schedules):
         """Pause and resume a schedule until every node has a snapshot and a backup of the present state."""
         client = self.nodes[LEADER].client
-        filled = int(client.request("GET", "/cluster").headers[INDEX.lower()])
+        filled = int(client.request("GET", "/cluster").headers[INDEX_HEADER.lower()])
 
         def has_snapshot(name):
             return any(int(file.stem[-20:]) > filled for file in self.nodes[name].directory.rglob("snapshot-*.snap"))

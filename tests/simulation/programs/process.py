@@ -18,7 +18,7 @@ from slimjobs.core.node.configuration_task import propose_forever
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import open_machine
 from slimjobs.deploy.server.assembly import machine_settings
-from slimjobs.deploy.server.peering import transport
+from slimjobs.deploy.server.peering import create_transport
 from tests.core.machine.support.stored_disk import OPTIONS
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
@@ -129,7 +129,7 @@ class NodeProcess:
                 orchestrator = self.cluster.server.client_of(self)
                 node = Node(opened.machine, opened.start_disk, orchestrator, self)
                 endpoint = self.network.listen(self.name)
-                await self._nursery.start(transport(node, settings, pods=None).run, [endpoint])
+                await self._nursery.start(create_transport(node, settings, pods=None).run, [endpoint])
                 await self._nursery.start(self._run_node, node)
                 self._nursery.start_soon(propose_forever, node, source)
                 self.node = node

@@ -14,7 +14,7 @@ from typing import Final
 from slimjobs.core.audit.schedules import MAX_FIRES_PER_PASS, AuditLine, InstantOutcome, ScheduleAudit, partial_lines
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.deploy.cli.log import UNUSABLE, LogCompacted, Replayer, open_replayer, retry_if_compacted
+from slimjobs.deploy.cli.log import LOG_ERRORS, LogCompacted, Replayer, open_replayer, retry_if_compacted
 from slimjobs.deploy.cli.options import MAX_MS
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -24,7 +24,7 @@ from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.raft import Index
 from slimjobs.projections.schedules.tables import LATE_MS
 
-WRONG: Final = frozenset({InstantOutcome.UNACCOUNTED, InstantOutcome.TWICE})
+FAILING_VERDICTS: Final = frozenset({InstantOutcome.UNACCOUNTED, InstantOutcome.TWICE})
 
 
 def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: bool) -> None:
@@ -39,61 +39,63 @@ def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: b
         for line in lines:
             if job in (None, line.job) and from_ms <= line.until and line.instant <= to_ms:
                 counts[line.outcome] += line.count
-                print_line(_json(line) if as_json else _text(line))
+                print_line(_format_json(line) if as_json else _format_text(line))
 
     try:
-        log, whole, indices = retry_if_compacted(lambda: _read(directory))
-        if unknown := sorted(filterfalse(is_time_zone, whole.time_zones())):
+        log, first_pass, indices = retry_if_compacted(lambda: _first_pass(directory))
+        if unknown := sorted(filterfalse(is_time_zone, first_pass.time_zones())):
             text = f"this machine does not know the time zone '{unknown[0]}'; run the audit on a machine that does"
             raise CommandError(ExitCode.USAGE, text)
         if from_ms <= log.start_ms:
             show(line for _, record in log.partial() for line in partial_lines(record))
-        show(whole.lines(from_ms, to_ms, TimetableCache()))
+        show(first_pass.lines(from_ms, to_ms, TimetableCache()))
         gaps = [log.describe_start()] if 0 < from_ms < log.start_ms or to_ms < log.start_ms else []
-        if to_ms < MAX_MS or from_ms > whole.at:
+        if to_ms < MAX_MS or from_ms > first_pass.at:
             past_ms = min(to_ms, time.time_ns() // 1_000_000 - LATE_MS)
-            if (due := whole.first_due_after_log(from_ms, past_ms, job, TimetableCache())) is not None:
-                gaps.append(f"the log in {directory} ends before {_time(due)}, when a schedule was due")
-        parts, ends_at = whole.parts(job), whole.at
-        del whole  # a long log is read again for each part, and only one audit fits in memory
+            if (due := first_pass.first_due_after_log(from_ms, past_ms, job, TimetableCache())) is not None:
+                gaps.append(f"the log in {directory} ends before {_format_time(due)}, when a schedule was due")
+        parts, ends_at = first_pass.parts(job), first_pass.at
+        del first_pass  # a long log is read again for each part, and only one audit fits in memory
         for part in parts:
             show(_read_part(directory, part, indices).lines(from_ms, to_ms, TimetableCache()))
-    except UNUSABLE as error:
+    except LOG_ERRORS as error:
         raise CommandError(ExitCode.DAMAGE, str(error)) from None
     summary = ", ".join(f"{counts[verdict]} {verdict.lower()}" for verdict in InstantOutcome if counts[verdict])
     if gaps:
         raise CommandError(
             ExitCode.FAILED, f"this period cannot be audited in full ({summary or 'no instant is known'})", *gaps
         )
-    begins = f"can be audited from {_time(log.start_ms)} and " if log.start_ms else ""
-    print_stderr(f"slimjobs: {summary or 'nothing was due'} in this period; the log {begins}ends at {_time(ends_at)}")
-    if any(counts[verdict] for verdict in WRONG):
+    start_text = f"can be audited from {_format_time(log.start_ms)} and " if log.start_ms else ""
+    print_stderr(
+        f"slimjobs: {summary or 'nothing was due'} in this period; the log {start_text}ends at {_format_time(ends_at)}"
+    )
+    if any(counts[verdict] for verdict in FAILING_VERDICTS):
         raise CommandError(ExitCode.FAILED)
 
 
-def _read(directory: Path) -> tuple[Replayer, ScheduleAudit, tuple[Index, Index]]:
+def _first_pass(directory: Path) -> tuple[Replayer, ScheduleAudit, tuple[Index, Index]]:
     """The log, its first audit, and the indices of the states at which that begins and ends."""
     log = open_replayer(directory, with_runs=False)
-    found, begin = ScheduleAudit(log.state.schedules, limit=MAX_FIRES_PER_PASS), log.state.index
+    result, begin = ScheduleAudit(log.state.schedules, limit=MAX_FIRES_PER_PASS), log.state.index
     for record in log:
-        found.read(record)
-    return log, found, (begin, log.state.index)
+        result.read(record)
+    return log, result, (begin, log.state.index)
 
 
 def _read_part(directory: Path, part: set[int], indices: tuple[Index, Index]) -> ScheduleAudit:
     log = open_replayer(directory, with_runs=False)
     if log.state.index != indices[0]:
         raise LogCompacted
-    found = ScheduleAudit(log.state.schedules, part)
+    result = ScheduleAudit(log.state.schedules, part)
     for record in log:
         if log.state.index > indices[1]:
             break
-        found.read(record)
-    return found
+        result.read(record)
+    return result
 
 
-def _json(line: AuditLine) -> str:
-    said = {
+def _format_json(line: AuditLine) -> str:
+    fields = {
         "Schedule": schedule_id_text(line.schedule),
         "Job": line.job,
         "Instant": line.instant,
@@ -106,17 +108,21 @@ def _json(line: AuditLine) -> str:
         "Id": run_id_text(line.run) if line.run else "",
         "Partial": line.partial,
     }
-    return json.dumps(said)
+    return json.dumps(fields)
 
 
-def _text(line: AuditLine) -> str:
+def _format_text(line: AuditLine) -> str:
     name = f"{line.job}/{schedule_id_text(line.schedule)}"
-    when = _time(line.instant) if line.count == 1 else f"{_time(line.instant)} to {_time(line.until)} ({line.count})"
-    more = f" run {run_id_text(line.run)}, {line.late_ms} ms late" if line.run else ""
-    more = f", {line.detail}" if line.detail else more
-    more += " (partial)" if line.partial else ""
-    return f"{when} {name} {line.outcome}{f': {line.reason}' if line.reason else ''}{more}"
+    when = (
+        _format_time(line.instant)
+        if line.count == 1
+        else f"{_format_time(line.instant)} to {_format_time(line.until)} ({line.count})"
+    )
+    suffix = f" run {run_id_text(line.run)}, {line.late_ms} ms late" if line.run else ""
+    suffix = f", {line.detail}" if line.detail else suffix
+    suffix += " (partial)" if line.partial else ""
+    return f"{when} {name} {line.outcome}{f': {line.reason}' if line.reason else ''}{suffix}"
 
 
-def _time(milliseconds: int) -> str:
+def _format_time(milliseconds: int) -> str:
     return datetime.fromtimestamp(milliseconds / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -22,8 +22,8 @@ from slimjobs.core.backups.document import (
 from slimjobs.core.backups.policy import BackupAction, next_action
 from slimjobs.core.backups.summary import read_summary
 from slimjobs.deploy.cli.client import Client
-from slimjobs.deploy.cli.log import UNUSABLE, open_replayer, retry_if_compacted
-from slimjobs.deploy.cli.options import FileName, takes_directory, takes_url
+from slimjobs.deploy.cli.log import LOG_ERRORS, open_replayer, retry_if_compacted
+from slimjobs.deploy.cli.options import FileName, client_options, directory_options
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.schedules import BackupRestored, schedule_id_text
@@ -35,17 +35,17 @@ from slimjobs.projections.state import State
 @click.command("backup")
 @click.argument("file", required=False, type=FileName(path_type=Path, dir_okay=False))
 @click.option("--dry-run", is_flag=True, help="Write nothing; only report what would be backed up.")
-@takes_directory
+@directory_options
 def back_up(directory: Path, file: Path | None, *, dry_run: bool, as_json: bool) -> None:
     """Back up schedules to FILE or stdout.
 
     Covers the schedules that were added at runtime, not those in the configuration. Reads the event log of a data
     directory; its node may be running. Nodes back up by themselves if SlimData__BackupDirectory is set.
     """
-    state = _state_in(directory)
+    state = _read_state(directory)
     head = head_of(backup_of(state))
     if file is not None:
-        _refuse_to_replace(file, head, state.schedules.restored)
+        _check_replaceable(file, head, state.schedules.restored)
     if not dry_run and file is None:
         sys.stdout.buffer.writelines(document_parts(head))
         sys.stdout.buffer.flush()
@@ -56,23 +56,23 @@ def back_up(directory: Path, file: Path | None, *, dry_run: bool, as_json: bool)
             raise CommandError(
                 ExitCode.FAILED, f"{file} cannot be written: {error.strerror}; its old content is unchanged"
             ) from None
-    said = f"{len(head.schedules)} schedules of the cluster {head.cluster}, at index {head.index}"
+    message = f"{len(head.schedules)} schedules of the cluster {head.cluster}, at index {head.index}"
     if as_json and (dry_run or file is not None):
         click.echo(json.dumps({"Cluster": head.cluster, "Index": head.index, "Schedules": len(head.schedules)}))
     else:
-        print_stderr(f"slimjobs: {said}{'; nothing was written' if dry_run else ''}")
+        print_stderr(f"slimjobs: {message}{'; nothing was written' if dry_run else ''}")
 
 
 # A device or a pipe is written to, and a link followed: `write_atomically` would put a file in their place.
 def _write(file: Path, content: Iterable[bytes]) -> None:
     if file.exists() and not file.is_file():
-        with file.open("wb") as opened:
-            opened.writelines(content)
+        with file.open("wb") as stream:
+            stream.writelines(content)
     else:
         write_atomically(file.resolve(), content)
 
 
-def _state_in(directory: Path) -> State:
+def _read_state(directory: Path) -> State:
     def read() -> State:
         log = open_replayer(directory, with_runs=False)
         for _ in log:
@@ -81,39 +81,39 @@ def _state_in(directory: Path) -> State:
 
     try:
         return retry_if_compacted(read)
-    except UNUSABLE as error:
+    except LOG_ERRORS as error:
         raise CommandError(ExitCode.DAMAGE, str(error)) from None
 
 
 # A nightly backup also runs after the log was lost. Then the existing file may be all that is left.
-def _refuse_to_replace(file: Path, own: BackupHead, restored: BackupRestored | None) -> None:
+def _check_replaceable(file: Path, head: BackupHead, restored: BackupRestored | None) -> None:
     if not file.is_file():
         return
     try:
-        with file.open("rb") as opened:
-            found = read_summary(opened) if opened.peek(1) else None
+        with file.open("rb") as stream:
+            existing = read_summary(stream) if stream.peek(1) else None
     except UnusableBackup as error:
         raise CommandError(ExitCode.FAILED, f"{file} is not a readable backup ({error}); it was not changed") from None
     except OSError as error:
         raise CommandError(ExitCode.FAILED, f"{file} cannot be read: {error.strerror}; it was not changed") from None
-    if found is not None and found.cluster == own.cluster and found.index > own.index:
-        said = f"{file} was made at index {found.index}, but this log ends at {own.index}: another node has more"
+    if existing is not None and existing.cluster == head.cluster and existing.index > head.index:
+        message = f"{file} was made at index {existing.index}, but this log ends at {head.index}: another node has more"
         raise CommandError(
-            ExitCode.FAILED, f"{said}; it was not changed: back up that node's log, or write to another file"
+            ExitCode.FAILED, f"{message}; it was not changed: back up that node's log, or write to another file"
         )
-    if found is not None and next_action(own, restored, found, exists=True) in (
+    if existing is not None and next_action(head, restored, existing, exists=True) in (
         BackupAction.REFUSE,
         BackupAction.SET_ASIDE,
     ):
-        said = f"{file} belongs to the cluster {found.cluster}, but this log to {own.cluster}"
-        raise CommandError(ExitCode.FAILED, f"{said}; it was not changed: restore it, or write to another file")
+        message = f"{file} belongs to the cluster {existing.cluster}, but this log to {head.cluster}"
+        raise CommandError(ExitCode.FAILED, f"{message}; it was not changed: restore it, or write to another file")
 
 
 @click.command("restore")
 @click.argument("file", type=FileName(path_type=Path, allow_dash=True))
 @click.option("--dry-run", is_flag=True, help="Change nothing; only list the schedules that would be added.")
 @click.option("--edited", is_flag=True, help="Accept a backup whose checksum does not match, because it was edited.")
-@takes_url
+@client_options
 def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json: bool) -> None:
     """Restore schedules from a backup.
 
@@ -121,19 +121,19 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
     Existing schedules are not changed, so it is safe to repeat.
     """
     try:
-        head = read_head(_content(file), edited=edited)
+        head = read_head(_read_file(file), edited=edited)
         backup = read(head)
     except UnusableBackup as error:
         hint = " (--edited accepts it)" if "edited" in str(error) else ""
         raise CommandError(ExitCode.USAGE, f"this backup cannot be used: {error}{hint}") from None
     client = Client(url)
     if dry_run:
-        _tell_what_would_come(client, backup, as_json)
+        _print_dry_run(client, backup, as_json)
         return
     restored = known = 0
     for part in split(head):
-        answer = client.request("POST", "/cluster/restore", document(part)).body
-        restored, known = restored + answer["Restored"], known + answer["Known"]
+        result = client.request("POST", "/cluster/restore", document(part)).body
+        restored, known = restored + result["Restored"], known + result["Known"]
         if len(part.schedules) < len(head.schedules):
             print_stderr(f"slimjobs: {restored + known} of {len(head.schedules)} schedules")
     if as_json:
@@ -142,16 +142,16 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
         click.echo(f"{restored} schedules restored; {known} already existed and were not changed")
 
 
-def _content(file: Path) -> bytes:
+def _read_file(file: Path) -> bytes:
     try:
         return sys.stdin.buffer.read() if str(file) == "-" else file.read_bytes()
     except OSError as error:
         raise CommandError(ExitCode.USAGE, f"{file} cannot be read: {error.strerror}") from None
 
 
-def _tell_what_would_come(client: Client, backup: Backup, as_json: bool) -> None:
-    in_force = {job: _ids(client, job) for job in dict.fromkeys(each.job for each in backup.schedules)}
-    new = [each for each in backup.schedules if _id(each) not in in_force[each.job]]
+def _print_dry_run(client: Client, backup: Backup, as_json: bool) -> None:
+    existing = {job: _schedule_ids(client, job) for job in dict.fromkeys(each.job for each in backup.schedules)}
+    new = [each for each in backup.schedules if _id(each) not in existing[each.job]]
     known = len(backup.schedules) - len(new)
     if as_json:
         click.echo(
@@ -163,7 +163,7 @@ def _tell_what_would_come(client: Client, backup: Backup, as_json: bool) -> None
     print_stderr(f"slimjobs: {len(new)} schedules would be restored; {known} already exist; nothing was changed")
 
 
-def _ids(client: Client, job: str) -> set[str]:
+def _schedule_ids(client: Client, job: str) -> set[str]:
     with client.read_json(f"/job-schedules/{job}") as reader:
         return {row["Id"] for row in reader.values()}
 

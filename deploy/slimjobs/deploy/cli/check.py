@@ -40,7 +40,7 @@ def check_configuration(file: Path | None, as_json: bool) -> None:
     Reads FILE ('-' is stdin), or without one the configuration that the environment variables name.
     """
     configuration, problems = _read(file)
-    checks = (_refused_schedules, _awaited_jobs, _unrestricted_jobs)
+    checks = (_rejected_schedules, _job_dependencies, _unrestricted_jobs)
     warnings = [] if configuration is None else [warning for check in checks for warning in check(configuration)]
     if as_json:
         click.echo(json.dumps({"Valid": configuration is not None, "Problems": problems, "Warnings": warnings}))
@@ -48,39 +48,39 @@ def check_configuration(file: Path | None, as_json: bool) -> None:
         raise CommandError(ExitCode.USAGE, *(() if as_json else problems))
     if not as_json:
         names = sorted(configuration.definitions)
-        schedules = _counted(sum(map(len, configuration.schedules.values())), "schedule")
-        click.echo(f"valid: {_counted(len(names), 'definition')} ({', '.join(names)}), {schedules}")
+        schedules = _plural(sum(map(len, configuration.schedules.values())), "schedule")
+        click.echo(f"valid: {_plural(len(names), 'definition')} ({', '.join(names)}), {schedules}")
         for warning in warnings:
             click.echo(f"warning: {warning}")
 
 
-def _counted(number: int, noun: str) -> str:
+def _plural(number: int, noun: str) -> str:
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 # Only a warning, since a CronJob may declare the job.
-def _refused_schedules(configuration: Configuration) -> Iterator[str]:
+def _rejected_schedules(configuration: Configuration) -> Iterator[str]:
     """Schedules whose runs a node would refuse, according to the configuration alone."""
     definitions = configuration.definitions
     for job, schedules in configuration.schedules.items():
         name = job if job in definitions else DEFAULT
         version = Version(0, name, configuration.source_of(name), definitions[name])
         for schedule in schedules:
-            asked = RunRequest(RunId(b""), job, schedule.overrides)
-            refused = validate_runs([(asked, version)], (), image_required=False, names=definitions, internal=True)
-            if refused is not None:
-                yield f"the schedule {schedule.expression.text!r} of {job} would never start a run: {refused.detail}"
+            request = RunRequest(RunId(b""), job, schedule.overrides)
+            rejection = validate_runs([(request, version)], (), image_required=False, names=definitions, internal=True)
+            if rejection is not None:
+                yield f"the schedule {schedule.expression.text!r} of {job} would never start a run: {rejection.detail}"
 
 
 # Only a warning, since Kubernetes may have a Deployment of that name.
-def _awaited_jobs(configuration: Configuration) -> Iterator[str]:
+def _job_dependencies(configuration: Configuration) -> Iterator[str]:
     """Jobs that depend on other jobs, although only services can be depended on."""
     jobs = configuration.definitions.keys() - configuration.services.keys()
     for name, definition in configuration.definitions.items():
-        for awaited in definition.depends_on:
-            if awaited in jobs:
-                waits = f"{name} would wait for a service named {awaited!r}, not for the job"
-                yield f"{waits}; to chain jobs, let the first one trigger the next"
+        for dependency in definition.depends_on:
+            if dependency in jobs:
+                message = f"{name} would wait for a service named {dependency!r}, not for the job"
+                yield f"{message}; to chain jobs, let the first one trigger the next"
 
 
 def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:
@@ -94,13 +94,13 @@ def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:
                 yield f"{name} allows Args and has no Command, so a caller's Args can be the command; add a Command"
             continue
         start, advice = f"{name} is Public without AllowedOverrides", "list what external callers may override"
-        if _holds_references(definition):
+        if _has_references(definition):
             yield f"{start} and refers to a Secret or ConfigMap, which a caller's overrides may expose; {advice}"
         if not has_command:
             yield f"{start} and has no Command, so a caller's Args can be the command; add a Command"
 
 
-def _holds_references(definition: Definition) -> bool:
+def _has_references(definition: Definition) -> bool:
     """Whether the job's pod gets a Secret or ConfigMap, through a variable or a volume."""
     references = defined_variables(definition).references.values()
     return any(map(is_confidential, references)) or bool(_TEMPLATE_REFERENCE.search(definition.pod_template or b""))
@@ -108,8 +108,8 @@ def _holds_references(definition: Definition) -> bool:
 
 def _read(file: Path | None) -> tuple[Configuration | None, list[str]]:
     if file == Path("-"):
-        reading = read_configuration(sys.stdin.buffer.read())
-        return reading.configuration, [str(problem) for problem in reading.problems]
+        result = read_configuration(sys.stdin.buffer.read())
+        return result.configuration, [str(problem) for problem in result.problems]
     if file is not None:
         source = ConfigurationSource("", file)
     else:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from typing import Any, Final, NamedTuple
 
-from slimjobs.deploy.cli.https import CA_FILE, start_tls
+from slimjobs.deploy.cli.https import CA_FILE_VARIABLE, start_tls
 from slimjobs.deploy.cli.json_stream import JsonReader, MalformedJson
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import local_token_headers
@@ -21,10 +21,10 @@ from slimjobs.deploy.streams import print_stderr
 
 DEFAULT_URL: Final = "http://127.0.0.1:5000"
 TIMEOUT_SECONDS: Final = 30.0
-PAUSE_SECONDS: Final = 1.0
-INDEX: Final = "X-SlimFaas-Index"
+RETRY_SECONDS: Final = 1.0
+INDEX_HEADER: Final = "X-SlimFaas-Index"
 
-TOKEN: Final = "SLIMJOBS_TOKEN"
+TOKEN_VARIABLE: Final = "SLIMJOBS_TOKEN"
 """The environment variable with a token to send. As an option, other users of the machine could read it."""
 
 _BLOCK_BYTES: Final = 64 * 1024
@@ -44,20 +44,20 @@ class ClientResponse(NamedTuple):
 class ServiceUnreachable(CommandError):
     """No node answers at any of the addresses."""
 
-    def __init__(self, silences: Sequence[_NoResponse]) -> None:
-        where = ", nor at ".join(f"{each.url} ({each.reason})" for each in silences)
+    def __init__(self, failures: Sequence[_NoResponse]) -> None:
+        where = ", nor at ".join(f"{each.url} ({each.reason})" for each in failures)
         message = f"no service answers at {where}; start one with 'slimjobs serve', or give --url"
-        if any(isinstance(each.cause, ssl.SSLCertVerificationError) for each in silences):
-            message = f"no trusted service answers at {where}; for a private CA, set {CA_FILE}"
+        if any(isinstance(each.cause, ssl.SSLCertVerificationError) for each in failures):
+            message = f"no trusted service answers at {where}; for a private CA, set {CA_FILE_VARIABLE}"
         super().__init__(ExitCode.FAILED, message)
 
 
 class ResponseLost(CommandError):
-    """The connection broke before the response was complete. `perhaps_done`: the request changes something."""
+    """The connection broke before the response was complete. `is_write`: the request changes something."""
 
-    def __init__(self, url: str, cause: Exception, perhaps_done: bool) -> None:
-        known = "; the request may or may not have been carried out" if perhaps_done else ""
-        super().__init__(ExitCode.FAILED, f"no complete response from {url} ({cause}){known}")
+    def __init__(self, url: str, cause: Exception, is_write: bool) -> None:
+        note = "; the request may or may not have been carried out" if is_write else ""
+        super().__init__(ExitCode.FAILED, f"no complete response from {url} ({cause}){note}")
 
 
 class RequestRefused(CommandError):
@@ -65,18 +65,18 @@ class RequestRefused(CommandError):
 
     def __init__(self, status: int, problem: Row, headers: http.client.HTTPMessage | None = None) -> None:
         lines = [f"{status} {problem.get('title', '')}: {problem.get('detail', '')}".strip()]
-        lines += (f"  {each.get('pointer') or '/'}: {each.get('detail')}" for each in _further_errors(problem))
-        if (place := str(problem.get("Location", ""))).startswith("/job/"):
-            lines.append(f"  slimjobs show {place.removeprefix('/job/')}")
+        lines += (f"  {each.get('pointer') or '/'}: {each.get('detail')}" for each in _additional_errors(problem))
+        if (location := str(problem.get("Location", ""))).startswith("/job/"):
+            lines.append(f"  slimjobs show {location.removeprefix('/job/')}")
         super().__init__(ExitCode.USAGE if status == 400 else ExitCode.FAILED, *lines)
         self.status, self.problem, self.headers = status, problem, headers or http.client.HTTPMessage()
 
 
-def _further_errors(problem: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
+def _additional_errors(problem: Mapping[str, Any]) -> Sequence[Mapping[str, Any]]:
     """The errors that add something to the problem's text. A single one about a top-level value only repeats it."""
     errors: Sequence[Mapping[str, Any]] = problem.get("errors", ())
-    is_told = len(errors) == 1 and errors[0].get("detail") == problem.get("detail")
-    return () if is_told and str(errors[0].get("pointer")).count("/") <= 1 else errors
+    is_repeated = len(errors) == 1 and errors[0].get("detail") == problem.get("detail")
+    return () if is_repeated and str(errors[0].get("pointer")).count("/") <= 1 else errors
 
 
 class UnexpectedServer(CommandError):
@@ -92,16 +92,16 @@ UNAVAILABLE: Final = frozenset({502, 503, 504})
 
 
 class _NoResponse(Exception):
-    """An address gave no response. `arrived`: the request may have got there."""
+    """An address gave no response. `maybe_received`: the request may have got there."""
 
-    def __init__(self, url: str, cause: Exception, arrived: bool) -> None:
+    def __init__(self, url: str, cause: Exception, maybe_received: bool) -> None:
         super().__init__(url, cause)
         self.url = url
         self.cause = cause
         self.reason = (isinstance(cause, OSError) and cause.strerror) or str(cause)
         if isinstance(cause, ssl.SSLCertVerificationError):
             self.reason = cause.verify_message
-        self.arrived = arrived
+        self.maybe_received = maybe_received
 
 
 class _Node(NamedTuple):
@@ -124,13 +124,13 @@ class _Request(NamedTuple):
     timeout: float | None
 
     @property
-    def changes(self) -> bool:
+    def is_write(self) -> bool:
         return self.method != "GET"
 
     @property
-    def repeatable(self) -> bool:
+    def is_idempotent(self) -> bool:
         """Whether repeating the request has no further effect and gives the same response."""
-        return not self.changes or "Idempotency-Key" in self.headers
+        return not self.is_write or "Idempotency-Key" in self.headers
 
 
 class _ResponseHead(NamedTuple):
@@ -149,11 +149,11 @@ class Client:
     """
 
     def __init__(self, url: str = DEFAULT_URL) -> None:
-        self._nodes = [_node(each.strip()) for each in url.split(",")]
+        self._nodes = [_parse_url(each.strip()) for each in url.split(",")]
         self.url = url.rstrip("/")
-        token = os.environ.get(TOKEN, "").strip()
+        token = os.environ.get(TOKEN_VARIABLE, "").strip()
         if not (token.isascii() and (token.isprintable() or not token)):
-            raise CommandError(ExitCode.USAGE, f"{TOKEN} is not a valid token: it must be one line of ASCII")
+            raise CommandError(ExitCode.USAGE, f"{TOKEN_VARIABLE} is not a valid token: it must be one line of ASCII")
         self._credentials = {"Authorization": f"Bearer {token}"} if token else {}
 
     def request(
@@ -163,15 +163,15 @@ class Client:
         `ResponseLost`, `UnexpectedServer`.
         """
         content = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
-        with self._sent(_Request(method, path, content, self._with(headers), TIMEOUT_SECONDS)) as answer:
-            if INDEX not in answer.response.headers:
-                raise UnexpectedServer(answer.node.url, answer.response.status)
-            read = answer.response.read()
-            if answer.response.status == http.HTTPStatus.NO_CONTENT:
-                return ClientResponse(answer.response.status, dict(answer.response.getheaders()), None)
-            if answer.response.headers.get_content_type() != "application/json":
-                raise UnexpectedServer(answer.node.url, answer.response.status)
-            return ClientResponse(answer.response.status, dict(answer.response.getheaders()), json.loads(read))
+        with self._exchange(_Request(method, path, content, self._headers(headers), TIMEOUT_SECONDS)) as head:
+            if INDEX_HEADER not in head.response.headers:
+                raise UnexpectedServer(head.node.url, head.response.status)
+            data = head.response.read()
+            if head.response.status == http.HTTPStatus.NO_CONTENT:
+                return ClientResponse(head.response.status, dict(head.response.getheaders()), None)
+            if head.response.headers.get_content_type() != "application/json":
+                raise UnexpectedServer(head.node.url, head.response.status)
+            return ClientResponse(head.response.status, dict(head.response.getheaders()), json.loads(data))
 
     # A page is read whole before it is printed, so that a slow reader of stdout keeps no connection open.
     def pages(self, path: str, on_headers: Callable[[http.client.HTTPMessage], None] | None = None) -> Iterator[Row]:
@@ -199,12 +199,12 @@ class Client:
 
         Raises `RequestRefused`, `ServiceUnreachable`, `ResponseLost`, `UnexpectedServer`.
         """
-        with self._sent(_Request("GET", path, None, self._with(headers), timeout)) as answer:
-            if INDEX not in answer.response.headers:
-                raise UnexpectedServer(answer.node.url, answer.response.status)
+        with self._exchange(_Request("GET", path, None, self._headers(headers), timeout)) as head:
+            if INDEX_HEADER not in head.response.headers:
+                raise UnexpectedServer(head.node.url, head.response.status)
             if on_headers is not None:
-                on_headers(answer.response.headers)
-            while block := answer.response.read1(_BLOCK_BYTES):
+                on_headers(head.response.headers)
+            while block := head.response.read1(_BLOCK_BYTES):
                 yield block
 
     @contextmanager
@@ -212,65 +212,65 @@ class Client:
         """A reader of the JSON behind a path, as it arrives. Raises `RequestRefused`, `ServiceUnreachable`,
         `ResponseLost`, `UnexpectedServer`.
         """
-        answer = self._first_answer(_Request("GET", path, None, self._with(None), TIMEOUT_SECONDS))
-        with closing(answer.connection):
-            headers = answer.response.headers
-            if INDEX not in headers or headers.get_content_type() != "application/json":
-                raise UnexpectedServer(answer.node.url, answer.response.status)
+        head = self._send_with_failover(_Request("GET", path, None, self._headers(None), TIMEOUT_SECONDS))
+        with closing(head.connection):
+            headers = head.response.headers
+            if INDEX_HEADER not in headers or headers.get_content_type() != "application/json":
+                raise UnexpectedServer(head.node.url, head.response.status)
             try:
-                yield JsonReader(_blocks(answer))
+                yield JsonReader(_read_blocks(head))
             except MalformedJson as error:
-                raise ResponseLost(answer.node.url, error, perhaps_done=False) from error
+                raise ResponseLost(head.node.url, error, is_write=False) from error
 
-    def _with(self, headers: Mapping[str, str] | None) -> Mapping[str, str]:
+    def _headers(self, headers: Mapping[str, str] | None) -> Mapping[str, str]:
         for name, value in (headers or {}).items():
             if not (value.isascii() and (value.isprintable() or not value)):
                 raise CommandError(ExitCode.USAGE, f"an {name} must be one line of ASCII, not '{value}'")
         return {**self._credentials, **(headers or {})}
 
     @contextmanager
-    def _sent(self, request: _Request) -> Iterator[_ResponseHead]:
-        answer = self._first_answer(request)
-        with closing(answer.connection):
+    def _exchange(self, request: _Request) -> Iterator[_ResponseHead]:
+        head = self._send_with_failover(request)
+        with closing(head.connection):
             try:
-                yield answer
+                yield head
             except (OSError, http.client.HTTPException) as error:
-                raise ResponseLost(answer.node.url, error, request.changes) from error
+                raise ResponseLost(head.node.url, error, request.is_write) from error
 
-    def _first_answer(self, request: _Request) -> _ResponseHead:
+    def _send_with_failover(self, request: _Request) -> _ResponseHead:
         """The response of the first node that responds."""
-        nothing_done: RequestRefused | None = None
-        silences: list[_NoResponse] = []
+        unavailable: RequestRefused | None = None
+        failures: list[_NoResponse] = []
         for node in tuple(self._nodes):
             try:
-                answer = _ask(node, request)
+                head = _send(node, request)
             except RequestRefused as refused:
                 if refused.status != http.HTTPStatus.SERVICE_UNAVAILABLE:
                     raise
-                nothing_done = refused
-            except _NoResponse as silence:
-                if silence.arrived and not request.repeatable:
-                    raise ResponseLost(node.url, silence.cause, request.changes) from silence
-                silences.append(silence)
+                unavailable = refused
+            except _NoResponse as failure:
+                if failure.maybe_received and not request.is_idempotent:
+                    raise ResponseLost(node.url, failure.cause, request.is_write) from failure
+                failures.append(failure)
             else:
                 self._nodes.sort(key=lambda each: each is not node)
-                return answer
-        raise nothing_done or ServiceUnreachable(silences)
+                return head
+        raise unavailable or ServiceUnreachable(failures)
 
 
 # Only errors of reading mean that the node is lost. Those of the caller, such as a closed stdout, pass unchanged.
-def _blocks(answer: _ResponseHead) -> Iterator[bytes]:
+def _read_blocks(head: _ResponseHead) -> Iterator[bytes]:
     try:
-        while block := answer.response.read1(_BLOCK_BYTES):
+        while block := head.response.read1(_BLOCK_BYTES):
             yield block
     except (OSError, http.client.HTTPException) as error:
-        raise ResponseLost(answer.node.url, error, perhaps_done=False) from error
+        raise ResponseLost(head.node.url, error, is_write=False) from error
 
 
-def _ask(node: _Node, request: _Request) -> _ResponseHead:
+def _send(node: _Node, request: _Request) -> _ResponseHead:
     """Ask one node. Raises `RequestRefused`, `UnexpectedServer`, `_NoResponse`."""
     default_port = http.client.HTTPS_PORT if node.secure else http.client.HTTP_PORT
-    arrived = False
+    maybe_received = False
     with ExitStack() as stack:
         connection = stack.enter_context(
             closing(http.client.HTTPConnection(node.host, node.port or default_port, request.timeout))
@@ -280,25 +280,25 @@ def _ask(node: _Node, request: _Request) -> _ResponseHead:
             connection.connect()
             if node.secure:
                 connection.sock = start_tls(connection.sock, node.host)
-            arrived = True
+            maybe_received = True
             headers = {**request.headers, **local_token_headers(connection.sock)}
             connection.request(request.method, node.path + request.path, request.content, headers)
             response = connection.getresponse()
             if response.status >= 400:
-                raise _refusal(node, response)
+                raise _error_of(node, response)
         except (OSError, http.client.HTTPException) as error:
-            raise _NoResponse(node.url, error, arrived) from error
+            raise _NoResponse(node.url, error, maybe_received) from error
         stack.pop_all()
         return _ResponseHead(node, connection, response)
 
 
-def _refusal(node: _Node, response: http.client.HTTPResponse) -> RequestRefused | UnexpectedServer:
+def _error_of(node: _Node, response: http.client.HTTPResponse) -> RequestRefused | UnexpectedServer:
     if response.headers.get_content_type() != "application/problem+json":
         return UnexpectedServer(node.url, response.status)
     return RequestRefused(response.status, json.loads(response.read()), response.headers)
 
 
-def _node(url: str) -> _Node:
+def _parse_url(url: str) -> _Node:
     """Parse the URL of a node. Raises `CommandError`."""
     try:
         split = urllib.parse.urlsplit(url)
@@ -310,19 +310,19 @@ def _node(url: str) -> _Node:
     raise CommandError(ExitCode.USAGE, f"--url must be http://HOST:PORT, not '{url}'")
 
 
-def wait_for_service(gone: ResponseLost | ServiceUnreachable | RequestRefused | UnexpectedServer) -> None:
+def wait_for_service(error: ResponseLost | ServiceUnreachable | RequestRefused | UnexpectedServer) -> None:
     """Report that the service is unavailable, and wait before the next try.
 
-    Raises `gone` itself if its status is not temporary.
+    Raises `error` itself if its status is not temporary.
     """
-    if isinstance(gone, RequestRefused | UnexpectedServer) and gone.status not in UNAVAILABLE:
-        raise gone
-    print_stderr(f"slimjobs: {gone}; retrying")
-    time.sleep(PAUSE_SECONDS)
+    if isinstance(error, RequestRefused | UnexpectedServer) and error.status not in UNAVAILABLE:
+        raise error
+    print_stderr(f"slimjobs: {error}; retrying")
+    time.sleep(RETRY_SECONDS)
 
 
 # Escaping would not help: the service unescapes the path, and 'greet/ID' would be another route.
-def quoted(part: str) -> str:
+def quote_segment(part: str) -> str:
     """A name or an id as one part of a path, with all special characters escaped. Raises `CommandError` if it has a
     slash.
     """

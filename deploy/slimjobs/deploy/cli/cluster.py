@@ -10,14 +10,14 @@ from typing import Final
 import click
 
 from slimjobs.core.machine.requests.queries import MemberRole
-from slimjobs.deploy.cli.client import Client, Row, quoted
-from slimjobs.deploy.cli.options import settings_of, takes_url
+from slimjobs.deploy.cli.client import Client, Row, quote_segment
+from slimjobs.deploy.cli.options import client_options, load_settings
 from slimjobs.deploy.cli.tables import print_table
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL
 
-CONTACT_MS: Final = 5000
+MAX_CONTACT_AGE_MS: Final = 5000
 """A member that was silent for longer is out of contact. Requests wait for a leader for the same time."""
 
 COLUMNS: Final = (
@@ -39,7 +39,7 @@ def cluster() -> None:
 
 
 @cluster.command("status")
-@takes_url
+@client_options
 def cluster_status(url: str, as_json: bool) -> None:
     """Show the members of the cluster and its leader.
 
@@ -57,87 +57,87 @@ def show_cluster(url: str, as_json: bool) -> None:
         click.echo(json.dumps(view))
     else:
         click.echo(_heading(view))
-        rows = [_columns(row, leads=row["Name"] == view["Leader"]) for row in view["Members"]]
-        print_table(COLUMNS, rows, nothing="no members")
+        rows = [_columns(row, is_leader=row["Name"] == view["Leader"]) for row in view["Members"]]
+        print_table(COLUMNS, rows, empty_message="no members")
     for row in view["Members"]:
-        if _is_none(row, view):
+        if _is_absent(row, view):
             print_stderr(f"slimjobs: {row['Name']} is not a member: it was removed, or has not joined yet")
     if view["Leader"] and (level := view.get("EventLevel", FIRST_LEVEL)) < EVENT_LEVEL:
         print_stderr(
             f"slimjobs: the cluster is at event level {level} of {EVENT_LEVEL}; nodes can still be rolled back"
         )
-    wrong = list(_wrong(view))
-    if wrong:
-        raise CommandError(ExitCode.FAILED, *wrong)
+    problems = list(_problems(view))
+    if problems:
+        raise CommandError(ExitCode.FAILED, *problems)
 
 
 def _heading(view: Row) -> str:
     if not view["ClusterId"]:
         return f"no cluster yet according to {view['ToldBy']}: it forms once all its nodes are connected"
-    led = f"led by {view['Leader']}" if view["Leader"] else f"no leader according to {view['ToldBy']}"
-    return f"cluster {view['ClusterId']}, term {view['Term']}, {led}"
+    leader = f"led by {view['Leader']}" if view["Leader"] else f"no leader according to {view['ToldBy']}"
+    return f"cluster {view['ClusterId']}, term {view['Term']}, {leader}"
 
 
-def _columns(row: Row, *, leads: bool) -> tuple[str, ...]:
+def _columns(row: Row, *, is_leader: bool) -> tuple[str, ...]:
     checkpoint = f"{row['CheckpointIndex']} {row['CheckpointHash'][:12]}" if row["CheckpointIndex"] >= 0 else ""
     return (
-        f"{row['Name']} *" if leads else row["Name"],
+        f"{row['Name']} *" if is_leader else row["Name"],
         row["Role"],
         "yes" if row["Voter"] else "no",
-        _known(row["Index"]),
-        _known(row["LagEntries"]),
-        "" if leads else _ago(row),
+        _format_index(row["Index"]),
+        _format_index(row["LagEntries"]),
+        "" if is_leader else _last_contact(row),
         row["Version"],
         checkpoint.strip(),
         row["Address"],
     )
 
 
-def _known(number: int) -> str:
+def _format_index(number: int) -> str:
     return str(number) if number >= 0 else ""
 
 
-def _ago(row: Row) -> str:
-    silent_ms = row["LastContactMs"]
-    if silent_ms < 0:
+def _last_contact(row: Row) -> str:
+    age_ms = row["LastContactMs"]
+    if age_ms < 0:
         return "" if row["Role"] == MemberRole.ABSENT else "never"
-    return f"{silent_ms} ms ago" if silent_ms < 1000 else f"{silent_ms / 1000:.1f} s ago"
+    return f"{age_ms} ms ago" if age_ms < 1000 else f"{age_ms / 1000:.1f} s ago"
 
 
 # Without a leader, a restarted node does not know the members.
-def _is_none(row: Row, view: Row) -> bool:
+def _is_absent(row: Row, view: Row) -> bool:
     """Whether this node is a peer in the settings, but no member."""
     return bool(view["Leader"]) and row["Role"] == MemberRole.ABSENT
 
 
-def _wrong(view: Row) -> Iterator[str]:
+def _problems(view: Row) -> Iterator[str]:
     """Everything that is wrong with the cluster, a line each."""
     if not view["Leader"]:
         yield "there is no leader: requests cannot be accepted"
     for row in view["Members"]:
-        if row["Name"] in (view["Leader"], view["ToldBy"]) or _is_none(row, view):
+        if row["Name"] in (view["Leader"], view["ToldBy"]) or _is_absent(row, view):
             continue
-        if not 0 <= row["LastContactMs"] <= CONTACT_MS:
-            yield f"{row['Name']} is out of contact; last contact: {_ago(row) or 'never'}"
+        if not 0 <= row["LastContactMs"] <= MAX_CONTACT_AGE_MS:
+            yield f"{row['Name']} is out of contact; last contact: {_last_contact(row) or 'never'}"
 
 
 @cluster.command("transfer")
 @click.argument("name", required=False)
-@takes_url
+@client_options
 def transfer_leadership(url: str, name: str | None, as_json: bool) -> None:
     """Transfer leadership to another node.
 
     Without NAME, the node with the most up-to-date log is chosen.
     """
-    told = Client(url).request("POST", "/cluster/transfer", {} if name is None else {"To": name}).body["To"]
+    target = Client(url).request("POST", "/cluster/transfer", {} if name is None else {"To": name}).body["To"]
     if as_json:
-        click.echo(json.dumps({"To": told}))
+        click.echo(json.dumps({"To": target}))
     else:
-        click.echo(f"{told} was asked to take over; 'slimjobs cluster status' shows when it leads")
+        click.echo(f"{target} was asked to take over; 'slimjobs cluster status' shows when it leads")
 
 
 @cluster.command("reset-clock")
-@takes_url
+@client_options
 def reset_clock(url: str, as_json: bool) -> None:
     """Set the log's time back after a clock was wrongly ahead.
 
@@ -148,24 +148,26 @@ def reset_clock(url: str, as_json: bool) -> None:
     if as_json:
         click.echo(json.dumps(result))
     elif result["Reset"]:
-        click.echo(f"the log's time was reset from {_time(result['From'])} to {_time(result['To'])}")
+        click.echo(f"the log's time was reset from {_format_time(result['From'])} to {_format_time(result['To'])}")
     else:
-        click.echo(f"the log's time, {_time(result['To'])}, is not ahead of the leader's clock; nothing was changed")
+        click.echo(
+            f"the log's time, {_format_time(result['To'])}, is not ahead of the leader's clock; nothing was changed"
+        )
 
 
-def _time(milliseconds: int) -> str:
+def _format_time(milliseconds: int) -> str:
     return datetime.fromtimestamp(milliseconds / 1000, UTC).isoformat(timespec="seconds")
 
 
 @cluster.command("remove")
 @click.argument("name")
-@takes_url
+@client_options
 def remove_member(url: str, name: str, as_json: bool) -> None:
     """Remove the node NAME from the cluster immediately.
 
     It can rejoin only with an empty data directory.
     """
-    removed = Client(url).request("DELETE", f"/cluster/members/{quoted(name)}").body["Name"]
+    removed = Client(url).request("DELETE", f"/cluster/members/{quote_segment(name)}").body["Name"]
     if as_json:
         click.echo(json.dumps({"Name": removed}))
     else:
@@ -195,4 +197,4 @@ def cluster_recover(yes: bool, as_json: bool, directory: str | None, node_name: 
     """
     from slimjobs.deploy.cli.recover import recover_cluster
 
-    recover_cluster(settings_of({"directory": directory, "node_name": node_name}), yes=yes, as_json=as_json)
+    recover_cluster(load_settings({"directory": directory, "node_name": node_name}), yes=yes, as_json=as_json)

@@ -15,14 +15,14 @@ import click
 from slimjobs.core.event_feed.cursor import COMPLETE_FROM
 from slimjobs.core.event_feed.rendering import format_event
 from slimjobs.deploy.cli.client import (
-    PAUSE_SECONDS,
+    RETRY_SECONDS,
     Client,
     RequestRefused,
     ResponseLost,
     ServiceUnreachable,
     wait_for_service,
 )
-from slimjobs.deploy.cli.options import TimeParameter, takes_url
+from slimjobs.deploy.cli.options import TimeParameter, client_options
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.streams import print_stderr
 
@@ -40,7 +40,7 @@ IDLE_TIMEOUT_SECONDS: Final = 40.0
 @click.option(
     "--from", "first", metavar="INDEX", help="First event to show [the oldest kept; with --follow the next new one]."
 )
-@takes_url
+@client_options
 def print_events(
     url: str,
     *,
@@ -67,8 +67,8 @@ def print_events(
         "since": since,
         "until": until,
     }
-    given = {name: value for name, value in filters.items() if value is not None}
-    path = f"/events?{urlencode(given)}"
+    parameters = {name: value for name, value in filters.items() if value is not None}
+    path = f"/events?{urlencode(parameters)}"
     client = Client(url)
     events = _follow(client, path) if follow else map(json.loads, _lines(client.stream(path, on_headers=_warn_of_gap)))
     for event in events:
@@ -90,20 +90,20 @@ def _follow(client: Client, path: str) -> Iterator[Any]:
     while True:
         try:
             with closing(client.stream(path, headers, IDLE_TIMEOUT_SECONDS, _warn_of_gap)) as blocks:
-                for name, value in _fields(blocks):
+                for name, value in _sse_fields(blocks):
                     if name == "data":
                         yield json.loads(value)
                     elif name == "id":
                         headers["Last-Event-ID"] = value
-        except (ResponseLost, ServiceUnreachable, RequestRefused) as gone:
+        except (ResponseLost, ServiceUnreachable, RequestRefused) as error:
             if "Last-Event-ID" not in headers:
                 raise
-            wait_for_service(gone)
+            wait_for_service(error)
         else:
-            time.sleep(PAUSE_SECONDS)
+            time.sleep(RETRY_SECONDS)
 
 
-def _fields(blocks: Iterable[bytes]) -> Iterator[tuple[str, str]]:
+def _sse_fields(blocks: Iterable[bytes]) -> Iterator[tuple[str, str]]:
     """The fields of server-sent events. This service writes an event's id before its data."""
     for line in _lines(blocks):
         name, _, value = line.partition(": ")

@@ -12,8 +12,8 @@ from click.core import ParameterSource
 from slimjobs.core.event_feed.rendering import format_event
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.history_source import find_run, open_source
-from slimjobs.deploy.cli.options import data_directory, takes_url_or_directory
-from slimjobs.deploy.cli.runs import name_and_id
+from slimjobs.deploy.cli.options import data_directory, history_options
+from slimjobs.deploy.cli.runs import split_name_and_id
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -24,7 +24,7 @@ from slimjobs.eventlog.storage.identity import IDENTITY
 @click.command()
 @click.argument("named", metavar="NAME/ID")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@takes_url_or_directory
+@history_options
 def explain(named: str, as_json: bool, url: str, directory: Path | None) -> None:
     """Show what happened to a run, who triggered it, and what it waited for.
 
@@ -32,7 +32,7 @@ def explain(named: str, as_json: bool, url: str, directory: Path | None) -> None
     (SlimData__Directory or ./data) if it has a log. Asks the service if it has none, or if the run is not in it and
     SLIMJOBS_URL is set.
     """
-    job, run_id = name_and_id(named, listed="history")
+    job, run_id = split_name_and_id(named, list_command="history")
     if parse_run_id(run_id) is None:
         raise CommandError(ExitCode.USAGE, f"'{run_id}' is not a run id; 'slimjobs history {job}' shows them")
     # Release 0.1.0 read the default directory and ignored SLIMJOBS_URL, so the directory comes first.

@@ -16,9 +16,9 @@ import click
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.history_source import HistoryFilter, HistorySource, Listing, OutputNotFound, open_source
 from slimjobs.deploy.cli.json_stream import print_array
-from slimjobs.deploy.cli.options import TimeParameter, takes_url_or_directory
+from slimjobs.deploy.cli.options import TimeParameter, history_options
 from slimjobs.deploy.cli.runs import actor_text, write_output
-from slimjobs.deploy.cli.tables import local_time, print_line, print_table, shortened
+from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
 
@@ -50,7 +50,7 @@ def _listing_options(command: _F) -> _F:
         ),
         click.option("--csv", "as_csv", is_flag=True, help="Print CSV."),
         click.option("--json", "as_json", is_flag=True, help="Print a JSON array."),
-        takes_url_or_directory,
+        history_options,
     ]
     for option in reversed(options):
         command = option(command)
@@ -240,7 +240,7 @@ def _run_columns(run: Row) -> tuple[str, ...]:
         _duration(started, ended),
         run["Reason"] + (f" (exit {run['ExitCode']})" if run["ExitCode"] else ""),
         actor_text(run),
-        shortened(shlex.join(run["Args"]), 60),
+        truncate(shlex.join(run["Args"]), 60),
     )
 
 
@@ -262,7 +262,7 @@ def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
     ended = local_time(run["FinishTimestamp"], dated=True)
     lines = [f"{run['Job']}/{run['Id']} failed at {ended}{ran and f', after {ran}'}"]
     fields = {"reason": reason, "caller": actor_text(run), "image": run["Image"], "args": shlex.join(run["Args"])}
-    lines += (f"  {f'{name}:':7} {shortened(text)}" for name, text in fields.items() if text)
+    lines += (f"  {f'{name}:':7} {truncate(text)}" for name, text in fields.items() if text)
     if tail and run["Attempts"]:
         try:
             text = _tail(source, run, tail).replace("\r\n", "\n").expandtabs()
@@ -292,7 +292,7 @@ def _change(change: Row) -> list[str]:
     subject = " ".join(filter(None, (change["Kind"].lower(), name)))
     lines = [f"{local_time(change['At'], dated=True)}  {subject}: {change['Action']}{by}"]
     for field in change["Fields"]:
-        before, after = (shortened(json.dumps(field[key], ensure_ascii=False)) for key in ("From", "To"))
+        before, after = (truncate(json.dumps(field[key], ensure_ascii=False)) for key in ("From", "To"))
         if change["Action"] == "Removed":
             values = before
         elif field["From"] is None and change["Action"] != "Changed":

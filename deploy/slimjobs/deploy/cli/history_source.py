@@ -9,7 +9,7 @@ from http.client import HTTPMessage
 from pathlib import Path
 from typing import Final, Literal, NamedTuple, Protocol
 
-from slimjobs.deploy.cli.client import Client, RequestRefused, Row, quoted
+from slimjobs.deploy.cli.client import Client, RequestRefused, Row, quote_segment
 from slimjobs.deploy.cli.tables import local_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 
@@ -125,7 +125,7 @@ class RemoteHistory:
     def run(self, run_id: str) -> Row | None:
         try:
             with self._route():
-                run: Row = self._client.request("GET", f"/runs/{quoted(run_id)}").body
+                run: Row = self._client.request("GET", f"/runs/{quote_segment(run_id)}").body
                 return run
         except RequestRefused as refused:
             if refused.status != 404:
@@ -134,7 +134,7 @@ class RemoteHistory:
             return None
 
     def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
-        path = _path(f"/runs/{quoted(run_id)}/logs", {"attempt": attempt, "tail": tail})
+        path = _path(f"/runs/{quote_segment(run_id)}/logs", {"attempt": attempt, "tail": tail})
         try:
             yield from self._client.stream(path, on_headers=self._read_headers)
         except RequestRefused as refused:

@@ -118,9 +118,9 @@ class JsonReader:
         return bool(more)
 
 
-def print_chunks(pieces: Iterable[str]) -> None:
+def print_chunks(chunks: Iterable[str]) -> None:
     """Print the pieces as one line."""
-    sys.stdout.writelines(pieces)
+    sys.stdout.writelines(chunks)
     sys.stdout.write("\n")
     sys.stdout.flush()
 

@@ -12,7 +12,7 @@ from typing import Any, Final
 import click
 
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import complete_streams, discard_output, print_stderr, printable
+from slimjobs.deploy.streams import discard_output, open_missing_streams, print_stderr, printable
 
 EPILOG: Final = (
     "Exit codes: 0 success; 1 the run failed, or the request was rejected; 2 bad usage or configuration; 3 the "
@@ -96,14 +96,14 @@ def completion(shell: str) -> None:
     """
     from click.shell_completion import get_completion_class
 
-    kind = get_completion_class(shell)
-    assert kind is not None, shell
-    click.echo(kind(slimjobs, {}, "slimjobs", "_SLIMJOBS_COMPLETE").source())
+    completer = get_completion_class(shell)
+    assert completer is not None, shell
+    click.echo(completer(slimjobs, {}, "slimjobs", "_SLIMJOBS_COMPLETE").source())
 
 
 def main() -> None:
     """Run a command, report errors on stderr, and exit with the matching code."""
-    complete_streams()
+    open_missing_streams()
     sys.exit(_run())
 
 
@@ -113,14 +113,14 @@ def _run() -> int:
         return ExitCode.USAGE
     try:
         _invoke()
-    except CommandError as ended:
-        if str(ended):
-            print_stderr("\n".join(map(printable, f"slimjobs: {ended}".split("\n"))))
-        return ended.code
+    except CommandError as failure:
+        if str(failure):
+            print_stderr("\n".join(map(printable, f"slimjobs: {failure}".split("\n"))))
+        return failure.code
     except click.ClickException as error:
-        said = io.StringIO()
-        error.show(said)
-        print_stderr(said.getvalue().rstrip())
+        text = io.StringIO()
+        error.show(text)
+        print_stderr(text.getvalue().rstrip())
         return ExitCode.USAGE
     except (click.Abort, KeyboardInterrupt):
         if sys.stderr.isatty():

@@ -8,7 +8,7 @@ from typing import Final
 import click
 
 from slimjobs.core.configuration.settings import SETTINGS
-from slimjobs.deploy.cli.options import FileName, settings_of
+from slimjobs.deploy.cli.options import FileName, load_settings
 from slimjobs.http.lean_imports import import_web_framework
 
 _UNUSED: Final = frozenset({"rich", "greenlet"})
@@ -53,7 +53,7 @@ def serve(file: str | None, **flags: str | None) -> None:
     import_web_framework()
     from slimjobs.deploy.server.serve import serve_until_stopped
 
-    serve_until_stopped(settings_of(flags))
+    serve_until_stopped(load_settings(flags))
 
 
 @click.command(
@@ -70,4 +70,4 @@ def runner(**flags: str | None) -> None:
     import_structlog()
     from slimjobs.deploy.server.runner import run_until_stopped
 
-    run_until_stopped(settings_of(flags, is_node=False))
+    run_until_stopped(load_settings(flags, is_node=False))

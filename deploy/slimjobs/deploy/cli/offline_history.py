@@ -24,7 +24,7 @@ from slimjobs.core.history.rendering import (
 )
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.history_source import PAGE_ROWS, HistoryFilter, Listing, OutputNotFound
-from slimjobs.deploy.cli.log import UNUSABLE
+from slimjobs.deploy.cli.log import LOG_ERRORS
 from slimjobs.deploy.cli.replay import parse_job_name, plain_json
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import progress
@@ -52,7 +52,7 @@ def open_offline_history(directory: Path) -> Iterator[OfflineHistory]:
             yield OfflineHistory(queries, str(directory))
     except (NotALog, NewerFormat, PermissionError) as error:
         raise CommandError(ExitCode.USAGE, str(error)) from None
-    except UNUSABLE as error:
+    except LOG_ERRORS as error:
         raise CommandError(ExitCode.DAMAGE, str(error)) from None
     except HistoryError as error:
         raise CommandError(ExitCode.FAILED, str(error)) from None

@@ -22,12 +22,12 @@ if TYPE_CHECKING:
 MAX_MS: Final = 253_402_300_799_999
 """The end of the year 9999, in Unix ms."""
 
-FIRST_TIME: Final = 100_000_000_000
+MIN_TIME_MS: Final = 100_000_000_000
 """A moment in 1973, in Unix ms. Smaller numbers are log indices."""
 
 _UNIT_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
-PEERS: Final = "slimdata__peers"
+PEERS_VARIABLE: Final = "slimdata__peers"
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -45,27 +45,27 @@ class TimeParameter(click.ParamType[int]):
     """A time: ISO 8601 (UTC if it names no time zone), Unix milliseconds, or a duration before now such as 12h."""
 
     name = "time"
-    least = FIRST_TIME
+    minimum = MIN_TIME_MS
     """A smaller number is probably Unix seconds, or a date such as 20260301."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
         if isinstance(value, int):
             return value
         try:
-            if value.isdecimal() and int(value) >= self.least:
+            if value.isdecimal() and int(value) >= self.minimum:
                 return min(int(value), MAX_MS)
             if re.fullmatch(r"([0-9]+[smhdw])+", value):
                 ago = sum(int(count) * _UNIT_SECONDS[unit] for count, unit in re.findall(r"([0-9]+)(.)", value))
-                return max(FIRST_TIME, int(time.time() * 1000) - ago * 1000)
+                return max(MIN_TIME_MS, int(time.time() * 1000) - ago * 1000)
             at = datetime.fromisoformat(value)
         except ValueError:
             examples = "12h (ago), 2026-03-01, 2026-03-01T12:00:00Z or 1772366400000"
             self.fail(f"'{value}' is not a valid {self.name} such as {examples}", param, ctx)
         at_ms = int((at if at.tzinfo is not None else at.replace(tzinfo=UTC)).timestamp() * 1000)
-        return min(max(FIRST_TIME, at_ms), MAX_MS)
+        return min(max(MIN_TIME_MS, at_ms), MAX_MS)
 
 
-def settings_of(flags: Mapping[str, str | None], *, is_node: bool = True) -> Settings:
+def load_settings(flags: Mapping[str, str | None], *, is_node: bool = True) -> Settings:
     """The settings from the environment and the given flags. Raises `CommandError` with all problems.
 
     Commands that run no node ignore the peers, which the nodes' settings may have put into the environment.
@@ -74,22 +74,22 @@ def settings_of(flags: Mapping[str, str | None], *, is_node: bool = True) -> Set
     from slimjobs.core.configuration.settings import SETTINGS, read_settings
 
     given = {each.flag: value for each in SETTINGS if (value := flags.get(each.field)) is not None}
-    environment = {key: value for key, value in os.environ.items() if is_node or key.casefold() != PEERS}
-    reading = read_settings(environment, given, detect_environment(environment))
-    for warning in reading.warnings:
+    environment = {key: value for key, value in os.environ.items() if is_node or key.casefold() != PEERS_VARIABLE}
+    result = read_settings(environment, given, detect_environment(environment))
+    for warning in result.warnings:
         print_stderr(f"slimjobs: {warning}")
-    if reading.settings is None:
-        raise CommandError(ExitCode.USAGE, *reading.problems)
-    return reading.settings
+    if result.settings is None:
+        raise CommandError(ExitCode.USAGE, *result.problems)
+    return result.settings
 
 
-def takes_url(command: _F) -> _F:
+def client_options(command: _F) -> _F:
     """Add the options that all clients have."""
     command = click.option("--json", "as_json", is_flag=True, help="Print JSON.")(command)
-    return takes_url_alone(command)
+    return url_option(command)
 
 
-def takes_url_alone(command: _F) -> _F:
+def url_option(command: _F) -> _F:
     """Add only the option for the service's URL."""
     has_certificate = any(
         key.casefold() == "slimfaas__httptlscertificate" and value for key, value in os.environ.items()
@@ -105,7 +105,7 @@ def takes_url_alone(command: _F) -> _F:
     )(command)
 
 
-def takes_directory(command: _F) -> _F:
+def directory_options(command: _F) -> _F:
     """Add the options of commands that read a data directory. The command gets the directory as a `Path`."""
     command = click.option("--json", "as_json", is_flag=True, help="Print JSON.")(command)
     return click.option(
@@ -119,10 +119,10 @@ def _directory(context: click.Context, _: click.Parameter, given: str | None) ->
 
 def data_directory(given: str | None) -> Path:
     """The given directory, else the one that a node would use."""
-    return settings_of({"directory": given}, is_node=False).directory
+    return load_settings({"directory": given}, is_node=False).directory
 
 
-def takes_url_or_directory(command: _F) -> _F:
+def history_options(command: _F) -> _F:
     """Add the options of commands that read the history. `directory` is None unless it was given."""
     command = click.option(
         "--directory",
@@ -130,7 +130,7 @@ def takes_url_or_directory(command: _F) -> _F:
         callback=_directory_without_url,
         help="Read this data directory instead of asking a service. Its node may be running.",
     )(command)
-    return takes_url_alone(command)
+    return url_option(command)
 
 
 def _directory_without_url(context: click.Context, _: click.Parameter, given: str | None) -> Path | None:

@@ -14,8 +14,8 @@ import msgspec
 from slimjobs.core.decide.runs.deletion import unknown_run
 from slimjobs.deploy.cli.json_stream import JsonReader, print_array
 from slimjobs.deploy.cli.log import state_at
-from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, takes_directory
-from slimjobs.deploy.cli.runs import name_and_id, print_run, print_runs, print_status
+from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, directory_options
+from slimjobs.deploy.cli.runs import print_run, print_runs, print_status, split_name_and_id
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
@@ -38,7 +38,7 @@ class _IndexOrTime(TimeParameter):
     """An index of the log, or a time."""
 
     name = "index or time"
-    least = 0
+    minimum = 0
 
 
 @click.command()
@@ -46,17 +46,17 @@ class _IndexOrTime(TimeParameter):
     "--at", metavar="INDEX|TIME", type=_IndexOrTime(), default=MAX_MS, help="Log index or time [the end of the log]."
 )
 @click.option("--job", metavar="NAME[/ID]", help="Show the runs of this job, or one run, instead of all definitions.")
-@takes_directory
+@directory_options
 def replay(directory: Path, at: int, job: str | None, as_json: bool) -> None:
     """Show runs and definitions as they were at an earlier time.
 
     The output is that of `list` and `show`. Reads only the event log of a data directory; its node may be running.
     """
-    named = None if job is None else _run(job) if "/" in job else (parse_job_name(job), None)
+    selection = None if job is None else _parse_run(job) if "/" in job else (parse_job_name(job), None)
     state = state_at(directory, at)
-    when = f"at index {state.index}, {_time(state.at)}" if state.index else "before the log began"
+    when = f"at index {state.index}, {_format_time(state.at)}" if state.index else "before the log began"
     print_stderr(f"slimjobs: state {when}")
-    match named:
+    match selection:
         case None:
             definitions = status_of_definitions(state, lambda _: True)
             print_status(JsonReader([msgspec.json.encode(status_json(Status(definitions, ()), True))]), as_json)
@@ -66,7 +66,7 @@ def replay(directory: Path, at: int, job: str | None, as_json: bool) -> None:
             else:
                 print_runs(name, _runs(state, name))
         case (name, run):
-            print_run(_run_then(state, name, run), as_json)
+            print_run(_run_detail(state, name, run), as_json)
 
 
 def _runs(state: State, job: str) -> Iterator[Any]:
@@ -77,7 +77,7 @@ def _runs(state: State, job: str) -> Iterator[Any]:
         yield from plain_json(page.rows)
 
 
-def _run_then(state: State, job: str, run: RunId) -> Any:
+def _run_detail(state: State, job: str, run: RunId) -> Any:
     detail = detail_of_run(state, run, state.dependencies)
     if detail is None or detail.job != job:
         raise CommandError(ExitCode.FAILED, unknown_run(state, job, run).detail)
@@ -88,8 +88,8 @@ def plain_json(view: object) -> Any:  # parsed JSON, which Python's types cannot
     return json.loads(msgspec.json.encode(view))
 
 
-def _run(named: str) -> tuple[str, RunId]:
-    name, text = name_and_id(named)
+def _parse_run(selection: str) -> tuple[str, RunId]:
+    name, text = split_name_and_id(selection)
     if (run := parse_run_id(text)) is None:
         raise CommandError(ExitCode.USAGE, f"'{text}' is not a run id; 'slimjobs history {name}' shows them")
     return parse_job_name(name), run
@@ -101,5 +101,5 @@ def parse_job_name(text: str) -> str:
     return name
 
 
-def _time(milliseconds: int) -> str:
+def _format_time(milliseconds: int) -> str:
     return datetime.fromtimestamp(milliseconds / 1000, UTC).isoformat(timespec="milliseconds")

@@ -20,17 +20,17 @@ from slimjobs.deploy.cli.client import (
     Row,
     ServiceUnreachable,
     UnexpectedServer,
-    quoted,
+    quote_segment,
     wait_for_service,
 )
 from slimjobs.deploy.cli.history_source import RemoteHistory, find_run, open_source
 from slimjobs.deploy.cli.json_stream import JsonReader, print_array, print_chunks
-from slimjobs.deploy.cli.options import takes_url, takes_url_or_directory
-from slimjobs.deploy.cli.tables import local_time, print_line, print_table, shortened
+from slimjobs.deploy.cli.options import client_options, history_options
+from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import discard_output, print_stderr, printable
 
-FINAL: Final = frozenset({"Succeeded", "Failed"})
+FINAL_STATUSES: Final = frozenset({"Succeeded", "Failed"})
 WAIT_SECONDS: Final = 20
 
 RUN_COLUMNS: Final = {
@@ -57,7 +57,7 @@ STATUS_DEPTH: Final = 4
 )
 @click.option("--logs", is_flag=True, help="Follow the run's output until it ends.")
 @click.option("--key", help="An Idempotency-Key: repeating the command with the same key starts no second run.")
-@takes_url
+@client_options
 def run_job(
     url: str, name: str, arguments: Sequence[str], *, wait: bool, logs: bool, key: str | None, as_json: bool
 ) -> None:
@@ -70,16 +70,16 @@ def run_job(
     client = Client(url)
     body = {"Args": list(arguments)} if arguments else {}
     headers = {"Idempotency-Key": key} if key is not None else {}
-    run_id = client.request("POST", f"/job/{quoted(name)}", body, headers).body["Id"]
+    run_id = client.request("POST", f"/job/{quote_segment(name)}", body, headers).body["Id"]
     if not wait and not logs:
         click.echo(json.dumps({"Id": run_id}) if as_json else f"{name}/{run_id}")
         return
     print_stderr(f"{name}/{run_id} was accepted")
     try:
-        detail = _until_ended(client, name, run_id, logs=logs)
+        detail = _wait_for_run(client, name, run_id, logs=logs)
     except KeyboardInterrupt:
-        told = f"{name}/{run_id} continues; `slimjobs delete {name}/{run_id}` stops it"
-        raise CommandError(ExitCode.INTERRUPTED, told) from None
+        message = f"{name}/{run_id} continues; `slimjobs delete {name}/{run_id}` stops it"
+        raise CommandError(ExitCode.INTERRUPTED, message) from None
     if as_json:
         click.echo(json.dumps(detail))
     elif not logs:
@@ -99,7 +99,7 @@ def _outcome(detail: Row) -> str:
     return printable(f"{detail['Status'].lower()}{f': {reason}' if reason else ''}")
 
 
-def _until_ended(client: Client, name: str, run_id: str, *, logs: bool) -> Row:
+def _wait_for_run(client: Client, name: str, run_id: str, *, logs: bool) -> Row:
     """Wait for an accepted run to end, and return its last state. With `logs`, show its output meanwhile."""
     if logs:
         try:
@@ -110,24 +110,24 @@ def _until_ended(client: Client, name: str, run_id: str, *, logs: bool) -> Row:
 
 
 def _wait_for_end(client: Client, name: str, run_id: str) -> Row:
-    path = f"/job/{quoted(name)}/{run_id}"
-    detail = _detail(client, path)
-    while detail["Status"] not in FINAL:
-        print_stderr(f"{name}/{run_id} is {_where(detail)}")
-        detail = _detail(client, f"{path}?wait={WAIT_SECONDS}")
+    path = f"/job/{quote_segment(name)}/{run_id}"
+    detail = _get_run(client, path)
+    while detail["Status"] not in FINAL_STATUSES:
+        print_stderr(f"{name}/{run_id} is {_describe_status(detail)}")
+        detail = _get_run(client, f"{path}?wait={WAIT_SECONDS}")
     return detail
 
 
-def _detail(client: Client, path: str) -> Row:
+def _get_run(client: Client, path: str) -> Row:
     """The state of an accepted run, as soon as a node answers."""
     while True:
         try:
             detail: Row = client.request("GET", path).body
             return detail
-        except (ResponseLost, ServiceUnreachable, RequestRefused, UnexpectedServer) as gone:
-            if (expired := _from_history(client, gone)) is not None and expired["Status"] in FINAL:
+        except (ResponseLost, ServiceUnreachable, RequestRefused, UnexpectedServer) as error:
+            if (expired := _from_history(client, error)) is not None and expired["Status"] in FINAL_STATUSES:
                 return expired
-            wait_for_service(gone)
+            wait_for_service(error)
 
 
 def _from_history(client: Client, error: CommandError) -> Row | None:
@@ -136,7 +136,7 @@ def _from_history(client: Client, error: CommandError) -> Row | None:
     return None if path is None else RemoteHistory(client).run(path.rpartition("/")[2])
 
 
-def _where(detail: Row) -> str:
+def _describe_status(detail: Row) -> str:
     """The status of a run; while it waits, with the reason."""
     position = detail["PositionInQueue"]
     where = f"queued, number {position}" if position > 0 else detail["Status"].lower()
@@ -145,46 +145,46 @@ def _where(detail: Row) -> str:
 
 # Every attempt has its own output, so there is none before the first attempt.
 def _follow_output(client: Client, name: str, run_id: str) -> None:
-    path, attempt = f"/job/{quoted(name)}/{run_id}", 1
-    detail = _detail(client, path)
+    path, attempt = f"/job/{quote_segment(name)}/{run_id}", 1
+    detail = _get_run(client, path)
     while True:
         if detail["Attempts"] >= attempt:
-            write_output(_whole_output(client, path, attempt))
+            write_output(_resumable_output(client, path, attempt))
             attempt += 1
-            detail = _detail(client, path)
-        elif detail["Status"] in FINAL:
+            detail = _get_run(client, path)
+        elif detail["Status"] in FINAL_STATUSES:
             return
         else:
-            print_stderr(f"{name}/{run_id} is {_where(detail)}")
-            detail = _detail(client, f"{path}?wait={WAIT_SECONDS}")
+            print_stderr(f"{name}/{run_id} is {_describe_status(detail)}")
+            detail = _get_run(client, f"{path}?wait={WAIT_SECONDS}")
 
 
-def _whole_output(client: Client, path: str, attempt: int) -> Iterator[bytes]:
+def _resumable_output(client: Client, path: str, attempt: int) -> Iterator[bytes]:
     """The output of an attempt, each byte once, even if it has to be requested again from the beginning.
 
     Says so on stderr if the output is incomplete or unavailable.
     """
-    given, is_over = 0, False
+    written, has_ended = 0, False
     while True:
         position = 0
         try:
             for block in client.stream(f"{path}/logs?follow=true&attempt={attempt}"):
-                yield block[max(0, given - position) :]
+                yield block[max(0, written - position) :]
                 position += len(block)
-                given = max(given, position)
-            if position < given:
-                rest = f"slimjobs logs {path.removeprefix('/job/')}"
-                print_stderr(f"slimjobs: part of this output was skipped here; `{rest}` shows what was kept")
+                written = max(written, position)
+            if position < written:
+                command = f"slimjobs logs {path.removeprefix('/job/')}"
+                print_stderr(f"slimjobs: part of this output was skipped here; `{command}` shows what was kept")
             return
-        except (ResponseLost, ServiceUnreachable, UnexpectedServer) as gone:
-            wait_for_service(gone)
+        except (ResponseLost, ServiceUnreachable, UnexpectedServer) as error:
+            wait_for_service(error)
         except RequestRefused as refused:
-            if refused.status not in UNAVAILABLE or is_over:
+            if refused.status not in UNAVAILABLE or has_ended:
                 print_stderr(f"slimjobs: the output of attempt {attempt} is not available: {refused}")
                 return
             wait_for_service(refused)
-            detail = _detail(client, path)
-            is_over = detail["Status"] in FINAL or detail["Attempts"] > attempt
+            detail = _get_run(client, path)
+            has_ended = detail["Status"] in FINAL_STATUSES or detail["Attempts"] > attempt
 
 
 def write_output(blocks: Iterable[bytes]) -> None:
@@ -196,7 +196,7 @@ def write_output(blocks: Iterable[bytes]) -> None:
 @click.command("list")
 @click.argument("name", required=False)
 @click.option("--status", help="Only runs with this status.")
-@takes_url
+@client_options
 def list_command(name: str | None, status: str | None, url: str, as_json: bool) -> None:
     """List the runs of the job NAME, or all definitions."""
     if name is None and status is not None:
@@ -210,7 +210,7 @@ def list_command(name: str | None, status: str | None, url: str, as_json: bool) 
 def list_runs(url: str, name: str, status: str | None, as_json: bool) -> None:
     """List all runs of a job, page by page."""
     client = Client(url)
-    rows = client.pages(f"/job/{quoted(name)}" + (f"?status={quoted(status)}" if status else ""))
+    rows = client.pages(f"/job/{quote_segment(name)}" + (f"?status={quote_segment(status)}" if status else ""))
     if as_json:
         print_array(rows)
     elif not print_runs(name, rows, "" if status is None else f" with the status {status}"):
@@ -220,13 +220,13 @@ def list_runs(url: str, name: str, status: str | None, as_json: bool) -> None:
             print_stderr(
                 f"slimjobs: ended runs leave the list after a while; `slimjobs history {name}` still shows them"
             )
-        elif (meant := nearest(name, defined)) is not None:
-            print_stderr(f"slimjobs: '{name}' is not defined; did you mean '{meant}'?")
+        elif (suggestion := nearest(name, defined)) is not None:
+            print_stderr(f"slimjobs: '{name}' is not defined; did you mean '{suggestion}'?")
 
 
-def print_runs(name: str, rows: Iterable[Row], which: str = "") -> bool:
-    """Print these runs of a job as a table; False if there are none. `which` describes the selection."""
-    return print_table([*RUN_COLUMNS], map(_columns, rows), f"no runs of '{name}'{which}", [*RUN_COLUMNS.values()])
+def print_runs(name: str, rows: Iterable[Row], selection: str = "") -> bool:
+    """Print these runs of a job as a table; False if there are none. `selection` describes the selection."""
+    return print_table([*RUN_COLUMNS], map(_columns, rows), f"no runs of '{name}'{selection}", [*RUN_COLUMNS.values()])
 
 
 def _columns(row: Row) -> tuple[str, ...]:
@@ -258,7 +258,7 @@ def print_status(reader: JsonReader, as_json: bool) -> None:
         )
         for each in _definitions(reader, problems)
     )
-    print_table(("NAME", "QUEUED", "SLOTS HELD", "VISIBILITY", "LAST ENDED"), rows, nothing="no definitions")
+    print_table(("NAME", "QUEUED", "SLOTS HELD", "VISIBILITY", "LAST ENDED"), rows, empty_message="no definitions")
     for problem in problems:
         print_stderr(printable(problem))
 
@@ -284,7 +284,7 @@ def _definitions(reader: JsonReader, problems: list[str]) -> Iterator[Row]:
 @click.command("show")
 @click.argument("run", metavar="NAME/ID")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@takes_url_or_directory
+@history_options
 def show_run(run: str, url: str, directory: Path | None, as_json: bool) -> None:
     """Show one run: its status, its events, and why it is waiting.
 
@@ -292,9 +292,9 @@ def show_run(run: str, url: str, directory: Path | None, as_json: bool) -> None:
     """
     if directory is not None:
         with open_source(url, directory) as source:
-            print_run(find_run(source, *name_and_id(run)), as_json)
+            print_run(find_run(source, *split_name_and_id(run)), as_json)
         return
-    name, run_id = _name_and_id(run)
+    name, run_id = _quoted_name_and_id(run)
     client = Client(url)
     try:
         detail = client.request("GET", f"/job/{name}/{run_id}").body
@@ -311,8 +311,8 @@ def print_run(detail: Row, as_json: bool) -> None:
         return
     print_line(f"{detail['Name']}  {_outcome(detail)}")
     definition = detail["Definition"] or {**detail, "Command": ()}
-    what = " ".join(filter(None, (definition["Image"], shlex.join((*definition["Command"], *definition["Args"])))))
-    print_line(f"  {shortened(what)}")
+    command = " ".join(filter(None, (definition["Image"], shlex.join((*definition["Command"], *definition["Args"])))))
+    print_line(f"  {truncate(command)}")
     if actor := actor_text(detail):
         print_line(f"  triggered by {actor}")
     for why in detail["Why"] if "Why" in detail else (wait for wait in detail["Waits"] if wait["Until"] < 0):
@@ -339,7 +339,7 @@ def actor_text(row: Row) -> str:
 @click.option("--follow", "-f", is_flag=True, help="Follow the output until the attempt ends.")
 @click.option("--tail", type=click.IntRange(min=0), help="Only the last lines.")
 @click.option("--attempt", type=click.IntRange(min=1), help="Number of the attempt [the latest].")
-@takes_url_or_directory
+@history_options
 def show_output(
     run: str, url: str, directory: Path | None, *, follow: bool, tail: int | None, attempt: int | None
 ) -> None:
@@ -360,7 +360,7 @@ def show_output(
             refusal = refused
     try:
         with open_source(url, directory) as source:
-            write_output(source.output(find_run(source, *name_and_id(run))["Id"], attempt, tail))
+            write_output(source.output(find_run(source, *split_name_and_id(run))["Id"], attempt, tail))
     except CommandError:
         if refusal is None or "History" in refusal.problem:
             raise
@@ -370,46 +370,46 @@ def show_output(
 
 
 def _live_output(client: Client, run: str, *, follow: bool, tail: int | None, attempt: int | None) -> Iterator[bytes]:
-    name, run_id = _name_and_id(run)
+    name, run_id = _quoted_name_and_id(run)
     path = f"/job/{name}/{run_id}"
     given = {"follow": "true" if follow else None, "tail": tail, "attempt": attempt}
     query = "&".join(f"{key}={value}" for key, value in given.items() if value is not None)
     if follow:
         detail = client.request("GET", path).body
-        while detail["Attempts"] < (attempt or 1) and detail["Status"] not in FINAL:
-            print_stderr(f"{run} is {_where(detail)}")
+        while detail["Attempts"] < (attempt or 1) and detail["Status"] not in FINAL_STATUSES:
+            print_stderr(f"{run} is {_describe_status(detail)}")
             detail = client.request("GET", f"{path}?wait={WAIT_SECONDS}").body
     return client.stream(f"{path}/logs?{query}")
 
 
 @click.command("delete")
 @click.argument("run", metavar="NAME/ID")
-@takes_url
+@client_options
 def delete_run(url: str, run: str, as_json: bool) -> None:
     """Delete a run, whatever its state.
 
     A queued run never starts; a running one is stopped.
     """
-    name, run_id = _name_and_id(run)
-    answer = Client(url).request("DELETE", f"/job/{name}/{run_id}")
+    name, run_id = _quoted_name_and_id(run)
+    response = Client(url).request("DELETE", f"/job/{name}/{run_id}")
     if as_json:
-        click.echo(json.dumps({"Id": run_id, "Certain": answer.status == 200}))
-    elif answer.status == 200:
+        click.echo(json.dumps({"Id": run_id, "Certain": response.status == 200}))
+    elif response.status == 200:
         click.echo(f"{run} is deleted")
     else:
         print_stderr(f"{run} will be deleted; the orchestrator has not confirmed it yet")
 
 
-def _name_and_id(run: str) -> tuple[str, str]:
-    name, run_id = name_and_id(run)
-    return quoted(name), quoted(run_id)
+def _quoted_name_and_id(run: str) -> tuple[str, str]:
+    name, run_id = split_name_and_id(run)
+    return quote_segment(name), quote_segment(run_id)
 
 
-def name_and_id(text: str, what: str = "run", listed: str = "list") -> tuple[str, str]:
-    """Split NAME/ID. `what` is the kind of thing it names, and `listed` the command that lists them. Raises
+def split_name_and_id(text: str, kind: str = "run", list_command: str = "list") -> tuple[str, str]:
+    """Split NAME/ID. `kind` is the kind of thing it names, and `list_command` the command that lists them. Raises
     `CommandError`.
     """
-    name, slash, its_id = text.strip("/").partition("/")
-    if not slash or not name or not its_id or "/" in its_id:
-        raise CommandError(ExitCode.USAGE, f"'{text}' is not NAME/ID; 'slimjobs {listed} NAME' shows the ids")
-    return name, its_id
+    name, slash, identifier = text.strip("/").partition("/")
+    if not slash or not name or not identifier or "/" in identifier:
+        raise CommandError(ExitCode.USAGE, f"'{text}' is not NAME/ID; 'slimjobs {list_command} NAME' shows the ids")
+    return name, identifier

@@ -9,10 +9,10 @@ from typing import Final
 
 import click
 
-from slimjobs.deploy.cli.client import Client, Row, quoted
+from slimjobs.deploy.cli.client import Client, Row, quote_segment
 from slimjobs.deploy.cli.json_stream import JsonReader, print_array
-from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, takes_directory, takes_url
-from slimjobs.deploy.cli.runs import name_and_id
+from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, client_options, directory_options
+from slimjobs.deploy.cli.runs import split_name_and_id
 from slimjobs.deploy.cli.tables import local_time, print_table
 
 COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS")
@@ -30,13 +30,13 @@ def schedules() -> None:
 
 @schedules.command("list")
 @click.argument("name", required=False)
-@takes_url
+@client_options
 def list_schedules(url: str, name: str | None, as_json: bool) -> None:
     """List the schedules of the job NAME, or of all jobs.
 
     Without NAME, shows at most 100 schedules of each definition.
     """
-    with Client(url).read_json("/jobs/status" if name is None else f"/job-schedules/{quoted(name)}") as reader:
+    with Client(url).read_json("/jobs/status" if name is None else f"/job-schedules/{quote_segment(name)}") as reader:
         rows = _schedules_in_status(reader) if name is None else reader.values()
         if as_json:
             print_array(rows)
@@ -53,9 +53,9 @@ def _schedules_in_status(reader: JsonReader) -> Iterator[Row]:
 
 def _columns(row: Row) -> tuple[str, ...]:
     when = row["Schedule"] if row["TimeZone"] == "UTC" else f"{row['Schedule']} {row['TimeZone']}"
-    following = "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
+    next_time = "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
     last = local_time(row["LastExecutionTimestamp"], dated=True)
-    return f"{row['Name']}/{row['Id']}", when, following, last, row["Source"], " ".join(row["Args"] or ())
+    return f"{row['Name']}/{row['Id']}", when, next_time, last, row["Source"], " ".join(row["Args"] or ())
 
 
 # Unlike with `run`, unknown options are errors, not arguments of the job: nobody would be watching when it fires.
@@ -65,7 +65,7 @@ def _columns(row: Row) -> tuple[str, ...]:
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
 @click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC].")
 @click.option("--key", help="An Idempotency-Key: repeating the command with the same key adds no second schedule.")
-@takes_url
+@client_options
 def add_schedule(
     url: str,
     name: str,
@@ -87,35 +87,35 @@ def add_schedule(
     if time_zone is not None:
         body["TimeZone"] = time_zone
     headers = {"Idempotency-Key": key} if key is not None else {}
-    made = Client(url).request("POST", f"/job-schedules/{quoted(name)}", body, headers).body
-    click.echo(json.dumps(made) if as_json else f"{name}/{made['Id']}")
+    created = Client(url).request("POST", f"/job-schedules/{quote_segment(name)}", body, headers).body
+    click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
 
 
 def _name_and_id(schedule: str) -> tuple[str, str]:
-    return name_and_id(schedule, "schedule", "schedule list")
+    return split_name_and_id(schedule, "schedule", "schedule list")
 
 
-def change_schedule(url: str, schedule: str, deed: str, as_json: bool) -> None:
+def change_schedule(url: str, schedule: str, action: str, as_json: bool) -> None:
     """Pause, resume or remove a schedule (see `ACTIONS`)."""
     name, schedule_id = _name_and_id(schedule)
-    method, what, said = ACTIONS[deed]
-    Client(url).request(method, f"/job-schedules/{quoted(name)}/{quoted(schedule_id)}{what}")
-    click.echo(json.dumps({"Id": schedule_id}) if as_json else f"{schedule} {said}")
+    method, suffix, outcome = ACTIONS[action]
+    Client(url).request(method, f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}{suffix}")
+    click.echo(json.dumps({"Id": schedule_id}) if as_json else f"{schedule} {outcome}")
 
 
 @schedules.command("run")
 @click.argument("schedule", metavar="NAME/ID")
-@takes_url
+@client_options
 def run_schedule(url: str, schedule: str, as_json: bool) -> None:
     """Trigger a schedule's run now, in addition to its regular times."""
     name, schedule_id = _name_and_id(schedule)
-    made = Client(url).request("POST", f"/job-schedules/{quoted(name)}/{quoted(schedule_id)}/run").body
-    click.echo(json.dumps(made) if as_json else f"{name}/{made['Id']}")
+    created = Client(url).request("POST", f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}/run").body
+    click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
 
 
 @schedules.command("pause")
 @click.argument("schedule", metavar="NAME/ID")
-@takes_url
+@client_options
 def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
     """Pause a schedule: it skips its runs until resumed."""
     change_schedule(url, schedule, "pause", as_json)
@@ -123,7 +123,7 @@ def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
 
 @schedules.command("resume")
 @click.argument("schedule", metavar="NAME/ID")
-@takes_url
+@client_options
 def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
     """Resume a paused schedule from now on."""
     change_schedule(url, schedule, "resume", as_json)
@@ -131,7 +131,7 @@ def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
 
 @schedules.command("remove")
 @click.argument("schedule", metavar="NAME/ID")
-@takes_url
+@client_options
 def schedule_remove(schedule: str, url: str, as_json: bool) -> None:
     """Remove a schedule that was added with `add` or over HTTP."""
     change_schedule(url, schedule, "remove", as_json)
@@ -143,7 +143,7 @@ def schedule_remove(schedule: str, url: str, as_json: bool) -> None:
 )
 @click.option("--to", "last", type=TimeParameter(), default=MAX_MS, help="End of the period [the end of the log].")
 @click.option("--job", help="Only the schedules of this job.")
-@takes_directory
+@directory_options
 def schedule_audit(first: int, last: int, job: str | None, directory: Path, as_json: bool) -> None:
     """List every time at which a schedule was due, and the outcome.
 

@@ -45,15 +45,15 @@ def local_time(at_ms: int, *, dated: bool = False) -> str:
     return at.strftime("%H:%M:%S %Z" if is_today and not dated else "%Y-%m-%d %H:%M:%S %Z")
 
 
-def shortened(text: str, characters: int = 500) -> str:
+def truncate(text: str, characters: int = 500) -> str:
     """The beginning of a long text. `--json` shows all of it."""
     return text if len(text) <= characters else f"{text[: characters - 4]} ..."
 
 
 def print_table(
-    header: Sequence[str], rows: Iterable[Sequence[str]], nothing: str, reserved: Sequence[int] = ()
+    header: Sequence[str], rows: Iterable[Sequence[str]], empty_message: str, reserved: Sequence[int] = ()
 ) -> bool:
-    """Print a table. If it has no rows, print `nothing` to stderr instead and return False.
+    """Print a table. If it has no rows, print `empty_message` to stderr instead and return False.
 
     `reserved` are minimum widths for a table that is too long to measure. A later cell that is wider still widens its
     column from there on.
@@ -61,17 +61,17 @@ def print_table(
     remaining = ([printable(cell) for cell in row] for row in rows)
     sample, is_complete = _sample(remaining)
     if not sample:
-        print_stderr(nothing)
+        print_stderr(empty_message)
         return False
     needed = [max(map(_width, column)) for column in zip(header, *sample, strict=True)]
     if not is_complete:
         needed = [max(pair) for pair in zip_longest(needed, reserved, fillvalue=0)]
-    widths = _fitted(needed)
+    widths = _fit_widths(needed)
     rule = "─" if sys.stdout.encoding.lower().startswith("utf") else "-"
     _echo(f"\n{click.style(_row(header, widths), bold=True)}\n {rule * _total(widths)}")
     for row in chain(sample, remaining):
         if (wider := [max(pair) for pair in zip(needed, map(_width, row), strict=True)]) != needed:
-            needed, widths = wider, _fitted(wider)
+            needed, widths = wider, _fit_widths(wider)
         _echo(_row(row, widths))
     _echo("")
     return True
@@ -92,7 +92,7 @@ def _total(widths: Sequence[int]) -> int:
     return sum(widths) + len(_GAP) * (len(widths) - 1)
 
 
-def _fitted(needed: Sequence[int]) -> list[int]:
+def _fit_widths(needed: Sequence[int]) -> list[int]:
     """Narrow the widest columns until the table fits, with a margin of one character on each side."""
     widths = [min(width, MAX_COLUMNS) for width in needed]
     while _total(widths) > MAX_COLUMNS - 2:
@@ -102,7 +102,7 @@ def _fitted(needed: Sequence[int]) -> list[int]:
 
 def _row(cells: Sequence[str], widths: Sequence[int]) -> str:
     lines = []
-    for parts in zip_longest(*map(_wrapped, cells, widths), fillvalue=""):
+    for parts in zip_longest(*map(_wrap, cells, widths), fillvalue=""):
         padded = (part + " " * (width - _width(part)) for part, width in zip(parts, widths, strict=True))
         lines.append(f" {_GAP.join(padded)}".rstrip())
     return "\n".join(lines)
@@ -116,7 +116,7 @@ def _width(text: str) -> int:
     return cell_len(text)
 
 
-def _wrapped(text: str, width: int) -> list[str]:
+def _wrap(text: str, width: int) -> list[str]:
     if _width(text) <= width:
         return [text]
     from rich.console import Console

@@ -20,7 +20,7 @@ import msgspec
 import trio
 
 from slimjobs.deploy.cli.tables import print_table
-from slimjobs.deploy.demo.local_cluster import NODES, LocalCluster, failure, ports_of_nodes, running
+from slimjobs.deploy.demo.local_cluster import NODES, LocalCluster, exit_error, node_ports, run_process
 from slimjobs.deploy.demo.measurements import Measurement, fdatasyncs, load, summarize
 from slimjobs.deploy.demo.node_client import in_thread, leader_of, request
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -34,7 +34,7 @@ SLOW_DISK_MS: Final = 10.0
 NO_DISK_MS: Final = 0.01
 COLUMNS: Final = ("", "A SECOND", "P50", "P99", "P50 IN FDATASYNCS")
 
-END_SECONDS: Final = 10.0
+EXIT_WAIT_SECONDS: Final = 10.0
 """How long to wait for the exit of a node that closed a connection, since that says why. The node may also live on."""
 
 PORTS: Final = range(20_000, 32_000)
@@ -69,30 +69,32 @@ def measure(directory: Path, seconds: int, as_json: bool) -> None:
     """
     with failures_as_exit_codes({OSError: ExitCode.FAILED}):
         disk, triggers = trio.run(_measure, directory, seconds)
-    show(disk, triggers, as_json)
+    print_results(disk, triggers, as_json)
 
 
-def show(disk: Measurement, triggers: Mapping[int, Measurement], as_json: bool) -> None:
+def print_results(disk: Measurement, triggers: Mapping[int, Measurement], as_json: bool) -> None:
     """Show the results; `triggers` by the number of callers."""
     if as_json:
         rows = [{"Callers": callers, **msgspec.to_builtins(each)} for callers, each in triggers.items()]
         click.echo(json.dumps({"Fdatasync": msgspec.to_builtins(disk), "Triggers": rows}))
         return
-    shown = {f"accepted triggers, {_callers(callers)}": each for callers, each in triggers.items()}
-    print_table(COLUMNS, [_row(what, each, disk) for what, each in {"fdatasync": disk, **shown}.items()], nothing="")
-    click.echo(_meaning(disk))
+    results = {f"accepted triggers, {_callers(callers)}": each for callers, each in triggers.items()}
+    print_table(
+        COLUMNS, [_row(label, each, disk) for label, each in {"fdatasync": disk, **results}.items()], empty_message=""
+    )
+    click.echo(_interpretation(disk))
 
 
 def _callers(count: int) -> str:
     return "1 caller" if count == 1 else f"{count} callers"
 
 
-def _row(what: str, each: Measurement, disk: Measurement) -> tuple[str, ...]:
-    times = f"{each.p50_ms / disk.p50_ms:.1f}"
-    return what, f"{each.per_second:,.0f}", f"{each.p50_ms:.2f} ms", f"{each.p99_ms:.2f} ms", times
+def _row(label: str, each: Measurement, disk: Measurement) -> tuple[str, ...]:
+    ratio = f"{each.p50_ms / disk.p50_ms:.1f}"
+    return label, f"{each.per_second:,.0f}", f"{each.p50_ms:.2f} ms", f"{each.p99_ms:.2f} ms", ratio
 
 
-def _meaning(disk: Measurement) -> str:
+def _interpretation(disk: Measurement) -> str:
     if disk.p50_ms < NO_DISK_MS:
         return "This directory is not on a disk, since fdatasync takes no time: choose another with --directory."
     if disk.p50_ms > SLOW_DISK_MS:
@@ -102,24 +104,24 @@ def _meaning(disk: Measurement) -> str:
 
 
 async def _measure(directory: Path, seconds: int) -> tuple[Measurement, Mapping[int, Measurement]]:
-    async with _ending_on_signal():
-        with _folder_in(directory) as folder:
+    async with _interruptible():
+        with _temporary_directory(directory) as folder:
             print_stderr("measuring fdatasync ...")
             disk = await in_thread(_measure_disk, folder)
-            http_ports = await ports_of_nodes(random.choice(PORTS))
-            place = LocalCluster(folder, http_ports, await ports_of_nodes(max(http_ports.values()) + 1), JOBS, SETTINGS)
-            async with _nodes(place):
-                return disk, await _measure_triggers(place, seconds)
+            http_ports = await node_ports(random.choice(PORTS))
+            cluster = LocalCluster(folder, http_ports, await node_ports(max(http_ports.values()) + 1), JOBS, SETTINGS)
+            async with _nodes(cluster):
+                return disk, await _measure_triggers(cluster, seconds)
 
 
 @contextmanager
-def _folder_in(directory: Path) -> Iterator[Path]:
+def _temporary_directory(directory: Path) -> Iterator[Path]:
     """A folder of this directory, while the block runs. Those that killed benches have left there are removed first."""
     with ExitStack() as stack:
         with _locked(directory):  # so that another bench cannot remove the new folder before it is locked
-            for left in directory.glob(f"{PREFIX}*"):
-                with suppress(OSError), _locked(left, fcntl.LOCK_NB):
-                    shutil.rmtree(left)
+            for leftover in directory.glob(f"{PREFIX}*"):
+                with suppress(OSError), _locked(leftover, fcntl.LOCK_NB):
+                    shutil.rmtree(leftover)
             folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix=PREFIX, dir=directory)))
             stack.enter_context(_locked(folder))
         yield folder
@@ -137,58 +139,62 @@ def _locked(directory: Path, flags: int = 0) -> Iterator[None]:
 
 
 @asynccontextmanager
-async def _ending_on_signal() -> AsyncIterator[None]:
+async def _interruptible() -> AsyncIterator[None]:
     """End the block at ctrl-C or SIGTERM, wherever it is."""
     with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM) as signals:
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(_end_at_first, signals)
+            nursery.start_soon(_raise_on_signal, signals)
             yield
             nursery.cancel_scope.cancel()
 
 
-async def _end_at_first(signals: AsyncIterator[int]) -> None:
+async def _raise_on_signal(signals: AsyncIterator[int]) -> None:
     async for _ in signals:
         raise CommandError(ExitCode.INTERRUPTED)
 
 
 def _measure_disk(directory: Path) -> Measurement:
-    taken = list[float]()
-    until = time.monotonic() + DISK_SECONDS
+    durations = list[float]()
+    deadline = time.monotonic() + DISK_SECONDS
     for each in fdatasyncs(directory):
-        taken.append(each)
-        if time.monotonic() > until:
+        durations.append(each)
+        if time.monotonic() > deadline:
             break
-    return summarize(taken, sum(taken))
+    return summarize(durations, sum(durations))
 
 
 @asynccontextmanager
-async def _nodes(place: LocalCluster) -> AsyncIterator[None]:
+async def _nodes(cluster: LocalCluster) -> AsyncIterator[None]:
     """Run three nodes during the block. If one of them ends, so does the block."""
     async with trio.open_nursery() as nursery:
         for name in NODES:
-            nursery.start_soon(_live, place, name)
+            nursery.start_soon(_run_node, cluster, name)
         yield
         nursery.cancel_scope.cancel()
 
 
-async def _live(place: LocalCluster, name: str) -> None:
-    async with running(place, name) as process:
+async def _run_node(cluster: LocalCluster, name: str) -> None:
+    async with run_process(cluster, name) as process:
         code = await process.wait()
-    raise failure(place, name, code) if code > 0 else CommandError(ExitCode.FAILED, f"{name} was killed from outside")
+    raise (
+        exit_error(cluster, name, code)
+        if code > 0
+        else CommandError(ExitCode.FAILED, f"{name} was killed from outside")
+    )
 
 
-async def _measure_triggers(place: LocalCluster, seconds: int) -> Mapping[int, Measurement]:
+async def _measure_triggers(cluster: LocalCluster, seconds: int) -> Mapping[int, Measurement]:
     """How fast the leader accepts triggers, by the number of callers."""
     print_stderr("starting three nodes ...")
     for name in NODES:
-        await request(place.url(name), "GET", "/ready")
-    port = place.http_ports[await leader_of(place.url())]
+        await request(cluster.url(name), "GET", "/ready")
+    port = cluster.http_ports[await leader_of(cluster.url())]
     triggers = {}
     for callers in CALLERS:
         print_stderr(f"{_callers(callers)}, {seconds} s ...")
         try:
             triggers[callers] = await in_thread(load, port, f"/job/{JOB}", b'{"Args":["42"]}', callers, seconds)
         except OSError:
-            await trio.sleep(END_SECONDS)
+            await trio.sleep(EXIT_WAIT_SECONDS)
             raise
     return triggers

@@ -14,7 +14,7 @@ Row = Mapping[str, Any]
 Rows = Mapping[str, Row]
 """The runs as one node lists them, by id."""
 
-FINAL: Final = frozenset({"Succeeded", "Failed"})
+FINAL_STATUSES: Final = frozenset({"Succeeded", "Failed"})
 
 
 class ProcessCounts(msgspec.Struct, frozen=True):
@@ -29,14 +29,14 @@ def count_processes(lines: Sequence[str]) -> ProcessCounts:
     began: dict[str, int] = {}
     ended: dict[str, int] = {}
     for line in lines:
-        run_id, _, word = line.partition(" ")
-        counts = ended if word == "ended" else began
+        run_id, _, event = line.partition(" ")
+        counts = ended if event == "ended" else began
         counts[run_id] = counts.get(run_id, 0) + 1
     return ProcessCounts(began, ended)
 
 
 def failed_checks(
-    accepted: Collection[str], older: Collection[str], listed: Mapping[str, Rows], seen: ProcessCounts
+    accepted: Collection[str], older: Collection[str], listed: Mapping[str, Rows], counts: ProcessCounts
 ) -> Iterator[str]:
     """All checks that failed, a line each.
 
@@ -51,11 +51,11 @@ def failed_checks(
         if any(row != known[0] for row in known):
             yield f"{run_id} is not the same on every node"
         if known:
-            yield from _broken_by(run_id, known[0], seen, may_repeat=run_id in older)
+            yield from _check_run(run_id, known[0], counts, may_repeat=run_id in older)
 
 
-def _broken_by(run_id: str, row: Row, seen: ProcessCounts, *, may_repeat: bool) -> Iterator[str]:
-    attempts, began, ended = row["Attempts"], seen.began.get(run_id, 0), seen.ended.get(run_id, 0)
+def _check_run(run_id: str, row: Row, counts: ProcessCounts, *, may_repeat: bool) -> Iterator[str]:
+    attempts, began, ended = row["Attempts"], counts.began.get(run_id, 0), counts.ended.get(run_id, 0)
     if row["Status"] != "Succeeded":
         yield f"{run_id} is {row['Status'].lower()} {row['Reason']}".rstrip()
     elif not ended:

@@ -7,14 +7,14 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from slimjobs.deploy.demo.local_cluster import NODES, PORTS_TRIED, LocalCluster, free_ports, ports_of_nodes
+from slimjobs.deploy.demo.local_cluster import NODES, PORT_RANGE, LocalCluster, free_ports, node_ports
 from slimjobs.deploy.server.peering import RAFT_PORT
 
 RUNNER: Final = "runner"
 JOB: Final = "fibonacci"
 SERVICE: Final = "fibonacci1"
 SERVICE_PORT_OFFSET: Final = 3081
-SERVICE_SLEEPS_AFTER_SECONDS: Final = 60
+SERVICE_IDLE_SECONDS: Final = 60
 SLOTS: Final = 3
 PROCESS_LOG: Final = "witnessed"
 
@@ -53,10 +53,10 @@ class DemoCluster(LocalCluster, frozen=True):
     @property
     def process_log(self) -> Path:
         """The file in which the jobs' processes record their starts and ends."""
-        return _witnessed(self.directory)
+        return _process_log(self.directory)
 
 
-def _witnessed(directory: Path) -> Path:
+def _process_log(directory: Path) -> Path:
     return directory.absolute() / PROCESS_LOG
 
 
@@ -64,13 +64,13 @@ async def cluster_with_free_ports(directory: Path, http_port: int) -> DemoCluste
     """A stage with the first free ports from `http_port` on, and from the default ones for peers. Raises
     `CommandError`.
     """
-    http_ports, raft_ports = await ports_of_nodes(http_port), await ports_of_nodes(RAFT_PORT)
+    http_ports, raft_ports = await node_ports(http_port), await node_ports(RAFT_PORT)
     # While the service sleeps, nothing listens on its port. So it is derived from the first node's port, which no other
     # demonstration can have.
     first = http_ports[NODES[0]] + SERVICE_PORT_OFFSET
-    (service_port,) = await free_ports(first if first + PORTS_TRIED < 65536 else first - 2 * SERVICE_PORT_OFFSET, 1)
+    (service_port,) = await free_ports(first if first + PORT_RANGE < 65536 else first - 2 * SERVICE_PORT_OFFSET, 1)
     jobs = {
-        "Configurations": {JOB: _definition(_witnessed(directory))},
+        "Configurations": {JOB: _definition(_process_log(directory))},
         "Dependencies": {SERVICE: _service(service_port)},
     }
     return DemoCluster(directory, http_ports, raft_ports, jobs, SETTINGS, service_port)
@@ -80,14 +80,14 @@ def _service(port: int) -> Mapping[str, object]:
     return {
         "Command": [sys.executable, "-I", "-S", "-c", FIBONACCI1, str(port)],
         "ReadyPort": port,
-        "TimeoutSecondBeforeSetReplicasMin": SERVICE_SLEEPS_AFTER_SECONDS,
+        "TimeoutSecondBeforeSetReplicasMin": SERVICE_IDLE_SECONDS,
     }
 
 
-def _definition(witnessed: Path) -> Mapping[str, object]:
+def _definition(process_log: Path) -> Mapping[str, object]:
     return {
         "DependsOn": [SERVICE],
-        "Command": [sys.executable, "-I", "-c", FIBONACCI, str(witnessed)],
+        "Command": [sys.executable, "-I", "-c", FIBONACCI, str(process_log)],
         "NumberParallelJob": SLOTS,
         "Visibility": "Public",
         "BackoffLimit": 6,  # how often the demonstration may be killed during one run

@@ -19,7 +19,7 @@ from slimjobs.http.server import AddressUnavailable, listen
 
 NODES: Final = ("node-0", "node-1", "node-2")
 LOOPBACK: Final = "127.0.0.1"
-PORTS_TRIED: Final = 100
+PORT_RANGE: Final = 100
 SOCKET: Final = "runner.sock"
 PREFIXES: Final = ("slimfaas__", "slimdata__")
 
@@ -48,16 +48,16 @@ class LocalCluster(msgspec.Struct, frozen=True):
     # Paths are relative to the working directory, because the path of a Unix socket must be short.
     def environment(self, name: str) -> dict[str, str]:
         """The environment of this process. Slimjobs settings in our own environment are left out."""
-        ours = {key: value for key, value in os.environ.items() if not key.lower().startswith(PREFIXES)}
+        inherited = {key: value for key, value in os.environ.items() if not key.lower().startswith(PREFIXES)}
         shared = {
             "SlimFaas__Orchestrator": "Process",
             "SlimFaas__Runner": f"unix:{SOCKET}",
             "SlimFaas__LogFormat": "console",
             "SlimData__Directory": name,
         }
-        return ours | shared | dict(self.settings) | (self._of_a_node(name) if name in NODES else {})
+        return inherited | shared | dict(self.settings) | (self._node_settings(name) if name in NODES else {})
 
-    def _of_a_node(self, name: str) -> dict[str, str]:
+    def _node_settings(self, name: str) -> dict[str, str]:
         return {
             "SlimFaas__HttpPort": str(self.http_ports[name]),
             "SlimFaas__JobsConfiguration": json.dumps(self.jobs),
@@ -66,14 +66,14 @@ class LocalCluster(msgspec.Struct, frozen=True):
         }
 
 
-async def ports_of_nodes(first: int) -> Mapping[str, int]:
+async def node_ports(first: int) -> Mapping[str, int]:
     """The first free ports from `first` on, one for each node, by name. Raises `CommandError`."""
     return dict(zip(NODES, await free_ports(first, len(NODES)), strict=True))
 
 
 async def free_ports(first: int, count: int) -> list[int]:
     """The first `count` ports from `first` on that nobody listens on. Raises `CommandError`."""
-    last = min(first + PORTS_TRIED, 65535)
+    last = min(first + PORT_RANGE, 65535)
     free: list[int] = []
     for port in range(first, last + 1):
         if await _is_free(port):
@@ -95,13 +95,13 @@ async def _is_free(port: int) -> bool:
 
 # It gets its own process group, because ctrl-C is for the command that started it, which then ends it in order.
 @asynccontextmanager
-async def running(place: LocalCluster, name: str, inherited: Sequence[int] = ()) -> AsyncIterator[trio.Process]:
+async def run_process(cluster: LocalCluster, name: str, inherited: Sequence[int] = ()) -> AsyncIterator[trio.Process]:
     """Run this process during the block, with `inherited` descriptors. However the block ends, so does the process."""
-    watchdog = [sys.executable, "-P", "-m", "slimjobs.deploy.demo.parent_watchdog", str(place.directory)]
-    with place.log(name).open("ab") as log:
+    watchdog = [sys.executable, "-P", "-m", "slimjobs.deploy.demo.parent_watchdog", str(cluster.directory)]
+    with cluster.log(name).open("ab") as log:
         process = await trio.lowlevel.open_process(
-            [*watchdog, place.command(name)],
-            env=place.environment(name),
+            [*watchdog, cluster.command(name)],
+            env=cluster.environment(name),
             stdin=subprocess.PIPE,
             stdout=log,
             stderr=log,
@@ -116,8 +116,8 @@ async def running(place: LocalCluster, name: str, inherited: Sequence[int] = ())
             await process.wait()
 
 
-def failure(place: LocalCluster, name: str, code: int) -> CommandError:
+def exit_error(cluster: LocalCluster, name: str, code: int) -> CommandError:
     """The reason why a process has ended, from the last line of its stderr."""
-    lines = place.log(name).read_text(errors="replace").splitlines()
-    words = lines[-1].removeprefix("slimjobs: ") if lines else "it ended without a message"
-    return CommandError(ExitCode(code) if code in list(ExitCode) else ExitCode.FAILED, f"{name}: {words}")
+    lines = cluster.log(name).read_text(errors="replace").splitlines()
+    message = lines[-1].removeprefix("slimjobs: ") if lines else "it ended without a message"
+    return CommandError(ExitCode(code) if code in list(ExitCode) else ExitCode.FAILED, f"{name}: {message}")

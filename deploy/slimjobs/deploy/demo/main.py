@@ -17,13 +17,13 @@ from slimjobs.deploy.demo.configuration import cluster_with_free_ports
 from slimjobs.deploy.demo.processes import open_children
 from slimjobs.deploy.demo.scenario import DemoScenario
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.server.directory import DirectoryUnusable, held
-from slimjobs.deploy.server.log_messages import configure_messages
+from slimjobs.deploy.server.directory import DirectoryUnusable, lock_directory
+from slimjobs.deploy.server.log_messages import configure_logging
 from slimjobs.deploy.server.process import failures_as_exit_codes, stop_on_signal
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.storage.errors import DirectoryLocked
 
-EXITS: Final[Mapping[type[BaseException], ExitCode]] = {
+EXIT_CODES: Final[Mapping[type[BaseException], ExitCode]] = {
     DirectoryLocked: ExitCode.IN_USE,
     DirectoryUnusable: ExitCode.USAGE,
 }
@@ -53,37 +53,37 @@ def demonstrate(directory: Path, port: int, exit_when_done: bool) -> None:
 
     The nodes share a runner that executes fibonacci jobs as real processes.
     """
-    configure_messages(LogLevel.WARNING, LogFormat.CONSOLE)
-    with failures_as_exit_codes(EXITS):
+    configure_logging(LogLevel.WARNING, LogFormat.CONSOLE)
+    with failures_as_exit_codes(EXIT_CODES):
         trio.run(_demonstrate, directory, port, exit_when_done)
 
 
 async def _demonstrate(directory: Path, port: int, exit_when_done: bool) -> None:
-    stop, begun = trio.Event(), trio.Event()
-    broken: list[str] = []
+    stop, started = trio.Event(), trio.Event()
+    failures: list[str] = []
     async with trio.open_nursery() as nursery:
-        await nursery.start(stop_on_signal, stop, begun)
-        async with held(directory) as lock_fd:
-            begun.set()
-            place = await cluster_with_free_ports(directory, port)
-            async with open_children(place, lock_fd) as children:
-                broken += await _shown(DemoScenario(place, children), stop)
+        await nursery.start(stop_on_signal, stop, started)
+        async with lock_directory(directory) as lock_fd:
+            started.set()
+            cluster = await cluster_with_free_ports(directory, port)
+            async with open_children(cluster, lock_fd) as children:
+                failures += await _run_scenario(DemoScenario(cluster, children), stop)
                 if not exit_when_done and not stop.is_set():
                     print_stderr("\nThe nodes keep running; press ctrl-C to stop them.")
                     await stop.wait()
         nursery.cancel_scope.cancel()
-    if broken and exit_when_done:
-        raise CommandError(ExitCode.FAILED, *broken)
+    if failures and exit_when_done:
+        raise CommandError(ExitCode.FAILED, *failures)
 
 
-async def _shown(show: DemoScenario, stop: trio.Event) -> list[str]:
+async def _run_scenario(scenario: DemoScenario, stop: trio.Event) -> list[str]:
     """Run the scenario until it is over or stopped. Returns the checks that failed."""
-    broken: list[str] = []
+    failures: list[str] = []
     async with trio.open_nursery() as nursery:
         nursery.start_soon(_cancel_at, stop, nursery.cancel_scope)
-        broken += await show.run()
+        failures += await scenario.run()
         nursery.cancel_scope.cancel()
-    return broken
+    return failures
 
 
 async def _cancel_at(event: trio.Event, scope: trio.CancelScope) -> None:

@@ -30,9 +30,9 @@ class Measurement(msgspec.Struct, frozen=True, rename="pascal"):
     p99_ms: float
 
 
-def summarize(taken: Sequence[float], seconds: float) -> Measurement:
+def summarize(durations: Sequence[float], seconds: float) -> Measurement:
     """Summarise durations in seconds (at least one), of things done within `seconds`."""
-    ordered = sorted(taken)
+    ordered = sorted(durations)
     p50, p99 = (1000 * ordered[len(ordered) * part // 100] for part in (50, 99))
     return Measurement(len(ordered) / seconds, p50, p99)
 
@@ -40,15 +40,15 @@ def summarize(taken: Sequence[float], seconds: float) -> Measurement:
 # Writes like the log does, and never to the same place twice: the second time would be cheaper.
 def fdatasyncs(directory: Path) -> Iterator[float]:
     """The duration in seconds of one fdatasync after the other, each after a small write into a preallocated file."""
-    with tempfile.TemporaryFile(dir=directory) as opened:
-        file = opened.fileno()
+    with tempfile.TemporaryFile(dir=directory) as stream:
+        file = stream.fileno()
         os.posix_fallocate(file, 0, FILE_BYTES)
         os.fdatasync(file)
         for offset in range(0, FILE_BYTES, WRITE_BYTES):
             os.pwrite(file, b"x" * WRITE_BYTES, offset)
-            begun = time.perf_counter()
+            started_at = time.perf_counter()
             os.fdatasync(file)
-            yield time.perf_counter() - begun
+            yield time.perf_counter() - started_at
 
 
 def post_request(path: str, body: bytes) -> bytes:
@@ -63,38 +63,38 @@ def load(port: int, path: str, body: bytes, callers: int, seconds: float) -> Mea
     ends.
     """
     request = post_request(path, body)
-    begun = dict[socket.socket, float]()
+    started_at = dict[socket.socket, float]()
     with ExitStack() as stack:
         selector = stack.enter_context(selectors.DefaultSelector())
         for _ in range(callers):
             connection = stack.enter_context(socket.create_connection(("127.0.0.1", port)))
             selector.register(connection, selectors.EVENT_READ, connection)
-            begun[connection] = time.perf_counter()
+            started_at[connection] = time.perf_counter()
             connection.sendall(request)
-        _exchange(selector, request, begun, WARM_UP_SECONDS)
+        _exchange(selector, request, started_at, WARM_UP_SECONDS)
         started = time.perf_counter()
-        taken = _exchange(selector, request, begun, seconds)
-        return summarize(taken, time.perf_counter() - started)
+        durations = _exchange(selector, request, started_at, seconds)
+        return summarize(durations, time.perf_counter() - started)
 
 
 def _exchange(
-    selector: selectors.BaseSelector, request: bytes, begun: dict[socket.socket, float], seconds: float
+    selector: selectors.BaseSelector, request: bytes, started_at: dict[socket.socket, float], seconds: float
 ) -> list[float]:
     """Send the next request after each answer, for `seconds` and at least one answer. Returns their durations."""
-    until = time.perf_counter() + seconds
-    taken = list[float]()
-    while time.perf_counter() < until or not taken:
+    deadline = time.perf_counter() + seconds
+    durations = list[float]()
+    while time.perf_counter() < deadline or not durations:
         for key, _ in selector.select(timeout=1.0):
             connection: socket.socket = key.data
-            _read_answer(connection)
+            _read_response(connection)
             now = time.perf_counter()
-            taken.append(now - begun[connection])
-            begun[connection] = now
+            durations.append(now - started_at[connection])
+            started_at[connection] = now
             connection.sendall(request)
-    return taken
+    return durations
 
 
-def _read_answer(connection: socket.socket) -> None:
+def _read_response(connection: socket.socket) -> None:
     """Read one complete answer."""
     received = b""
     while not is_complete(received):

@@ -17,13 +17,13 @@ POLL_SECONDS: Final = 0.2
 TRANSIENT_STATUSES: Final = frozenset({HTTPStatus.SERVICE_UNAVAILABLE, HTTPStatus.GATEWAY_TIMEOUT})
 
 Args = TypeVarTuple("Args")
-NodeResponse = TypeVar("NodeResponse")
+Result = TypeVar("Result")
 
 
 async def request(url: str, method: str, path: str, body: object = None) -> ClientResponse:
     """The response of the first node at these URLs that responds. An idempotency key makes repetitions harmless."""
     headers = {} if method == "GET" else {"Idempotency-Key": uuid.uuid4().hex}
-    return await _patiently(Client(url).request, method, path, body, headers)
+    return await _with_retries(Client(url).request, method, path, body, headers)
 
 
 async def leader_of(url: str) -> str:
@@ -32,16 +32,16 @@ async def leader_of(url: str) -> str:
     return leader
 
 
-async def output(url: str, path: str) -> str:
+async def read_output(url: str, path: str) -> str:
     """The complete output behind a path."""
 
     def read() -> bytes:
         return b"".join(Client(url).stream(path))
 
-    return (await _patiently(read)).decode(errors="replace").strip()
+    return (await _with_retries(read)).decode(errors="replace").strip()
 
 
-async def _patiently(call: Callable[[Unpack[Args]], NodeResponse], *arguments: *Args) -> NodeResponse:
+async def _with_retries(call: Callable[[Unpack[Args]], Result], *arguments: *Args) -> Result:
     """The result of a call, which is repeated while no node can answer, or if the answering one was killed.
 
     Raises `Client`'s other errors at once, and these after PATIENCE_SECONDS.
@@ -58,6 +58,6 @@ async def _patiently(call: Callable[[Unpack[Args]], NodeResponse], *arguments: *
         await trio.sleep(POLL_SECONDS)
 
 
-async def in_thread(call: Callable[[Unpack[Args]], NodeResponse], *arguments: *Args) -> NodeResponse:
+async def in_thread(call: Callable[[Unpack[Args]], Result], *arguments: *Args) -> Result:
     """Run a blocking call in a thread. If the task is cancelled, the thread is abandoned."""
     return await trio.to_thread.run_sync(call, *arguments, abandon_on_cancel=True)

@@ -19,7 +19,7 @@ def main() -> None:
     null = os.open(os.devnull, os.O_RDONLY)
     os.dup2(null, 0)
     os.close(null)
-    threading.Thread(target=_end_with, args=(pipe,), daemon=True).start()
+    threading.Thread(target=_die_on_eof, args=(pipe,), daemon=True).start()
     os.chdir(directory)
     sys.argv = ["slimjobs", *command]
     from slimjobs.deploy.cli import main as cli  # after the thread has started, since this import takes a while
@@ -27,7 +27,7 @@ def main() -> None:
     cli.main()
 
 
-def _end_with(pipe: int) -> None:
+def _die_on_eof(pipe: int) -> None:
     os.read(pipe, 1)
     os.kill(os.getpid(), signal.SIGKILL)
 

@@ -10,25 +10,25 @@ import click
 import trio
 
 from slimjobs.deploy.demo.configuration import RUNNER
-from slimjobs.deploy.demo.local_cluster import NODES, LocalCluster, failure, running
+from slimjobs.deploy.demo.local_cluster import NODES, LocalCluster, exit_error, run_process
 
 STOP_SECONDS: Final = 10.0
 """Twice the time that a node needs at most."""
 
 
-class Child:
+class ChildProcess:
     """A process that is started again whenever somebody ends it."""
 
-    def __init__(self, name: str, place: LocalCluster, lock_fd: int) -> None:
+    def __init__(self, name: str, cluster: LocalCluster, lock_fd: int) -> None:
         self.name = name
-        self._place = place
+        self._cluster = cluster
         self._lock_fd = lock_fd
         self._process: trio.Process | None = None
-        self._begun = trio.Event()
-        self._may_begin = trio.Event()
-        self._may_begin.set()
+        self._started = trio.Event()
+        self._may_start = trio.Event()
+        self._may_start.set()
         self._stopping = False
-        self._over = trio.Event()
+        self._stopped = trio.Event()
 
     @property
     def pid(self) -> int:
@@ -42,19 +42,19 @@ class Child:
             async with self._running() as process:
                 code = await process.wait()
             if code > 0:
-                raise failure(self._place, self.name, code)
+                raise exit_error(self._cluster, self.name, code)
             await self._until_it_may_begin(process.pid)
-        self._over.set()
+        self._stopped.set()
 
     async def _until_it_may_begin(self, former_pid: int) -> None:
-        if self._may_begin.is_set() and not self._stopping:
+        if self._may_start.is_set() and not self._stopping:
             click.echo(f"{self.name} (pid {former_pid}) was killed from outside; restarting it")
-        await self._may_begin.wait()
+        await self._may_start.wait()
 
     # Every process inherits the lock, so the directory stays locked until the last one has ended.
     @asynccontextmanager
     async def _running(self) -> AsyncIterator[trio.Process]:
-        async with running(self._place, self.name, (self._lock_fd,)) as process:
+        async with run_process(self._cluster, self.name, (self._lock_fd,)) as process:
             self._process = process
             self._catch_up(process)
             yield process
@@ -63,39 +63,39 @@ class Child:
         """Apply `stop` or `kill` to a new process if it was called before the process existed."""
         if self._stopping:
             process.terminate()
-        elif not self._may_begin.is_set():
+        elif not self._may_start.is_set():
             process.kill()
         else:
-            self._begun.set()
+            self._started.set()
 
     async def wait_started(self) -> None:
         """Return once there is a process."""
-        await self._begun.wait()
+        await self._started.wait()
 
     def kill(self) -> None:
         """End the process with SIGKILL. It stays dead until `restart`."""
         assert self._process is not None
-        self._begun, self._may_begin = trio.Event(), trio.Event()
+        self._started, self._may_start = trio.Event(), trio.Event()
         self._process.kill()
 
     async def restart(self) -> None:
         """Start it again."""
-        self._may_begin.set()
-        await self._begun.wait()
+        self._may_start.set()
+        await self._started.wait()
 
     async def stop(self) -> None:
         """End it with SIGTERM."""
         assert self._process is not None
         self._stopping = True
-        self._may_begin.set()
+        self._may_start.set()
         self._process.terminate()
-        await self._over.wait()
+        await self._stopped.wait()
 
 
 @asynccontextmanager
-async def open_children(place: LocalCluster, lock_fd: int) -> AsyncIterator[dict[str, Child]]:
+async def open_children(cluster: LocalCluster, lock_fd: int) -> AsyncIterator[dict[str, ChildProcess]]:
     """Start all processes, by name; they may not be ready yet. However the block ends, so do they."""
-    children = {name: Child(name, place, lock_fd) for name in (RUNNER, *NODES)}
+    children = {name: ChildProcess(name, cluster, lock_fd) for name in (RUNNER, *NODES)}
     async with trio.open_nursery() as nursery:
         for child in children.values():
             nursery.start_soon(child.supervise)
@@ -107,7 +107,7 @@ async def open_children(place: LocalCluster, lock_fd: int) -> AsyncIterator[dict
         nursery.cancel_scope.cancel()
 
 
-async def _stop(children: dict[str, Child]) -> None:
+async def _stop(children: dict[str, ChildProcess]) -> None:
     async with trio.open_nursery() as nursery:
         for name in NODES:
             nursery.start_soon(children[name].stop)

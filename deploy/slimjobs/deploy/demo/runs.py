@@ -8,9 +8,9 @@ from operator import itemgetter
 import click
 import trio
 
-from slimjobs.deploy.demo.checks import FINAL, Row, Rows
+from slimjobs.deploy.demo.checks import FINAL_STATUSES, Row, Rows
 from slimjobs.deploy.demo.configuration import JOB
-from slimjobs.deploy.demo.node_client import POLL_SECONDS, output, request
+from slimjobs.deploy.demo.node_client import POLL_SECONDS, read_output, request
 
 
 async def list_runs(url: str) -> Rows:
@@ -31,43 +31,44 @@ class RunWatcher:
     def __init__(self, url: str, known: Rows) -> None:
         self._url = url
         self._rows = known
-        self._told = {run_id: row["Status"] for run_id, row in known.items() if row["Status"] in FINAL}
-        self._seen = trio.Event()
+        self._printed = {run_id: row["Status"] for run_id, row in known.items() if row["Status"] in FINAL_STATUSES}
+        self._updated = trio.Event()
 
     async def watch(self) -> None:
         """Poll and print until cancelled."""
         while True:
             rows = await list_runs(self._url)
-            await self._tell(rows.values())
+            await self._print_changes(rows.values())
             self._rows = rows  # set after printing, since whoever waits for the end then cancels this task
-            seen, self._seen = self._seen, trio.Event()
-            seen.set()
+            updated, self._updated = self._updated, trio.Event()
+            updated.set()
             await trio.sleep(POLL_SECONDS)
 
-    async def until(self, holds: Callable[[Rows], bool]) -> Rows:
+    async def until(self, predicate: Callable[[Rows], bool]) -> Rows:
         """Wait until this holds for the runs, and return them."""
-        while not holds(self._rows):
-            await self._seen.wait()
+        while not predicate(self._rows):
+            await self._updated.wait()
         return self._rows
 
     def have_ended(self, run_ids: Collection[str]) -> bool:
         """Whether all of these have ended. A run that is no longer listed has ended too."""
         return all(
-            self._rows[each]["Status"] in FINAL if each in self._rows else each in self._told for each in run_ids
+            self._rows[each]["Status"] in FINAL_STATUSES if each in self._rows else each in self._printed
+            for each in run_ids
         )
 
-    async def _tell(self, rows: Iterable[Row]) -> None:
+    async def _print_changes(self, rows: Iterable[Row]) -> None:
         for row in rows:
-            if self._told.get(row["Id"]) == row["Status"]:
+            if self._printed.get(row["Id"]) == row["Status"]:
                 continue
-            self._told[row["Id"]] = row["Status"]
-            click.echo(f"  {row['Id']}  {await self._said(row)}")
+            self._printed[row["Id"]] = row["Status"]
+            click.echo(f"  {row['Id']}  {await self._describe(row)}")
 
-    async def _said(self, row: Row) -> str:
+    async def _describe(self, row: Row) -> str:
         if row["Status"] == "Queued":
             return f"queued, number {row['PositionInQueue']}"
         if row["Status"] == "Succeeded":
-            return "succeeded: " + await output(self._url, f"/job/{JOB}/{row['Id']}/logs")
+            return "succeeded: " + await read_output(self._url, f"/job/{JOB}/{row['Id']}/logs")
         return str(row["Status"].lower()) + (f", {row['Reason']}" if row["Reason"] else "")
 
 

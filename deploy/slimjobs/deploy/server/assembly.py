@@ -36,11 +36,11 @@ from slimjobs.core.orchestrators.ports import Orchestrator as JobsOrchestrator
 from slimjobs.core.orchestrators.process import open_runner
 from slimjobs.core.orchestrators.shared import claim_runner, open_remote
 from slimjobs.deploy.local_token import write_local_token
-from slimjobs.deploy.server.directory import held, usable
+from slimjobs.deploy.server.directory import lock_directory, prepare_directory
 from slimjobs.deploy.server.heap import memory_budget
 from slimjobs.deploy.server.peer_discovery import OwnPod
-from slimjobs.deploy.server.peering import expect_peers, is_one_of_several, listen_for_peers, peers_by_name, transport
-from slimjobs.deploy.server.process import allow_descriptors
+from slimjobs.deploy.server.peering import create_transport, has_peers, listen_for_peers, peers_by_name, update_peers
+from slimjobs.deploy.server.process import raise_descriptor_limit
 from slimjobs.deploy.server.runner import runner_settings
 from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.storage.retention import Retention
@@ -61,7 +61,7 @@ SWITCH_INTERVAL_SECONDS: Final = 0.0005
 VOLUME_BYTES_PER_KEY: Final = 512
 """Keys are never removed for space. At this rate, those in two snapshots take a quarter of a small volume."""
 
-DESCRIPTORS_KEPT: Final = 256
+RESERVED_DESCRIPTORS: Final = 256
 """For the log, the runner's jobs and their output, and connections that are being refused."""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
@@ -101,52 +101,54 @@ async def run_node(
         certificate = ServerCertificate(settings.http_tls_certificate, settings.http_tls_key)
     listeners = await listen(settings.http_host, settings.http_port)
     running = RunningNode(_url(settings, port_of(listeners)), trio.Event(), trio.Event())
-    peer_listeners = await listen_for_peers(settings) if is_one_of_several(settings) or pod is not None else []
+    peer_listeners = await listen_for_peers(settings) if has_peers(settings) or pod is not None else []
     folder = None if settings.backup_directory is None else BackupFolder(settings.backup_directory)
     declaration = Declaration(source.configuration.services if source.configuration is not None else {})
-    files = usable(settings.directory, settings.max_bytes)
-    for_machine = machine_settings(settings, files.volume().total)
+    files = prepare_directory(settings.directory, settings.max_bytes)
+    machine_options = machine_settings(settings, files.volume().total)
     async with (
         open_machine(
             files,
             storage_options(settings),
-            for_machine,
-            one_of_several=is_one_of_several(settings),
+            machine_options,
+            one_of_several=has_peers(settings),
             backup=restorable_backup(folder),
         ) as opened,
-        open_world(settings, opened, declaration, access) as world,
+        open_backend(settings, opened, declaration, access) as backend,
         trio.open_nursery() as nursery,
     ):
         memory = memory_budget(settings.max_memory_bytes)
-        node = Node(opened.machine, opened.start_disk, world.orchestrator, SystemClock(), world.discovery, memory)
+        node = Node(opened.machine, opened.start_disk, backend.orchestrator, SystemClock(), backend.discovery, memory)
         node.history = history = LiveHistory(
             node, opened.machine, opened.log_source(files), storage_options(settings).retention
         )
-        siblings = _siblings(pod, settings, world.api)
+        stateful_set = _stateful_set_peers(pod, settings, backend.api)
         if peer_listeners:
             watches_peers = pod is not None and pod.stateful_set.namespace == settings.namespace
-            way = transport(node, settings, world.authenticator if watches_peers else None)
-            await nursery.start(way.run, peer_listeners)
-            backfill = Backfill(history, node.hello.node, lambda: opened.machine.backfill_peers, way.send)
+            peer_transport = create_transport(node, settings, backend.authenticator if watches_peers else None)
+            await nursery.start(peer_transport.run, peer_listeners)
+            backfill = Backfill(history, node.hello.node, lambda: opened.machine.backfill_peers, peer_transport.send)
             node.on_backfill = backfill.receive
             nursery.start_soon(backfill.run)
-            if siblings is not None:
-                nursery.start_soon(siblings.follow, partial(expect_peers, node, way))
+            if stateful_set is not None:
+                nursery.start_soon(stateful_set.watch, partial(update_peers, node, peer_transport))
         await nursery.start(node.run)
         await nursery.start(history.run)
         nursery.start_soon(propose_forever, node, source, declaration, settings.job_default_time_zone)
         if folder is not None:
             nursery.start_soon(back_up_forever, node, folder, settings.node_name, settings.backup_interval_seconds)
         nursery.start_soon(log_problems_forever, node.problems)
-        nursery.start_soon(_say_ready, node, running)
-        surface = within_descriptors(api_settings(settings, _local_token(settings) if in_pod else None))
+        nursery.start_soon(_set_ready, node, running)
+        api_options = limit_connections(api_settings(settings, _local_token(settings) if in_pod else None))
         task_status.started(running)
         closing = trio.Event()
-        nursery.start_soon(_hand_over, node, settings, siblings, stop, closing)
+        nursery.start_soon(_prepare_shutdown, node, settings, stateful_set, stop, closing)
         volume = None if settings.max_bytes is None else opened.volume
-        meters = ProcessMetrics(for_machine.limits, opened.syncs, world.calls, settings.directory, volume, memory)
-        app = create_app(node, surface, closing, meters, world.authenticator)
-        await serve(app, listeners, surface.connections, closing, meters, certificate)
+        metrics = ProcessMetrics(
+            machine_options.limits, opened.syncs, backend.calls, settings.directory, volume, memory
+        )
+        app = create_app(node, api_options, closing, metrics, backend.authenticator)
+        await serve(app, listeners, api_options.connections, closing, metrics, certificate)
         nursery.cancel_scope.cancel()
     running.ended.set()
 
@@ -159,7 +161,7 @@ def _local_token(settings: Settings) -> str:
         return ""
 
 
-def _siblings(pod: OwnPod | None, settings: Settings, api: Api | None) -> StatefulSetPeers | None:
+def _stateful_set_peers(pod: OwnPod | None, settings: Settings, api: Api | None) -> StatefulSetPeers | None:
     if pod is None or api is None:
         return None
     # Imported only here, since a node that runs processes does not need it.
@@ -170,17 +172,17 @@ def _siblings(pod: OwnPod | None, settings: Settings, api: Api | None) -> Statef
 
 # A leader goes on serving until another node leads, and a voter that is scaled away until the others can decide without
 # it. So clients do not notice.
-async def _hand_over(
-    node: Node, settings: Settings, siblings: StatefulSetPeers | None, stop: trio.Event, closing: trio.Event
+async def _prepare_shutdown(
+    node: Node, settings: Settings, stateful_set: StatefulSetPeers | None, stop: trio.Event, closing: trio.Event
 ) -> None:
     await stop.wait()
     await node.hand_over(settings.election_milliseconds / 1000)
-    if siblings is not None:
-        await siblings.wait_until_removed(node)
+    if stateful_set is not None:
+        await stateful_set.wait_until_removed(node)
     closing.set()
 
 
-async def _say_ready(node: Node, running: RunningNode) -> None:
+async def _set_ready(node: Node, running: RunningNode) -> None:
     await node.until_ready()
     running.ready.set()
 
@@ -221,14 +223,14 @@ async def open_kubernetes(
     async with (
         open_api(access) as api,
         open_jobs(api, namespace, lambda: Ownership(cluster(), installation)) as jobs,
-        open_discovery(api, namespace) as around,
-        open_authenticator(api, namespace) as insiders,
+        open_discovery(api, namespace) as discovery,
+        open_authenticator(api, namespace) as authenticator,
     ):
-        yield Backend(jobs, around, insiders, api)
+        yield Backend(jobs, discovery, authenticator, api)
 
 
 @asynccontextmanager
-async def open_world(
+async def open_backend(
     settings: Settings, opened: OpenedNode, declaration: Declaration, access: Access | None
 ) -> AsyncIterator[Backend]:
     """What runs the jobs: Kubernetes if there is access to it, else the shared runner, else the node's own.
@@ -238,19 +240,21 @@ async def open_world(
     if access is not None:
         async with open_kubernetes(
             access, settings.namespace, settings.installation or "", lambda: opened.machine.state.cluster
-        ) as world:
-            yield world
+        ) as backend:
+            yield backend
     elif settings.runner is not None:
         with claim_runner(settings.runner, opened.incarnation):
             async with open_remote(settings.runner) as remote:
                 yield Backend(remote, DeclaredServices(remote, declaration), NullAuthenticator())
     else:
-        own = settings.directory / "runner"
+        runner_directory = settings.directory / "runner"
         async with (
-            held(own),
-            open_runner(own, runner_settings(settings), lock_fd=opened.lock_fd, volume=opened.volume) as inside,
+            lock_directory(runner_directory),
+            open_runner(
+                runner_directory, runner_settings(settings), lock_fd=opened.lock_fd, volume=opened.volume
+            ) as runner,
         ):
-            yield Backend(inside, DeclaredServices(inside, declaration), NullAuthenticator())
+            yield Backend(runner, DeclaredServices(runner, declaration), NullAuthenticator())
 
 
 def storage_options(settings: Settings) -> StorageOptions:
@@ -290,25 +294,27 @@ def _key_limits(settings: Settings, volume_bytes: int) -> dict[str, int]:
     if (total := settings.max_idempotency_keys) is not None:
         limits.update(idempotency_keys=total, idempotency_keys_at_level_1=total, idempotency_keys_per_job=total)
     elif (fitting := volume_bytes // VOLUME_BYTES_PER_KEY) < Limits().idempotency_keys:
-        least = Limits().idempotency_keys_at_level_1
-        limits.update(idempotency_keys=max(least, fitting), idempotency_keys_per_job=max(least, fitting // 2))
+        minimum = Limits().idempotency_keys_at_level_1
+        limits.update(idempotency_keys=max(minimum, fitting), idempotency_keys_per_job=max(minimum, fitting // 2))
     if settings.max_idempotency_keys_per_job is not None:
         limits.update(idempotency_keys_per_job=settings.max_idempotency_keys_per_job)
     return limits
 
 
-def within_descriptors(surface: ApiSettings) -> ApiSettings:
+def limit_connections(api_options: ApiSettings) -> ApiSettings:
     """Limit the connections to the file descriptors that the process may have, minus those that the node itself needs.
 
     Raises that limit as far as needed and allowed. If connections took the last descriptor, the log would get none.
     """
-    wanted = surface.connections.total + DESCRIPTORS_KEPT
-    allowed = allow_descriptors(wanted)
+    wanted = api_options.connections.total + RESERVED_DESCRIPTORS
+    allowed = raise_descriptor_limit(wanted)
     if allowed == wanted:
-        return surface
-    connections = max(allowed - DESCRIPTORS_KEPT, allowed // 2)
+        return api_options
+    connections = max(allowed - RESERVED_DESCRIPTORS, allowed // 2)
     _log.warning(
         "the limit on open files (ulimit -n) allows fewer connections than SlimFaas__MaxConnections",
         allowed=connections,
     )
-    return msgspec.structs.replace(surface, connections=msgspec.structs.replace(surface.connections, total=connections))
+    return msgspec.structs.replace(
+        api_options, connections=msgspec.structs.replace(api_options.connections, total=connections)
+    )

@@ -20,7 +20,7 @@ class DirectoryUnusable(Exception):
         self.directory = directory
 
 
-def usable(directory: Path, max_bytes: int | None = None) -> DirectoryOnDisk:
+def prepare_directory(directory: Path, max_bytes: int | None = None) -> DirectoryOnDisk:
     """Create the directory if it is missing. It may take up to `max_bytes`. Raises `DirectoryUnusable`."""
     files = DirectoryOnDisk(directory)
     try:
@@ -36,9 +36,9 @@ def usable(directory: Path, max_bytes: int | None = None) -> DirectoryOnDisk:
 
 
 @asynccontextmanager
-async def held(directory: Path) -> AsyncIterator[int]:
+async def lock_directory(directory: Path) -> AsyncIterator[int]:
     """Lock the directory during the block. Yields the descriptor. Raises `DirectoryUnusable`, `DirectoryLocked`."""
-    files = usable(directory)
+    files = prepare_directory(directory)
     descriptor = await acquire_with_retry(files.lock)
     try:
         yield descriptor

@@ -23,14 +23,14 @@ _LABEL_LENGTH: Final = 63
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
-def with_installation(settings: Settings, place: Environment, pod: OwnPod | None) -> Settings:
+def with_installation(settings: Settings, environment: Environment, pod: OwnPod | None) -> Settings:
     """The settings of a node in a pod, with the name of its StatefulSet as the installation unless one is set."""
-    name = pod.stateful_set.name if pod is not None else _stateful_set_of_peers(settings, place)
+    name = pod.stateful_set.name if pod is not None else _stateful_set_of_peers(settings, environment)
     if settings.installation or not name:
         return settings
     # StatefulSets of the same name in several namespaces may run their jobs in one.
-    if place.namespace not in (None, settings.namespace):
-        name = f"{name}_{place.namespace}"
+    if environment.namespace not in (None, settings.namespace):
+        name = f"{name}_{environment.namespace}"
     if len(name) > _LABEL_LENGTH:
         digest = hashlib.blake2b(name.encode(), digest_size=8).hexdigest()
         name = f"{name[: _LABEL_LENGTH - len(digest) - 1]}_{digest}"
@@ -39,8 +39,8 @@ def with_installation(settings: Settings, place: Environment, pod: OwnPod | None
 
 # With SlimData__Peers the API server is not asked. The pods of a StatefulSet might then form several clusters, but only
 # one of these has pod 0.
-def _stateful_set_of_peers(settings: Settings, place: Environment) -> str:
-    own = parse_pod_name(place.host_name)
+def _stateful_set_of_peers(settings: Settings, environment: Environment) -> str:
+    own = parse_pod_name(environment.host_name)
     names = {name for peer in settings.peers for name in (peer.name, peer.host.partition(".")[0])}
     return own.name if own is not None and f"{own.name}-0" in names else ""
 

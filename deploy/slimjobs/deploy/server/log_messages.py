@@ -39,36 +39,36 @@ class _StructlogHandler(logging.Handler):
 
 
 # Only for text: JSON escapes control characters itself.
-def _as_text(_: WrappedLogger, __: str, said: EventDict) -> EventDict:
-    return {name: printable(value) if isinstance(value, str) else value for name, value in said.items()}
+def _escape_values(_: WrappedLogger, __: str, fields: EventDict) -> EventDict:
+    return {name: printable(value) if isinstance(value, str) else value for name, value in fields.items()}
 
 
-def _traceback(told: TextIO, error: ExcInfo) -> None:
+def _write_traceback(stream: TextIO, error: ExcInfo) -> None:
     lines = "".join(traceback.format_exception(*error)).splitlines()
-    told.write("\n" + "\n".join(map(printable, lines)))
+    stream.write("\n" + "\n".join(map(printable, lines)))
 
 
-def configure_messages(level: LogLevel, form: LogFormat) -> None:
+def configure_logging(level: LogLevel, log_format: LogFormat) -> None:
     """Write messages of this level and above to stderr in this format. Call it once, before anything is logged."""
-    last: list[Processor]
-    if form is LogFormat.CONSOLE:
+    renderers: list[Processor]
+    if log_format is LogFormat.CONSOLE:
         colors = sys.stderr.isatty()
         # structlog's default formatter would import rich, which a node does not need otherwise.
-        renderer = structlog.dev.ConsoleRenderer(colors=colors, exception_formatter=_traceback)
-        last = [_as_text, renderer]
+        renderer = structlog.dev.ConsoleRenderer(colors=colors, exception_formatter=_write_traceback)
+        renderers = [_escape_values, renderer]
     else:
-        last = [structlog.processors.format_exc_info, structlog.processors.JSONRenderer()]
+        renderers = [structlog.processors.format_exc_info, structlog.processors.JSONRenderer()]
     structlog.configure(
         processors=[
             structlog.processors.add_log_level,
             structlog.processors.TimeStamper(fmt="iso", utc=True),
-            *last,
+            *renderers,
         ],
         wrapper_class=structlog.make_filtering_bound_logger(_LEVELS[level]),
         logger_factory=lambda *_: _StderrLogger(),
         cache_logger_on_first_use=True,
     )
     logging.getLogger().handlers = [_StructlogHandler()]  # libraries log from WARNING on
-    ours = logging.getLogger("slimjobs")
-    ours.handlers, ours.propagate = [_StructlogHandler()], False
-    ours.setLevel(_LEVELS[level])
+    logger = logging.getLogger("slimjobs")
+    logger.handlers, logger.propagate = [_StructlogHandler()], False
+    logger.setLevel(_LEVELS[level])

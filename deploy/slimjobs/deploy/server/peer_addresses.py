@@ -39,7 +39,7 @@ class PeerAddressCheck:
         self._hosts: defaultdict[str, _CachedLookup] = defaultdict(_CachedLookup)
         self._has_warned = False
 
-    async def refusal(self, peer: PeerAddress, source: str) -> str:
+    async def verify(self, peer: PeerAddress, source: str) -> str:
         """Why this peer may not connect from this address; empty if it may."""
         if self._setting is None and not self._cluster_default():
             self._warn_once()

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from slimjobs.core.orchestrators.kubernetes.stateful_sets import Timeouts
 
 # Every container has this variable, even without a service account's token.
-IN_A_POD: Final = "KUBERNETES_SERVICE_HOST"
+POD_VARIABLE: Final = "KUBERNETES_SERVICE_HOST"
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
@@ -40,22 +40,22 @@ async def find_peers(
     settings: Settings,
     environment: Mapping[str, str],
     service_account: Path,
-    patience: Timeouts | None = None,
+    timeouts: Timeouts | None = None,
 ) -> tuple[Settings, OwnPod | None]:
     """The settings, with peers from the StatefulSet if they name none and this pod belongs to one; and that pod.
 
     The pod's name is taken from SlimData__Name, and then from the host name if that differs. Raises `CommandError` if
     the peers cannot be determined, or if the settings contradict them.
     """
-    if settings.peers or IN_A_POD not in environment:
+    if settings.peers or POD_VARIABLE not in environment:
         return settings, None
-    place = detect_environment(environment, service_account)
-    asking = _Lookup(service_account, environment, place.namespace, patience)
-    for name in dict.fromkeys((settings.node_name, place.host_name)):
-        of = parse_pod_name(name)
-        stateful_set = None if of is None else await _stateful_set(of.name, settings, asking)
-        if of is not None and stateful_set is not None:
-            pod = OwnPod(stateful_set, of.ordinal)
+    detected = detect_environment(environment, service_account)
+    lookup = _Lookup(service_account, environment, detected.namespace, timeouts)
+    for name in dict.fromkeys((settings.node_name, detected.host_name)):
+        parsed = parse_pod_name(name)
+        stateful_set = None if parsed is None else await _stateful_set(parsed.name, settings, lookup)
+        if parsed is not None and stateful_set is not None:
+            pod = OwnPod(stateful_set, parsed.ordinal)
             return _with_peers_of(pod, settings), pod
     _log.info("running as a single node: the pod belongs to no StatefulSet, and SlimData__Peers is not set")
     return settings, None
@@ -73,20 +73,22 @@ class _Lookup(NamedTuple):
     timeouts: Timeouts | None
 
 
-async def _stateful_set(name: str, settings: Settings, asking: _Lookup) -> StatefulSet | None:
+async def _stateful_set(name: str, settings: Settings, lookup: _Lookup) -> StatefulSet | None:
     # Imported only here, since a node outside of a pod does not need it.
     from slimjobs.core.orchestrators.kubernetes.access import PodAccess
     from slimjobs.core.orchestrators.kubernetes.api import open_api
     from slimjobs.core.orchestrators.kubernetes.stateful_sets import LookupTimeout, find_stateful_set
 
-    service_account, environment, namespace, patience = asking
+    service_account, environment, namespace, timeouts = lookup
     if namespace is None:
-        raise _unknown(settings, f"{service_account / 'namespace'}, which contains the namespace, cannot be read")
+        raise _unknown_peers_error(
+            settings, f"{service_account / 'namespace'}, which contains the namespace, cannot be read"
+        )
     try:
         async with open_api(PodAccess(service_account, environment)) as api:
-            return await find_stateful_set(api, namespace, name, patience)
+            return await find_stateful_set(api, namespace, name, timeouts)
     except LookupTimeout as error:
-        raise _unknown(
+        raise _unknown_peers_error(
             settings,
             f"the API server did not answer whether the StatefulSet {name} exists in {namespace}: {error}",
             "Allow its service account to get statefulsets of the API group apps there (RBAC).",
@@ -94,10 +96,12 @@ async def _stateful_set(name: str, settings: Settings, asking: _Lookup) -> State
 
 
 def _with_peers_of(pod: OwnPod, settings: Settings) -> Settings:
-    if why := why_no_peers(pod.stateful_set):
-        raise _unknown(settings, why)
+    if reason := why_no_peers(pod.stateful_set):
+        raise _unknown_peers_error(settings, reason)
     if settings.raft_port == 0:
-        raise _unknown(settings, "SlimData__Port is 0 (any free port), but the other pods must know the port")
+        raise _unknown_peers_error(
+            settings, "SlimData__Port is 0 (any free port), but the other pods must know the port"
+        )
     peers = peers_in(pod, settings)
     found = dataclasses.replace(settings, peers=peers)
     if problems := [*conflicts(found)]:
@@ -110,7 +114,7 @@ def _with_peers_of(pod: OwnPod, settings: Settings) -> Settings:
     return found
 
 
-def _unknown(settings: Settings, reason: str, *advice: str) -> CommandError:
+def _unknown_peers_error(settings: Settings, reason: str, *advice: str) -> CommandError:
     return CommandError(
         ExitCode.USAGE,
         f"SlimData__Peers is not set, and the peers of {settings.node_name} cannot be determined: {reason}",

@@ -40,12 +40,12 @@ class MessageCodec:
         message: PeerMessage = decode_message(body)
         if message.sender != sender.node:
             raise ValueError(f"a message of node {message.sender:x}, sent by {sender.name} as node {sender.node:x}")
-        if wrong := validate_message(message):
-            raise ValueError(wrong)
+        if problem := validate_message(message):
+            raise ValueError(problem)
         return message
 
 
-def is_one_of_several(settings: Settings) -> bool:
+def has_peers(settings: Settings) -> bool:
     """Whether there are other nodes to talk to."""
     return len(settings.peers) > 1
 
@@ -75,13 +75,13 @@ def _is_loopback(host: str) -> bool:
         return host == "localhost"
 
 
-def transport(node: Node, settings: Settings, pods: Authenticator | None) -> Transport[PeerMessage]:
+def create_transport(node: Node, settings: Settings, pods: Authenticator | None) -> Transport[PeerMessage]:
     """Create the transport between this node and its peers. Raises `TlsUnusable`.
 
     `pods` watches the namespace of the node's StatefulSet, if the peers are its pods.
     """
     check = PeerAddressCheck(settings.check_peer_addresses, lambda: node.checks_peer_addresses, pods)
-    way = Transport(
+    transport = Transport(
         settings.node_name,
         _addresses(settings.peers),
         lambda: node.hello,
@@ -90,17 +90,17 @@ def transport(node: Node, settings: Settings, pods: Authenticator | None) -> Tra
         node.deliver,
         tls_files(settings),
         allow_plaintext=settings.allow_plaintext_peers,
-        check_address=check.refusal,
+        check_address=check.verify,
     )
     if settings.allow_plaintext_peers and settings.tls_certificate is not None:
         _log.warning("peers need no certificate; unset SlimData__AllowPlaintextPeers once all nodes have one")
-    node.post = way.send
-    return way
+    node.post = transport.send
+    return transport
 
 
-def expect_peers(node: Node, way: Transport[PeerMessage], peers: tuple[Peer, ...]) -> None:
+def update_peers(node: Node, transport: Transport[PeerMessage], peers: tuple[Peer, ...]) -> None:
     """Tell a running node that these are its peers from now on."""
-    way.set_peers(_addresses(peers))
+    transport.set_peers(_addresses(peers))
     node.expect(peers_by_name(peers))
 
 

@@ -12,14 +12,14 @@ import trio
 
 from slimjobs.deploy.exits import CommandError, ExitCode
 
-Exits = Mapping[type[BaseException], ExitCode]
+ExitCodes = Mapping[type[BaseException], ExitCode]
 """Exit codes by type of exception; the first match counts."""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
 @contextmanager
-def failures_as_exit_codes(exits: Exits) -> Iterator[None]:
+def failures_as_exit_codes(exit_codes: ExitCodes) -> Iterator[None]:
     """Turn the expected failures of a command into `CommandError`, with their message and exit code.
 
     Nurseries wrap exceptions in groups, which this unpacks. If the command was told to end, that takes precedence over
@@ -29,17 +29,19 @@ def failures_as_exit_codes(exits: Exits) -> Iterator[None]:
         yield
     except BaseExceptionGroup as group:
         causes = list(_leaves(group))
-        ends = [cause for cause in causes if isinstance(cause, CommandError | BrokenPipeError | KeyboardInterrupt)]
-        codes = [code for cause in causes if (code := _exit_of(cause, exits)) is not None]
-        if len(ends) + len(codes) < len(causes):
+        terminations = [
+            cause for cause in causes if isinstance(cause, CommandError | BrokenPipeError | KeyboardInterrupt)
+        ]
+        codes = [code for cause in causes if (code := _exit_code(cause, exit_codes)) is not None]
+        if len(terminations) + len(codes) < len(causes):
             raise
-        if ends:
-            raise ends[0] from None
+        if terminations:
+            raise terminations[0] from None
         raise CommandError(codes[0], *map(str, causes)) from None
 
 
-def _exit_of(cause: BaseException, exits: Exits) -> ExitCode | None:
-    return next((code for kind, code in exits.items() if isinstance(cause, kind)), None)
+def _exit_code(cause: BaseException, exit_codes: ExitCodes) -> ExitCode | None:
+    return next((code for kind, code in exit_codes.items() if isinstance(cause, kind)), None)
 
 
 def _leaves(group: BaseExceptionGroup[BaseException]) -> Iterator[BaseException]:
@@ -51,9 +53,9 @@ def _leaves(group: BaseExceptionGroup[BaseException]) -> Iterator[BaseException]
 
 
 async def stop_on_signal(
-    stop: trio.Event, begun: trio.Event, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    stop: trio.Event, started: trio.Event, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
 ) -> None:
-    """Set `stop` at the first SIGTERM or SIGINT. End at once at the second, or if `begun` is not set yet."""
+    """Set `stop` at the first SIGTERM or SIGINT. End at once at the second, or if `started` is not set yet."""
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
         task_status.started()
         received: AsyncIterator[int] = signals
@@ -61,16 +63,16 @@ async def stop_on_signal(
             if stop.is_set():
                 raise CommandError(ExitCode.FAILED, f"stopped immediately by a second {signal.Signals(number).name}")
             _log.info("stopping", signal=signal.Signals(number).name)
-            if not begun.is_set():
+            if not started.is_set():
                 raise CommandError(ExitCode.OK)
             stop.set()
 
 
 # Called after the jobs' guard was started, so that it and the jobs keep the original limit.
-def allow_descriptors(wanted: int) -> int:
+def raise_descriptor_limit(wanted: int) -> int:
     """Raise the limit to `wanted`, as far as allowed. Returns how many of these there may be."""
-    now, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-    allowed = wanted if most == resource.RLIM_INFINITY else min(wanted, most)
-    if now != resource.RLIM_INFINITY and now < allowed:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, most))
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    allowed = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
+    if soft != resource.RLIM_INFINITY and soft < allowed:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
     return allowed

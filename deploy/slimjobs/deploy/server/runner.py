@@ -22,15 +22,15 @@ from slimjobs.core.configuration.settings import Settings
 from slimjobs.core.orchestrators.process import DamagedObject, RunnerSettings, open_runner
 from slimjobs.core.orchestrators.shared import AddressTaken, listening, serve_runner, shown
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.server.directory import DirectoryUnusable, held
-from slimjobs.deploy.server.log_messages import configure_messages
-from slimjobs.deploy.server.process import allow_descriptors, failures_as_exit_codes, stop_on_signal
+from slimjobs.deploy.server.directory import DirectoryUnusable, lock_directory
+from slimjobs.deploy.server.log_messages import configure_logging
+from slimjobs.deploy.server.process import failures_as_exit_codes, raise_descriptor_limit, stop_on_signal
 from slimjobs.eventlog.storage.errors import DirectoryLocked
 
 DESCRIPTORS: Final = 4096
 """For connections, for output that is being read, and a few for each active job."""
 
-EXITS: Final[Mapping[type[BaseException], ExitCode]] = {
+EXIT_CODES: Final[Mapping[type[BaseException], ExitCode]] = {
     AddressTaken: ExitCode.IN_USE,
     DirectoryLocked: ExitCode.IN_USE,
     DirectoryUnusable: ExitCode.USAGE,
@@ -42,10 +42,10 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 def run_until_stopped(settings: Settings) -> None:
     """Run a shared runner until SIGTERM or SIGINT. Raises `CommandError` if it cannot start."""
-    configure_messages(settings.log_level, settings.log_format)
+    configure_logging(settings.log_level, settings.log_format)
     if settings.runner is None:
         raise CommandError(ExitCode.USAGE, f"SlimFaas__Runner is not set; it must be {RUNNER.description}")
-    with failures_as_exit_codes(EXITS):
+    with failures_as_exit_codes(EXIT_CODES):
         trio.run(_run, settings, settings.runner)
 
 
@@ -55,17 +55,17 @@ def runner_settings(settings: Settings) -> RunnerSettings:
 
 
 async def _run(settings: Settings, address: RunnerAddress) -> None:
-    stop, begun = trio.Event(), trio.Event()
+    stop, started = trio.Event(), trio.Event()
     async with trio.open_nursery() as nursery:
-        await nursery.start(stop_on_signal, stop, begun)
+        await nursery.start(stop_on_signal, stop, started)
         with listening(address) as listener:
             async with (
-                held(settings.directory) as lock_fd,
+                lock_directory(settings.directory) as lock_fd,
                 open_runner(settings.directory, runner_settings(settings), lock_fd=lock_fd) as runner,
                 trio.open_nursery() as serving,
             ):
-                begun.set()
-                allow_descriptors(DESCRIPTORS)
+                started.set()
+                raise_descriptor_limit(DESCRIPTORS)
                 serving.start_soon(serve_runner, runner, listener)
                 _log.info("ready", runner=shown(address), pid=os.getpid(), directory=str(settings.directory))
                 await stop.wait()

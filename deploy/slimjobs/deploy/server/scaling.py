@@ -26,7 +26,7 @@ from slimjobs.core.orchestrators.kubernetes.stateful_sets import (
 )
 from slimjobs.deploy.server.peer_discovery import OwnPod, peers_in
 
-LEAVING_SECONDS: Final = 3.0
+REMOVAL_TIMEOUT_SECONDS: Final = 3.0
 POLL_SECONDS: Final = 0.05
 SHORT_TIMEOUTS: Final = Timeouts(total_seconds=1.0, attempt_seconds=1.0, pause_seconds=0.1)
 """How long a node that was told to stop waits for an API server that does not answer."""
@@ -40,37 +40,37 @@ class StatefulSetPeers:
     def __init__(self, pod: OwnPod, settings: Settings, api: Api) -> None:
         self._pod, self._settings, self._api = pod, settings, api
 
-    async def follow(self, expect: Callable[[tuple[Peer, ...]], None]) -> None:
-        """Call `expect` with the new peers whenever the StatefulSet was scaled, until cancelled.
+    async def watch(self, on_change: Callable[[tuple[Peer, ...]], None]) -> None:
+        """Call `on_change` with the new peers whenever the StatefulSet was scaled, until cancelled.
 
         Scaling to 0 changes no peers: all pods end, and come back when it is scaled up again.
         """
         known = self._settings.peers
 
-        def tell(stateful_set: StatefulSet) -> None:
+        def on_update(stateful_set: StatefulSet) -> None:
             nonlocal known
             peers = peers_in(OwnPod(stateful_set, self._pod.ordinal), self._settings)
             if peers != known and not why_no_peers(stateful_set):
                 known = peers
                 _log.info("the StatefulSet was scaled", name=stateful_set.name, peers=[peer.name for peer in peers])
-                expect(peers)
+                on_change(peers)
 
-        await follow_stateful_set(self._api, self._pod.stateful_set.namespace, self._pod.stateful_set.name, tell)
+        await follow_stateful_set(self._api, self._pod.stateful_set.namespace, self._pod.stateful_set.name, on_update)
 
     async def wait_until_removed(self, service: NodeService) -> None:
-        """If this pod is scaled away, wait until the others decide without it, for `LEAVING_SECONDS` at most.
+        """If this pod is scaled away, wait until the others decide without it, for `REMOVAL_TIMEOUT_SECONDS` at most.
 
         If most nodes leave at once, those that stay need the votes of the others to remove them.
         """
-        with trio.move_on_after(LEAVING_SECONDS), suppress(LookupTimeout):
+        with trio.move_on_after(REMOVAL_TIMEOUT_SECONDS), suppress(LookupTimeout):
             stateful_set = await find_stateful_set(
                 self._api, self._pod.stateful_set.namespace, self._pod.stateful_set.name, SHORT_TIMEOUTS
             )
             if stateful_set is not None and is_scaled_away(stateful_set, self._pod.ordinal):
-                while await self._decides(service):  # noqa: ASYNC110 - nothing notifies a removed node
+                while await self._is_voter(service):  # noqa: ASYNC110 - nothing notifies a removed node
                     await trio.sleep(POLL_SECONDS)
 
-    async def _decides(self, service: NodeService) -> bool:
+    async def _is_voter(self, service: NodeService) -> bool:
         """Whether this node is still a voter. True if nobody can say."""
         view = (await service.query(ShowCluster())).value
         own = self._settings.node_name

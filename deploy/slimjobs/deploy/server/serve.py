@@ -22,8 +22,8 @@ from slimjobs.deploy.server.assembly import RunningNode, run_node
 from slimjobs.deploy.server.directory import DirectoryUnusable
 from slimjobs.deploy.server.heap import release_free_memory
 from slimjobs.deploy.server.installation import warn_without_volume, with_installation
-from slimjobs.deploy.server.log_messages import configure_messages
-from slimjobs.deploy.server.peer_discovery import IN_A_POD, find_peers
+from slimjobs.deploy.server.log_messages import configure_logging
+from slimjobs.deploy.server.peer_discovery import POD_VARIABLE, find_peers
 from slimjobs.deploy.server.peering import PortUnavailable
 from slimjobs.deploy.server.process import failures_as_exit_codes, stop_on_signal
 from slimjobs.eventlog.storage.errors import DirectoryLocked, NewerFormat, StorageError
@@ -37,18 +37,18 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 def serve_until_stopped(settings: Settings, service_account: Path = SERVICE_ACCOUNT) -> None:
     """Run a node until SIGTERM or SIGINT. Raises `CommandError` if it cannot start or go on."""
-    configure_messages(settings.log_level, settings.log_format)
-    source = readable_configuration(settings)
-    access = usable_access(settings, service_account)
+    configure_logging(settings.log_level, settings.log_format)
+    source = load_configuration(settings)
+    access = load_access(settings, service_account)
     if access is not None:
         warn_of_ignored_services(source)
-    if IN_A_POD in os.environ:
+    if POD_VARIABLE in os.environ:
         warn_without_volume(settings.directory)
-    with failures_as_exit_codes(EXITS):
+    with failures_as_exit_codes(EXIT_CODES):
         trio.run(_serve, settings, source, service_account, access)
 
 
-def usable_access(settings: Settings, service_account: Path) -> Access | None:
+def load_access(settings: Settings, service_account: Path) -> Access | None:
     """Access to Kubernetes, for a node whose jobs run there. Raises `CommandError` if it cannot work."""
     if settings.orchestrator is not OrchestratorKind.KUBERNETES:
         return None
@@ -61,18 +61,18 @@ def usable_access(settings: Settings, service_account: Path) -> Access | None:
     return access
 
 
-def readable_configuration(settings: Settings) -> ConfigurationSource:
+def load_configuration(settings: Settings) -> ConfigurationSource:
     """Read the configuration that the settings name. Raises `CommandError` with all its problems and their places."""
     source = ConfigurationSource.of(settings)
     source.reload()
     if source.configuration is None:
-        told = ["the jobs configuration is invalid:", *map(str, source.problems)]
+        lines = ["the jobs configuration is invalid:", *map(str, source.problems)]
         if settings.jobs_configuration.strip().endswith(".json"):
-            told.append(
+            lines.append(
                 "SlimFaas__JobsConfiguration takes the JSON itself; to name a file, use "
                 "SlimFaas__JobsConfigurationFile."
             )
-        raise CommandError(ExitCode.USAGE, *told)
+        raise CommandError(ExitCode.USAGE, *lines)
     return source
 
 
@@ -87,7 +87,7 @@ def warn_of_ignored_services(source: ConfigurationSource) -> None:
 
 
 # The first match counts, so subclasses of `StorageError` come before it.
-EXITS: Final[Mapping[type[BaseException], ExitCode]] = {
+EXIT_CODES: Final[Mapping[type[BaseException], ExitCode]] = {
     DirectoryLocked: ExitCode.IN_USE,
     AddressUnavailable: ExitCode.IN_USE,
     AddressTaken: ExitCode.IN_USE,
@@ -106,23 +106,23 @@ EXITS: Final[Mapping[type[BaseException], ExitCode]] = {
 
 
 async def _serve(settings: Settings, source: ConfigurationSource, service_account: Path, access: Access | None) -> None:
-    stop, begun = trio.Event(), trio.Event()
+    stop, started = trio.Event(), trio.Event()
     async with trio.open_nursery() as nursery:
-        await nursery.start(stop_on_signal, stop, begun)
+        await nursery.start(stop_on_signal, stop, started)
         nursery.start_soon(release_free_memory)
         settings, pod = await find_peers(settings, os.environ, service_account)
-        followed = pod if isinstance(access, PodAccess) else None  # otherwise Kubernetes may be another cluster
+        watched_pod = pod if isinstance(access, PodAccess) else None  # otherwise Kubernetes may be another cluster
         in_pod = "KUBERNETES_SERVICE_HOST" in os.environ  # a pod need not mount a service account
         if isinstance(access, PodAccess):
             settings = with_installation(settings, detect_environment(os.environ, service_account), pod)
-        running: RunningNode = await nursery.start(run_node, settings, source, stop, access, followed, in_pod)
-        begun.set()
-        nursery.start_soon(_tell_when_ready, running, settings)
+        running: RunningNode = await nursery.start(run_node, settings, source, stop, access, watched_pod, in_pod)
+        started.set()
+        nursery.start_soon(_log_when_ready, running, settings)
         await running.ended.wait()
         nursery.cancel_scope.cancel()
 
 
-async def _tell_when_ready(running: RunningNode, settings: Settings) -> None:
+async def _log_when_ready(running: RunningNode, settings: Settings) -> None:
     await running.ready.wait()
     _log.info(
         "ready",

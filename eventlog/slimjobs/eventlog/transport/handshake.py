@@ -45,7 +45,7 @@ class Handshake:
     """Finds out who is at the other end of a connection, and whether to talk to it.
 
     Both methods return a link after greetings in both directions, or raise `HandshakeRejected`, `ProtocolError` (also
-    after a timeout) or `Lost`. The caller closes the socket.
+    after a timeout) or `ConnectionLost`. The caller closes the socket.
     """
 
     def __init__(

@@ -83,7 +83,7 @@ class MessageRouter(Generic[M]):
             del self._peers[node]
 
     async def receive(self, link: Link, sender: Hello) -> None:
-        """Delivers received messages, all of one read together. Raises `Lost` or `ProtocolError`."""
+        """Delivers received messages, all of one read together. Raises `ConnectionLost` or `ProtocolError`."""
         while True:
             if messages := [self._decode(body, sender) for body in link.frames.take_all()]:
                 self.deliver(messages)

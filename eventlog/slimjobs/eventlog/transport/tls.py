@@ -112,7 +112,7 @@ def _error_reason(error: OSError) -> str:
 
 
 async def starts_with_tls(stream: trio.SocketStream) -> bool:
-    """Waits for the first byte of an accepted connection, and leaves it unread. Raises `Lost`."""
+    """Waits for the first byte of an accepted connection, and leaves it unread. Raises `ConnectionLost`."""
     try:
         return await stream.socket.recv(1, socket.MSG_PEEK) == HANDSHAKE_RECORD
     except OSError as error:
@@ -122,7 +122,7 @@ async def starts_with_tls(stream: trio.SocketStream) -> bool:
 async def secure(
     stream: trio.SocketStream, context: ssl.SSLContext, server_side: bool
 ) -> trio.SSLStream[trio.SocketStream]:
-    """Starts TLS. Raises `ProtocolError` if the other side has no valid certificate or no TLS, or `Lost`."""
+    """Starts TLS. Raises `ProtocolError` if the other side has no valid certificate or no TLS, or `ConnectionLost`."""
     secured = trio.SSLStream(stream, context, server_side=server_side, https_compatible=True)
     try:
         await secured.do_handshake()

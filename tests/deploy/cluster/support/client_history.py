@@ -42,12 +42,12 @@ class ResponseInfo(msgspec.Struct, frozen=True):
     """An answer: its node, when it was asked for and came (in seconds of one clock), and the index that it reflects."""
 
     node: int
-    begun: float
-    ended: float
+    sent_at: float
+    received_at: float
     index: int
 
 
-class Accepted(msgspec.Struct, frozen=True):
+class AcceptedTrigger(msgspec.Struct, frozen=True):
     """Runs were accepted."""
 
     intent: TriggerIntent
@@ -55,14 +55,14 @@ class Accepted(msgspec.Struct, frozen=True):
     response: ResponseInfo
 
 
-class Unknown(msgspec.Struct, frozen=True):
+class UnknownTrigger(msgspec.Struct, frozen=True):
     """Runs that may have been accepted, with the ids that they would have, if the answer named any."""
 
     intent: TriggerIntent
     ids: tuple[str, ...]
 
 
-class Listed(msgspec.Struct, frozen=True):
+class ListedRuns(msgspec.Struct, frozen=True):
     """A list, as it was shown."""
 
     job: str
@@ -70,7 +70,7 @@ class Listed(msgspec.Struct, frozen=True):
     response: ResponseInfo
 
 
-class Shown(msgspec.Struct, frozen=True):
+class ShownRun(msgspec.Struct, frozen=True):
     """A run, as it was shown. Without a status, there was none."""
 
     job: str
@@ -79,7 +79,7 @@ class Shown(msgspec.Struct, frozen=True):
     response: ResponseInfo
 
 
-class Deleted(msgspec.Struct, frozen=True):
+class DeletedRun(msgspec.Struct, frozen=True):
     """A run was deleted. `by_other_response`: by an earlier request, whose answer was lost."""
 
     job: str
@@ -88,75 +88,77 @@ class Deleted(msgspec.Struct, frozen=True):
     by_other_response: bool
 
 
-class History:
+class ClientHistory:
     """Everything that the clients were told. They add to it from their own threads."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self.accepted: list[Accepted] = []
-        self.repeated: list[Accepted] = []
-        self.unknown: list[Unknown] = []
+        self.accepted: list[AcceptedTrigger] = []
+        self.repeated: list[AcceptedTrigger] = []
+        self.unknown: list[UnknownTrigger] = []
         self.rejected: list[TriggerIntent] = []
-        self.listed: list[Listed] = []
-        self.shown: list[Shown] = []
-        self.deleted: list[Deleted] = []
+        self.listed: list[ListedRuns] = []
+        self.shown: list[ShownRun] = []
+        self.deleted: list[DeletedRun] = []
 
-    def add(self, told: Accepted | Unknown | Listed | Shown | Deleted) -> None:
+    def add(self, observation: AcceptedTrigger | UnknownTrigger | ListedRuns | ShownRun | DeletedRun) -> None:
         with self._lock:
-            match told:
-                case Accepted():
-                    self.accepted.append(told)
-                case Unknown():
-                    self.unknown.append(told)
-                case Listed():
-                    self.listed.append(told)
-                case Shown():
-                    self.shown.append(told)
-                case Deleted():
-                    self.deleted.append(told)
+            match observation:
+                case AcceptedTrigger():
+                    self.accepted.append(observation)
+                case UnknownTrigger():
+                    self.unknown.append(observation)
+                case ListedRuns():
+                    self.listed.append(observation)
+                case ShownRun():
+                    self.shown.append(observation)
+                case DeletedRun():
+                    self.deleted.append(observation)
 
     def acknowledged_since(self, moment: float) -> float | None:
         """When the first trigger was accepted that was sent after this moment."""
         with self._lock:
-            return min((each.response.ended for each in self.accepted if each.response.begun >= moment), default=None)
+            return min(
+                (each.response.received_at for each in self.accepted if each.response.sent_at >= moment), default=None
+            )
 
     @property
     def responses(self) -> list[ResponseInfo]:
-        told: Iterable[Accepted | Listed | Shown | Deleted] = (
+        observation: Iterable[AcceptedTrigger | ListedRuns | ShownRun | DeletedRun] = (
             *self.accepted,
             *self.repeated,
             *self.listed,
             *self.shown,
             *self.deleted,
         )
-        return [each.response for each in told]
+        return [each.response for each in observation]
 
 
-def steps_back(answers: Sequence[ResponseInfo]) -> Iterator[tuple[ResponseInfo, ResponseInfo]]:
+def stale_responses(responses: Sequence[ResponseInfo]) -> Iterator[tuple[ResponseInfo, ResponseInfo]]:
     """Pairs of answers, where the second was asked for after the first had come, but reflects an older state."""
-    by_end = sorted(answers, key=lambda each: each.ended)
+    by_end = sorted(responses, key=lambda each: each.received_at)
     newest: ResponseInfo | None = None
     seen = 0
-    for answer in sorted(answers, key=lambda each: each.begun):
-        while by_end[seen].ended < answer.begun:
+    for response in sorted(responses, key=lambda each: each.sent_at):
+        while by_end[seen].received_at < response.sent_at:
             if newest is None or by_end[seen].index > newest.index:
                 newest = by_end[seen]
             seen += 1
-        if newest is not None and answer.index < newest.index:
-            yield newest, answer
+        if newest is not None and response.index < newest.index:
+            yield newest, response
 
 
-def contradiction(state: State, told: Listed | Shown) -> str:
+def contradiction(state: State, observation: ListedRuns | ShownRun) -> str:
     """How an answer contradicts the state at its index. Empty if it does not."""
-    if isinstance(told, Listed):
-        page = read(state, ListRuns(told.job, True, limit=ROWS), (), _no_problems)
+    if isinstance(observation, ListedRuns):
+        page = read(state, ListRuns(observation.job, True, limit=ROWS), (), _no_problems)
         assert isinstance(page, RunPage)
         expected = tuple(row_of(row) for row in page.rows)
-        return "" if told.rows == expected else f"{told} is {expected}"
-    detail = read(state, ShowRun(told.job, run_id(told.id), True), (), _no_problems)
+        return "" if observation.rows == expected else f"{observation} is {expected}"
+    detail = read(state, ShowRun(observation.job, run_id(observation.id), True), (), _no_problems)
     assert isinstance(detail, RunDetail | Refusal)
     status = str(detail.row.status) if isinstance(detail, RunDetail) else None
-    return "" if told.status == status else f"{told} is {status}"
+    return "" if observation.status == status else f"{observation} is {status}"
 
 
 def row_of(row: RunRow) -> Row:

@@ -28,7 +28,7 @@ from slimjobs.eventlog.storage.snapshots import SnapshotReader
 from slimjobs.projections.fold import apply
 from slimjobs.projections.snapshot import restore, state_hash
 from slimjobs.projections.state import State
-from tests.deploy.cluster.support.client_history import History, Listed, Shown, contradiction
+from tests.deploy.cluster.support.client_history import ClientHistory, ListedRuns, ShownRun, contradiction
 from tests.deploy.cluster.support.machines import Cluster
 
 
@@ -61,11 +61,11 @@ class CommittedLog:
             yield entry, record, state
 
 
-def folded(directory: Path, entries: list[Entry], up_to: int) -> State:
+def replay_directory(directory: Path, entries: list[Entry], up_to: int) -> State:
     """The state that a stopped node's files give at this index. Fails if its log differs from the chronicle."""
     reader, files = read_log(directory), DirectoryOnDisk(directory)
-    found = reader.stat()
-    state = State() if found.first_index <= 1 else restore(SnapshotReader(files, min(found.snapshots)).frames())
+    result = reader.stat()
+    state = State() if result.first_index <= 1 else restore(SnapshotReader(files, min(result.snapshots)).frames())
     for entry in reader.entries():
         if entry.index <= up_to:
             assert entry == entries[entry.index - 1], (directory, entry, entries[entry.index - 1])
@@ -75,13 +75,13 @@ def folded(directory: Path, entries: list[Entry], up_to: int) -> State:
     return state
 
 
-def assert_same_everywhere(cluster: Cluster, chronicle: CommittedLog, up_to: int) -> None:
+def assert_same_everywhere(cluster: Cluster, log: CommittedLog, up_to: int) -> None:
     """Check that the files of all nodes, each folded anew, give the same state and the same chain."""
-    found = {machine.name: folded(machine.directory, chronicle.entries, up_to) for machine in cluster.machines}
-    assert len({state.chain for state in found.values()}) == 1, {
-        name: state.chain.hex() for name, state in found.items()
+    result = {machine.name: replay_directory(machine.directory, log.entries, up_to) for machine in cluster.machines}
+    assert len({state.chain for state in result.values()}) == 1, {
+        name: state.chain.hex() for name, state in result.items()
     }
-    assert len({state_hash(state) for state in found.values()}) == 1
+    assert len({state_hash(state) for state in result.values()}) == 1
 
 
 class RunRecord(msgspec.Struct):
@@ -100,85 +100,91 @@ class RunRecord(msgspec.Struct):
         return self.deleted_at is not None
 
 
-def run_records(chronicle: CommittedLog) -> list[RunRecord]:
+def run_records(log: CommittedLog) -> list[RunRecord]:
     """All runs. Fails if an id was enqueued twice."""
-    found: dict[bytes, RunRecord] = {}
-    for entry, record, _ in chronicle.states():
+    result: dict[bytes, RunRecord] = {}
+    for entry, record, _ in log.states():
         for event in record.events if record is not None else ():
             match event:
                 case RunEnqueued(run, job, _, overrides):
-                    assert run not in found, run_id_text(run)
+                    assert run not in result, run_id_text(run)
                     [token] = overrides.args or ()
-                    found[run] = RunRecord(run_id_text(run), job, token, entry.index)
+                    result[run] = RunRecord(run_id_text(run), job, token, entry.index)
                 case RunSucceeded(run) | RunFailed(run):
-                    assert not found[run].deleted, found[run]
-                    found[run].ends.append(type(event))
+                    assert not result[run].deleted, result[run]
+                    result[run].ends.append(type(event))
                 case RunDeleted(run):
-                    assert not found[run].deleted, found[run]
-                    found[run].deleted_at = entry.index
+                    assert not result[run].deleted, result[run]
+                    result[run].deleted_at = entry.index
                 case AttemptStarted(run, attempt):
-                    found[run].attempts.append(attempt)
-    return list(found.values())
+                    result[run].attempts.append(attempt)
+    return list(result.values())
 
 
-def assert_kept(history: History, found: list[RunRecord]) -> None:
+def assert_kept(history: ClientHistory, result: list[RunRecord]) -> None:
     """Check that every acknowledged run is in the log once, at or before the index of the answer.
 
     Nothing that nobody asked for is there.
     """
-    by_token = {life.token: life for life in found}
-    assert len(by_token) == len(found), "something was enqueued twice"
-    for told in history.accepted:
-        there = [by_token[token] for token in told.intent.tokens]
-        assert [(life.id, life.job) for life in there] == [(each, told.intent.job) for each in told.ids], (told, there)
-        assert all(life.enqueued_at <= told.response.index for life in there), (told, there)
-    by_id = {life.id: life for life in found}
+    by_token = {run.token: run for run in result}
+    assert len(by_token) == len(result), "something was enqueued twice"
+    for observation in history.accepted:
+        present = [by_token[token] for token in observation.intent.tokens]
+        assert [(run.id, run.job) for run in present] == [(each, observation.intent.job) for each in observation.ids], (
+            observation,
+            present,
+        )
+        assert all(run.enqueued_at <= observation.response.index for run in present), (observation, present)
+    by_id = {run.id: run for run in result}
     for deleted in history.deleted:
         at = by_id[deleted.id].deleted_at
         assert at is not None, deleted
         assert at <= deleted.response.index, (deleted, at)
-    asked = [*(told.intent for told in history.accepted), *(told.intent for told in history.unknown)]
-    assert by_token.keys() <= {token for asking in asked for token in asking.tokens}
+    intents = [
+        *(observation.intent for observation in history.accepted),
+        *(observation.intent for observation in history.unknown),
+    ]
+    assert by_token.keys() <= {token for intent in intents for token in intent.tokens}
 
 
-def assert_refused_absent(history: History, found: list[RunRecord]) -> None:
+def assert_refused_absent(history: ClientHistory, result: list[RunRecord]) -> None:
     """Check that what was refused is not in the log.
 
     A run whose outcome is unknown is there with the id that the answer named, if it named one, or is not there.
     """
-    ids = {life.token: life.id for life in found}
-    for asking in history.rejected:
-        assert not ids.keys() & set(asking.tokens), (asking, "was refused, and done")
+    ids = {run.token: run.id for run in result}
+    for intent in history.rejected:
+        assert not ids.keys() & set(intent.tokens), (intent, "was refused, and done")
     for unknown in history.unknown:
-        there = tuple(ids[token] for token in unknown.intent.tokens if token in ids)
-        assert there in ((), unknown.ids) or not unknown.ids, (unknown, there)
+        present = tuple(ids[token] for token in unknown.intent.tokens if token in ids)
+        assert present in ((), unknown.ids) or not unknown.ids, (unknown, present)
 
 
-def assert_ended(found: list[RunRecord], starts: Counter[str], most: Mapping[str, int]) -> None:
+def assert_ended(result: list[RunRecord], starts: Counter[str], max_attempts: Mapping[str, int]) -> None:
     """Check that every run ended once, with as many processes as the log counts attempts.
 
-    Nobody watched the end of a deleted run. So it may have had more processes than the log knows, up to `most` for its
-    job.
+    Nobody watched the end of a deleted run. So it may have had more processes than the log knows, up to `max_attempts`
+    for its job.
     """
-    assert starts.keys() <= {life.id for life in found}
-    for life in found:
-        assert len(life.ends) == 1 or (life.deleted and not life.ends), life
-        assert len(set(life.attempts)) == len(life.attempts), life
-        if life.ends:
-            assert starts[life.id] == len(life.attempts), (life, starts[life.id])
+    assert starts.keys() <= {run.id for run in result}
+    for run in result:
+        assert len(run.ends) == 1 or (run.deleted and not run.ends), run
+        assert len(set(run.attempts)) == len(run.attempts), run
+        if run.ends:
+            assert starts[run.id] == len(run.attempts), (run, starts[run.id])
         else:
-            assert len(life.attempts) <= starts[life.id] <= most[life.job], (life, starts[life.id])
+            assert len(run.attempts) <= starts[run.id] <= max_attempts[run.job], (run, starts[run.id])
 
 
-def assert_reads_consistent(history: History, chronicle: CommittedLog) -> int:
+def assert_reads_consistent(history: ClientHistory, log: CommittedLog) -> int:
     """Check every list and run that was shown against the log at the index of its answer. Returns their number."""
-    told: list[Listed | Shown] = [*history.listed, *history.shown]
-    following = iter(sorted(told, key=lambda each: each.response.index))
+    observation: list[ListedRuns | ShownRun] = [*history.listed, *history.shown]
+    following = iter(sorted(observation, key=lambda each: each.response.index))
     each = next(following, None)
-    for entry, _, state in chronicle.states():
+    for entry, _, state in log.states():
         while each is not None and each.response.index == entry.index:
-            said = contradiction(state, each)
-            assert not said, said
+            problem = contradiction(state, each)
+            assert not problem, problem
             each = next(following, None)
     assert each is None, (each, "reflects what is not in the log")
-    return len(told)
+    return len(observation)

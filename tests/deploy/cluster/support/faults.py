@@ -10,7 +10,7 @@ from typing import Final
 
 from tests.deploy.cluster.support.committed_log import CommittedLog
 from tests.deploy.cluster.support.load import Load
-from tests.deploy.cluster.support.machines import Cluster, Machine, set_aside
+from tests.deploy.cluster.support.machines import Cluster, ClusterMember, set_aside
 from tests.deploy.cluster.support.network import Cut
 from tests.deploy.support.nodes import until
 
@@ -23,119 +23,119 @@ LOST_DISKS: Final = "lost-disks"
 class FaultContext:
     """Where faults happen. `reports` is what each reports about itself."""
 
-    def __init__(self, cluster: Cluster, load: Load, place: Path, seed: int) -> None:
-        self.cluster, self.load, self.place = cluster, load, place
+    def __init__(self, cluster: Cluster, load: Load, directory: Path, seed: int) -> None:
+        self.cluster, self.load, self.directory = cluster, load, directory
         self.log = CommittedLog()
         self.random = random.Random(seed)
         self.reports: list[str] = []
         self.failovers: list[float] = []
 
-    def random_node(self) -> Machine:
+    def random_node(self) -> ClusterMember:
         return self.random.choice(self.cluster.machines)
 
     def seconds_without_service(self) -> float:
         """The time until a trigger that is sent from now on is acknowledged."""
-        begun, history = time.monotonic(), self.load.history
-        until(lambda: history.acknowledged_since(begun) is not None, "triggers are acknowledged")
-        return (history.acknowledged_since(begun) or begun) - begun
+        started, history = time.monotonic(), self.load.history
+        until(lambda: history.acknowledged_since(started) is not None, "triggers are acknowledged")
+        return (history.acknowledged_since(started) or started) - started
 
-    def healed(self) -> None:
+    def wait_until_healed(self) -> None:
         """Return once every node is ready again, and the chronicle has everything that was committed."""
         self.cluster.until_ready()
         self.log.refresh(self.cluster)
 
-    def last(self, least: float, most: float) -> None:
-        time.sleep(self.random.uniform(least, most))
+    def pause(self, minimum: float, maximum: float) -> None:
+        time.sleep(self.random.uniform(minimum, maximum))
 
 
-def kill_leader(scene: FaultContext) -> None:
+def kill_leader(context: FaultContext) -> None:
     """Others serve in time, without it."""
-    leader = scene.cluster.leader()
+    leader = context.cluster.leader()
     killed_at = time.monotonic()
     leader.kill()
-    took = time.monotonic() - killed_at + scene.seconds_without_service()
-    scene.reports.append(f"{leader.name}; acknowledged again after {took:.2f} s")
-    scene.failovers.append(took)
+    took = time.monotonic() - killed_at + context.seconds_without_service()
+    context.reports.append(f"{leader.name}; acknowledged again after {took:.2f} s")
+    context.failovers.append(took)
     leader.start()
 
 
-def kill_follower(scene: FaultContext) -> None:
+def kill_follower(context: FaultContext) -> None:
     """Clients do not notice."""
-    follower = scene.random.choice(scene.cluster.followers())
+    follower = context.random.choice(context.cluster.followers())
     follower.kill()
-    scene.reports.append(follower.name)
-    scene.last(0.0, 1.5)
+    context.reports.append(follower.name)
+    context.pause(0.0, 1.5)
     follower.start()
 
 
-def stop_leader(scene: FaultContext) -> None:
+def stop_leader(context: FaultContext) -> None:
     """It resumes in the belief that it still leads."""
-    leader = scene.cluster.leader()
+    leader = context.cluster.leader()
     with leader.suspended():
-        awakes_at = time.monotonic() + SUSPEND_SECONDS
-        took = scene.seconds_without_service()
-        scene.reports.append(f"{leader.name}; acknowledged again after {took:.2f} s")
-        time.sleep(max(0.0, awakes_at - time.monotonic()))
+        resumes_at = time.monotonic() + SUSPEND_SECONDS
+        took = context.seconds_without_service()
+        context.reports.append(f"{leader.name}; acknowledged again after {took:.2f} s")
+        time.sleep(max(0.0, resumes_at - time.monotonic()))
 
 
-def stop_follower(scene: FaultContext) -> None:
+def stop_follower(context: FaultContext) -> None:
     """It resumes with an old log."""
-    follower = scene.random.choice(scene.cluster.followers())
-    scene.reports.append(follower.name)
+    follower = context.random.choice(context.cluster.followers())
+    context.reports.append(follower.name)
     with follower.suspended():
         time.sleep(SUSPEND_SECONDS)
 
 
-def transfer_leadership(scene: FaultContext) -> None:
-    leader, to = scene.cluster.leader(), scene.random.choice(scene.cluster.followers())
-    status, said, _ = scene.random_node().request("POST", "/cluster/transfer", {"To": to.name})
-    assert status == 202, said
-    scene.reports.append(f"{leader.name} to {to.name}")
-    until(lambda: scene.cluster.leader() is to, f"{to.name} leads", TRANSFER_SECONDS)
+def transfer_leadership(context: FaultContext) -> None:
+    leader, to = context.cluster.leader(), context.random.choice(context.cluster.followers())
+    status, body, _ = context.random_node().request("POST", "/cluster/transfer", {"To": to.name})
+    assert status == 202, body
+    context.reports.append(f"{leader.name} to {to.name}")
+    until(lambda: context.cluster.leader() is to, f"{to.name} leads", TRANSFER_SECONDS)
 
 
-def restart_all(scene: FaultContext) -> None:
+def restart_all(context: FaultContext) -> None:
     """One after the other, as in an upgrade."""
-    for machine in scene.cluster.machines:
+    for machine in context.cluster.machines:
         took = machine.stop()
-        scene.reports.append(f"{machine.name} stopped in {took:.2f} s")
+        context.reports.append(f"{machine.name} stopped in {took:.2f} s")
         machine.start()
-        scene.healed()
+        context.wait_until_healed()
 
 
-def lose_disk(scene: FaultContext) -> None:
+def lose_disk(context: FaultContext) -> None:
     """The node comes back with an empty directory, without even its identity."""
-    machine = scene.random_node()
-    scene.reports.append(machine.name)
+    machine = context.random_node()
+    context.reports.append(machine.name)
     machine.kill()
-    set_aside(machine.directory, scene.place / LOST_DISKS)
+    set_aside(machine.directory, context.directory / LOST_DISKS)
     machine.start()
 
 
-def cut_one_way(scene: FaultContext) -> None:
+def cut_one_way(context: FaultContext) -> None:
     """One node does not hear another, which still hears it."""
-    one, other = scene.random.sample(scene.cluster.machines, 2)
-    scene.reports.append(f"{one.name} is not heard by {other.name}; {scene.cluster.leader().name} led")
-    scene.cluster.network.cut(one.name, other.name, Cut.SILENT)
-    scene.last(1.5, 3.0)
+    one, other = context.random.sample(context.cluster.machines, 2)
+    context.reports.append(f"{one.name} is not heard by {other.name}; {context.cluster.leader().name} led")
+    context.cluster.network.cut(one.name, other.name, Cut.SILENT)
+    context.pause(1.5, 3.0)
 
 
-def cut_both_ways(scene: FaultContext) -> None:
+def cut_both_ways(context: FaultContext) -> None:
     """Two nodes do not hear each other; the third hears both."""
-    one, other = scene.random.sample(scene.cluster.machines, 2)
-    how = scene.random.choice(list(Cut))
-    scene.reports.append(f"{one.name} and {other.name}, {how.value}; {scene.cluster.leader().name} led")
-    scene.cluster.network.cut_both_ways(one.name, other.name, how)
-    scene.last(1.5, 3.0)
+    one, other = context.random.sample(context.cluster.machines, 2)
+    how = context.random.choice(list(Cut))
+    context.reports.append(f"{one.name} and {other.name}, {how.value}; {context.cluster.leader().name} led")
+    context.cluster.network.cut_both_ways(one.name, other.name, how)
+    context.pause(1.5, 3.0)
 
 
-def isolate(scene: FaultContext) -> None:
+def isolate(context: FaultContext) -> None:
     """A node, often the leader, can reach only clients."""
-    machine = scene.cluster.leader() if scene.random.random() < 0.7 else scene.random_node()
-    how = scene.random.choice(list(Cut))
-    scene.reports.append(f"{machine.name}, {how.value}; {scene.cluster.leader().name} led")
-    scene.cluster.network.isolate(machine.name, how)
-    scene.last(1.5, 3.0)
+    machine = context.cluster.leader() if context.random.random() < 0.7 else context.random_node()
+    how = context.random.choice(list(Cut))
+    context.reports.append(f"{machine.name}, {how.value}; {context.cluster.leader().name} led")
+    context.cluster.network.isolate(machine.name, how)
+    context.pause(1.5, 3.0)
 
 
 Fault = Callable[[FaultContext], None]

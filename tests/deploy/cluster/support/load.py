@@ -14,14 +14,14 @@ from typing import Any, Final
 
 from tests.deploy.cluster.support.client_history import (
     ROWS,
-    Accepted,
-    Deleted,
-    History,
-    Listed,
+    AcceptedTrigger,
+    ClientHistory,
+    DeletedRun,
+    ListedRuns,
     ResponseInfo,
-    Shown,
+    ShownRun,
     TriggerIntent,
-    Unknown,
+    UnknownTrigger,
 )
 from tests.deploy.cluster.support.network import LOOPBACK
 
@@ -35,19 +35,19 @@ NOT_APPLIED: Final = 503
 UNKNOWN: Final = 504
 
 
-class Lost(Exception):
+class ConnectionLost(Exception):
     """The connection ended before the answer."""
 
 
 class Load:
-    """All clients. `over`: they only finish what they have begun, and retry until they know the outcome."""
+    """All clients. `stopping`: they only finish what they have begun, and retry until they know the outcome."""
 
     def __init__(self, ports: Sequence[int], jobs: Sequence[str], seed: int, think_seconds: float) -> None:
-        self.history = History()
-        self.over = threading.Event()
+        self.history = ClientHistory()
+        self.stopping = threading.Event()
         self.abandoned = threading.Event()
         self.jobs, self.think_seconds = jobs, think_seconds
-        self._clients = [Client(self, ports, number, seed) for number in range(CLIENTS)]
+        self._clients = [LoadClient(self, ports, number, seed) for number in range(CLIENTS)]
         self._running: list[Future[None]] = []
 
     @contextmanager
@@ -60,11 +60,11 @@ class Load:
                 self.abandoned.set()
                 raise
             finally:
-                self.over.set()
+                self.stopping.set()
 
     def finish(self) -> None:
         """Return when all clients know the outcome of their requests."""
-        self.over.set()
+        self.stopping.set()
         for client in self._running:
             client.result(TIMEOUT_SECONDS)
 
@@ -75,7 +75,7 @@ class Load:
                 client.result()
 
 
-class Client:
+class LoadClient:
     """A client, with a connection to each node."""
 
     def __init__(self, load: Load, ports: Sequence[int], number: int, seed: int) -> None:
@@ -88,19 +88,19 @@ class Client:
 
     def run(self) -> None:
         """Make one request after the other until it is over."""
-        deeds = (self._trigger, self._trigger, self._trigger, self._list, self._show, self._show, self._delete)
-        while not self._load.over.is_set():
-            self._random.choice(deeds)()
+        actions = (self._trigger, self._trigger, self._trigger, self._list, self._show, self._show, self._delete)
+        while not self._load.stopping.is_set():
+            self._random.choice(actions)()
             time.sleep(self._random.uniform(0.5, 1.5) * self._load.think_seconds)
         for connection in self._connections.values():
             connection.close()
 
     # Requests -------------------------------------------------------------------------------------------------------
 
-    def _ask(
+    def _request(
         self, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None
     ) -> tuple[int, Any, ResponseInfo]:
-        """Send a request to a random node. Raises `Lost`."""
+        """Send a request to a random node. Raises `ConnectionLost`."""
         node = self._random.randrange(len(self._ports))
         connection = self._connections.get(node)
         if connection is None:
@@ -110,15 +110,15 @@ class Client:
         begun = time.monotonic()
         try:
             connection.request(method, path, content, dict(headers or {}))
-            answer = connection.getresponse()
-            said = json.loads(answer.read())
+            response = connection.getresponse()
+            result = json.loads(response.read())
         except (OSError, http.client.HTTPException):
             self._connections.pop(node).close()
-            raise Lost from None
-        index = int(answer.headers.get("X-SlimFaas-Index", -1))
-        return answer.status, said, ResponseInfo(node, begun, time.monotonic(), index)
+            raise ConnectionLost from None
+        index = int(response.headers.get("X-SlimFaas-Index", -1))
+        return response.status, result, ResponseInfo(node, begun, time.monotonic(), index)
 
-    def _again(self) -> Iterator[None]:
+    def _attempts(self) -> Iterator[None]:
         """Yields before each attempt, with a pause in between. Fails if a client retries for too long."""
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while not self._load.abandoned.is_set():
@@ -129,83 +129,83 @@ class Client:
     # Triggers -------------------------------------------------------------------------------------------------------
 
     def _trigger(self) -> None:
-        asking = self._asking()
-        for _ in self._again():
+        intent = self._new_intent()
+        for _ in self._attempts():
             try:
-                status, said, answered = self._send(asking)
-            except Lost:
-                if not asking.key:
-                    self._load.history.add(Unknown(asking, ()))
+                status, result, info = self._send(intent)
+            except ConnectionLost:
+                if not intent.key:
+                    self._load.history.add(UnknownTrigger(intent, ()))
                     return
                 continue
             if status == 202:
-                self._accepted(Accepted(asking, ids_of(said), answered))
+                self._accepted(AcceptedTrigger(intent, ids_of(result), info))
                 return
-            if status == UNKNOWN and not asking.key:
-                self._load.history.add(Unknown(asking, ids_of(said)))
+            if status == UNKNOWN and not intent.key:
+                self._load.history.add(UnknownTrigger(intent, ids_of(result)))
                 return
-            if status == NOT_APPLIED and not asking.key:
-                self._load.history.rejected.append(asking)
-                asking = self._asking()
-            assert status in (NOT_APPLIED, UNKNOWN), (status, said)
+            if status == NOT_APPLIED and not intent.key:
+                self._load.history.rejected.append(intent)
+                intent = self._new_intent()
+            assert status in (NOT_APPLIED, UNKNOWN), (status, result)
 
-    def _asking(self) -> TriggerIntent:
+    def _new_intent(self) -> TriggerIntent:
         count = 3 if self._random.random() < 0.1 else 1
         tokens = tuple(f"{self._number}-{self._tokens + each}" for each in range(count))
         self._tokens += count
         key = f"key-{tokens[0]}" if self._random.random() < 0.8 else ""
         return TriggerIntent(self._random.choice(self._load.jobs), tokens, key)
 
-    def _send(self, asking: TriggerIntent) -> tuple[int, Any, ResponseInfo]:
-        headers = {"Idempotency-Key": asking.key} if asking.key else {}
-        if len(asking.tokens) == 1:
-            return self._ask("POST", f"/job/{asking.job}", {"Args": list(asking.tokens)}, headers)
-        batch = [{"Name": asking.job, "Args": [token]} for token in asking.tokens]
-        return self._ask("POST", "/jobs", batch, headers)
+    def _send(self, intent: TriggerIntent) -> tuple[int, Any, ResponseInfo]:
+        headers = {"Idempotency-Key": intent.key} if intent.key else {}
+        if len(intent.tokens) == 1:
+            return self._request("POST", f"/job/{intent.job}", {"Args": list(intent.tokens)}, headers)
+        batch = [{"Name": intent.job, "Args": [token]} for token in intent.tokens]
+        return self._request("POST", "/jobs", batch, headers)
 
-    def _accepted(self, accepted: Accepted) -> None:
+    def _accepted(self, accepted: AcceptedTrigger) -> None:
         self._load.history.add(accepted)
         self._known += [(accepted.intent.job, each) for each in accepted.ids]
         if accepted.intent.key and self._random.random() < 0.2:
             self._repeat(accepted)
 
-    def _repeat(self, accepted: Accepted) -> None:
+    def _repeat(self, accepted: AcceptedTrigger) -> None:
         """Repeat the request with the same key, and expect the same answer."""
-        for _ in self._again():
-            with suppress(Lost):
-                status, said, answered = self._send(accepted.intent)
+        for _ in self._attempts():
+            with suppress(ConnectionLost):
+                status, result, info = self._send(accepted.intent)
                 if status == 202:
-                    assert ids_of(said) == accepted.ids, (accepted, said)
-                    self._load.history.repeated.append(Accepted(accepted.intent, accepted.ids, answered))
+                    assert ids_of(result) == accepted.ids, (accepted, result)
+                    self._load.history.repeated.append(AcceptedTrigger(accepted.intent, accepted.ids, info))
                     return
-                assert status in (NOT_APPLIED, UNKNOWN), (status, said)
+                assert status in (NOT_APPLIED, UNKNOWN), (status, result)
 
     # Reads ----------------------------------------------------------------------------------------------------------
 
     def _list(self) -> None:
         job = self._random.choice(self._load.jobs)
-        with suppress(Lost):
-            status, said, answered = self._ask("GET", f"/job/{job}?limit={ROWS}")
+        with suppress(ConnectionLost):
+            status, result, info = self._request("GET", f"/job/{job}?limit={ROWS}")
             if status == 200:
-                rows = tuple((row["Id"], row["Status"]) for row in said)
-                self._load.history.add(Listed(job, rows, answered))
+                rows = tuple((row["Id"], row["Status"]) for row in result)
+                self._load.history.add(ListedRuns(job, rows, info))
             else:
-                assert status == NOT_APPLIED, (status, said)
+                assert status == NOT_APPLIED, (status, result)
 
     def _show(self) -> None:
         if not self._known:
             return
         job, run = self._random.choice(self._known)
         wait = "?wait=1" if self._random.random() < 0.1 else ""
-        with suppress(Lost):
-            status, said, answered = self._ask("GET", f"/job/{job}/{run}{wait}")
+        with suppress(ConnectionLost):
+            status, result, info = self._request("GET", f"/job/{job}/{run}{wait}")
             if status == 200:
-                self._load.history.add(Shown(job, run, said["Status"], answered))
+                self._load.history.add(ShownRun(job, run, result["Status"], info))
             elif status == 404:
-                assert run in self._deleted, said
-                self._load.history.add(Shown(job, run, None, answered))
+                assert run in self._deleted, result
+                self._load.history.add(ShownRun(job, run, None, info))
             else:
-                assert status == NOT_APPLIED, (status, said)
+                assert status == NOT_APPLIED, (status, result)
 
     # Deletions ------------------------------------------------------------------------------------------------------
 
@@ -214,24 +214,24 @@ class Client:
         if not left or self._random.random() < 0.5:
             return
         job, run = self._random.choice(left)
-        maybe = False
-        for _ in self._again():
+        maybe_deleted = False
+        for _ in self._attempts():
             try:
-                status, said, answered = self._ask("DELETE", f"/job/{job}/{run}")
-            except Lost:
-                maybe = True
+                status, result, info = self._request("DELETE", f"/job/{job}/{run}")
+            except ConnectionLost:
+                maybe_deleted = True
                 continue
             if status in (200, 202, 404):
-                assert maybe or status != 404, said
+                assert maybe_deleted or status != 404, result
                 self._deleted.add(run)
-                self._load.history.add(Deleted(job, run, answered, status == 404))
+                self._load.history.add(DeletedRun(job, run, info, status == 404))
                 return
-            assert status in (NOT_APPLIED, UNKNOWN), (status, said)
-            maybe = maybe or status == UNKNOWN
+            assert status in (NOT_APPLIED, UNKNOWN), (status, result)
+            maybe_deleted = maybe_deleted or status == UNKNOWN
 
 
-def ids_of(said: Any) -> tuple[str, ...]:
+def ids_of(result: Any) -> tuple[str, ...]:
     """The ids in the answer to a trigger or a batch, also if their outcome is unknown."""
-    if isinstance(said, list):
-        return tuple(each["Id"] for each in said)
-    return tuple(said["Ids"]) if "Ids" in said else (said["Id"],)
+    if isinstance(result, list):
+        return tuple(each["Id"] for each in result)
+    return tuple(result["Ids"]) if "Ids" in result else (result["Id"],)

@@ -26,17 +26,17 @@ SETTLE_SECONDS: Final = 30.0
 LOWEST_PORT: Final = 15_000
 HIGHEST_PORT: Final = 32_000
 
-Response = tuple[int, Any, Mapping[str, str]]
+HttpResult = tuple[int, Any, Mapping[str, str]]
 
 
 def free_ports(count: int) -> list[int]:
     found: list[int] = []
     while len(found) < count:
         port = random.SystemRandom().randint(LOWEST_PORT, HIGHEST_PORT)
-        with socket.socket() as tried:
-            tried.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        with socket.socket() as probe:
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
-                tried.bind((LOOPBACK, port))
+                probe.bind((LOOPBACK, port))
             except OSError:
                 continue
         if port not in found:
@@ -44,19 +44,19 @@ def free_ports(count: int) -> list[int]:
     return found
 
 
-def request(port: int, method: str, path: str, body: object = None, seconds: float = 10.0) -> Response:
+def request(port: int, method: str, path: str, body: object = None, seconds: float = 10.0) -> HttpResult:
     """Status, body and headers of the answer from the node at this port. Raises OSError or HTTPException."""
     connection = http.client.HTTPConnection(LOOPBACK, port, timeout=seconds)
     try:
         connection.request(method, path, None if body is None else json.dumps(body).encode())
-        answer = connection.getresponse()
-        content = answer.read()
-        return answer.status, json.loads(content) if content else None, dict(answer.getheaders())
+        response = connection.getresponse()
+        content = response.read()
+        return response.status, json.loads(content) if content else None, dict(response.getheaders())
     finally:
         connection.close()
 
 
-class Machine:
+class ClusterMember:
     """The place of a node: its ports, its directory, and its processes, one after the other."""
 
     def __init__(self, name: str, port: int, raft_port: int, settings: Mapping[str, str], network: Network) -> None:
@@ -81,10 +81,10 @@ class Machine:
 
     def stop(self, seconds: float = SETTLE_SECONDS) -> float:
         """Stop the process with SIGTERM. It must exit with 0 in this time. Returns how many seconds it took."""
-        begun = time.monotonic()
+        started = time.monotonic()
         self.node.signal(signal.SIGTERM)
         code = self.node.exit_code(seconds)
-        took = time.monotonic() - begun
+        took = time.monotonic() - started
         self._network.switch_off(self.name)
         assert code == 0, (self.name, code, self.node.messages[-5:])
         return took
@@ -98,7 +98,7 @@ class Machine:
         finally:
             self.node.signal(signal.SIGCONT)
 
-    def request(self, method: str, path: str, body: object = None, seconds: float = 10.0) -> Response:
+    def request(self, method: str, path: str, body: object = None, seconds: float = 10.0) -> HttpResult:
         return request(self.port, method, path, body, seconds)
 
     @property
@@ -118,28 +118,28 @@ class Machine:
 
     def logged(self, text: str) -> list[dict[str, Any]]:
         """All messages of its processes that begin with this text."""
-        return [message for life in self.processes for message in life.logged(text)]
+        return [message for process in self.processes for message in process.logged(text)]
 
 
 class Cluster:
     """The machines, the runner, and the network between the nodes."""
 
-    def __init__(self, machines: Sequence[Machine], runner: Node, network: Network, seed: int) -> None:
+    def __init__(self, machines: Sequence[ClusterMember], runner: Node, network: Network, seed: int) -> None:
         self.machines, self.runner, self.network, self.seed = machines, runner, network, seed
 
-    def __getitem__(self, name: str) -> Machine:
+    def __getitem__(self, name: str) -> ClusterMember:
         return next(machine for machine in self.machines if machine.name == name)
 
     @property
     def ports(self) -> list[int]:
         return [machine.port for machine in self.machines]
 
-    def until_ready(self, seconds: float = SETTLE_SECONDS) -> Machine:
+    def until_ready(self, seconds: float = SETTLE_SECONDS) -> ClusterMember:
         """Wait until every node is ready. Returns the leader."""
         until(lambda: all(machine.is_ready for machine in self.machines), "all nodes are ready", seconds)
         return self.leader(seconds)
 
-    def leader(self, seconds: float = SETTLE_SECONDS) -> Machine:
+    def leader(self, seconds: float = SETTLE_SECONDS) -> ClusterMember:
         """The leader, according to the first node that can be reached and knows one."""
         found: list[str] = []
 
@@ -157,7 +157,7 @@ class Cluster:
         until(known, "a leader is known", seconds)
         return self[found[-1]]
 
-    def followers(self) -> list[Machine]:
+    def followers(self) -> list[ClusterMember]:
         leader = self.leader()
         return [machine for machine in self.machines if machine is not leader]
 
@@ -169,12 +169,12 @@ class Cluster:
         """Wait until all nodes have committed the whole log. Returns the commit index."""
         found: list[int] = []
 
-        def even() -> bool:
+        def caught_up() -> bool:
             rows = self.rows().values()
             found[:] = {row["CommitIndex"] for row in rows} | {row["Index"] for row in rows}
             return len(found) == 1
 
-        until(even, "all logs are even", seconds)
+        until(caught_up, "all logs are even", seconds)
         return found[0]
 
     def stop_all(self) -> None:
@@ -193,9 +193,9 @@ class Cluster:
         lines = []
         for machine in self.machines:
             lines.append(f"--- {machine.name}: {machine.directory}, http {machine.port}, raft {machine.raft_port}")
-            for number, life in enumerate(machine.processes):
-                lines.append(f"    life {number}, pid {life.pid}, code {life.process.returncode}")
-                lines += [f"        {json.dumps(message)}" for message in life.messages[-40:]]
+            for number, process in enumerate(machine.processes):
+                lines.append(f"    life {number}, pid {process.pid}, code {process.process.returncode}")
+                lines += [f"        {json.dumps(message)}" for message in process.messages[-40:]]
         lines.append("--- runner")
         lines += [f"        {json.dumps(message)}" for message in self.runner.messages[-20:]]
         return "\n".join(lines)
@@ -203,7 +203,7 @@ class Cluster:
 
 @contextmanager
 def cluster(
-    place: Path,
+    directory: Path,
     definitions: Definitions,
     seed: int = 0,
     /,
@@ -219,15 +219,19 @@ def cluster(
     ports = free_ports(2 * len(NAMES) + len(NAMES) * (len(NAMES) - 1))
     http_ports, raft_ports = ports[: len(NAMES)], dict(zip(NAMES, ports[len(NAMES) :], strict=False))
     shared = {
-        "SlimFaas__Runner": f"unix:{place / 'runner.sock'}",
+        "SlimFaas__Runner": f"unix:{directory / 'runner.sock'}",
         "SlimFaas__JobsConfiguration": configuration(definitions),
         **settings,
     }
     with Network(raft_ports, ports[2 * len(NAMES) :], source) as network:
-        runner = Node({**shared, "SlimData__Directory": str(place / "runner")}, "runner")
+        runner = Node({**shared, "SlimData__Directory": str(directory / "runner")}, "runner")
         machines = [
-            Machine(
-                name, port, raft_ports[name], {**shared, **of_node(place, name, network, raft_ports, port)}, network
+            ClusterMember(
+                name,
+                port,
+                raft_ports[name],
+                {**shared, **node_settings(directory, name, network, raft_ports, port)},
+                network,
             )
             for name, port in zip(NAMES, http_ports, strict=True)
         ]
@@ -246,13 +250,15 @@ def cluster(
             running.end()
 
 
-def of_node(place: Path, name: str, network: Network, raft_ports: Mapping[str, int], port: int) -> Mapping[str, str]:
+def node_settings(
+    directory: Path, name: str, network: Network, raft_ports: Mapping[str, int], port: int
+) -> Mapping[str, str]:
     """The settings of one node. It reaches itself at its own port, and each peer through its link to that peer."""
     peers = [
         f"{other}={LOOPBACK}:{raft_ports[other] if other == name else network.port(name, other)}" for other in NAMES
     ]
     return {
-        "SlimData__Directory": str(place / name),
+        "SlimData__Directory": str(directory / name),
         "SlimData__Name": name,
         "SlimData__Peers": ",".join(peers),
         "SlimFaas__HttpPort": str(port),

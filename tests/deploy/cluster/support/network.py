@@ -27,7 +27,7 @@ TIMEOUT_SECONDS: Final = 10.0
 RESET: Final = struct.pack("ii", 1, 0)
 """SO_LINGER: closing discards unsent data, and resets the connection at once."""
 
-GONE: Final = (trio.BrokenResourceError, trio.ClosedResourceError, OSError)
+CONNECTION_ERRORS: Final = (trio.BrokenResourceError, trio.ClosedResourceError, OSError)
 
 
 class Cut(enum.Enum):
@@ -44,18 +44,18 @@ class Wire:
         self.cut: Cut | None = None
         self.delay_seconds = 0.0
         self.connections: set[trio.CancelScope] = set()
-        self._whole = trio.Event()
-        self._whole.set()
+        self._connected = trio.Event()
+        self._connected.set()
 
-    async def passes(self) -> None:
+    async def transmit(self) -> None:
         """Wait for the delay, and until the wire is whole."""
         await trio.sleep(self.delay_seconds)
-        await self._whole.wait()
+        await self._connected.wait()
 
-    def break_off(self, how: Cut) -> None:
+    def disconnect(self, how: Cut) -> None:
         self.cut = how
-        if self._whole.is_set():
-            self._whole = trio.Event()
+        if self._connected.is_set():
+            self._connected = trio.Event()
         if how is Cut.RESET:
             for connection in self.connections:
                 connection.cancel()
@@ -63,15 +63,15 @@ class Wire:
     def heal(self) -> None:
         """Repair the wire. What was held up passes now."""
         self.cut, self.delay_seconds = None, 0.0
-        self._whole.set()
+        self._connected.set()
 
 
 class Link:
     """The connections of one node to another: a port on this side, and the other's own port behind it."""
 
-    def __init__(self, there: Wire, back: Wire, port: int, behind: int, source: str) -> None:
+    def __init__(self, forward: Wire, back: Wire, port: int, target_port: int, source: str) -> None:
         self.port, self._source = port, source
-        self._there, self._back, self._behind = there, back, behind
+        self._forward, self._back, self._target_port = forward, back, target_port
         self._listening = trio.CancelScope()
         self._closed = trio.Event()
         self._closed.set()
@@ -90,54 +90,54 @@ class Link:
 
     async def _listen(self, listeners: list[trio.SocketListener], nursery: trio.Nursery) -> None:
         with self._listening:
-            await trio.serve_listeners(self._carry, listeners, handler_nursery=nursery)
+            await trio.serve_listeners(self._handle, listeners, handler_nursery=nursery)
         self._closed.set()
 
-    async def _carry(self, near: trio.SocketStream) -> None:
+    async def _handle(self, near: trio.SocketStream) -> None:
         try:
-            if Cut.RESET not in (self._there.cut, self._back.cut):
-                await self._there.passes()
-                await self._back.passes()
+            if Cut.RESET not in (self._forward.cut, self._back.cut):
+                await self._forward.transmit()
+                await self._back.transmit()
                 with suppress(OSError):
-                    far = await trio.open_tcp_stream(LOOPBACK, self._behind, local_address=self._source)
+                    far = await trio.open_tcp_stream(LOOPBACK, self._target_port, local_address=self._source)
                     await self._join(near, far)
         finally:
             reset(near)
 
     async def _join(self, near: trio.SocketStream, far: trio.SocketStream) -> None:
         scope = trio.CancelScope()
-        self._there.connections.add(scope)
+        self._forward.connections.add(scope)
         self._back.connections.add(scope)
         try:
             with scope:
                 async with trio.open_nursery() as nursery:
-                    nursery.start_soon(carry, near, far, self._there, self._back, scope)
-                    nursery.start_soon(carry, far, near, self._back, self._there, scope)
+                    nursery.start_soon(copy_stream, near, far, self._forward, self._back, scope)
+                    nursery.start_soon(copy_stream, far, near, self._back, self._forward, scope)
         finally:
-            self._there.connections.discard(scope)
+            self._forward.connections.discard(scope)
             self._back.connections.discard(scope)
             reset(far)
 
 
-async def carry(
+async def copy_stream(
     source: trio.SocketStream, sink: trio.SocketStream, wire: Wire, back: Wire, connection: trio.CancelScope
 ) -> None:
     """Pass on what the source says. The end of either side is passed on too, and takes as long."""
     while True:
         try:
             chunk = await source.receive_some(CHUNK)
-        except GONE:
-            await wire.passes()
+        except CONNECTION_ERRORS:
+            await wire.transmit()
             connection.cancel()
             return
-        await wire.passes()
+        await wire.transmit()
         try:
             if not chunk:
                 await sink.send_eof()
                 return
             await sink.send_all(chunk)
-        except GONE:
-            await back.passes()
+        except CONNECTION_ERRORS:
+            await back.transmit()
             connection.cancel()
             return
 
@@ -158,12 +158,12 @@ class Network:
         self._source = source
         pairs = list(permutations(ports, 2))
         self._ports, self._pairs = ports, dict(zip(pairs, proxies, strict=True))
-        self._begun = threading.Event()
+        self._started = threading.Event()
         self._thread = threading.Thread(target=trio.run, args=(self._run,), daemon=True)
 
     def __enter__(self) -> Network:
         self._thread.start()
-        assert self._begun.wait(TIMEOUT_SECONDS)
+        assert self._started.wait(TIMEOUT_SECONDS)
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, at: TracebackType | None) -> None:
@@ -178,11 +178,11 @@ class Network:
         }
         self._token = trio.lowlevel.current_trio_token()
         async with trio.open_nursery() as self._nursery:
-            self._begun.set()
+            self._started.set()
             await trio.sleep_forever()
 
-    def _trio(self, does: Callable[[], R]) -> R:
-        return trio.from_thread.run_sync(does, trio_token=self._token)
+    def _trio(self, function: Callable[[], R]) -> R:
+        return trio.from_thread.run_sync(function, trio_token=self._token)
 
     def port(self, one: str, other: str) -> int:
         """The port at which the one reaches the other."""
@@ -203,7 +203,7 @@ class Network:
 
     def cut(self, one: str, other: str, how: Cut) -> None:
         """Stop everything that the one says to the other."""
-        self._trio(lambda: self._wires[one, other].break_off(how))
+        self._trio(lambda: self._wires[one, other].disconnect(how))
 
     def cut_both_ways(self, one: str, other: str, how: Cut) -> None:
         self.cut(one, other, how)
@@ -218,15 +218,15 @@ class Network:
     def slow_down(self, seconds: float) -> None:
         """Delay everything by this many seconds."""
 
-        def slower() -> None:
+        def set_delays() -> None:
             for wire in self._wires.values():
                 wire.delay_seconds = seconds
 
-        self._trio(slower)
+        self._trio(set_delays)
 
     def heal(self) -> None:
-        def whole() -> None:
+        def heal_all() -> None:
             for wire in self._wires.values():
                 wire.heal()
 
-        self._trio(whole)
+        self._trio(heal_all)

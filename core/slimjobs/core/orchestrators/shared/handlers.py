@@ -1,6 +1,6 @@
 """Serves an accepted connection: one function for each purpose.
 
-Each runs until the connection is lost, and then raises `Lost`, possibly in an exception group.
+Each runs until the connection is lost, and then raises `ConnectionLost`, possibly in an exception group.
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ async def _closing(source: AsyncIterator[T]) -> AsyncIterator[AsyncIterator[T]]:
 
 
 async def _expected(connection: RunnerConnection[Request], kind: type[T]) -> T:
-    """The next request, however long it takes. Raises `Lost` if it is of another kind."""
+    """The next request, however long it takes. Raises `ConnectionLost` if it is of another kind."""
     request = await connection.receive(math.inf)
     if not isinstance(request, kind):
         raise connection.lost(f"said {type(request).__name__} where only {kind.__name__} can follow")

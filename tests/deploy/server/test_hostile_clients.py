@@ -15,17 +15,17 @@ from tests.http.hostile.support.crowd import BEHAVIOURS, crowd
 
 CLIENTS: Final = 300
 TRIGGERS: Final = 30
-MORE_AT_MOST_MIB: Final = 20
+MAX_GROWTH_MIB: Final = 20
 END_SECONDS: Final = 5
 
-STAYING, STAYING_ADDRESSES = 3000, 15
+IDLE_CONNECTIONS, IDLE_ADDRESSES = 3000, 15
 
 
 JOBS: Final = {"fibonacci": {"Command": ["/bin/sleep", "3600"]}}
 
 
 @pytest.mark.slow
-def test_among_hundreds_of_hostile_clients_others_are_served_and_the_node_stays_small_and_ends(tmp_path: Path) -> None:
+def test_node_serves_among_hostile_clients(tmp_path: Path) -> None:
     with node(tmp_path, JOBS) as served:
         first = served.trigger("fibonacci")
         before = resident_mib(served)
@@ -33,7 +33,7 @@ def test_among_hundreds_of_hostile_clients_others_are_served_and_the_node_stays_
             runs = {served.trigger("fibonacci") for _ in range(TRIGGERS)}
             listed = served.client.request("GET", "/job/fibonacci").body
             assert {run["Id"] for run in listed} == runs | {first}
-            assert resident_mib(served) < before + MORE_AT_MOST_MIB
+            assert resident_mib(served) < before + MAX_GROWTH_MIB
             served.process.terminate()
             assert served.process.wait(END_SECONDS) == 0
         assert [line for line in served.messages if line.get("level") in ("warning", "error")] == []
@@ -41,18 +41,18 @@ def test_among_hundreds_of_hostile_clients_others_are_served_and_the_node_stays_
 
 @pytest.mark.slow
 @pytest.mark.parametrize("way", ["says nothing", "never ends its body"])
-def test_thousands_who_stay_and_ask_for_nothing_keep_nobody_out_and_take_little(tmp_path: Path, way: str) -> None:
-    with node(tmp_path, JOBS) as served, ExitStack() as staying:
+def test_idle_connections_block_no_client(tmp_path: Path, way: str) -> None:
+    with node(tmp_path, JOBS) as served, ExitStack() as connections:
         served.trigger("fibonacci")
         before = resident_mib(served)
-        for number in range(STAYING):
-            address = f"127.0.1.{number % STAYING_ADDRESSES + 1}"
+        for number in range(IDLE_CONNECTIONS):
+            address = f"127.0.1.{number % IDLE_ADDRESSES + 1}"
             client = socket.create_connection(("127.0.0.1", served.port), source_address=(address, 0))
-            staying.enter_context(client).sendall(BEHAVIOURS[way])
+            connections.enter_context(client).sendall(BEHAVIOURS[way])
             if number % 250 == 0:
                 assert served.client.request("GET", "/health").status == 200
         served.trigger("fibonacci")
-        assert resident_mib(served) < before + MORE_AT_MOST_MIB
+        assert resident_mib(served) < before + MAX_GROWTH_MIB
 
 
 def resident_mib(served: Node) -> float:

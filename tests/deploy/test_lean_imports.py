@@ -18,7 +18,7 @@ import rich.table
 """
 
 
-def test_a_node_loads_nothing_that_draws_tables_and_who_draws_them_still_can() -> None:
+def test_node_loads_no_unused_libraries() -> None:
     done = subprocess.run([sys.executable, "-W", "error", "-c", SERVED], check=True, capture_output=True, text=True)
     assert done.stdout.split() == []
 
@@ -34,7 +34,7 @@ print(*sys.modules)
     assert not {"importlib.metadata", "msgspec", "rich", "trio", "slimjobs.core.configuration.settings"} & {*loaded}
 
 
-def test_framework_is_imported_in_full_if_it_needs_a_hidden_module() -> None:
+def test_framework_can_load_a_hidden_module() -> None:
     code = """
 from slimjobs.http import lean_imports
 lean_imports.UNUSED_BY_SERVER += ("urllib.request",)

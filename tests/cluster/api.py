@@ -10,7 +10,7 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from slimjobs.core.orchestrators.kubernetes.access import KubeconfigAccess, bearer_of
+from slimjobs.core.orchestrators.kubernetes.access import KubeconfigAccess, authorization_header
 
 SECONDS = 15.0
 JSON = "application/json"
@@ -68,7 +68,7 @@ def by_kubeconfig(kubeconfig: Path) -> Iterator[Api]:
     with RESTClientObject(configuration).pool_manager as pool:
 
         def exchange(method: str, path: str, body: str | None, headers: dict[str, str]) -> tuple[int, str, bytes]:
-            if bearer := bearer_of(configuration):
+            if bearer := authorization_header(configuration):
                 headers = {**headers, "Authorization": bearer}
             response = pool.request(method, configuration.host + path, body=body, headers=headers, timeout=SECONDS)
             return response.status, response.headers.get("Content-Type", ""), response.data

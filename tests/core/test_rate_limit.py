@@ -16,7 +16,7 @@ def clock() -> MockClock:
     return MockClock()
 
 
-async def test_each_may_ask_as_often_as_the_rate_says_and_again_later(clock: MockClock) -> None:
+async def test_keyed_limiter_limits_each_key_and_refills(clock: MockClock) -> None:
     rate = KeyedRateLimiter(2, 2)
     taken = []
     for seconds in (0.0, 0.0, 0.0, 0.4, 0.1, 0.1):
@@ -28,7 +28,7 @@ async def test_each_may_ask_as_often_as_the_rate_says_and_again_later(clock: Moc
     assert [rate.try_acquire("a") for _ in range(3)] == [True, True, False]
 
 
-async def test_whoever_leaves_while_it_waits_keeps_nobody_up(autojump_clock: MockClock) -> None:
+async def test_cancelled_acquire_returns_its_token(autojump_clock: MockClock) -> None:
     rate = RateLimiter(10, 1)
     await rate.acquire()
     async with trio.open_nursery() as nursery:
@@ -41,7 +41,7 @@ async def test_whoever_leaves_while_it_waits_keeps_nobody_up(autojump_clock: Moc
     assert trio.current_time() - begun == pytest.approx(0.09)
 
 
-async def test_only_so_many_are_remembered(clock: MockClock) -> None:
+async def test_keyed_limiter_bounds_its_keys(clock: MockClock) -> None:
     rate = KeyedRateLimiter(1, 1)
     assert [rate.try_acquire("first"), rate.try_acquire("first")] == [True, False]
     for at in range(MAX_KEYS):
@@ -60,5 +60,5 @@ async def test_only_so_many_are_remembered(clock: MockClock) -> None:
         ("a pipe", "a pipe"),
     ],
 )
-def test_of_ipv6_a_host_has_a_network_of_addresses(address: str, host: str) -> None:
+def test_host_key_of_ipv6_is_its_network(address: str, host: str) -> None:
     assert host_of(address) == host

@@ -57,16 +57,16 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "silent-watch-is-believed",
         "core/orchestrators/kubernetes/namespace_pods.py",
-        " if now - self._heard_at < MAX_STALE_SECONDS else None",
+        " if now - self._confirmed_at < MAX_STALE_SECONDS else None",
         "",
         (f"{NEIGHBOURS}::test_a_pod_that_never_was_heard_of_again_is_trusted_for_half_a_minute", HISTORY),
     ),
     Mutant(
         "broken-thread-counts-as-a-word",
         "core/orchestrators/kubernetes/watch.py",
-        "                            change = self._change(line)\n                            self._heard()\n",
-        "                            self._heard()\n                            change = self._change(line)\n",
-        ("core/orchestrators/kubernetes/test_authenticator.py::test_a_thread_that_was_lost_confirms_nothing",),
+        "                            change = self._change(line)\n                            self._on_message()\n",
+        "                            self._on_message()\n                            change = self._change(line)\n",
+        ("core/orchestrators/kubernetes/test_authenticator.py::test_lost_watch_confirms_nothing",),
     ),
     Mutant(
         "pod-that-is-ending-is-trusted",
@@ -92,7 +92,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "who-makes-tokens-up-takes-all-turns",
         "core/orchestrators/kubernetes/tokens.py",
-        "is_busy and not self._of_each.try_acquire(address)",
+        "is_busy and not self._per_caller.try_acquire(address)",
         "False",
         (f"{TOKENS}::test_who_makes_tokens_up_takes_no_turns_from_others",),
     ),

@@ -49,12 +49,12 @@ class KeyedRateLimiter:
 
     def __init__(self, per_second: float, burst: float) -> None:
         self._per_second, self._burst = per_second, burst
-        self._rates: dict[str, RateLimiter] = {}
+        self._limiters: dict[str, RateLimiter] = {}
 
-    def try_acquire(self, who: str) -> bool:
+    def try_acquire(self, key: str) -> bool:
         """Take a turn of this key if one is free now."""
-        known = self._rates.pop(who, None)
-        rate = self._rates[who] = RateLimiter(self._per_second, self._burst) if known is None else known
-        if len(self._rates) > MAX_KEYS:
-            del self._rates[next(iter(self._rates))]
-        return rate.try_acquire()
+        known = self._limiters.pop(key, None)
+        limiter = self._limiters[key] = RateLimiter(self._per_second, self._burst) if known is None else known
+        if len(self._limiters) > MAX_KEYS:
+            del self._limiters[next(iter(self._limiters))]
+        return limiter.try_acquire()

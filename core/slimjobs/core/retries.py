@@ -11,13 +11,13 @@ from slimjobs.core.orchestrators.ports import ObservedAttempt
 BACKOFF_LIMIT_EXCEEDED: Final = "BackoffLimitExceeded"
 """The reason for which a run fails whose last attempt did."""
 
-MAX_BACKOFF_SECONDS: Final = 60
+MAX_BACKOFF_FACTOR: Final = 60
 """The longest back-off as a multiple of the first: 10 min of 10 s."""
 
 
 def backoff(failures: int, first_seconds: float) -> float:
     """Seconds between an attempt's end and the next attempt, after so many failures."""
-    return float(first_seconds * min(2 ** min(failures - 1, 6), MAX_BACKOFF_SECONDS))
+    return float(first_seconds * min(2 ** min(failures - 1, 6), MAX_BACKOFF_FACTOR))
 
 
 def describe_attempt(reason: str, exit_code: int | None) -> str:

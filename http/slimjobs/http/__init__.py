@@ -6,7 +6,7 @@ The only package that knows the web framework and its server. It may not know Ku
 Reading order, along the path of a request:
 
 - bytes: `server/`;
-- the caller, its limits and what it can read: `application`, `trust`, `tracing`, `negotiation`;
+- the caller, its limits and what it can read: `application`, `allow_large_frames`, `tracing`, `negotiation`;
 - the route: `framework`, `routes/`, `idempotency`;
 - the body: `schemas/requests`;
 - the answer: `responses`, `problems`, `schemas/responses`.

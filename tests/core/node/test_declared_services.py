@@ -6,7 +6,7 @@ from slimjobs.core.configuration.services import Service
 from slimjobs.core.node.declared_services import Declaration
 
 
-async def test_who_waits_is_told_when_something_else_is_declared() -> None:
+async def test_changed_declaration_cancels_waits() -> None:
     declaration = Declaration({"web": Service(("web",), 8081)})
     with declaration.until_changed() as first:
         declaration.change({"web": Service(("web",), 8081)})

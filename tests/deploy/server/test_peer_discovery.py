@@ -14,7 +14,7 @@ from slimjobs.core.configuration.settings import Settings, read_settings
 from slimjobs.core.orchestrators.kubernetes.stateful_sets import Timeouts
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.peer_discovery import find_peers
-from tests.core.orchestrators.kubernetes.support.api_server import FORBIDDEN, ApiServer, api, no_such, stateful_set
+from tests.core.orchestrators.kubernetes.support.api_server import FORBIDDEN, ApiServer, api, not_found, stateful_set
 from tests.deploy.support.nodes import Node, until
 from tests.deploy.support.pods import pod
 
@@ -76,7 +76,7 @@ async def test_pod_without_ordinal_is_alone(api: ApiServer) -> None:
 
 
 async def test_pod_without_stateful_set_is_alone(api: ApiServer) -> None:
-    api.respond_with(no_such("job"))
+    api.respond_with(not_found("job"))
     assert await peers(api, settings("job-1")) == []
 
 
@@ -111,7 +111,7 @@ async def test_settings_must_suit_several_nodes(api: ApiServer) -> None:
 async def test_node_name_must_match_the_pod(api: ApiServer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("socket.gethostname", lambda: "slimjobs-1")
     assert "'first' is not among the names" in await error_text(api, settings("first"))
-    api.respond_with(no_such("node"), stateful_set())
+    api.respond_with(not_found("node"), stateful_set())
     assert "'node-1' is not among the names" in await error_text(api, settings("node-1"))
     assert [request.path.rpartition("/")[2] for request in api.requests] == ["slimjobs", "node", "slimjobs"]
 
@@ -134,7 +134,7 @@ def test_single_pod_founds_its_cluster(api: ApiServer, tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_single_node_logs_that_it_is_alone(api: ApiServer, tmp_path: Path) -> None:
-    api.respond_with(no_such())
+    api.respond_with(not_found())
     with pod("slimjobs-0", tmp_path / "data", api.service_account, api.environment) as node:
         assert names(node) == ["slimjobs-0"]
         assert len(node.logged("running as a single node")) == 1

@@ -75,11 +75,11 @@ class DeclaredServices:
 
 
 class _Events(AsyncIterator[DiscoveryEvent]):
-    def __init__(self, lookout: ServiceWatch, declaration: Declaration) -> None:
-        self._lookout = lookout
+    def __init__(self, watch: ServiceWatch, declaration: Declaration) -> None:
+        self._watch = watch
         self._declaration = declaration
 
     async def __anext__(self) -> DiscoveryEvent:
         while True:
             with self._declaration.until_changed():
-                return await self._lookout.next(self._declaration.services)
+                return await self._watch.next(self._declaration.services)

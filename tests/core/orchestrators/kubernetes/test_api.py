@@ -37,7 +37,7 @@ PODS = "/api/v1/namespaces/demo/pods"
 PLUGINS = "client.authentication.k8s.io/v1"
 
 
-async def agree(exchange: Exchange) -> None:
+async def respond_ok(exchange: Exchange) -> None:
     await exchange.respond(200, {})
 
 
@@ -49,7 +49,7 @@ async def trickle(exchange: Exchange) -> None:
         await trio.sleep(0.02)
 
 
-async def test_an_answer_that_trickles_is_none_and_keeps_no_thread(tmp_path: Path) -> None:
+async def test_slow_response_times_out_and_leaves_no_thread(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         if exchange.path.endswith("/slow"):
             await trickle(exchange)
@@ -67,15 +67,15 @@ async def test_an_answer_that_trickles_is_none_and_keeps_no_thread(tmp_path: Pat
         assert (await api.call("GET", PODS, timeout_seconds=5)).status == 200
 
 
-async def test_an_answer_that_is_too_long_is_none(tmp_path: Path) -> None:
+async def test_oversized_response_is_an_error(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         await exchange.respond(200, b"x" * 2_000_000)
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         with pytest.raises(ResponseTooLarge, match="more than 1000 bytes"):
             await api.get(PODS, max_bytes=1000)
-        assert len(wire.requests) == 1
-        await wire.until(lambda: wire.open == 0)
+        assert len(server.requests) == 1
+        await server.until(lambda: server.open == 0)
 
 
 @pytest.mark.parametrize(
@@ -87,27 +87,27 @@ async def test_an_answer_that_is_too_long_is_none(tmp_path: Path) -> None:
         b"",
     ],
 )
-async def test_what_is_no_answer_is_told_in_one_line(tmp_path: Path, garbage: bytes) -> None:
+async def test_invalid_response_gives_one_line_error(tmp_path: Path, garbage: bytes) -> None:
     async def script(exchange: Exchange) -> None:
         await exchange.send(garbage)
         raise trio.BrokenResourceError
 
     async with client_of(script, tmp_path) as (_, api):
-        with pytest.raises(NoResponse) as told:
+        with pytest.raises(NoResponse) as raised:
             await api.call("GET", PODS)
-        assert str(told.value)
-        assert "\n" not in str(told.value)
+        assert str(raised.value)
+        assert "\n" not in str(raised.value)
 
 
-async def test_credentials_that_are_refused_are_loaded_once_more(tmp_path: Path) -> None:
+async def test_rejected_credentials_are_reloaded_once(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         good = exchange.headers["authorization"] == "Bearer second"
         (tmp_path / "token").write_text("second")
         await exchange.respond(200 if good else 401, {})
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         assert (await api.call("GET", PODS)).status == 200
-        assert [asked.headers["authorization"] for asked in wire.requests] == ["Bearer first", "Bearer second"]
+        assert [request.headers["authorization"] for request in server.requests] == ["Bearer first", "Bearer second"]
 
 
 def plugin_in(directory: Path) -> dict[str, object]:
@@ -122,7 +122,7 @@ def issue(directory: Path, token: str, expiry: str = "2999-01-01T00:00:00Z") -> 
     )
 
 
-async def test_a_plugin_that_fails_for_a_while_is_asked_again_and_nothing_is_sent_anonymously(tmp_path: Path) -> None:
+async def test_failing_plugin_is_retried_never_anonymous(tmp_path: Path) -> None:
     valid = "Bearer first"
 
     async def script(exchange: Exchange) -> None:
@@ -143,13 +143,11 @@ async def test_a_plugin_that_fails_for_a_while_is_asked_again_and_nothing_is_sen
         assert (await api.call("GET", PODS)).status == 200
 
 
-async def test_a_token_that_is_due_is_replaced_before_it_is_refused(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_token_is_renewed_before_it_expires(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(client, "TOKEN_SECONDS", 0.0)
     issue(tmp_path, "first", expiry="2000-01-01T00:00:00Z")
     async with (
-        scripted_server(agree) as (server, address),
+        scripted_server(respond_ok) as (server, address),
         open_api(access_to(address, tmp_path, plugin_in(tmp_path))) as api,
     ):
         await api.call("GET", PODS)
@@ -158,7 +156,7 @@ async def test_a_token_that_is_due_is_replaced_before_it_is_refused(
     assert [each.headers["authorization"] for each in server.requests] == ["Bearer first", "Bearer second"]
 
 
-async def test_a_user_with_a_certificate_shows_it(tmp_path: Path) -> None:
+async def test_client_certificate_is_presented(tmp_path: Path) -> None:
     authority = Authority(tmp_path)
     server, user = authority.files("localhost"), authority.files(common_name="admin")
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=server.authority)
@@ -179,16 +177,16 @@ async def test_a_user_with_a_certificate_shows_it(tmp_path: Path) -> None:
         nursery.cancel_scope.cancel()
 
 
-async def test_a_user_without_any_credentials_is_anonymous(tmp_path: Path) -> None:
-    async with scripted_server(agree) as (server, address), open_api(access_to(address, tmp_path, {})) as api:
+async def test_user_without_credentials_is_anonymous(tmp_path: Path) -> None:
+    async with scripted_server(respond_ok) as (server, address), open_api(access_to(address, tmp_path, {})) as api:
         assert (await api.call("GET", PODS)).status == 200
     assert "authorization" not in server.requests[0].headers
 
 
-async def test_calls_beyond_the_burst_wait_for_their_turn(tmp_path: Path) -> None:
+async def test_calls_beyond_the_burst_wait(tmp_path: Path) -> None:
     async with (
-        scripted_server(agree) as (_, address),
-        open_api(access_to(address, tmp_path), per_second=20, after_a_pause=2) as api,
+        scripted_server(respond_ok) as (_, address),
+        open_api(access_to(address, tmp_path), per_second=20, burst=2) as api,
     ):
         begun = trio.current_time()
         for _ in range(12):
@@ -196,33 +194,31 @@ async def test_calls_beyond_the_burst_wait_for_their_turn(tmp_path: Path) -> Non
         assert trio.current_time() - begun >= 10 / 20
 
 
-async def test_who_is_refused_with_both_is_told_so(tmp_path: Path) -> None:
+async def test_second_401_is_returned(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         await exchange.respond(401, {"message": "Unauthorized"})
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         assert (await api.call("GET", PODS)).status == 401
-        assert len(wire.requests) == 2
+        assert len(server.requests) == 2
 
 
-async def test_connections_are_kept_and_one_that_was_closed_meanwhile_costs_nothing(tmp_path: Path) -> None:
+async def test_idle_connections_are_reused_or_replaced(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         await exchange.respond(200, {})
         if exchange.path.endswith("/last"):
             raise trio.BrokenResourceError
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         await api.call("GET", PODS)
         await api.call("GET", f"{PODS}/last")
-        await wire.until(lambda: wire.open == 0)
+        await server.until(lambda: server.open == 0)
         assert (await api.call("GET", PODS)).status == 200
-        assert wire.open == 1
-    assert wire.open == 0, "a client that ends closes what it has"
+        assert server.open == 1
+    assert server.open == 0, "a client that ends closes what it has"
 
 
-async def test_a_server_that_falls_silent_costs_one_call_and_not_one_for_each_connection(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_silent_server_fails_only_one_call(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(client, "IDLE_TIMEOUT_SECONDS", 0.1)
     silent = set[object]()
 
@@ -238,41 +234,41 @@ async def test_a_server_that_falls_silent_costs_one_call_and_not_one_for_each_co
         async with trio.open_nursery() as nursery:
             for _ in range(MAX_CONCURRENT_CALLS):
                 nursery.start_soon(api.call, "GET", PODS)
-        silent.update(asked.connection for asked in served.requests)
+        silent.update(request.connection for request in served.requests)
         assert len(silent) == MAX_CONCURRENT_CALLS
         with pytest.raises(NoResponse):
             await api.call("GET", PODS, timeout_seconds=0.2)
         assert (await api.call("GET", PODS)).status == 200
 
 
-async def test_who_leaves_costs_nobody_else_a_connection_or_the_credentials(tmp_path: Path) -> None:
+async def test_cancelled_call_keeps_pool_and_credentials(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         if exchange.path.endswith("/slow"):
             await exchange.until_closed()
         (tmp_path / "token").write_text("second")
         await exchange.respond(200, {})
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(api.call, "GET", f"{PODS}/slow")
-            await wire.until(lambda: len(wire.requests) == 1)
+            await server.until(lambda: len(server.requests) == 1)
             await api.call("GET", PODS)
             nursery.cancel_scope.cancel()
         await api.call("GET", PODS)
-        assert wire.requests[2].connection is wire.requests[1].connection
-        assert wire.requests[2].headers["authorization"] == "Bearer first"
+        assert server.requests[2].connection is server.requests[1].connection
+        assert server.requests[2].headers["authorization"] == "Bearer first"
 
 
-async def test_an_answer_to_nothing_is_not_taken_for_that_to_the_next_request(tmp_path: Path) -> None:
+async def test_unsolicited_response_is_discarded(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
-        answer = b"HTTP/1.1 %d Said\r\nContent-Length: 2\r\n\r\n{}"
-        await exchange.send(answer % 200 + answer % 408)
+        response = b"HTTP/1.1 %d Said\r\nContent-Length: 2\r\n\r\n{}"
+        await exchange.send(response % 200 + response % 408)
 
     async with client_of(script, tmp_path) as (_, api):
         assert [(await api.call("GET", PODS)).status for _ in range(3)] == [200, 200, 200]
 
 
-async def test_whoever_wakes_up_behind_the_end_of_its_patience_is_told_that_there_is_no_answer(tmp_path: Path) -> None:
+async def test_wakeup_after_deadline_raises_no_response(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         await exchange.respond(200, {})
 
@@ -281,34 +277,34 @@ async def test_whoever_wakes_up_behind_the_end_of_its_patience_is_told_that_ther
             await api.get(PODS, timeout_seconds=-0.001)
 
 
-async def test_what_can_be_asked_again_is_asked_until_there_is_an_answer(tmp_path: Path) -> None:
-    told = iter([(500, ()), (429, ("Retry-After: 1",)), (503, ()), (404, ())])
+async def test_get_is_retried(tmp_path: Path) -> None:
+    statuses = iter([(500, ()), (429, ("Retry-After: 1",)), (503, ()), (404, ())])
 
     async def script(exchange: Exchange) -> None:
-        status, headers = next(told)
+        status, headers = next(statuses)
         await exchange.respond(status, {}, *headers)
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         begun = trio.current_time()
         assert await api.get(PODS) == ApiResponse(404, b"{}")
         assert trio.current_time() - begun > 1
-        assert len(wire.requests) == 4
+        assert len(server.requests) == 4
 
 
-async def test_what_may_have_been_done_is_never_asked_again(tmp_path: Path) -> None:
+async def test_write_is_never_retried(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         raise trio.BrokenResourceError
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         with pytest.raises(NoResponse):
             await api.call("POST", PODS, {"kind": "Pod"})
-        assert len(wire.requests) == 1
+        assert len(server.requests) == 1
 
 
 # Streams ------------------------------------------------------------------------------------------------------------
 
 
-async def test_a_stream_that_nobody_waits_for_any_more_is_closed_when_it_begins(tmp_path: Path) -> None:
+async def test_abandoned_stream_is_closed(tmp_path: Path) -> None:
     left = trio.Event()
 
     async def script(exchange: Exchange) -> None:
@@ -316,17 +312,15 @@ async def test_a_stream_that_nobody_waits_for_any_more_is_closed_when_it_begins(
         await exchange.send(CHUNKED)
         await exchange.until_closed()
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         with trio.move_on_after(0.1):
             async with api.stream(PODS, idle_seconds=5):
                 raise AssertionError("it has not begun")
         left.set()
-        await wire.until(lambda: bool(wire.requests) and wire.open == 0)
+        await server.until(lambda: bool(server.requests) and server.open == 0)
 
 
-async def test_a_stream_that_may_be_silent_for_ever_must_begin_in_time(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_stream_head_has_a_timeout(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "HEAD_SECONDS", 0.2)
 
     async def script(exchange: Exchange) -> None:
@@ -337,43 +331,43 @@ async def test_a_stream_that_may_be_silent_for_ever_must_begin_in_time(
         await exchange.until_closed()
 
     async with client_of(script, tmp_path) as (_, api):
-        async with api.stream(f"{PODS}/a/log", idle_seconds=None) as pieces:
-            assert await anext(pieces) == b"late"
+        async with api.stream(f"{PODS}/a/log", idle_seconds=None) as chunks:
+            assert await anext(chunks) == b"late"
         with pytest.raises(NoResponse, match="no complete answer within"):
             async with api.stream(PODS, idle_seconds=None):
                 raise AssertionError("it has not begun")
 
 
-async def test_a_stream_that_is_silent_for_too_long_is_over(tmp_path: Path) -> None:
+async def test_idle_stream_times_out(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         await exchange.send(CHUNKED)
         await exchange.chunk(b"first")
         await exchange.until_closed()
 
-    async with client_of(script, tmp_path) as (wire, api):
-        async with api.stream(PODS, idle_seconds=0.2) as pieces:
-            assert await anext(pieces) == b"first"
+    async with client_of(script, tmp_path) as (server, api):
+        async with api.stream(PODS, idle_seconds=0.2) as chunks:
+            assert await anext(chunks) == b"first"
             with pytest.raises(NoResponse, match="nothing came for"):
-                await anext(pieces)
-        await wire.until(lambda: wire.open == 0)
+                await anext(chunks)
+        await server.until(lambda: server.open == 0)
 
 
-async def test_whoever_leaves_in_the_middle_of_a_stream_leaves_nothing_open(tmp_path: Path) -> None:
+async def test_cancelled_stream_closes_its_connection(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         await exchange.send(CHUNKED)
         await exchange.chunk(b"first")
         await exchange.until_closed()
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         with trio.move_on_after(0.2) as scope:
-            async with api.stream(PODS, idle_seconds=30) as pieces:
-                assert await anext(pieces) == b"first"
-                await anext(pieces)
+            async with api.stream(PODS, idle_seconds=30) as chunks:
+                assert await anext(chunks) == b"first"
+                await anext(chunks)
         assert scope.cancelled_caught
-        await wire.until(lambda: wire.open == 0)
+        await server.until(lambda: server.open == 0)
 
 
-async def test_a_refused_stream_says_why_and_when_to_ask_again(tmp_path: Path) -> None:
+async def test_rejected_stream_has_reason_and_retry_after(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         await exchange.respond(429, {"reason": "TooManyRequests", "message": "later"}, "Retry-After: 7")
 
@@ -399,7 +393,7 @@ class HangingAccess:
         return Configuration(host="http://127.0.0.1:1")
 
 
-async def test_of_a_plugin_that_hangs_there_is_one_and_nobody_waits_for_it_too_long() -> None:
+async def test_hanging_plugin_runs_once_and_times_out() -> None:
     access = HangingAccess()
     async with open_api(access) as api:
         for _ in range(3):
@@ -421,18 +415,18 @@ class MovingAccess:
         return Configuration(host=self.addresses.pop(0))
 
 
-async def test_a_server_that_moved_is_found_though_its_old_address_is_silent(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_moved_server_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     async def connect_unless_silent(target: Target) -> ApiConnection:
         if target.host == "before.invalid":
             await trio.sleep_forever()
         return await connect(target)
 
-    async def answer(exchange: Exchange) -> None:
+    async def response(exchange: Exchange) -> None:
         await exchange.respond(200, {})
 
     monkeypatch.setattr("slimjobs.core.orchestrators.kubernetes.client.CONNECT_SECONDS", 0.1)
     monkeypatch.setattr("slimjobs.core.orchestrators.kubernetes.client.connect", connect_unless_silent)
-    async with scripted_server(answer) as (_, address), open_api(MovingAccess(address)) as api:
+    async with scripted_server(response) as (_, address), open_api(MovingAccess(address)) as api:
         with pytest.raises(NoResponse, match=r"no connection within 0\.1 s"):
             await api.call("GET", PODS)
         assert (await api.call("GET", PODS)).status == 200
@@ -442,44 +436,42 @@ async def test_a_server_that_moved_is_found_though_its_old_address_is_silent(mon
 
 
 @pytest.mark.parametrize(("no_proxy", "is_direct"), [("", False), ("127.0.0.1", True)])
-async def test_a_proxy_is_asked_for_the_connection_unless_the_address_is_excepted(
+async def test_proxy_is_used_unless_excluded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, no_proxy: str, is_direct: bool
 ) -> None:
-    async def answer(exchange: Exchange) -> None:
+    async def response(exchange: Exchange) -> None:
         await exchange.respond(200, {"method": exchange.method, "path": exchange.path})
 
-    async with scripted_server(answer) as (proxy, address):
+    async with scripted_server(response) as (proxy, address):
         monkeypatch.setenv("http_proxy", address)
         monkeypatch.setenv("no_proxy", no_proxy)
-        async with client_of(answer, tmp_path) as (server, api):
+        async with client_of(response, tmp_path) as (server, api):
             assert (await api.call("GET", PODS)).status == 200
-            asked = server if is_direct else proxy
+            request = server if is_direct else proxy
             assert [each.method for each in proxy.requests] == ([] if is_direct else ["CONNECT", "GET"])
-            assert asked.requests[-1].path == PODS
+            assert request.requests[-1].path == PODS
 
 
-async def test_the_password_of_a_proxy_goes_to_it_alone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_proxy_password_goes_only_to_the_proxy(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("no_proxy", "")
-    async with scripted_server(agree) as (proxy, address):
+    async with scripted_server(respond_ok) as (proxy, address):
         monkeypatch.setenv("http_proxy", address.replace("//", "//user:p%40ss@"))
-        async with client_of(agree, tmp_path) as (_, api):
+        async with client_of(respond_ok, tmp_path) as (_, api):
             await api.call("GET", PODS)
     assert [each.headers.get("proxy-authorization") for each in proxy.requests] == ["Basic dXNlcjpwQHNz", None]
 
 
 @pytest.mark.parametrize("url", ["https://user:secret@127.0.0.1:1", "http://user:secret", "http://user:secret@[x"])
-async def test_a_proxy_that_cannot_be_used_is_told_without_its_password(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, url: str
-) -> None:
+async def test_proxy_error_omits_the_password(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, url: str) -> None:
     monkeypatch.setenv("no_proxy", "")
     monkeypatch.setenv("http_proxy", url)
-    async with client_of(agree, tmp_path) as (_, api):
-        with pytest.raises(NoResponse, match="the proxy is not supported") as told:
+    async with client_of(respond_ok, tmp_path) as (_, api):
+        with pytest.raises(NoResponse, match="the proxy is not supported") as raised:
             await api.call("GET", PODS)
-    assert "secret" not in str(told.value)
+    assert "secret" not in str(raised.value)
 
 
-async def test_what_is_counted_is_what_rbac_calls_it(tmp_path: Path) -> None:
+async def test_requests_are_counted_by_rbac_verb(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         await exchange.respond(404, {})
 
@@ -503,7 +495,7 @@ async def test_what_is_counted_is_what_rbac_calls_it(tmp_path: Path) -> None:
         }
 
 
-async def test_how_long_answers_took_is_counted_by_verb_and_by_what_they_were(tmp_path: Path) -> None:
+async def test_durations_are_recorded_by_verb_and_status(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         if exchange.path.endswith("/silent"):
             await trio.sleep_forever()

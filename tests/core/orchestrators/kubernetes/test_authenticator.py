@@ -41,7 +41,7 @@ class ApiServer:
         self._watch: Exchange | None = None
         self._watched = trio.Event()
 
-    async def answer(self, exchange: Exchange) -> None:
+    async def respond(self, exchange: Exchange) -> None:
         where = urlsplit(exchange.path)
         assert where.path == "/api/v1/namespaces/demo/pods"
         assert parse_qs(where.query)["fieldSelector"] == [FIELD_SELECTOR]
@@ -58,7 +58,7 @@ class ApiServer:
             if self.refusals == 2:
                 self.refused_twice.set()
 
-    async def tell(self, kind: str, version: int, **changed: Any) -> None:
+    async def send_event(self, kind: str, version: int, **changed: Any) -> None:
         """Send this in the watch, as soon as there is one."""
         with trio.fail_after(20):
             await self._watched.wait()
@@ -67,84 +67,82 @@ class ApiServer:
 
 
 @asynccontextmanager
-async def insiders_of(server: ApiServer, directory: Path) -> AsyncIterator[KubernetesAuthenticator]:
-    async with client_of(server.answer, directory) as (_, api), open_authenticator(api, "demo") as insiders:
-        yield insiders
+async def authenticator_for(server: ApiServer, directory: Path) -> AsyncIterator[KubernetesAuthenticator]:
+    async with client_of(server.respond, directory) as (_, api), open_authenticator(api, "demo") as authenticator:
+        yield authenticator
 
 
-async def until(insiders: KubernetesAuthenticator, address: str, is_inside: bool) -> None:
+async def until(authenticator: KubernetesAuthenticator, address: str, is_inside: bool) -> None:
     """Wait until the address is an insider's, or is not."""
     with trio.fail_after(20):
         while True:
-            if insiders.has_address(address) is is_inside:
+            if authenticator.has_address(address) is is_inside:
                 return
             await trio.sleep(0.01)
 
 
-async def until_watching(insiders: KubernetesAuthenticator, server: ApiServer) -> None:
+async def until_watching(authenticator: KubernetesAuthenticator, server: ApiServer) -> None:
     """Wait until a change has come through the watch. Before that, a jump of the clock would time its request out."""
-    await server.tell("ADDED", 2, **pod("first-change", "10.9.9.9"))
-    await until(insiders, "10.9.9.9", True)
+    await server.send_event("ADDED", 2, **pod("first-change", "10.9.9.9"))
+    await until(authenticator, "10.9.9.9", True)
 
 
-async def test_pods_are_known_as_they_come_and_go(tmp_path: Path) -> None:
+async def test_pods_are_tracked(tmp_path: Path) -> None:
     server = ApiServer(pod("a"))
-    async with insiders_of(server, tmp_path) as insiders:
-        assert not insiders.has_address(ADDRESS)  # nothing was received yet
-        await until(insiders, ADDRESS, True)
-        await server.tell("ADDED", 2, **pod("b", "fd00::2"))
-        await until(insiders, "fd00::2", True)
-        await server.tell("MODIFIED", 3, **pod("b", "fd00::2", deletionTimestamp="2026-12-17T14:00:00Z"))
-        await until(insiders, "fd00::2", False)
-        await server.tell("DELETED", 4, **pod("a"))
-        await until(insiders, ADDRESS, False)
+    async with authenticator_for(server, tmp_path) as authenticator:
+        assert not authenticator.has_address(ADDRESS)  # nothing was received yet
+        await until(authenticator, ADDRESS, True)
+        await server.send_event("ADDED", 2, **pod("b", "fd00::2"))
+        await until(authenticator, "fd00::2", True)
+        await server.send_event("MODIFIED", 3, **pod("b", "fd00::2", deletionTimestamp="2026-12-17T14:00:00Z"))
+        await until(authenticator, "fd00::2", False)
+        await server.send_event("DELETED", 4, **pod("a"))
+        await until(authenticator, ADDRESS, False)
 
 
-async def test_what_is_silent_for_half_a_minute_vouches_for_nobody(
-    tmp_path: Path, clock: trio.testing.MockClock
-) -> None:
+async def test_silent_watch_trusts_no_pod(tmp_path: Path, clock: trio.testing.MockClock) -> None:
     server = ApiServer(pod("a"))
-    async with insiders_of(server, tmp_path) as insiders:
-        await until_watching(insiders, server)
+    async with authenticator_for(server, tmp_path) as authenticator:
+        await until_watching(authenticator, server)
         clock.jump(MAX_STALE_SECONDS / 2)
-        await server.tell("BOOKMARK", 5)
-        await server.tell("ADDED", 6, **pod("b", "10.1.1.2"))
-        await until(insiders, "10.1.1.2", True)
+        await server.send_event("BOOKMARK", 5)
+        await server.send_event("ADDED", 6, **pod("b", "10.1.1.2"))
+        await until(authenticator, "10.1.1.2", True)
         clock.jump(MAX_STALE_SECONDS / 2)
-        assert insiders.has_address(ADDRESS)
+        assert authenticator.has_address(ADDRESS)
         clock.jump(MAX_STALE_SECONDS / 2)
-        assert not insiders.has_address(ADDRESS)
-        await server.tell("BOOKMARK", 7)
-        await until(insiders, ADDRESS, True)
+        assert not authenticator.has_address(ADDRESS)
+        await server.send_event("BOOKMARK", 7)
+        await until(authenticator, ADDRESS, True)
 
 
-async def test_a_thread_that_was_lost_is_taken_up_with_a_whole_list(
+async def test_lost_watch_relists(
     tmp_path: Path, clock: trio.testing.MockClock, capsys: pytest.CaptureFixture[str]
 ) -> None:
     server = ApiServer(pod("a"), pod("b", "10.1.1.2"))
-    async with insiders_of(server, tmp_path) as insiders:
-        await until(insiders, ADDRESS, True)
+    async with authenticator_for(server, tmp_path) as authenticator:
+        await until(authenticator, ADDRESS, True)
         server.pods.pop()
         server.may_list = False
-        await server.tell("ERROR", 2, code=410, message="too old resource version")
+        await server.send_event("ERROR", 2, code=410, message="too old resource version")
         await server.refused_twice.wait()
-        assert insiders.has_address(ADDRESS)  # until the silence lasts too long
+        assert authenticator.has_address(ADDRESS)  # until the silence lasts too long
         clock.jump(MAX_STALE_SECONDS)
-        assert not insiders.has_address(ADDRESS)
+        assert not authenticator.has_address(ADDRESS)
         server.may_list = True
-        await until(insiders, ADDRESS, True)
-        assert not insiders.has_address("10.1.1.2")
+        await until(authenticator, ADDRESS, True)
+        assert not authenticator.has_address("10.1.1.2")
     assert "pods is forbidden" in capsys.readouterr().out
 
 
-async def test_a_thread_that_was_lost_confirms_nothing(tmp_path: Path, clock: trio.testing.MockClock) -> None:
+async def test_lost_watch_confirms_nothing(tmp_path: Path, clock: trio.testing.MockClock) -> None:
     server = ApiServer(pod("a"))
-    async with insiders_of(server, tmp_path) as insiders:
-        await until_watching(insiders, server)
-        assert insiders.has_address(ADDRESS)
+    async with authenticator_for(server, tmp_path) as authenticator:
+        await until_watching(authenticator, server)
+        assert authenticator.has_address(ADDRESS)
         clock.jump(MAX_STALE_SECONDS - 5)
         server.may_list = False
-        await server.tell("ERROR", 3, code=410, message="too old resource version")
+        await server.send_event("ERROR", 3, code=410, message="too old resource version")
         await server.refused_twice.wait()
         clock.jump(5)
-        assert not insiders.has_address(ADDRESS)
+        assert not authenticator.has_address(ADDRESS)

@@ -91,7 +91,7 @@ def definition(written: Mapping[str, Any]) -> Definition:
     return found.definition
 
 
-def test_the_cron_job_that_slimfaas_documents() -> None:
+def test_documented_cron_job_is_read() -> None:
     found = definition(FIBONACCI)
     assert msgspec.structs.replace(found, pod_template=None) == Definition(
         image="axaguildev/fibonacci-batch:latest",
@@ -124,11 +124,11 @@ def test_the_cron_job_that_slimfaas_documents() -> None:
         (f"{JOB}|template|spec|restartPolicy", "OnFailure", "restart_policy", RestartPolicy.ON_FAILURE),
     ],
 )
-def test_a_field_and_what_it_becomes(path: str, value: object, field: str, expected: object) -> None:
+def test_fields_map_to_the_definition(path: str, value: object, field: str, expected: object) -> None:
     assert getattr(definition(changed(path, value)), field) == expected
 
 
-def test_every_kind_of_variable() -> None:
+def test_all_variable_kinds_are_read() -> None:
     variables: list[dict[str, Any]] = [
         {"name": "PLAIN", "value": "1"},
         {"name": "EMPTY"},
@@ -146,7 +146,7 @@ def test_every_kind_of_variable() -> None:
     assert [variable.name for variable in found] == [variable["name"] for variable in variables]
 
 
-def test_the_whole_pod_template_is_kept() -> None:
+def test_pod_template_is_kept() -> None:
     sidecar = {"name": "side", "image": "side:1"}
     written = changed(f"{JOB}|template|spec|serviceAccountName", "batch")
     written["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"].append(sidecar)
@@ -156,7 +156,7 @@ def test_the_whole_pod_template_is_kept() -> None:
     assert (pod["serviceAccountName"], pod["containers"][1]) == ("batch", sidecar)
 
 
-def test_schedules_come_from_their_annotation_never_from_the_cron_job_itself() -> None:
+def test_schedules_come_only_from_the_annotation() -> None:
     assert found_definition(read(FIBONACCI)).schedules == ()
     text = '[{"Schedule": "0 3 * * *", "Args": ["42"]}, {"Schedule": "@hourly", "TimeZone": "Europe/Paris"},]'
     first, second = found_definition(read(changed(f"{NOTE}|SlimFaas/Schedules", text))).schedules
@@ -165,7 +165,7 @@ def test_schedules_come_from_their_annotation_never_from_the_cron_job_itself() -
 
 
 @pytest.mark.parametrize(
-    ("path", "value", "said"),
+    ("path", "value", "expected"),
     [
         ("metadata|name", "ab", "metadata.name: a job's name has 3 to 30"),
         ("metadata|name", "a.b.c", "metadata.name: a job's name has 3 to 30"),
@@ -194,14 +194,14 @@ def test_schedules_come_from_their_annotation_never_from_the_cron_job_itself() -
         ),
     ],
 )
-def test_what_is_wrong_is_told_with_its_place(path: str, value: object, said: str) -> None:
+def test_error_names_its_path(path: str, value: object, expected: str) -> None:
     found = found_definition(read(changed(path, value)))
     assert found.definition is None
     [problem] = found.problems
-    assert problem.startswith(said)
+    assert problem.startswith(expected)
 
 
-def test_everything_that_is_wrong_is_told_at_once() -> None:
+def test_all_errors_are_reported() -> None:
     written = changed("spec|suspend", False)
     written["metadata"] |= {"name": "x", "annotations": {"SlimFaas/Job": "true", "SlimFaas/NumberParallelJob": "x"}}
     assert len(found_definition(read(written)).problems) == 3
@@ -210,11 +210,11 @@ def test_everything_that_is_wrong_is_told_at_once() -> None:
 @pytest.mark.parametrize(
     ("value", "declares"), [("true", True), ("True", True), ("false", False), ("", False), (None, False)]
 )
-def test_only_who_says_so_declares_a_job(value: str | None, declares: bool) -> None:
+def test_only_annotated_cron_job_declares_a_job(value: str | None, declares: bool) -> None:
     assert read(changed(f"{NOTE}|SlimFaas/Job", value)).declares is declares
 
 
-def test_one_without_anything_in_it_is_broken_and_not_the_end() -> None:
+def test_empty_cron_job_is_invalid() -> None:
     assert found_definition(read({"metadata": {"name": "empty"}})).definition is None
     assert found_definition(read({"metadata": {"name": "text"}, "spec": "no"})).definition is None
 
@@ -226,6 +226,6 @@ def test_allowed_overrides_come_from_an_annotation(written, allowed):
     assert definition(changed(f"{NOTE}|SlimFaas/AllowedOverrides", written)).allowed_overrides == allowed
 
 
-def test_invalid_allowed_override_is_reported_at_its_annotation():
+def test_invalid_override_names_its_annotation():
     [problem] = found_definition(read(changed(f"{NOTE}|SlimFaas/AllowedOverrides", "Args,Command"))).problems
     assert problem.startswith("the annotation SlimFaas/AllowedOverrides[1]: 'Command' is not a key")

@@ -53,21 +53,21 @@ async def jobs(api: FakeApi, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
 
 
 def writes(api: FakeApi) -> list[str]:
-    return [asked.method for asked in api.requests if asked.method != "GET"]
+    return [request.method for request in api.requests if request.method != "GET"]
 
 
-async def test_a_job_is_not_deleted_before_its_controller_has_confirmed(
+async def test_delete_waits_for_the_controller(
     api: FakeApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(fencing, "CONFIRMATION_SECONDS", 0.3)
-    said = f"the Job controller has not yet confirmed that {NAME} creates no more pods"
-    assert await jobs.carry_out(DELETE) == Unavailable(said)
+    message = f"the Job controller has not yet confirmed that {NAME} creates no more pods"
+    assert await jobs.carry_out(DELETE) == Unavailable(message)
     assert writes(api) == ["PATCH"]
     metadata = {"uid": UID, "annotations": {"SlimFaas/FencedAtVersion": "7"}}
     assert api.requests[1].body == {"metadata": metadata, "spec": {"activeDeadlineSeconds": 0}}
 
 
-async def test_only_a_few_deletions_wait_for_the_controller(
+async def test_concurrent_waits_are_bounded(
     api: FakeApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(fencing, "CONFIRMATION_SECONDS", 2 * SECONDS)
@@ -83,7 +83,7 @@ async def test_only_a_few_deletions_wait_for_the_controller(
 
 
 @pytest.mark.parametrize(("change", "job"), [("MODIFIED", FAILING), ("DELETED", fenced())])
-async def test_the_confirmation_is_watched_for(
+async def test_confirmation_arrives_by_watch(
     api: FakeApi, jobs: KubernetesJobs, change: str, job: Mapping[str, object]
 ) -> None:
     async with trio.open_nursery() as nursery:
@@ -92,12 +92,12 @@ async def test_the_confirmation_is_watched_for(
     assert writes(api) == ["PATCH", "DELETE"]
 
 
-async def test_the_confirmation_may_come_before_the_watch(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_confirmation_may_precede_the_watch(api: FakeApi, jobs: KubernetesJobs) -> None:
     api.responses["GET", JOBS] = listing(FAILING)
     assert await jobs.carry_out(DELETE) == Accepted()
 
 
-async def test_a_job_that_has_ended_takes_one_write(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_finished_job_needs_one_write(api: FakeApi, jobs: KubernetesJobs) -> None:
     api.responses["GET", PATH] = CannedResponse(200, job_json(condition("Complete")))
     assert await jobs.carry_out(DELETE) == Accepted()
     assert writes(api) == ["DELETE"]
@@ -106,7 +106,7 @@ async def test_a_job_that_has_ended_takes_one_write(api: FakeApi, jobs: Kubernet
 
 
 @pytest.mark.parametrize(
-    "answer",
+    "response",
     [
         CannedResponse(200, fenced(suspend=True)),
         CannedResponse(200, fenced(managedBy="example.com/another")),
@@ -116,21 +116,22 @@ async def test_a_job_that_has_ended_takes_one_write(api: FakeApi, jobs: Kubernet
         refused(422, "Invalid", "a policy denied the request"),
     ],
 )
-async def test_a_confirmation_that_cannot_come_is_not_waited_for(
-    api: FakeApi, jobs: KubernetesJobs, answer: CannedResponse
+async def test_impossible_confirmation_is_not_awaited(
+    api: FakeApi, jobs: KubernetesJobs, response: CannedResponse
 ) -> None:
-    api.responses["PATCH", PATH] = answer
+    api.responses["PATCH", PATH] = response
     assert await jobs.carry_out(DELETE) == Accepted()
     assert (writes(api), api.lists(JOBS)) == (["PATCH", "DELETE"], 0)
 
 
 @pytest.mark.parametrize(
-    ("asked", "status"), [(("PATCH", PATH), 404), (("PATCH", PATH), 429), (("PATCH", PATH), 500), (("GET", JOBS), 403)]
+    ("request", "status"),
+    [(("PATCH", PATH), 404), (("PATCH", PATH), 429), (("PATCH", PATH), 500), (("GET", JOBS), 403)],
 )
-async def test_a_failure_that_may_pass_deletes_nothing(
-    api: FakeApi, jobs: KubernetesJobs, asked: tuple[str, str], status: int
+async def test_transient_failure_deletes_nothing(
+    api: FakeApi, jobs: KubernetesJobs, request: tuple[str, str], status: int
 ) -> None:
-    api.responses[asked] = refused(status, "", "not now")
+    api.responses[request] = refused(status, "", "not now")
     outcome = await jobs.carry_out(DELETE)
     assert isinstance(outcome, Unavailable)
     assert "not now" in outcome.detail

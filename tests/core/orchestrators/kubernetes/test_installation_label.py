@@ -65,14 +65,14 @@ def finished_job(**spec):
     return summarize_job(msgspec.json.decode(msgspec.json.encode(written), type=JobObject))
 
 
-def listed(view, jobs):
-    view.replace_jobs(jobs)
-    view.replace_pods((), ms(100))
-    return view.listed()
+def listed(cache, jobs):
+    cache.replace_jobs(jobs)
+    cache.replace_pods((), ms(100))
+    return cache.listed()
 
 
 @pytest.mark.parametrize("installation", ["blue", ""])
-def test_job_and_pods_have_the_installation_and_never_the_templates(installation):
+def test_installation_label_overrides_the_template(installation):
     template = msgspec.json.encode({"metadata": {"labels": {INSTALLATION: "green"}}})
     job = manifest(Job(NAME, CLUSTER, RUN, "fibonacci", "", Definition(pod_template=template)), installation)
     for metadata in (job["metadata"], job["spec"]["template"]["metadata"]):
@@ -80,20 +80,20 @@ def test_job_and_pods_have_the_installation_and_never_the_templates(installation
 
 
 def test_finished_job_shows_installation_end_and_later_ttl():
-    view = ObjectCache()
-    [job] = listed(view, [finished_job()]).jobs
+    cache = ObjectCache()
+    [job] = listed(cache, [finished_job()]).jobs
     assert (job.installation, job.ended_at_ms, job.ttl_seconds) == ("blue", ms(50), None)
-    assert view.put_job(finished_job(ttlSecondsAfterFinished=600)).job.ttl_seconds == 600
-    assert view.put_job(finished_job(ttlSecondsAfterFinished=600)) is None
+    assert cache.put_job(finished_job(ttlSecondsAfterFinished=600)).job.ttl_seconds == 600
+    assert cache.put_job(finished_job(ttlSecondsAfterFinished=600)) is None
 
 
-async def test_own_jobs_are_observed_whatever_their_installation(tmp_path):
+async def test_own_jobs_of_any_installation_are_observed(tmp_path):
     async with jobs_of(api_with([job_and_pod(0, "renamed")]), tmp_path, lambda: Ownership(CLUSTER, "blue")) as jobs:
         [job] = (await next_list(jobs.observe())).jobs
     assert (job.phase, len(job.attempts)) == (Phase.SUCCEEDED, 1)
 
 
-async def test_successor_follows_predecessor_jobs_and_drops_other_installations(tmp_path):
+async def test_successor_observes_only_its_installation(tmp_path):
     objects = [job_and_pod(0), job_and_pod(1, runs=True), job_and_pod(2, ""), job_and_pod(3, "green", runs=True)]
     api = api_with(objects)
     async with jobs_of(api, tmp_path, lambda: Ownership("successor", "blue")) as jobs:

@@ -63,7 +63,7 @@ from tests.core.orchestrators.kubernetes.support.objects import (
 )
 
 MERGE = "application/merge-patch+json"
-ASKED = Job(NAME, CLUSTER, RUN, "fibonacci", "", Definition(image="a"))
+REQUESTED_JOB = Job(NAME, CLUSTER, RUN, "fibonacci", "", Definition(image="a"))
 RELEASE, EXPIRE = Release(RUN, NAME, UID), Expire(RUN, NAME, UID, 60)
 DELETE, GIVE_UP = Delete(RUN, NAME, UID), GiveUp(RUN, NAME, UID)
 
@@ -106,27 +106,32 @@ def patch(metadata: Mapping[str, object], **spec: object) -> tuple[str, str, Any
         (GIVE_UP, patch({}, activeDeadlineSeconds=1)),
     ],
 )
-async def test_an_effect_is_one_request_for_the_object_of_its_uid(
+async def test_effect_is_one_request_with_the_uid(
     api: FakeApi, jobs: KubernetesJobs, effect: Effect, request_: tuple[str, str, Any]
 ) -> None:
     method, content_type, body = request_
     api.responses[method, f"{JOBS}/{NAME}"] = CannedResponse(200, job_json())
     assert await jobs.carry_out(effect) == Accepted()
-    (asked,) = api.requests
-    assert (asked.method, asked.path, asked.content_type, asked.body) == (method, f"{JOBS}/{NAME}", content_type, body)
+    (request,) = api.requests
+    assert (request.method, request.path, request.content_type, request.body) == (
+        method,
+        f"{JOBS}/{NAME}",
+        content_type,
+        body,
+    )
 
 
-async def test_a_creation_is_one_request(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_create_is_one_request(api: FakeApi, jobs: KubernetesJobs) -> None:
     api.responses["POST", JOBS] = CannedResponse(201, job_json(suspend=True))
-    created = await jobs.carry_out(Create(ASKED))
+    created = await jobs.carry_out(Create(REQUESTED_JOB))
     assert created == Created(ObservedJob(NAME, UID, CLUSTER, RUN, Phase.SUSPENDED))
-    (asked,) = api.requests
-    assert (asked.method, asked.path, asked.body["metadata"]["name"]) == ("POST", JOBS, NAME)
+    (request,) = api.requests
+    assert (request.method, request.path, request.body["metadata"]["name"]) == ("POST", JOBS, NAME)
 
 
-async def test_a_pod_template_that_is_none_is_not_even_sent(api: FakeApi, jobs: KubernetesJobs) -> None:
-    asked = msgspec.structs.replace(ASKED, definition=Definition(pod_template=b"[]"))
-    assert isinstance(await jobs.carry_out(Create(asked)), Rejected)
+async def test_invalid_pod_template_is_not_sent(api: FakeApi, jobs: KubernetesJobs) -> None:
+    request = msgspec.structs.replace(REQUESTED_JOB, definition=Definition(pod_template=b"[]"))
+    assert isinstance(await jobs.carry_out(Create(request)), Rejected)
     assert api.requests == []
 
 
@@ -140,7 +145,7 @@ async def test_a_pod_template_that_is_none_is_not_even_sent(api: FakeApi, jobs: 
         (EXPIRE, Missing()),
     ],
 )
-async def test_an_object_is_missing_only_when_nothing_runs_of_it(
+async def test_job_is_missing_only_without_running_pods(
     api: FakeApi, jobs: KubernetesJobs, effect: Effect, outcome: object
 ) -> None:
     remove_job(api)
@@ -148,23 +153,23 @@ async def test_an_object_is_missing_only_when_nothing_runs_of_it(
     assert await jobs.carry_out(effect) == outcome
     api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
     assert await jobs.carry_out(effect) == Missing()
-    asked = [asked.query for asked in api.requests if asked.path == PODS]
-    assert all(query == {"labelSelector": f"batch.kubernetes.io/controller-uid={UID}"} for query in asked)
+    request = [request.query for request in api.requests if request.path == PODS]
+    assert all(query == {"labelSelector": f"batch.kubernetes.io/controller-uid={UID}"} for query in request)
 
 
-async def test_pods_that_were_left_behind_do_not_count_as_deleted(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_orphaned_pods_block_the_delete(api: FakeApi, jobs: KubernetesJobs) -> None:
     remove_job(api)
     pod: dict[str, Any] = {**pod_json("Running", container(running()))}
     pod["metadata"] = {**pod["metadata"], "ownerReferences": []}
     api.responses["GET", PODS] = listing(pod)
-    said = f"{NAME} was deleted without its pods; delete them by hand: pod-1"
-    assert await jobs.carry_out(DELETE) == Unavailable(said)
+    message = f"{NAME} was deleted without its pods; delete them by hand: pod-1"
+    assert await jobs.carry_out(DELETE) == Unavailable(message)
     pod["metadata"]["deletionTimestamp"] = at(60)
     api.responses["GET", PODS] = listing(pod)
     assert await jobs.carry_out(DELETE) == Accepted()
 
 
-async def test_whether_an_object_is_missing_is_not_known_without_its_pods(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_failed_pod_list_is_unavailable(api: FakeApi, jobs: KubernetesJobs) -> None:
     api.responses["PATCH", f"{JOBS}/{NAME}"] = refused(404, "NotFound", "not found", NAME)
     api.responses["GET", PODS] = refused(403, "Forbidden", "pods is forbidden")
     assert await jobs.carry_out(RELEASE) == Unavailable("pods is forbidden")
@@ -182,18 +187,18 @@ def phases(observation: Observation) -> list[tuple[str, Phase]]:
     raise AssertionError(observation)
 
 
-async def test_nothing_is_listed_before_it_was_taken_that_nothing_is_seen(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_list_starts_after_unobserved(api: FakeApi, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert api.requests == []
     api.responses["GET", JOBS] = listing(job_json(active=1))
     api.responses["GET", PODS] = listing(pod_json("Running", container(running())))
     assert phases(await anext(seen)) == [(UID, Phase.RUNNING)]
-    first = [asked.query for asked in api.requests if "watch" not in asked.query]
+    first = [request.query for request in api.requests if "watch" not in request.query]
     assert sorted(query.get("labelSelector", "") for query in first) == ["", "slimfaas-cluster"]
 
 
-async def test_changes_of_both_are_told_as_changes_of_the_object(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_job_and_pod_changes_are_combined(api: FakeApi, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
@@ -207,7 +212,7 @@ async def test_changes_of_both_are_told_as_changes_of_the_object(api: FakeApi, j
     assert isinstance(await anext(seen), Vanished)
 
 
-async def test_changes_that_arrive_together_are_told_together(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_simultaneous_changes_are_batched(api: FakeApi, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
@@ -217,13 +222,13 @@ async def test_changes_that_arrive_together_are_told_together(api: FakeApi, jobs
         assert [phases(await anext(seen)) for _ in "bc"] == [[("b", Phase.PENDING)], [("c", Phase.PENDING)]]
 
 
-async def test_how_long_changes_gather_depends_on_the_runs_under_way(
+async def test_gather_time_grows_with_live_runs(
     api: FakeApi, jobs: KubernetesJobs, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    asked: list[int] = []
+    request: list[int] = []
 
     def never(live: int) -> float:
-        asked.append(live)
+        request.append(live)
         return 0.0
 
     monkeypatch.setattr(observer, "gather_seconds", never)
@@ -233,18 +238,18 @@ async def test_how_long_changes_gather_depends_on_the_runs_under_way(
     assert len(phases(await anext(seen))) == 50
     await api.send_events(JOBS, "ADDED", job_json(uid="a"))
     assert phases(await anext(seen)) == [("a", Phase.PENDING)]
-    assert asked == [51]
+    assert request == [51]
 
 
 @pytest.mark.parametrize(
     ("live", "seconds"), [(0, 0), (GATHER_FROM_RUNS - 1, 0), (GATHER_FROM_RUNS, 0.02), (50, 0.1), (10_000, 0.1)]
 )
-def test_changes_of_few_runs_never_wait_and_those_of_many_briefly(live: int, seconds: float) -> None:
+def test_only_many_runs_delay_changes(live: int, seconds: float) -> None:
     assert gather_seconds(live) == seconds
 
 
 @pytest.mark.parametrize("lost", [JOBS, PODS])
-async def test_when_one_watch_is_lost_both_are_begun_anew(api: FakeApi, jobs: KubernetesJobs, lost: str) -> None:
+async def test_lost_watch_restarts_both(api: FakeApi, jobs: KubernetesJobs, lost: str) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
@@ -256,7 +261,7 @@ async def test_when_one_watch_is_lost_both_are_begun_anew(api: FakeApi, jobs: Ku
     assert (api.lists(JOBS), api.lists(PODS)) == (2, 2)
 
 
-async def test_a_list_that_is_refused_is_asked_for_again_and_says_why(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_rejected_list_is_retried_and_reported(api: FakeApi, jobs: KubernetesJobs) -> None:
     api.responses["GET", PODS] = refused(403, "Forbidden", "pods is forbidden: no access")
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
@@ -267,7 +272,7 @@ async def test_a_list_that_is_refused_is_asked_for_again_and_says_why(api: FakeA
     assert await anext(seen) == Listed(())
 
 
-async def test_whoever_stops_looking_misses_nothing_when_they_look_again(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_paused_observer_misses_nothing(api: FakeApi, jobs: KubernetesJobs) -> None:
     seen = jobs.observe()
     assert await anext(seen) == Unobserved("")
     assert await anext(seen) == Listed(())
@@ -282,10 +287,10 @@ async def test_whoever_stops_looking_misses_nothing_when_they_look_again(api: Fa
 
 
 async def output(jobs: KubernetesJobs) -> bytes:
-    return b"".join([piece async for piece in jobs.output(NAME, UID, None, None, follow=False)])
+    return b"".join([chunk async for chunk in jobs.output(NAME, UID, None, None, follow=False)])
 
 
-async def test_an_output_is_its_pods_log(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_output_is_the_pod_log(api: FakeApi, jobs: KubernetesJobs) -> None:
     api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(failed=1))
     api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
     api.responses["GET", f"{PODS}/pod-1/log"] = CannedResponse(200, b"as it is\xff\n")
@@ -294,7 +299,7 @@ async def test_an_output_is_its_pods_log(api: FakeApi, jobs: KubernetesJobs) -> 
 
 
 @pytest.mark.parametrize(
-    ("said", "kind", "why"),
+    ("message", "kind", "why"),
     [
         (refused(404, "NotFound", 'pods "pod-1" not found'), OutputMissing, 'pods "pod-1" not found'),
         (refused(400, "BadRequest", "is waiting to start"), OutputMissing, "is waiting to start"),
@@ -302,18 +307,18 @@ async def test_an_output_is_its_pods_log(api: FakeApi, jobs: KubernetesJobs) -> 
         (CannedResponse(502, b"bad gateway"), OutputUnavailable, "the API server answered with status 502"),
     ],
 )
-async def test_a_log_that_is_not_to_be_had_says_why(
-    api: FakeApi, jobs: KubernetesJobs, said: CannedResponse, kind: type[OutputMissing], why: str
+async def test_unavailable_log_has_a_reason(
+    api: FakeApi, jobs: KubernetesJobs, message: CannedResponse, kind: type[OutputMissing], why: str
 ) -> None:
     api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(failed=1))
     api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
-    api.responses["GET", f"{PODS}/pod-1/log"] = said
+    api.responses["GET", f"{PODS}/pod-1/log"] = message
     with pytest.raises(OutputMissing, match=why) as raised:
         await output(jobs)
     assert type(raised.value) is kind
 
 
-async def test_however_many_read_outputs_the_rest_goes_on(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_output_readers_do_not_block_effects(api: FakeApi, jobs: KubernetesJobs) -> None:
     api.free.clear()
     async with trio.open_nursery() as nursery:
         for _ in range(MAX_CONCURRENT_STREAMS):
@@ -328,7 +333,7 @@ async def test_however_many_read_outputs_the_rest_goes_on(api: FakeApi, jobs: Ku
         await output(jobs)
 
 
-async def test_the_output_of_another_object_of_the_name_is_not_given(api: FakeApi, jobs: KubernetesJobs) -> None:
+async def test_output_of_another_uid_is_missing(api: FakeApi, jobs: KubernetesJobs) -> None:
     api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(uid="another"))
     with pytest.raises(OutputMissing, match=f"{NAME} is gone, and so is its output"):
         await output(jobs)

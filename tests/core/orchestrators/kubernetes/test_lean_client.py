@@ -27,7 +27,7 @@ def loaded(program: str) -> tuple[int, set[str]]:
     return int(grown), set(modules)
 
 
-def test_no_model_is_loaded_and_little_memory_is_used() -> None:
+def test_client_loads_no_models() -> None:
     grown, modules = loaded(LEAN)
     assert {"kubernetes.client.configuration", "kubernetes.config.incluster_config"} <= modules
     assert not {name for name in modules if name.startswith(("kubernetes.client.models", "kubernetes.client.api."))}
@@ -35,5 +35,5 @@ def test_no_model_is_loaded_and_little_memory_is_used() -> None:
 
 
 @pytest.mark.parametrize("module", ["slimjobs.core.orchestrators.kubernetes", "slimjobs.deploy.server.serve"])
-def test_nothing_of_it_is_loaded_before_it_is_needed(module: str) -> None:
+def test_client_is_imported_lazily(module: str) -> None:
     assert loaded(f"import {module}")[1] == set()

@@ -29,7 +29,7 @@ WHO: Final = [
 LABEL_VALUE: Final = re.compile(r"[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?")
 
 
-def made(definition: Definition, job: str = "fibonacci") -> Any:
+def rendered(definition: Definition, job: str = "fibonacci") -> Any:
     """The JSON that is posted, decoded."""
     name = job_object_name(job, RUN)
     return msgspec.json.decode(msgspec.json.encode(manifest(Job(name, CLUSTER, RUN, job, "a/path", definition))))
@@ -40,10 +40,10 @@ def template(**container: object) -> bytes:
 
 
 def container_of(definition: Definition) -> Any:
-    return made(definition)["spec"]["template"]["spec"]["containers"][0]
+    return rendered(definition)["spec"]["template"]["spec"]["containers"][0]
 
 
-def test_a_definition_becomes_a_suspended_job_that_is_not_collected() -> None:
+def test_job_is_suspended_and_not_collected() -> None:
     definition = Definition(
         image="fibonacci:1",
         args=("30",),
@@ -63,7 +63,7 @@ def test_a_definition_becomes_a_suspended_job_that_is_not_collected() -> None:
         "app.kubernetes.io/component": "job",
         "app.kubernetes.io/managed-by": "slimjobs",
     }
-    assert made(definition) == {
+    assert rendered(definition) == {
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": {"name": NAME, "labels": labels},
@@ -99,15 +99,15 @@ def test_a_definition_becomes_a_suspended_job_that_is_not_collected() -> None:
     }
 
 
-def test_what_a_definition_does_not_say_is_left_to_the_image() -> None:
+def test_unset_fields_are_left_to_the_image() -> None:
     container = container_of(Definition(image="fibonacci:1"))
     assert container.keys() == {"name", "image", "env", "securityContext"}
-    assert "activeDeadlineSeconds" not in made(Definition(image="fibonacci:1"))["spec"]
+    assert "activeDeadlineSeconds" not in rendered(Definition(image="fibonacci:1"))["spec"]
 
 
 @pytest.mark.parametrize("name", ["abc", "a-b", "0a0", "x" * 30])
-def test_the_labels_are_valid_for_any_name_of_a_job(name: str) -> None:
-    labels = made(Definition(), name)["metadata"]["labels"]
+def test_labels_are_valid_for_any_job_name(name: str) -> None:
+    labels = rendered(Definition(), name)["metadata"]["labels"]
     assert all(LABEL_VALUE.fullmatch(value) for value in labels.values()), labels
 
 
@@ -120,13 +120,13 @@ def test_the_labels_are_valid_for_any_name_of_a_job(name: str) -> None:
         {"resourceFieldRef": {"divisor": "1", "resource": "limits.cpu"}},
     ],
 )
-def test_references_are_passed_on_as_they_are(reference: object) -> None:
+def test_references_are_passed_through(reference: object) -> None:
     variable = EnvironmentVariable("A", value_from=msgspec.json.encode(reference))
     container = container_of(Definition(environments=(variable, EnvironmentVariable("EMPTY"))))
     assert container["env"] == [*WHO, {"name": "A", "valueFrom": reference}, {"name": "EMPTY", "value": ""}]
 
 
-def test_a_pod_template_stays_whole_but_for_what_the_definition_says_itself() -> None:
+def test_definition_is_merged_into_the_template() -> None:
     pod_template = msgspec.json.encode(
         {
             "metadata": {
@@ -157,11 +157,11 @@ def test_a_pod_template_stays_whole_but_for_what_the_definition_says_itself() ->
     definition = Definition(
         image="fibonacci:2", args=("new",), resources=Resources({}, {"cpu": "2"}), pod_template=pod_template
     )
-    made_template = made(definition)["spec"]["template"]
+    made_template = rendered(definition)["spec"]["template"]
     assert made_template["metadata"]["annotations"] == {"note": "kept", OWN_CONTAINER: "own"}
     labels = made_template["metadata"]["labels"]
     assert (labels["team"], labels["app.kubernetes.io/name"], labels["slimfaas-cluster"]) == ("a", "billing", CLUSTER)
-    own_labels = made(definition)["metadata"]["labels"]
+    own_labels = rendered(definition)["metadata"]["labels"]
     assert own_labels == {**labels, "app.kubernetes.io/name": "fibonacci"}, "policies want labels of Jobs, too"
     assert made_template["spec"] == {
         "serviceAccountName": "jobs",
@@ -185,7 +185,7 @@ def test_a_pod_template_stays_whole_but_for_what_the_definition_says_itself() ->
     }
 
 
-def test_variables_keep_the_templates_order_and_nobody_says_otherwise_who_the_run_is() -> None:
+def test_variables_keep_order_and_run_identity() -> None:
     own = [
         {"name": "A", "value": "template"},
         {"name": "SLIMFAAS_JOB_ID", "value": "forged"},
@@ -206,7 +206,7 @@ def test_variables_keep_the_templates_order_and_nobody_says_otherwise_who_the_ru
 
 
 @pytest.mark.parametrize(
-    ("said", "kept"),
+    ("given", "kept"),
     [
         (None, {"allowPrivilegeEscalation": False}),
         ({}, {"allowPrivilegeEscalation": False}),
@@ -222,29 +222,29 @@ def test_variables_keep_the_templates_order_and_nobody_says_otherwise_who_the_ru
         ),
     ],
 )
-def test_privileges_are_not_escalated_unless_the_template_says_so(said: object, kept: object) -> None:
-    assert container_of(Definition(pod_template=template(securityContext=said)))["securityContext"] == kept
+def test_privilege_escalation_is_off_by_default(given: object, kept: object) -> None:
+    assert container_of(Definition(pod_template=template(securityContext=given)))["securityContext"] == kept
 
 
-def test_what_a_caller_chose_stays_as_it_is_and_names_no_secrets() -> None:
-    said = "a$$b $(PASSWORD)"
-    own, theirs = EnvironmentVariable("OWN", said), EnvironmentVariable("THEIRS", said)
-    definition = Definition(args=(said,), environments=(own, theirs))
-    job = Job("name", CLUSTER, RUN, "fibonacci", said, definition)
+def test_overrides_are_not_expanded() -> None:
+    given = "a$$b $(PASSWORD)"
+    own, theirs = EnvironmentVariable("OWN", given), EnvironmentVariable("THEIRS", given)
+    definition = Definition(args=(given,), environments=(own, theirs))
+    job = Job("name", CLUSTER, RUN, "fibonacci", given, definition)
     for chosen, args, other in (
-        (Overrides(), said, said),
-        (Overrides(args=(said,), environments=(theirs,)), "a$$$$b $$(PASSWORD)", "a$$$$b $$(PASSWORD)"),
+        (Overrides(), given, given),
+        (Overrides(args=(given,), environments=(theirs,)), "a$$$$b $$(PASSWORD)", "a$$$$b $$(PASSWORD)"),
     ):
         made = msgspec.json.decode(msgspec.json.encode(manifest(msgspec.structs.replace(job, chosen=chosen))))
         container = made["spec"]["template"]["spec"]["containers"][0]
         assert container["args"] == [args]
-        assert [each["value"] for each in container["env"][1:]] == ["a$$$$b $$(PASSWORD)", said, other]
+        assert [each["value"] for each in container["env"][1:]] == ["a$$$$b $$(PASSWORD)", given, other]
 
 
-def test_the_pod_of_a_public_job_is_no_insider_unless_the_template_says_so() -> None:
+def test_public_job_pod_is_untrusted_by_default() -> None:
     def trust(definition: Definition) -> str | None:
-        said: str | None = made(definition)["spec"]["template"]["metadata"]["annotations"].get(TRUST)
-        return said
+        given: str | None = rendered(definition)["spec"]["template"]["metadata"]["annotations"].get(TRUST)
+        return given
 
     trusting = msgspec.json.encode({"metadata": {"annotations": {TRUST: "Trusted"}}})
     assert trust(Definition()) is None
@@ -255,7 +255,7 @@ def test_the_pod_of_a_public_job_is_no_insider_unless_the_template_says_so() -> 
 @pytest.mark.parametrize(
     "empty", ["{}", '{"spec": null}', '{"spec": {"containers": []}}', '{"spec": {"containers": [{}]}}']
 )
-def test_a_template_need_not_have_a_container(empty: str) -> None:
+def test_template_needs_no_container(empty: str) -> None:
     assert container_of(Definition(image="a", pod_template=empty.encode()))["name"] == "fibonacci"
 
 
@@ -272,6 +272,6 @@ def test_a_template_need_not_have_a_container(empty: str) -> None:
         ('{"spec": {"containers": [{"securityContext": []}]}}', "PodTemplate.spec.containers[0].securityContext"),
     ],
 )
-def test_a_template_that_is_not_built_as_one_is_refused_where_it_is_not(written: str, where: str) -> None:
+def test_malformed_template_error_names_its_path(written: str, where: str) -> None:
     with pytest.raises(TemplateUnusable, match=rf"^{re.escape(where)}: Expected"):
-        made(Definition(image="a", pod_template=written.encode()))
+        rendered(Definition(image="a", pod_template=written.encode()))

@@ -78,11 +78,11 @@ def known(*pods: NamespacePod) -> NamespacePods:
     ],
     ids=str,
 )
-def test_a_pod_that_runs_and_may_be_trusted_is_known_by_its_exact_address(seen: NamespacePod, is_trusted: bool) -> None:
+def test_running_pod_is_trusted_by_exact_address(seen: NamespacePod, is_trusted: bool) -> None:
     assert known(seen).trusts(ADDRESS, 1) is is_trusted
 
 
-def test_all_addresses_of_a_pod_count_in_the_one_way_that_there_is_to_write_them() -> None:
+def test_all_pod_addresses_are_canonical() -> None:
     neighbours = known(pod("a", ADDRESS, "FD00:0:0::1"))
     assert neighbours.trusts(ADDRESS, 1)
     assert neighbours.trusts("fd00::1", 1)
@@ -91,7 +91,7 @@ def test_all_addresses_of_a_pod_count_in_the_one_way_that_there_is_to_write_them
     assert not neighbours.trusts("fd00::1", 1)
 
 
-def test_a_pod_that_never_was_heard_of_again_is_trusted_for_half_a_minute() -> None:
+def test_trust_expires_after_30_seconds() -> None:
     neighbours = known(pod())
     assert neighbours.trusts(ADDRESS, MAX_STALE_SECONDS - 0.1)
     assert not neighbours.trusts(ADDRESS, MAX_STALE_SECONDS)
@@ -100,7 +100,7 @@ def test_a_pod_that_never_was_heard_of_again_is_trusted_for_half_a_minute() -> N
 
 
 @pytest.mark.parametrize("other", [pod("b"), pod("b", annotations=UNTRUSTED), pod("b", is_ending=True)], ids=str)
-def test_an_address_that_two_are_said_to_have_is_nobodys_until_one_of_them_is_gone(other: NamespacePod) -> None:
+def test_shared_address_is_untrusted(other: NamespacePod) -> None:
     for first, second in ((pod(), other), (other, pod())):
         neighbours = known(first)
         neighbours.put(second)
@@ -109,7 +109,7 @@ def test_an_address_that_two_are_said_to_have_is_nobodys_until_one_of_them_is_go
         assert neighbours.trusts(ADDRESS, 1)
 
 
-def test_of_three_with_one_address_two_have_to_go() -> None:
+def test_address_of_three_pods_needs_two_removals() -> None:
     neighbours = known(pod("a"), pod("b"), pod("c"))
     neighbours.remove("b")
     assert not neighbours.trusts(ADDRESS, 1)
@@ -117,7 +117,7 @@ def test_of_three_with_one_address_two_have_to_go() -> None:
     assert neighbours.trusts(ADDRESS, 1)
 
 
-def test_one_that_has_ended_leaves_its_address_to_the_next() -> None:
+def test_finished_pod_frees_its_address() -> None:
     neighbours = known(pod("a", phase="Succeeded"), pod("b"))
     assert neighbours.trusts(ADDRESS, 1)
 
@@ -127,7 +127,7 @@ def test_one_that_has_ended_leaves_its_address_to_the_next() -> None:
 ADDRESSES: Final = ("10.0.0.1", "10.0.0.2", "fd00::3")
 
 
-class There(NamedTuple):
+class ActualPod(NamedTuple):
     """A pod as it really is. Nothing is reported about pods of other namespaces."""
 
     address: str
@@ -141,19 +141,19 @@ class World:
 
     def __init__(self) -> None:
         self.now = 0.0
-        self.pods: dict[str, There] = {}
-        self.under_way: list[tuple[str, There | None]] = []
-        self.heard_at = 0.0
+        self.pods: dict[str, ActualPod] = {}
+        self.under_way: list[tuple[str, ActualPod | None]] = []
+        self.confirmed_at = 0.0
         self.neighbours = NamespacePods()
         self.ends: list[tuple[float, frozenset[str]]] = []
         """Earlier sets of insiders' addresses, each with the time at which it ended."""
 
-    def change(self, name: str, to: There | None) -> None:
+    def change(self, name: str, to: ActualPod | None) -> None:
         """Add, change or remove a pod. An address is never used by our namespace and another one at the same time."""
         others = [each for other, each in self.pods.items() if other != name]
         if to is not None and any(each.address == to.address and each.is_ours != to.is_ours for each in others):
             return
-        self.ends.append((self.now, self.insiders()))
+        self.ends.append((self.now, self.trusted_addresses()))
         before = self.pods.pop(name, None)
         if to is not None:
             self.pods[name] = to
@@ -162,47 +162,49 @@ class World:
         elif before is not None and before.is_ours:
             self.under_way.append((name, None))
 
-    def insiders(self) -> frozenset[str]:
+    def trusted_addresses(self) -> frozenset[str]:
         """The addresses that belong to exactly one of our pods, if that one is trusted."""
         ours = [each for each in self.pods.values() if each.is_ours]
         held = [each.address for each in ours]
         trusted = [each.address for each in ours if each.is_trusted and not each.is_ending]
         return frozenset(address for address in trusted if held.count(address) == 1)
 
-    def hear(self) -> None:
+    def deliver(self) -> None:
         """Deliver all pending changes, one by one. A watch that was silent for too long is replaced by a new list."""
-        if self.now - self.heard_at >= MAX_STALE_SECONDS:
-            self.list_anew()
+        if self.now - self.confirmed_at >= MAX_STALE_SECONDS:
+            self.relist()
             return
         for name, to in self.under_way:
             if to is None:
                 self.neighbours.remove(name)
             else:
-                self.neighbours.put(as_told(name, to))
+                self.neighbours.put(as_reported(name, to))
             self.neighbours.confirm(self.now)
-            self.judge()
+            self.check()
         self.neighbours.confirm(self.now)
         self._know_all()
 
-    def list_anew(self) -> None:
+    def relist(self) -> None:
         """The watch breaks. The pending changes are lost, and a new list replaces them."""
-        self.neighbours.replace_all([as_told(name, each) for name, each in self.pods.items() if each.is_ours])
+        self.neighbours.replace_all([as_reported(name, each) for name, each in self.pods.items() if each.is_ours])
         self.neighbours.confirm(self.now)
         self._know_all()
 
     def _know_all(self) -> None:
         self.under_way.clear()
-        self.heard_at = self.now
-        assert {each for each in ADDRESSES if self.neighbours.trusts(each, self.now)} == self.insiders()
+        self.confirmed_at = self.now
+        assert {each for each in ADDRESSES if self.neighbours.trusts(each, self.now)} == self.trusted_addresses()
 
-    def judge(self) -> None:
+    def check(self) -> None:
         """A trusted address must have been an insider's less than `MAX_STALE_SECONDS` ago."""
-        lately = self.insiders().union(*(known for end, known in self.ends if end > self.now - MAX_STALE_SECONDS))
+        lately = self.trusted_addresses().union(
+            *(known for end, known in self.ends if end > self.now - MAX_STALE_SECONDS)
+        )
         assert {each for each in ADDRESSES if self.neighbours.trusts(each, self.now)} <= lately
 
 
 @cache
-def as_told(name: str, there: There) -> NamespacePod:
+def as_reported(name: str, there: ActualPod) -> NamespacePod:
     return pod(name, there.address, annotations=None if there.is_trusted else UNTRUSTED, is_ending=there.is_ending)
 
 
@@ -215,19 +217,19 @@ def waiting(seconds: float) -> Callable[[World], None]:
 
 MOSTLY: Final = st.sampled_from([True, True, True, False])
 NAMES: Final = st.sampled_from("abcd")
-PODS: Final = st.builds(There, st.sampled_from(ADDRESSES), MOSTLY, MOSTLY, MOSTLY.map(lambda may: not may))
+PODS: Final = st.builds(ActualPod, st.sampled_from(ADDRESSES), MOSTLY, MOSTLY, MOSTLY.map(lambda may: not may))
 STEPS: Final = st.one_of(
     st.builds(lambda name, to: lambda world: world.change(name, to), NAMES, PODS),
     st.builds(lambda name: lambda world: world.change(name, None), NAMES),
     st.builds(waiting, st.sampled_from([0.5, 10, 25, 40])),
-    st.sampled_from([World.hear, World.hear, World.list_anew]),
+    st.sampled_from([World.deliver, World.deliver, World.relist]),
 )
 
 
 @settings(max_examples=300, deadline=None)
 @given(st.lists(STEPS, min_size=20, max_size=60))
-def test_whoever_is_trusted_was_an_insider_less_than_half_a_minute_ago(history: list[Callable[[World], None]]) -> None:
+def test_trust_is_at_most_30_seconds_stale(history: list[Callable[[World], None]]) -> None:
     world = World()
     for step in history:
         step(world)
-        world.judge()
+        world.check()

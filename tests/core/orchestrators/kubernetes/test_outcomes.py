@@ -68,7 +68,7 @@ def encoded(written: object) -> bytes:
         (503, b"<html>", Unavailable("the API server answered with status 503")),
     ],
 )
-def test_a_creation(code: int, body: bytes, outcome: Outcome | None) -> None:
+def test_create_outcome(code: int, body: bytes, outcome: Outcome | None) -> None:
     assert create_outcome(NAME, code, body) == outcome
 
 
@@ -95,7 +95,7 @@ def test_a_creation(code: int, body: bytes, outcome: Outcome | None) -> None:
         ),
     ],
 )
-def test_a_name_that_was_taken(code: int, body: bytes, outcome: Outcome) -> None:
+def test_lookup_outcome(code: int, body: bytes, outcome: Outcome) -> None:
     assert lookup_outcome(NAME, code, body) == outcome
 
 
@@ -103,7 +103,7 @@ OWN_LABELS = 'Job.batch "a" is invalid: [spec.template.metadata.labels[controlle
 
 
 @pytest.mark.parametrize(
-    ("said", "asked_bytes", "words"),
+    ("expected", "request_bytes", "text"),
     [
         (OWN_LABELS, 1_600_000, "it has 1562 KiB, and Kubernetes allows 1536 KiB"),
         ("Request entity too large: limit is 3145728", 3_300_000, "it has 3222 KiB, and"),
@@ -111,8 +111,8 @@ OWN_LABELS = 'Job.batch "a" is invalid: [spec.template.metadata.labels[controlle
         ("spec: Required value", 1_600_000, "spec: Required value"),
     ],
 )
-def test_what_is_too_large_is_said_to_be(said: str, asked_bytes: int, words: str) -> None:
-    assert words in rejection_message(Rejected(said), asked_bytes).detail
+def test_oversized_job_has_a_clear_message(expected: str, request_bytes: int, text: str) -> None:
+    assert text in rejection_message(Rejected(expected), request_bytes).detail
 
 
 MODIFIED = "the object has been modified; please apply your changes to the latest version and try again"
@@ -145,5 +145,5 @@ ANOTHER = (
         (500, status("InternalError", "etcd is away"), Unavailable("etcd is away")),
     ],
 )
-def test_a_change_of_the_object_of_a_uid(code: int, body: bytes, outcome: Outcome) -> None:
+def test_update_outcome(code: int, body: bytes, outcome: Outcome) -> None:
     assert update_outcome(NAME, code, body) == outcome

@@ -33,7 +33,7 @@ def with_proxy_first() -> PodObject:
 
 
 @pytest.mark.parametrize(
-    ("pods", "lost", "attempt", "place"),
+    ("pods", "lost", "attempt", "expected"),
     [
         ((FIRST,), 0, None, ContainerRef("pod-1", "main", False)),
         ((SECOND, FIRST), 0, None, ContainerRef("pod-2", "main", False)),
@@ -60,10 +60,10 @@ def with_proxy_first() -> PodObject:
         ((with_proxy_first(),), 0, None, ContainerRef("pod-1", "own", False)),
     ],
 )
-def test_an_attempt_has_a_place(
-    pods: tuple[PodObject, ...], lost: int, attempt: int | None, place: ContainerRef
+def test_attempt_maps_to_its_container(
+    pods: tuple[PodObject, ...], lost: int, attempt: int | None, expected: ContainerRef
 ) -> None:
-    assert find_container(NAME, pods, lost, attempt) == place
+    assert find_container(NAME, pods, lost, attempt) == expected
 
 
 def test_failed_init_container_has_the_output() -> None:
@@ -87,9 +87,7 @@ def test_failed_init_container_has_the_output() -> None:
         ((pod_object("Running", CRASHED),), 0, 2, f"the output of attempt 2 of {NAME} does not exist .*: 3, 4"),
     ],
 )
-def test_an_output_that_is_not_there_is_missing_with_a_reason(
-    pods: tuple[PodObject, ...], lost: int, attempt: int | None, why: str
-) -> None:
+def test_missing_output_has_a_reason(pods: tuple[PodObject, ...], lost: int, attempt: int | None, why: str) -> None:
     with pytest.raises(OutputMissing, match=why):
         find_container(NAME, pods, lost, attempt)
 
@@ -102,9 +100,7 @@ def test_an_output_that_is_not_there_is_missing_with_a_reason(
         (True, 5, True, "container=main&previous=true&tailLines=5"),
     ],
 )
-def test_an_output_is_asked_for_as_it_is_wanted(
-    previous: bool, tail_lines: int | None, follow: bool, query: str
-) -> None:
+def test_log_path_has_the_requested_options(previous: bool, tail_lines: int | None, follow: bool, query: str) -> None:
     wanted = OutputRequest(NAME, UID, None, tail_lines, follow)
     path = log_path("demo", ContainerRef("pod-1", "main", previous), wanted)
     assert path == f"/api/v1/namespaces/demo/pods/pod-1/log?{query}"

@@ -213,14 +213,14 @@ EVICTED = ObservedAttempt(1, ms(1), ms(1), None, "Evicted")
         ),
     ],
 )
-def test_a_phase_is_what_job_and_pods_say_together(
+def test_phase_combines_job_and_pods(
     seen: JobSummary, pods: tuple[PodSummary, ...], phase: Phase, reason: str, detail: str
 ) -> None:
     found = observed(seen, pods, 0)
     assert (found.phase, found.reason, found.detail) == (phase, reason, detail)
 
 
-def test_a_pod_that_is_being_initialized_names_the_container_that_it_waits_for_and_none_that_stays_beside() -> None:
+def test_initializing_pod_names_its_init_container() -> None:
     written: dict[str, Any] = copy.deepcopy(dict(pod_json("Pending", container(waiting("PodInitializing")))))
     written["spec"]["initContainers"] = [{"name": "proxy", "restartPolicy": "Always"}, {"name": "wait-for-db"}]
     written["status"]["initContainerStatuses"] = [container(running(), name=each) for each in ("proxy", "wait-for-db")]
@@ -229,14 +229,14 @@ def test_a_pod_that_is_being_initialized_names_the_container_that_it_waits_for_a
     assert observed(job(active=1), (seen,), 0).detail == "its init container 'wait-for-db' has not ended yet"
 
 
-def test_an_object_says_whose_it_is_and_whether_it_is_about_to_go() -> None:
+def test_object_has_owner_and_ending() -> None:
     assert observed(job(suspend=True, ending=True), (), 0) == ObservedJob(
         name=NAME, uid=UID, cluster=CLUSTER, run=RUN, phase=Phase.SUSPENDED, ending=True
     )
 
 
 @pytest.mark.parametrize(("written", "shown"), [(None, None), (MAX_TTL_SECONDS, None), (60, 60), (0, 0)])
-def test_an_object_has_a_time_to_live_once_it_was_given_one(written: int | None, shown: int | None) -> None:
+def test_object_has_ttl_once_set(written: int | None, shown: int | None) -> None:
     json: dict[str, Any] = copy.deepcopy(dict(job_json()))
     if written is not None:
         json["spec"]["ttlSecondsAfterFinished"] = written
@@ -244,7 +244,7 @@ def test_an_object_has_a_time_to_live_once_it_was_given_one(written: int | None,
     assert observed(seen, (), 0).ttl_seconds == shown
 
 
-def test_a_job_that_is_gone_is_known_by_its_pods() -> None:
+def test_deleted_job_is_known_by_its_pods() -> None:
     found = observed(None, (pod("Running", container(running())),), 0)
     assert found == ObservedJob(
         NAME, UID, CLUSTER, RUN, Phase.RUNNING, ending=True, attempts=(ObservedAttempt(1, ms(2)),)
@@ -252,13 +252,13 @@ def test_a_job_that_is_gone_is_known_by_its_pods() -> None:
 
 
 @pytest.mark.parametrize("labels", [{}, {"slimfaas-cluster": "c1"}, {"slimfaas-job-element-id": "no id"}])
-def test_what_says_of_no_run_that_it_is_its_own_is_nobodys(labels: dict[str, str]) -> None:
+def test_object_without_run_labels_is_ignored(labels: dict[str, str]) -> None:
     written = dict(job_json())
     written["metadata"] = {"name": NAME, "uid": UID, "creationTimestamp": at(0), "labels": labels}
     assert summarize_job(msgspec.convert(written, JobObject)) is None
 
 
-def test_a_job_that_lost_its_labels_is_known_by_those_that_it_gives_to_its_pods() -> None:
+def test_template_labels_identify_the_job() -> None:
     written: dict[str, Any] = copy.deepcopy(dict(job_json()))
     written["spec"]["template"]["metadata"] = {"labels": written["metadata"].pop("labels")}
     seen = summarize_job(msgspec.convert(written, JobObject))
@@ -266,7 +266,7 @@ def test_a_job_that_lost_its_labels_is_known_by_those_that_it_gives_to_its_pods(
     assert (seen.owner.cluster, seen.owner.run) == (CLUSTER, RUN)
 
 
-def test_a_copy_of_an_object_under_another_name_is_nobodys() -> None:
+def test_renamed_copy_is_ignored() -> None:
     job: dict[str, Any] = copy.deepcopy(dict(job_json()))
     pod: dict[str, Any] = copy.deepcopy(dict(pod_json()))
     job["metadata"]["name"] = pod["metadata"]["labels"]["batch.kubernetes.io/job-name"] = "once-more"
@@ -367,15 +367,15 @@ CRASHES = "OnFailure"
         ),
     ],
 )
-def test_attempts_are_what_the_pods_tell(pods: tuple[PodSummary, ...], attempts: tuple[ObservedAttempt, ...]) -> None:
+def test_attempts_come_from_pods(pods: tuple[PodSummary, ...], attempts: tuple[ObservedAttempt, ...]) -> None:
     assert observed(job(), pods, 0).attempts == attempts
 
 
-def test_attempts_are_numbered_behind_the_pods_that_are_lost() -> None:
+def test_attempt_numbers_follow_lost_pods() -> None:
     assert observed(job(), (pod("Running", container(running())),), 3).attempts == (ObservedAttempt(4, ms(2)),)
 
 
-def test_only_the_latest_attempts_are_told() -> None:
+def test_only_latest_attempts_are_reported() -> None:
     pods = [pod("Failed", container(ended(1)), uid=f"pod-{number}", created=number) for number in range(1, 16)]
     assert [attempt.number for attempt in observed(job(), pods, 0).attempts] == list(range(6, 16))
 
@@ -395,7 +395,7 @@ def test_only_the_latest_attempts_are_told() -> None:
         (job(RETRIES, failed=1, terminating=1), PodCounts(1, 1)),
     ],
 )
-def test_a_job_counts_its_pods(seen: JobSummary, counts: PodCounts) -> None:
+def test_pod_counts(seen: JobSummary, counts: PodCounts) -> None:
     assert seen.pods == counts
 
 
@@ -419,7 +419,7 @@ def test_a_job_counts_its_pods(seen: JobSummary, counts: PodCounts) -> None:
         (PodCounts(1, 1), 2, 1, 0),
     ],
 )
-def test_only_pods_that_are_surely_gone_are_lost(counts: PodCounts, seen: int, over: int, lost: int) -> None:
+def test_only_certainly_gone_pods_are_lost(counts: PodCounts, seen: int, over: int, lost: int) -> None:
     assert counts.lost(seen, over) == lost
 
 
@@ -442,9 +442,7 @@ def test_only_pods_that_are_surely_gone_are_lost(counts: PodCounts, seen: int, o
         ),
     ],
 )
-def test_an_end_that_the_kubelet_makes_up_is_no_attempt_of_its_own(
-    seen: PodSummary, attempts: tuple[ObservedAttempt, ...]
-) -> None:
+def test_synthetic_kubelet_exit_is_no_attempt(seen: PodSummary, attempts: tuple[ObservedAttempt, ...]) -> None:
     assert observed(job(), (seen,), 0).attempts == attempts
     assert seen.attempts.count == max(1, len(attempts))
 
@@ -455,7 +453,7 @@ def not_started(why: str) -> PodSummary:
 
 
 @pytest.mark.parametrize(
-    ("seen", "said"),
+    ("seen", "expected"),
     [
         (
             not_started('exec: "psql u:secret@db/x": stat psql u:secret@db/x: no such file or directory'),
@@ -480,10 +478,10 @@ def not_started(why: str) -> PodSummary:
         ),
     ],
 )
-def test_a_failure_that_leaves_no_output_is_told_with_its_cause(seen: PodSummary, said: str) -> None:
-    assert observed(job(FAILED), (seen,), 0).detail == f"the only attempt failed: {said}"
+def test_failure_without_output_has_its_cause(seen: PodSummary, expected: str) -> None:
+    assert observed(job(FAILED), (seen,), 0).detail == f"the only attempt failed: {expected}"
 
 
-def test_a_restarted_container_that_disappears_with_its_pod_does_not_get_the_end_of_the_attempt_before() -> None:
+def test_evicted_restart_does_not_reuse_previous_exit() -> None:
     evicted = pod("Failed", container(NOT_FOUND, ended(3), restarts=1), restart_policy="OnFailure", reason="Evicted")
     assert observed(job(), (evicted,), 0).attempts == (msgspec.structs.replace(EVICTED, number=2),)

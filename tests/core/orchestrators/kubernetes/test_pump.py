@@ -21,7 +21,7 @@ class Source:
         self.given = 0
         self._end = end
 
-    async def give(self, send: Send[int]) -> None:
+    async def produce(self, send: Send[int]) -> None:
         try:
             while self._end is None or self.given < self._end:
                 await send(self.given)
@@ -40,9 +40,9 @@ async def owner() -> AsyncIterator[trio.Nursery]:
                 await trio.sleep(0.001)
 
 
-async def test_items_come_in_order_and_none_before_it_is_wanted(owner: trio.Nursery) -> None:
+async def test_items_are_pulled_in_order(owner: trio.Nursery) -> None:
     source = Source(3)
-    pump = Pump(owner, source.give)
+    pump = Pump(owner, source.produce)
     await trio.testing.wait_all_tasks_blocked()
     assert source.given == 0
     assert [await pump.next() for _ in range(3)] == [0, 1, 2]
@@ -50,9 +50,9 @@ async def test_items_come_in_order_and_none_before_it_is_wanted(owner: trio.Nurs
         await pump.next()
 
 
-async def test_a_source_gets_only_so_far_ahead_and_those_items_stay_together(owner: trio.Nursery) -> None:
+async def test_buffer_is_bounded_and_drained_together(owner: trio.Nursery) -> None:
     source = Source()
-    pump = Pump(owner, source.give, ahead=3)
+    pump = Pump(owner, source.produce, buffer_size=3)
     await trio.testing.wait_all_tasks_blocked()
     assert source.given == 3
     with trio.testing.assert_no_checkpoints():
@@ -61,7 +61,7 @@ async def test_a_source_gets_only_so_far_ahead_and_those_items_stay_together(own
     pump.close()
 
 
-async def test_whoever_is_cancelled_while_waiting_has_missed_nothing(owner: trio.Nursery) -> None:
+async def test_cancelled_read_loses_nothing(owner: trio.Nursery) -> None:
     gate = trio.Event()
 
     async def give(send: Send[str]) -> None:
@@ -76,8 +76,8 @@ async def test_whoever_is_cancelled_while_waiting_has_missed_nothing(owner: trio
     assert await pump.next() == "late"
 
 
-async def test_it_may_be_read_by_one_task_and_then_another(owner: trio.Nursery) -> None:
-    pump = Pump(owner, Source().give)
+async def test_reader_task_may_change(owner: trio.Nursery) -> None:
+    pump = Pump(owner, Source().produce)
     taken: list[int] = []
 
     async def take() -> None:
@@ -90,16 +90,16 @@ async def test_it_may_be_read_by_one_task_and_then_another(owner: trio.Nursery) 
     pump.close()
 
 
-async def test_a_source_ends_when_it_is_closed(owner: trio.Nursery) -> None:
+async def test_close_ends_the_source(owner: trio.Nursery) -> None:
     source = Source()
-    pump = Pump(owner, source.give)
+    pump = Pump(owner, source.produce)
     assert await pump.next() == 0
     pump.close()
     pump.close()
     await source.ended.wait()
 
 
-async def test_an_item_that_comes_just_after_the_close_ends_the_source_quietly(owner: trio.Nursery) -> None:
+async def test_item_after_close_ends_the_source_quietly(owner: trio.Nursery) -> None:
     has_arrived, ended = trio.Event(), trio.Event()
 
     async def watch(send: Send[str]) -> None:
@@ -115,37 +115,37 @@ async def test_an_item_that_comes_just_after_the_close_ends_the_source_quietly(o
         async with trio.open_nursery() as nursery:
             nursery.start_soon(watch, send)
 
-    Pump(owner, give, ahead=1).close()
+    Pump(owner, give, buffer_size=1).close()
     await trio.testing.wait_all_tasks_blocked()
     has_arrived.set()
     await trio.testing.wait_all_tasks_blocked()
     assert ended.is_set()
 
 
-async def test_a_source_ends_with_the_last_reference_to_its_pump(owner: trio.Nursery) -> None:
+async def test_last_reference_ends_the_source(owner: trio.Nursery) -> None:
     source = Source()
-    pump = Pump(owner, source.give)
+    pump = Pump(owner, source.produce)
     assert await pump.next() == 0
     del pump
     gc.collect()
     await source.ended.wait()
 
 
-async def test_the_last_reference_may_be_dropped_in_any_thread(owner: trio.Nursery) -> None:
+async def test_last_reference_may_drop_in_any_thread(owner: trio.Nursery) -> None:
     source = Source()
-    kept = [Pump(owner, source.give)]
+    kept = [Pump(owner, source.produce)]
     thread = threading.Thread(target=kept.clear)
     thread.start()
     await trio.to_thread.run_sync(thread.join)
     await source.ended.wait()
 
 
-def test_the_last_reference_may_be_dropped_when_all_is_over() -> None:
+def test_last_reference_may_drop_after_the_loop() -> None:
     kept: list[Pump[int]] = []
 
     async def main() -> None:
         async with trio.open_nursery() as nursery:
-            kept.append(Pump(nursery, Source().give))
+            kept.append(Pump(nursery, Source().produce))
             nursery.cancel_scope.cancel()
 
     trio.run(main)

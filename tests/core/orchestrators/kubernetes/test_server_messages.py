@@ -19,13 +19,13 @@ LONG: Final = "a policy says no: " + 40_000 * "x"
 KEPT: Final = LONG[:999] + "…"
 
 
-def test_a_long_refusal_is_cut() -> None:
+def test_long_error_is_truncated() -> None:
     assert create_outcome(NAME, 422, status("Invalid", LONG)) == Rejected(KEPT)
     assert create_outcome(NAME, 403, status("Forbidden", LONG)) == Unavailable(KEPT)
     assert str(api_error(ApiResponse(403, status("Forbidden", LONG)))) == KEPT
 
 
-def test_what_jobs_pods_events_and_workloads_say_is_cut() -> None:
+def test_object_messages_are_truncated() -> None:
     assert observed(job(condition("Failed", "Evil", LONG)), (), 0).detail == KEPT
     assert observed(job(), (pod("Pending", container(waiting("ErrImagePull", LONG))),), 0).detail == KEPT
     event = {"involvedObject": {"uid": "1"}, "message": LONG}

@@ -26,7 +26,7 @@ from tests.core.orchestrators.kubernetes.support.api_server import (
     Certificate,
     RecordedRequest,
     api,
-    no_such,
+    not_found,
     refused,
     stateful_set,
 )
@@ -37,37 +37,37 @@ LONG = Timeouts(total_seconds=20, attempt_seconds=20, pause_seconds=0.01)
 SHORT = Timeouts(total_seconds=0.5, attempt_seconds=20, pause_seconds=0.02)
 
 
-async def found(server: ApiServer, patience: Timeouts = LONG, **environment: str) -> StatefulSet | None:
+async def found(server: ApiServer, timeouts: Timeouts = LONG, **environment: str) -> StatefulSet | None:
     async with open_api(PodAccess(server.service_account, server.environment | environment)) as api:
-        return await find_stateful_set(api, "demo", "slimjobs", patience)
+        return await find_stateful_set(api, "demo", "slimjobs", timeouts)
 
 
-async def why(server: ApiServer, **environment: str) -> str:
-    with pytest.raises(LookupTimeout) as unanswered:
+async def failure_reason(server: ApiServer, **environment: str) -> str:
+    with pytest.raises(LookupTimeout) as raised:
         await found(server, SHORT, **environment)
-    assert "\n" not in str(unanswered.value)
-    return str(unanswered.value)
+    assert "\n" not in str(raised.value)
+    return str(raised.value)
 
 
-async def test_it_is_asked_for_in_the_name_of_the_service_account(api: ApiServer) -> None:
+async def test_lookup_uses_the_service_account(api: ApiServer) -> None:
     assert await found(api) == StatefulSet("slimjobs", "demo", "nodes", 3)
     assert api.requests == [RecordedRequest("/apis/apps/v1/namespaces/demo/statefulsets/slimjobs", "bearer a-token")]
 
 
-async def test_its_ordinals_may_begin_elsewhere_and_its_service_may_be_missing(api: ApiServer) -> None:
+async def test_start_ordinal_and_missing_service_are_read(api: ApiServer) -> None:
     api.respond_with(stateful_set(2, ordinals={"start": 5}, serviceName=""))
     assert await found(api) == StatefulSet("slimjobs", "demo", "", 2, first=5)
 
 
-async def test_that_there_is_none_is_an_answer(api: ApiServer) -> None:
-    api.respond_with(no_such())
+async def test_not_found_returns_none(api: ApiServer) -> None:
+    api.respond_with(not_found())
     assert await found(api) is None
     assert len(api.requests) == 1
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("said", "reason"),
+    ("response", "reason"),
     [
         (FORBIDDEN, "status 403: cannot get resource statefulsets"),
         (refused(401, "Unauthorized", "Unauthorized"), "status 401: Unauthorized"),
@@ -90,41 +90,41 @@ async def test_that_there_is_none_is_an_answer(api: ApiServer) -> None:
     ],
     ids=lambda value: f"{value.status}" if isinstance(value, CannedResponse) else "",
 )
-async def test_nothing_else_is_one(api: ApiServer, said: CannedResponse, reason: str) -> None:
-    api.respond_with(said)
-    assert (await why(api)).startswith(reason)
+async def test_other_responses_are_errors(api: ApiServer, response: CannedResponse, reason: str) -> None:
+    api.respond_with(response)
+    assert (await failure_reason(api)).startswith(reason)
     assert len(api.requests) > 1
 
 
-async def test_it_is_asked_for_again_and_each_new_reason_is_told_once(api: ApiServer) -> None:
+async def test_lookup_retries_and_logs_each_reason_once(api: ApiServer) -> None:
     broken = refused(500, "InternalError", "etcdserver: leader changed")
     api.respond_with(broken, broken, FORBIDDEN, stateful_set())
-    with structlog.testing.capture_logs() as told:
+    with structlog.testing.capture_logs() as logged:
         assert await found(api) == StatefulSet("slimjobs", "demo", "nodes", 3)
-    assert [each["reason"] for each in told] == [
+    assert [each["reason"] for each in logged] == [
         "status 500: etcdserver: leader changed",
         "status 403: cannot get resource statefulsets",
     ]
 
 
-async def test_whoever_may_not_follow_it_is_told_so_once(api: ApiServer) -> None:
+async def test_forbidden_watch_is_logged_once(api: ApiServer) -> None:
     api.respond_with(FORBIDDEN)
     with structlog.testing.capture_logs() as logs, trio.move_on_after(1):
-        async with open_api(PodAccess(api.service_account, api.environment)) as asked:
-            await follow_stateful_set(asked, "demo", "slimjobs", lambda _: None)
+        async with open_api(PodAccess(api.service_account, api.environment)) as request:
+            await follow_stateful_set(request, "demo", "slimjobs", lambda _: None)
     assert len(api.requests) > 1
     assert [(each["event"], each["reason"]) for each in logs] == [
         ("cannot watch the StatefulSet; changes of its replicas are not noticed", "cannot get resource statefulsets")
     ]
 
 
-async def test_a_server_that_says_nothing_is_given_up_and_asked_again(api: ApiServer) -> None:
+async def test_silent_server_is_retried(api: ApiServer) -> None:
     api.respond_with(SILENCE, stateful_set())
     assert await found(api, Timeouts(20, attempt_seconds=0.2, pause_seconds=0.01)) is not None
     assert len(api.requests) == 2
 
 
-async def test_waiting_for_a_silent_server_ends_with_its_caller(api: ApiServer) -> None:
+async def test_lookup_is_cancellable(api: ApiServer) -> None:
     api.respond_with(SILENCE)
     begun = time.monotonic()
     with trio.move_on_after(0.2) as scope:
@@ -133,16 +133,16 @@ async def test_waiting_for_a_silent_server_ends_with_its_caller(api: ApiServer) 
     assert time.monotonic() - begun < 10
 
 
-async def test_nobody_listens(api: ApiServer) -> None:
+async def test_refused_connection_is_reported(api: ApiServer) -> None:
     with trio.socket.socket() as probe:
         await probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]
-        assert "Connection refused" in await why(api, KUBERNETES_SERVICE_PORT=str(port))
+        assert "Connection refused" in await failure_reason(api, KUBERNETES_SERVICE_PORT=str(port))
 
 
-async def test_a_server_of_another_authority_is_not_told_the_token(api: ApiServer, tmp_path: Path) -> None:
+async def test_untrusted_server_gets_no_token(api: ApiServer, tmp_path: Path) -> None:
     (api.service_account / "ca.crt").write_bytes(Certificate.made(tmp_path).file.read_bytes())
-    assert "CERTIFICATE_VERIFY_FAILED" in await why(api)
+    assert "CERTIFICATE_VERIFY_FAILED" in await failure_reason(api)
     assert api.requests == []
 
 
@@ -157,16 +157,16 @@ async def test_a_server_of_another_authority_is_not_told_the_token(api: ApiServe
         ("ca.crt", b"no certificate", "NO_CERTIFICATE_OR_CRL_FOUND"),
     ],
 )
-async def test_an_account_without_proper_files_is_told(
+async def test_unusable_account_files_are_reported(
     api: ApiServer, name: str, content: bytes | None, reason: str
 ) -> None:
     (api.service_account / name).unlink()
     if content is not None:
         (api.service_account / name).write_bytes(content)
-    assert reason in await why(api)
+    assert reason in await failure_reason(api)
 
 
-async def test_a_token_that_comes_late_is_used(api: ApiServer) -> None:
+async def test_late_token_is_used(api: ApiServer) -> None:
     (api.service_account / "token").unlink()
     async with trio.open_nursery() as nursery:
         nursery.start_soon(found, api)
@@ -176,5 +176,5 @@ async def test_a_token_that_comes_late_is_used(api: ApiServer) -> None:
 
 
 @pytest.mark.parametrize("variable", ["KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"])
-async def test_an_address_that_is_missing_is_told(api: ApiServer, variable: str) -> None:
-    assert (await why(api, **{variable: ""})).endswith("Service host/port is set but empty.")
+async def test_missing_address_is_reported(api: ApiServer, variable: str) -> None:
+    assert (await failure_reason(api, **{variable: ""})).endswith("Service host/port is set but empty.")

@@ -42,7 +42,7 @@ async def ends(request: pytest.FixtureRequest, files: TlsFiles) -> AsyncIterator
     trusting = ssl.create_default_context(cafile=files.authority)
     trusting.maximum_version = request.param
     async with connected(files, trusting, NAME) as both:
-        await shake_hands(both)
+        await handshake(both)
         yield both
 
 
@@ -56,20 +56,20 @@ async def connected(files: TlsFiles, context: ssl.SSLContext, name: str) -> Asyn
         yield Ends(TlsStream(ours, context, name), server, theirs)
 
 
-async def shake_hands(ends: Ends) -> None:
+async def handshake(ends: Ends) -> None:
     async with trio.open_nursery() as nursery:
         nursery.start_soon(ends.server.do_handshake)
         nursery.start_soon(ends.client.do_handshake)
 
 
-async def test_records_that_have_arrived_come_in_one_piece(ends: Ends) -> None:
+async def test_buffered_records_are_returned_together(ends: Ends) -> None:
     for line in (b"a\n", b"b\n", b"c\n"):
         await ends.server.send_all(line)
     assert await ends.receive() == b"a\nb\nc\n"
 
 
-async def test_long_content_arrives_whole_in_both_directions_and_in_bounded_pieces(ends: Ends) -> None:
-    content, pieces = random.Random(1).randbytes(1 << 20), list[bytes]()
+async def test_long_content_arrives_in_bounded_chunks(ends: Ends) -> None:
+    content, chunks = random.Random(1).randbytes(1 << 20), list[bytes]()
 
     async def echo() -> None:
         received = bytearray()
@@ -81,14 +81,14 @@ async def test_long_content_arrives_whole_in_both_directions_and_in_bounded_piec
         nursery.start_soon(echo)
         await ends.client.send_all(content)
         await wait_all_tasks_blocked()
-        while sum(map(len, pieces)) < len(content):
-            pieces.append(await ends.receive())
-    assert b"".join(pieces) == content
-    assert max(map(len, pieces)) <= CHUNK_BYTES + (16 << 10)  # and the record that the previous read began
+        while sum(map(len, chunks)) < len(content):
+            chunks.append(await ends.receive())
+    assert b"".join(chunks) == content
+    assert max(map(len, chunks)) <= CHUNK_BYTES + (16 << 10)  # and the record that the previous read began
 
 
 @pytest.mark.parametrize("is_announced", [True, False])
-async def test_the_end_comes_after_what_was_sent(ends: Ends, is_announced: bool) -> None:
+async def test_eof_follows_the_data(ends: Ends, is_announced: bool) -> None:
     await ends.server.send_all(b"last words")
     if is_announced:
         async with trio.open_nursery() as nursery:
@@ -100,7 +100,7 @@ async def test_the_end_comes_after_what_was_sent(ends: Ends, is_announced: bool)
     assert [await ends.receive() for _ in range(3)] == [b"last words", b"", b""]
 
 
-async def test_a_forged_record_is_an_error_after_what_came_before_it(ends: Ends) -> None:
+async def test_forged_record_fails_after_earlier_data(ends: Ends) -> None:
     await ends.server.send_all(b"true")
     await ends.wire.send_all(b"\x17\x03\x03\x00\x40" + b"forged, " * 8)
     assert await ends.receive() == b"true"
@@ -109,14 +109,14 @@ async def test_a_forged_record_is_an_error_after_what_came_before_it(ends: Ends)
 
 
 @pytest.mark.parametrize(("name", "is_trusted", "why"), [("other", True, "Hostname mismatch"), (NAME, False, "issuer")])
-async def test_a_server_must_prove_its_name(files: TlsFiles, name: str, is_trusted: bool, why: str) -> None:
+async def test_server_name_is_verified(files: TlsFiles, name: str, is_trusted: bool, why: str) -> None:
     context = ssl.create_default_context(cafile=files.authority if is_trusted else None)
     async with connected(files, context, name) as ends:
         with pytest.RaisesGroup(pytest.RaisesExc(ssl.SSLCertVerificationError, match=why)):
-            await shake_hands(ends)
+            await handshake(ends)
 
 
-async def test_a_server_that_leaves_during_the_handshake_is_an_error(files: TlsFiles) -> None:
+async def test_close_during_handshake_is_an_error(files: TlsFiles) -> None:
     async with connected(files, ssl.create_default_context(), NAME) as ends:
         await ends.wire.send_eof()
         with pytest.raises(ssl.SSLError, match="EOF"):

@@ -54,14 +54,12 @@ def token(**claims: object) -> str:
     ],
     ids=str,
 )
-def test_a_review_lets_in_who_is_a_service_account_of_the_namespace_and_speaks_to_us(
-    status: ReviewStatus, accepted: bool
-) -> None:
+def test_review_accepts_own_namespace_and_audience(status: ReviewStatus, accepted: bool) -> None:
     assert is_accepted(status, "demo") is accepted
 
 
 @pytest.mark.parametrize(
-    ("shown", "worth_asking"),
+    ("shown", "needs_review"),
     [
         (token(), True),
         (token(aud="slimfaas"), True),
@@ -79,11 +77,11 @@ def test_a_review_lets_in_who_is_a_service_account_of_the_namespace_and_speaks_t
         (TOO_DEEP, False),
     ],
 )
-def test_the_api_server_is_shown_only_what_says_that_it_is_for_us(shown: str, worth_asking: bool) -> None:
-    assert may_be_for_us(claims_of(shown), "demo") is worth_asking
+def test_tokens_for_other_audiences_are_not_sent(shown: str, needs_review: bool) -> None:
+    assert may_be_for_us(claims_of(shown), "demo") is needs_review
 
 
-def test_what_cannot_be_read_says_nothing() -> None:
+def test_unreadable_token_has_no_claims() -> None:
     assert claims_of("a.b.c") == Claims()
 
 
@@ -96,7 +94,7 @@ def clock() -> trio.testing.MockClock:
     return trio.testing.MockClock(rate=1.0)
 
 
-class Judge:
+class ReviewApi:
     """The API server's answers about tokens: `status` and `verdict`. They wait until `gate` is set."""
 
     def __init__(self) -> None:
@@ -105,113 +103,109 @@ class Judge:
         self.gate = trio.Event()
         self.gate.set()
 
-    async def answer(self, exchange: Exchange) -> None:
+    async def respond(self, exchange: Exchange) -> None:
         assert (exchange.method, exchange.path) == ("POST", REVIEWS_PATH)
         await self.gate.wait()
-        said: Any = {"status": self.verdict} if self.status == 201 else {"message": "may not create tokenreviews"}
-        await exchange.respond(self.status, said)
+        text: Any = {"status": self.verdict} if self.status == 201 else {"message": "may not create tokenreviews"}
+        await exchange.respond(self.status, text)
 
 
 @asynccontextmanager
-async def reviews_of(judge: Judge, directory: Path) -> AsyncIterator[tuple[ScriptedServer, TokenReviewer]]:
-    async with client_of(judge.answer, directory) as (wire, api), trio.open_nursery() as nursery:
-        yield wire, TokenReviewer(api, "demo", nursery)
+async def reviewer_for(judge: ReviewApi, directory: Path) -> AsyncIterator[tuple[ScriptedServer, TokenReviewer]]:
+    async with client_of(judge.respond, directory) as (server, api), trio.open_nursery() as nursery:
+        yield server, TokenReviewer(api, "demo", nursery)
         nursery.cancel_scope.cancel()
 
 
-async def test_an_answer_is_remembered_for_ten_seconds_and_no_longer(
-    tmp_path: Path, clock: trio.testing.MockClock
-) -> None:
-    judge = Judge()
-    async with reviews_of(judge, tmp_path) as (wire, reviews):
-        assert [await reviews.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [True] * 3
-        assert len(wire.requests) == 1
+async def test_review_is_cached_for_ten_seconds(tmp_path: Path, clock: trio.testing.MockClock) -> None:
+    judge = ReviewApi()
+    async with reviewer_for(judge, tmp_path) as (server, reviewer):
+        assert [await reviewer.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [True] * 3
+        assert len(server.requests) == 1
         judge.verdict = {"authenticated": False, "error": "the token has expired"}
         clock.jump(CACHE_SECONDS / 2)
-        assert await reviews.accept(token(), CALLER_ADDRESS)
+        assert await reviewer.accept(token(), CALLER_ADDRESS)
         clock.jump(CACHE_SECONDS / 2)
-        assert [await reviews.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [False] * 3
-        assert len(wire.requests) == 2
+        assert [await reviewer.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [False] * 3
+        assert len(server.requests) == 2
 
 
-async def test_many_who_ask_for_one_token_at_once_wait_for_one_review(tmp_path: Path) -> None:
-    judge = Judge()
+async def test_concurrent_callers_share_one_review(tmp_path: Path) -> None:
+    judge = ReviewApi()
     judge.gate = trio.Event()
-    async with reviews_of(judge, tmp_path) as (wire, reviews), trio.open_nursery() as nursery:
+    async with reviewer_for(judge, tmp_path) as (server, reviewer), trio.open_nursery() as nursery:
 
         async def ask() -> None:
-            assert await reviews.accept(token(), CALLER_ADDRESS)
+            assert await reviewer.accept(token(), CALLER_ADDRESS)
 
-        with trio.CancelScope() as impatient:
-            nursery.start_soon(reviews.accept, token(), CALLER_ADDRESS)
-            await wire.until(lambda: len(wire.requests) == 1)
-            impatient.cancel()
+        with trio.CancelScope() as cancelled:
+            nursery.start_soon(reviewer.accept, token(), CALLER_ADDRESS)
+            await server.until(lambda: len(server.requests) == 1)
+            cancelled.cancel()
         for _ in range(20):
             nursery.start_soon(ask)
         await trio.testing.wait_all_tasks_blocked()
         judge.gate.set()
-    assert len(wire.requests) == 1
+    assert len(server.requests) == 1
 
 
-async def test_who_may_not_ask_lets_nobody_in_and_does_not_ask_again_at_once(tmp_path: Path) -> None:
-    judge = Judge()
+async def test_forbidden_review_rejects_and_is_cached(tmp_path: Path) -> None:
+    judge = ReviewApi()
     judge.status = 403
-    async with reviews_of(judge, tmp_path) as (wire, reviews):
-        assert [await reviews.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [False] * 3
-        assert len(wire.requests) == 1
+    async with reviewer_for(judge, tmp_path) as (server, reviewer):
+        assert [await reviewer.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [False] * 3
+        assert len(server.requests) == 1
 
 
-async def test_without_an_answer_in_time_nobody_is_let_in_and_the_next_one_counts(
-    tmp_path: Path, clock: trio.testing.MockClock
-) -> None:
-    judge = Judge()
+async def test_timed_out_review_rejects_and_is_not_cached(tmp_path: Path, clock: trio.testing.MockClock) -> None:
+    judge = ReviewApi()
     judge.gate = trio.Event()
-    async with reviews_of(judge, tmp_path) as (_, reviews):
+    async with reviewer_for(judge, tmp_path) as (_, reviewer):
         clock.rate = 20.0
-        assert not await reviews.accept(token(), CALLER_ADDRESS)
+        assert not await reviewer.accept(token(), CALLER_ADDRESS)
         clock.rate = 1.0
         judge.gate.set()
-        assert await reviews.accept(token(), CALLER_ADDRESS)
+        assert await reviewer.accept(token(), CALLER_ADDRESS)
 
 
-async def test_an_answer_that_cannot_be_read_lets_nobody_in(tmp_path: Path) -> None:
-    judge = Judge()
+async def test_unreadable_review_rejects(tmp_path: Path) -> None:
+    judge = ReviewApi()
     judge.verdict = "yes"
-    async with reviews_of(judge, tmp_path) as (_, reviews):
-        assert not await reviews.accept(token(), CALLER_ADDRESS)
+    async with reviewer_for(judge, tmp_path) as (_, reviewer):
+        assert not await reviewer.accept(token(), CALLER_ADDRESS)
 
 
-async def test_however_many_tokens_are_shown_only_so_many_are_reviewed_and_remembered(tmp_path: Path) -> None:
-    async with reviews_of(Judge(), tmp_path) as (wire, reviews):
+async def test_reviews_and_cache_are_bounded(tmp_path: Path) -> None:
+    async with reviewer_for(ReviewApi(), tmp_path) as (server, reviewer):
         accepted = list[int]()
 
         async def ask(number: int) -> None:
-            if await reviews.accept(token(number=number), f"198.51.100.{number}"):
+            if await reviewer.accept(token(number=number), f"198.51.100.{number}"):
                 accepted.append(number)
 
         async with trio.open_nursery() as nursery:
             for number in range(10 * REVIEW_BURST):
                 nursery.start_soon(ask, number)
-        assert len(accepted) == len(wire.requests)
-        assert REVIEW_BURST <= len(wire.requests) <= 2 * REVIEW_BURST
+        assert len(accepted) == len(server.requests)
+        assert REVIEW_BURST <= len(server.requests) <= 2 * REVIEW_BURST
 
 
-async def test_who_makes_tokens_up_takes_no_turns_from_others(tmp_path: Path) -> None:
-    judge = Judge()
-    async with reviews_of(judge, tmp_path) as (wire, reviews):
+async def test_forged_tokens_do_not_starve_other_callers(tmp_path: Path) -> None:
+    judge = ReviewApi()
+    async with reviewer_for(judge, tmp_path) as (server, reviewer):
         for number in range(2 * REVIEW_BURST):
-            await reviews.accept(token(number=number), "203.0.113.7")
-        assert len(wire.requests) < REVIEW_BURST
-        assert await reviews.accept(token(), CALLER_ADDRESS)
+            await reviewer.accept(token(number=number), "203.0.113.7")
+        assert len(server.requests) < REVIEW_BURST
+        assert await reviewer.accept(token(), CALLER_ADDRESS)
 
 
-async def test_a_token_is_neither_kept_nor_said(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    judge = Judge()
+async def test_token_is_never_stored_or_logged(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    judge = ReviewApi()
     judge.status = 500
-    async with reviews_of(judge, tmp_path) as (_, reviews):
+    async with reviewer_for(judge, tmp_path) as (_, reviewer):
         shown = token()
-        assert not await reviews.accept(shown, CALLER_ADDRESS)
-        assert shown not in repr(vars(reviews))
-    said = capsys.readouterr()
-    assert "cannot review tokens of callers" in said.out + said.err
-    assert shown not in said.out + said.err
+        assert not await reviewer.accept(shown, CALLER_ADDRESS)
+        assert shown not in repr(vars(reviewer))
+    text = capsys.readouterr()
+    assert "cannot review tokens of callers" in text.out + text.err
+    assert shown not in text.out + text.err

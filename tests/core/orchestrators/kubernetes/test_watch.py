@@ -23,8 +23,8 @@ from slimjobs.core.orchestrators.kubernetes.watch import (
     Relisting,
     Removal,
     ResourceKind,
-    lines_of,
     list_and_watch,
+    split_lines,
 )
 from tests.core.orchestrators.kubernetes.support.scripted_server import CHUNKED, Exchange, client_of
 
@@ -43,7 +43,7 @@ class Pod(msgspec.Struct):
 
 
 KIND: Final = ResourceKind(PODS, Pod, "owner=us")
-Told = Relisting | FullList[Pod] | Put[Pod] | Removal[Pod]
+Event = Relisting | FullList[Pod] | Put[Pod] | Removal[Pod]
 
 
 def page(*names: str, version: int = 1, more: str = "") -> dict[str, object]:
@@ -53,11 +53,11 @@ def page(*names: str, version: int = 1, more: str = "") -> dict[str, object]:
     }
 
 
-def watching(api: Api) -> aclosing[AsyncGenerator[Told, None]]:
+def watching(api: Api) -> aclosing[AsyncGenerator[Event, None]]:
     return aclosing(list_and_watch(api, KIND))
 
 
-async def told(changes: AsyncGenerator[Told, None], number: int) -> list[str]:
+async def next_events(changes: AsyncGenerator[Event, None], number: int) -> list[str]:
     """The next changes, as short texts."""
     found: list[str] = []
     with trio.fail_after(20):
@@ -76,7 +76,7 @@ async def told(changes: AsyncGenerator[Told, None], number: int) -> list[str]:
     raise AssertionError("it never ends")
 
 
-async def test_a_list_in_pages_and_then_every_change(tmp_path: Path) -> None:
+async def test_paged_list_is_followed_by_changes(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         if exchange.watches:
             assert "resourceVersion=7" in exchange.path
@@ -92,14 +92,14 @@ async def test_a_list_in_pages_and_then_every_change(tmp_path: Path) -> None:
         else:
             await exchange.respond(200, page("a", version=7, more="more"))
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         async with watching(api) as changes:
-            assert await told(changes, 5) == ["begins", "all: a b", "put c", "put a", "gone b"]
-        await wire.until(lambda: wire.open == 0)  # the watch used the connection of the list
+            assert await next_events(changes, 5) == ["begins", "all: a b", "put c", "put a", "gone b"]
+        await server.until(lambda: server.open == 0)  # the watch used the connection of the list
 
 
 @pytest.mark.parametrize(
-    ("pieces", "seconds"),
+    ("chunks", "seconds"),
     [
         ([b"a\n", b"b\nc\n", b"d\n"], [0, 1, 1, 2]),
         ([b"a\nb", b"b\n", b"c\n"], [0, 0, 1]),
@@ -107,17 +107,17 @@ async def test_a_list_in_pages_and_then_every_change(tmp_path: Path) -> None:
     ],
     ids=["caught up", "in the middle of a change", "behind"],
 )
-async def test_changes_gather_only_after_the_watch_has_caught_up(
-    pieces: list[bytes], seconds: list[int], autojump_clock: MockClock
+async def test_changes_gather_only_when_caught_up(
+    chunks: list[bytes], seconds: list[int], autojump_clock: MockClock
 ) -> None:
-    send, arrived = trio.open_memory_channel[bytes](len(pieces))
+    send, arrived = trio.open_memory_channel[bytes](len(chunks))
     with send:
-        for piece in pieces:
-            send.send_nowait(piece)
-    assert [autojump_clock.current_time() async for _ in lines_of(arrived, lambda: 1)] == seconds
+        for chunk in chunks:
+            send.send_nowait(chunk)
+    assert [autojump_clock.current_time() async for _ in split_lines(arrived, lambda: 1)] == seconds
 
 
-async def test_where_objects_are_long_fewer_are_listed_at_once(tmp_path: Path) -> None:
+async def test_large_objects_shrink_the_page(tmp_path: Path) -> None:
     long, limits = "x" * 100_000, list[int]()
 
     async def script(exchange: Exchange) -> None:
@@ -131,11 +131,11 @@ async def test_where_objects_are_long_fewer_are_listed_at_once(tmp_path: Path) -
         await exchange.respond(200, page(*[long] * (last - begun), more=str(last) if last < 20 else ""))
 
     async with client_of(script, tmp_path) as (_, api), watching(api) as changes:
-        assert await told(changes, 2) == ["begins", "all: " + " ".join([long] * 20)]
+        assert await next_events(changes, 2) == ["begins", "all: " + " ".join([long] * 20)]
     assert limits == [150, 37, 9, 18, 4, 8]
 
 
-async def test_one_that_is_longer_than_a_page_is_listed_alone(tmp_path: Path) -> None:
+async def test_oversized_object_is_listed_alone(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         if exchange.watches:
             await exchange.until_closed()
@@ -143,10 +143,10 @@ async def test_one_that_is_longer_than_a_page_is_listed_alone(tmp_path: Path) ->
         await exchange.respond(200, page("x" * 5_000_000))
 
     async with client_of(script, tmp_path) as (_, api), watching(api) as changes:
-        assert await told(changes, 2) == ["begins", "all: " + "x" * 5_000_000]
+        assert await next_events(changes, 2) == ["begins", "all: " + "x" * 5_000_000]
 
 
-async def test_a_watch_that_ends_goes_on_from_the_last_version_that_was_told(tmp_path: Path) -> None:
+async def test_watch_resumes_from_last_version(tmp_path: Path) -> None:
     watches = count(1)
 
     async def script(exchange: Exchange) -> None:
@@ -161,15 +161,15 @@ async def test_a_watch_that_ends_goes_on_from_the_last_version_that_was_told(tmp
             return
         await exchange.until_closed()
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         async with watching(api) as changes:
-            assert await told(changes, 4) == ["begins", "all: ", "put p2", "put p3"]
-        versions = [asked.path.rpartition("resourceVersion=")[2] for asked in wire.requests if asked.watches]
+            assert await next_events(changes, 4) == ["begins", "all: ", "put p2", "put p3"]
+        versions = [request.path.rpartition("resourceVersion=")[2] for request in server.requests if request.watches]
         assert versions == ["1", "10", "20"]
-        assert sum(not asked.watches for asked in wire.requests) == 1
+        assert sum(not request.watches for request in server.requests) == 1
 
 
-async def test_a_version_that_is_too_old_is_listed_anew_but_not_without_pause(tmp_path: Path) -> None:
+async def test_expired_version_relists_with_backoff(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         if not exchange.watches:
             await exchange.respond(200, page("a"))
@@ -179,15 +179,15 @@ async def test_a_version_that_is_too_old_is_listed_anew_but_not_without_pause(tm
         await exchange.chunk(json.dumps(gone).encode() + b"\n")
         await exchange.send(b"0\r\n\r\n")
 
-    async with client_of(script, tmp_path) as (wire, api):
+    async with client_of(script, tmp_path) as (server, api):
         async with watching(api) as changes:
-            assert await told(changes, 4) == ["begins", "all: a", "begins: too old resource version", "all: a"]
+            assert await next_events(changes, 4) == ["begins", "all: a", "begins: too old resource version", "all: a"]
             with trio.move_on_after(1.0):
-                await told(changes, 1000)
-        assert 3 <= sum(not asked.watches for asked in wire.requests) <= 7
+                await next_events(changes, 1000)
+        assert 3 <= sum(not request.watches for request in server.requests) <= 7
 
 
-async def test_an_api_server_that_was_restored_from_a_backup_is_listed_anew(tmp_path: Path) -> None:
+async def test_restored_api_server_is_relisted(tmp_path: Path) -> None:
     versions = iter((9, 5, 5))
 
     async def script(exchange: Exchange) -> None:
@@ -202,10 +202,10 @@ async def test_an_api_server_that_was_restored_from_a_backup_is_listed_anew(tmp_
 
     async with client_of(script, tmp_path) as (_, api), watching(api) as changes:
         again = "begins: the API server is back at an earlier version"
-        assert await told(changes, 5) == ["begins", "all: a", again, "all: a", "put b"]
+        assert await next_events(changes, 5) == ["begins", "all: a", again, "all: a", "put b"]
 
 
-async def test_whoever_asks_too_often_waits_for_as_long_as_it_is_told(tmp_path: Path) -> None:
+async def test_retry_after_is_honoured(tmp_path: Path) -> None:
     times: list[float] = []
 
     async def script(exchange: Exchange) -> None:
@@ -221,11 +221,11 @@ async def test_whoever_asks_too_often_waits_for_as_long_as_it_is_told(tmp_path: 
         await exchange.until_closed()
 
     async with client_of(script, tmp_path) as (_, api), watching(api) as changes:
-        assert await told(changes, 3) == ["begins", "all: ", "put a"]
+        assert await next_events(changes, 3) == ["begins", "all: ", "put a"]
         assert times[1] - times[0] >= 1
 
 
-async def test_a_change_in_many_pieces_is_one_and_one_without_end_is_none(tmp_path: Path) -> None:
+async def test_chunked_change_is_joined_and_bounded(tmp_path: Path) -> None:
     lists = count()
 
     async def script(exchange: Exchange) -> None:
@@ -241,7 +241,7 @@ async def test_a_change_in_many_pieces_is_one_and_one_without_end_is_none(tmp_pa
 
     async with client_of(script, tmp_path) as (_, api), watching(api) as changes:
         begun = trio.current_time()
-        assert await told(changes, 5) == [
+        assert await next_events(changes, 5) == [
             "begins",
             "all: list-0",
             "put big",
@@ -251,7 +251,7 @@ async def test_a_change_in_many_pieces_is_one_and_one_without_end_is_none(tmp_pa
         assert trio.current_time() - begun < 10
 
 
-async def test_what_cannot_be_read_is_told_and_listed_anew(tmp_path: Path) -> None:
+async def test_unreadable_response_relists(tmp_path: Path) -> None:
     lists = count()
 
     async def script(exchange: Exchange) -> None:
@@ -262,21 +262,21 @@ async def test_what_cannot_be_read_is_told_and_listed_anew(tmp_path: Path) -> No
         await exchange.chunk(b'{"type": "ADDED", "object": 7}\n')
 
     async with client_of(script, tmp_path) as (_, api), watching(api) as changes:
-        begins, broken, everything, odd = await told(changes, 4)
+        begins, broken, everything, odd = await next_events(changes, 4)
         assert (begins, everything) == ("begins", "all: a")
         assert broken.startswith("begins: the API server's answer cannot be read: ")
         assert odd.startswith("begins: the API server's answer cannot be read: ")
 
 
-async def test_a_list_that_is_refused_says_why(tmp_path: Path) -> None:
+async def test_rejected_list_has_a_reason(tmp_path: Path) -> None:
     async def script(exchange: Exchange) -> None:
         await exchange.respond(403, {"message": "pods is forbidden"})
 
     async with client_of(script, tmp_path) as (_, api), watching(api) as changes:
-        assert await told(changes, 2) == ["begins", "begins: pods is forbidden"]
+        assert await next_events(changes, 2) == ["begins", "begins: pods is forbidden"]
 
 
-async def test_a_connection_that_breaks_within_a_change_tells_nothing_of_it(tmp_path: Path) -> None:
+async def test_partial_change_is_dropped(tmp_path: Path) -> None:
     watches = count(1)
 
     async def script(exchange: Exchange) -> None:
@@ -290,6 +290,6 @@ async def test_a_connection_that_breaks_within_a_change_tells_nothing_of_it(tmp_
         await exchange.send_event("ADDED", 2, name="whole")
         await exchange.until_closed()
 
-    async with client_of(script, tmp_path) as (wire, api), watching(api) as changes:
-        assert await told(changes, 3) == ["begins", "all: ", "put whole"]
-        assert [asked.path.rpartition("=")[2] for asked in wire.requests if asked.watches] == ["1", "1"]
+    async with client_of(script, tmp_path) as (server, api), watching(api) as changes:
+        assert await next_events(changes, 3) == ["begins", "all: ", "put whole"]
+        assert [request.path.rpartition("=")[2] for request in server.requests if request.watches] == ["1", "1"]

@@ -49,14 +49,14 @@ def workload(
         (1, 1, 1, "0", ""),
     ],
 )
-def test_when_it_is_ready_and_why_not(replicas: int, ready: int, seen: int, least: str | None, reason: str) -> None:
+def test_readiness_and_reason(replicas: int, ready: int, seen: int, least: str | None, reason: str) -> None:
     annotations = {} if least is None else {"ReplicasMin": least}
     assert observed_service(workload(replicas, ready, seen, notes=annotations)) == ObservedService(
         "db", not reason, reason, replicas
     )
 
 
-def test_one_whose_pods_are_refused_says_why() -> None:
+def test_replica_failure_is_in_the_reason() -> None:
     conditions = (
         WorkloadCondition("Available", "False", message="no"),
         WorkloadCondition("ReplicaFailure", "True", message="exceeded quota"),
@@ -66,14 +66,14 @@ def test_one_whose_pods_are_refused_says_why() -> None:
 
 
 @pytest.mark.parametrize("template", [True, False])
-def test_one_that_says_so_sleeps_and_wakes(template: bool) -> None:
+def test_annotated_workload_is_scalable(template: bool) -> None:
     notes = {"Function": "true", "ReplicasAtStart": "2", "ReplicasMin": "0", "TimeoutSecondBeforeSetReplicasMin": "60"}
     found = observed_service(workload(0, 0, template=template, notes=notes))
     assert (found.scaling, found.version) == (Scaling(2, 0, 60), "7")
     assert observed_service(workload(0, 0, template=template, notes={"Function": "True"})).scaling == Scaling(1, 0, 300)
 
 
-def test_annotations_of_the_pod_template_win() -> None:
+def test_pod_template_annotations_win() -> None:
     both = msgspec.structs.replace(
         workload(1, 1, notes={"Function": "true"}), metadata=WorkloadMeta("db", {"SlimFaas/Function": "false"}, 1, "7")
     )
@@ -82,11 +82,11 @@ def test_annotations_of_the_pod_template_win() -> None:
 
 @pytest.mark.parametrize("name", ["ReplicasMin", "ReplicasAtStart", "TimeoutSecondBeforeSetReplicasMin"])
 @pytest.mark.parametrize("value", ["two", "-1", "1.5", "9" * 11, "9" * 5_000])
-def test_one_with_a_broken_annotation_is_not_scaled_and_says_why(name: str, value: str) -> None:
+def test_invalid_annotation_disables_scaling(name: str, value: str) -> None:
     found = observed_service(workload(0, 0, notes={"Function": "true", name: value}))
     assert found.scaling is None
     assert f"its annotation SlimFaas/{name} must be a whole number" in found.reason
 
 
-def test_what_is_not_ours_to_scale_has_no_version() -> None:
+def test_unscalable_workload_has_no_version() -> None:
     assert observed_service(workload(1, 1)).version == ""

@@ -23,7 +23,7 @@ from tests.core.orchestrators.process.support.world import (
 )
 
 
-async def test_a_process_gets_a_minimal_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_process_gets_a_minimal_environment(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SECRET_OF_THE_NODE", "x")
     job = make_job("env", variables={"MINE": "a=b", "HOME": "/nowhere"}, path="some/path")
     async with open_world(tmp_path) as world:
@@ -37,20 +37,20 @@ async def test_a_process_gets_a_minimal_environment(tmp_path: Path, monkeypatch:
         }
 
 
-async def test_a_process_has_an_empty_input_and_the_nodes_directory(tmp_path: Path) -> None:
+async def test_process_has_empty_stdin_and_node_cwd(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(script_job('cat; pwd; echo "$# $1"'))
         assert await world.output(ended) == f"{Path.cwd()}\n0 \n".encode()
 
 
-async def test_a_process_is_the_leader_of_its_own_session_with_default_signals(tmp_path: Path) -> None:
+async def test_process_leads_a_session_with_default_signals(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         script = "import os, signal; print(os.getsid(0) == os.getpid(), signal.getsignal(signal.SIGTERM).name)"
         ended = await world.run(make_job("python3", "-c", script))
         assert await world.output(ended) == b"True SIG_DFL\n"
 
 
-async def test_only_its_three_standard_descriptors_are_open_in_a_process(tmp_path: Path) -> None:
+async def test_process_inherits_only_standard_descriptors(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(make_job("ls", "/proc/self/fd"))
         assert (await world.output(ended)).split() == [b"0", b"1", b"2", b"3"]  # 3 is the directory that `ls` reads
@@ -59,7 +59,7 @@ async def test_only_its_three_standard_descriptors_are_open_in_a_process(tmp_pat
 @pytest.mark.parametrize(
     ("script", "code"), [("exit 7", 7), ("kill -9 $$", 137), ("kill -TERM $$", 143)], ids=["exit", "KILL", "TERM"]
 )
-async def test_an_exit_is_told_as_a_shell_tells_it(tmp_path: Path, script: str, code: int) -> None:
+async def test_exit_codes_follow_the_shell(tmp_path: Path, script: str, code: int) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(script_job(script))
         assert (ended.phase, ended.reason) == (Phase.FAILED, "BackoffLimitExceeded")
@@ -67,23 +67,21 @@ async def test_an_exit_is_told_as_a_shell_tells_it(tmp_path: Path, script: str, 
 
 
 @pytest.mark.parametrize(("command", "code"), [("no-such-program", 127), ("/etc/passwd", 126), ("/etc", 126)])
-async def test_what_cannot_be_started_is_a_failed_attempt_and_its_output_says_why(
-    tmp_path: Path, command: str, code: int
-) -> None:
+async def test_start_failure_is_a_failed_attempt(tmp_path: Path, command: str, code: int) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(make_job(command))
         assert (ended.attempts[0].reason, ended.attempts[0].exit_code) == ("StartError", code)
         assert (await world.output(ended)).startswith(f"slimjobs: cannot start {command}: ".encode())
 
 
-async def test_a_command_too_long_for_the_kernel_is_a_start_error(tmp_path: Path) -> None:
+async def test_oversized_command_is_a_start_error(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(make_job("echo", "x" * 200_000))
         assert ended.attempts[0].reason == "StartError"
         assert b"Argument list too long" in await world.output(ended)
 
 
-async def test_failures_are_retried_up_to_the_limit_with_a_backoff_that_doubles(tmp_path: Path) -> None:
+async def test_failures_retry_with_doubling_backoff(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(script_job("echo $$; exit 3", backoff_limit=2))
         assert (ended.phase, ended.reason) == (Phase.FAILED, "BackoffLimitExceeded")
@@ -98,14 +96,14 @@ async def test_failures_are_retried_up_to_the_limit_with_a_backoff_that_doubles(
         assert len(outputs) == 3
 
 
-async def test_a_retry_that_succeeds_ends_the_run_well(tmp_path: Path) -> None:
+async def test_successful_retry_succeeds_the_run(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         ended = await world.run(script_job(f"mkdir {tmp_path}/once && exit 1; exit 0", backoff_limit=1))
         assert ended.phase is Phase.SUCCEEDED
         assert [attempt.reason for attempt in ended.attempts] == ["Error", "Completed"]
 
 
-async def test_the_deadline_ends_a_process_that_hangs(tmp_path: Path) -> None:
+async def test_deadline_kills_a_hanging_process(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(f"echo $$ > {tmp_path}/pid; exec sleep 60", deadline_seconds=1))
         pid = await pid_in(tmp_path / "pid")
@@ -115,16 +113,14 @@ async def test_the_deadline_ends_a_process_that_hangs(tmp_path: Path) -> None:
         assert not alive(pid)
 
 
-async def test_the_deadline_ends_a_backoff(tmp_path: Path) -> None:
+async def test_deadline_ends_a_backoff(tmp_path: Path) -> None:
     async with open_world(tmp_path, RunnerSettings(backoff_seconds=60)) as world:
         ended = await world.run(make_job("false", backoff_limit=5, deadline_seconds=1))
         assert (ended.reason, len(ended.attempts)) == ("DeadlineExceeded", 1)
 
 
 @pytest.mark.parametrize("hours", [-2, 2])
-async def test_a_clock_that_is_set_neither_ends_a_run_nor_keeps_it_from_its_next_attempt(
-    hours: int, tmp_path: Path
-) -> None:
+async def test_clock_step_affects_no_deadline_or_backoff(hours: int, tmp_path: Path) -> None:
     is_set = tmp_path / "set"
 
     def now_ms() -> int:
@@ -139,7 +135,7 @@ async def test_a_clock_that_is_set_neither_ends_a_run_nor_keeps_it_from_its_next
             assert (await world.ended(job)).phase is Phase.SUCCEEDED
 
 
-async def test_a_deleted_process_gets_its_grace(tmp_path: Path) -> None:
+async def test_delete_allows_the_grace_period(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         script = (
             f'trap "echo bye > {tmp_path}/bye; exit 0" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
@@ -153,7 +149,7 @@ async def test_a_deleted_process_gets_its_grace(tmp_path: Path) -> None:
         assert not alive(pid)
 
 
-async def test_a_deleted_process_that_does_not_listen_is_killed_and_is_ending_until_it_is_gone(tmp_path: Path) -> None:
+async def test_delete_kills_after_the_grace_period(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner", RunnerSettings(grace_seconds=0.3)) as world:
         job = await world.start(script_job(f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'))
         pid = await pid_in(tmp_path / "pid")
@@ -168,7 +164,7 @@ async def test_a_deleted_process_that_does_not_listen_is_killed_and_is_ending_un
         assert not alive(pid)
 
 
-async def test_a_deleted_backoff_starts_nothing_more(tmp_path: Path) -> None:
+async def test_delete_during_backoff_starts_nothing(tmp_path: Path) -> None:
     async with open_world(tmp_path, RunnerSettings(backoff_seconds=60)) as world:
         job = await world.start(make_job("false", backoff_limit=5))
         await until(lambda: world.jobs[job.name].reason == "BackOff")
@@ -176,7 +172,7 @@ async def test_a_deleted_backoff_starts_nothing_more(tmp_path: Path) -> None:
         assert len((await world.gone(job)).attempts) == 1
 
 
-async def test_the_end_of_the_process_takes_its_whole_group_with_it(tmp_path: Path) -> None:
+async def test_exit_kills_the_process_group(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(f"sleep 60 & echo $! > {tmp_path}/pid"))
         assert (await world.ended(job)).phase is Phase.SUCCEEDED
@@ -187,7 +183,7 @@ async def test_the_end_of_the_process_takes_its_whole_group_with_it(tmp_path: Pa
 ESCAPE = "(setsid env -i sh -c 'echo $$ > {path}/new; mv {path}/new {path}/pid; exec sleep 60' < /dev/null &);"
 
 
-async def test_what_escaped_from_the_group_does_not_survive_the_process(tmp_path: Path) -> None:
+async def test_exit_kills_escaped_descendants(tmp_path: Path) -> None:
     escape = ESCAPE.format(path=tmp_path)
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(f"{escape} while ! [ -e {tmp_path}/pid ]; do sleep 0.01; done"))
@@ -195,7 +191,7 @@ async def test_what_escaped_from_the_group_does_not_survive_the_process(tmp_path
         assert not alive(await pid_in(tmp_path / "pid"))
 
 
-async def test_what_escaped_from_the_group_does_not_survive_a_delete(tmp_path: Path) -> None:
+async def test_delete_kills_escaped_descendants(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(ESCAPE.format(path=tmp_path) + " exec sleep 60"))
         pid = await pid_in(tmp_path / "pid")
@@ -210,7 +206,7 @@ async def test_what_escaped_from_the_group_does_not_survive_a_delete(tmp_path: P
     ("backoff_seconds", "deadline_seconds", "reason"),
     [(1, 3600, "BackoffLimitExceeded"), (3600, 1, "DeadlineExceeded")],
 )
-async def test_waits_begun_with_a_clock_ahead_end_after_a_restart(backoff_seconds, deadline_seconds, reason, tmp_path):
+async def test_future_dated_waits_end_after_a_restart(backoff_seconds, deadline_seconds, reason, tmp_path):
     settings = RunnerSettings(backoff_seconds=backoff_seconds)
     tomorrow = wall_clock_ms() + 86_400_000
     async with open_runner(tmp_path, settings, now_ms=lambda: tomorrow) as runner, watched(runner) as world:

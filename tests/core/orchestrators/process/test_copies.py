@@ -9,7 +9,7 @@ import pytest
 
 from tests.core.orchestrators.process.support.service_world import free_port, serving
 from tests.core.orchestrators.process.support.world import alive, open_world, parent, pid_in, script_job, until
-from tests.core.orchestrators.process.test_crashes import HOST, a_host, locked_within, the_job
+from tests.core.orchestrators.process.test_crashes import HOST, locked_within, only_job, start_host
 
 
 def first_attempt_stays(path):
@@ -33,13 +33,13 @@ async def leave_orphan(host, directory, path):
 @pytest.mark.slow
 @pytest.mark.parametrize("guard_killed", [False, True])
 async def test_copy_spares_live_job(tmp_path, guard_killed):
-    with a_host(tmp_path / "live", first_attempt_stays(tmp_path)):
+    with start_host(tmp_path / "live", first_attempt_stays(tmp_path)):
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "stray")]
         if guard_killed:
             os.kill(parent(parent(pids[0])), signal.SIGKILL)
         shutil.copytree(tmp_path / "live", tmp_path / "copy")
         async with open_world(tmp_path / "copy") as copy:
-            ended = await copy.ended(await the_job(copy))
+            ended = await copy.ended(await only_job(copy))
         assert ended.attempts[0].reason == "NodeLost"
         assert all(map(alive, pids))
 
@@ -51,7 +51,7 @@ async def test_copy_served_by_a_job_spares_that_job(tmp_path):
         f"if [ -e {tmp_path}/pid ]; then echo $$ > {tmp_path}/retried; exit 0; fi; echo $$ > {tmp_path}/pid; "
         f"cp -r {tmp_path}/live {tmp_path}/copy; {serve_copy}"
     )
-    with a_host(tmp_path / "live", script):
+    with start_host(tmp_path / "live", script):
         pid = await pid_in(tmp_path / "pid")
         await until(lambda: (tmp_path / "retried").exists() or not alive(pid))
         assert alive(pid)
@@ -73,7 +73,7 @@ async def test_lost_keeper_spares_same_run_of_another_runner(tmp_path):
 @pytest.mark.parametrize("same_path", [False, True])
 async def test_copy_spares_live_service(tmp_path, same_path):
     live, copy = tmp_path / "live", tmp_path / "copy"
-    with a_host(live, first_attempt_stays(tmp_path), free_port()):
+    with start_host(live, first_attempt_stays(tmp_path), free_port()):
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "stray")]
         shutil.copytree(live, copy)
         if same_path:
@@ -85,17 +85,17 @@ async def test_copy_spares_live_service(tmp_path, same_path):
 
 @pytest.mark.slow
 async def test_moved_directory_ends_orphan_of_job(tmp_path):
-    with a_host(tmp_path / "before", first_attempt_stays(tmp_path)) as host:
+    with start_host(tmp_path / "before", first_attempt_stays(tmp_path)) as host:
         orphan = await leave_orphan(host, tmp_path / "before", tmp_path)
     async with open_world((tmp_path / "before").rename(tmp_path / "after")) as world:
-        job = await the_job(world)
+        job = await only_job(world)
         await until(lambda: world.jobs[job.name].attempts[0].reason == "NodeLost")
         assert not alive(orphan)
 
 
 @pytest.mark.slow
 async def test_moved_directory_ends_orphan_of_service(tmp_path):
-    with a_host(tmp_path / "before", first_attempt_stays(tmp_path), free_port()) as host:
+    with start_host(tmp_path / "before", first_attempt_stays(tmp_path), free_port()) as host:
         orphan = await leave_orphan(host, tmp_path / "before", tmp_path)
     async with serving((tmp_path / "before").rename(tmp_path / "after"), {}):
         assert not alive(orphan)

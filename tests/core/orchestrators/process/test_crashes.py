@@ -28,7 +28,7 @@ STAY = "echo $$ > {path}/pid; exec sleep 60"
 
 
 @contextmanager
-def a_host(directory: Path, script: str, port: int | None = None) -> Iterator[subprocess.Popen[bytes]]:
+def start_host(directory: Path, script: str, port: int | None = None) -> Iterator[subprocess.Popen[bytes]]:
     """A node that runs this script as a job or, with a port, as a service."""
     directory.mkdir(exist_ok=True)
     what = str(port) if port else run_id_text(RunId(secrets.token_bytes(10)))
@@ -60,23 +60,23 @@ def _is_free(fd: int) -> bool:
     return True
 
 
-async def the_job(world: World) -> ObservedJob:
+async def only_job(world: World) -> ObservedJob:
     await until(lambda: bool(world.jobs))
     return next(iter(world.jobs.values()))
 
 
-async def test_children_of_a_node_that_is_killed_die_at_once_and_the_next_node_counts_them_as_lost(
+async def test_killed_node_kills_children_and_loses_attempts(
     tmp_path: Path,
 ) -> None:
     directory = tmp_path / "runner"
     script = ESCAPE.format(path=tmp_path) + f"if [ -e {tmp_path}/pid ]; then exit 0; fi; " + STAY.format(path=tmp_path)
-    with a_host(directory, script) as host:
+    with start_host(directory, script) as host:
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "escaped")]
         host.kill()
         assert await locked_within(directory, 1) < 1
         assert not any(alive(pid) for pid in pids)
     async with open_world(directory) as world:
-        ended = await world.ended(await the_job(world))
+        ended = await world.ended(await only_job(world))
         assert ended.phase is Phase.SUCCEEDED
         assert [(attempt.reason, attempt.exit_code) for attempt in ended.attempts] == [
             ("NodeLost", None),
@@ -84,23 +84,23 @@ async def test_children_of_a_node_that_is_killed_die_at_once_and_the_next_node_c
         ]
 
 
-async def test_a_lost_attempt_counts_against_the_backoff_limit(tmp_path: Path) -> None:
+async def test_lost_attempt_counts_against_backoff_limit(tmp_path: Path) -> None:
     directory = tmp_path / "runner"
     script = f"if [ -e {tmp_path}/pid ]; then exit 5; fi; " + STAY.format(path=tmp_path)
-    with a_host(directory, script) as host:
+    with start_host(directory, script) as host:
         await pid_in(tmp_path / "pid")
         host.kill()
         await locked_within(directory, 1)
     async with open_world(directory) as world:
-        ended = await world.ended(await the_job(world))
+        ended = await world.ended(await only_job(world))
         assert (ended.phase, ended.reason) == (Phase.FAILED, "BackoffLimitExceeded")
         assert [attempt.reason for attempt in ended.attempts] == ["NodeLost", "Error"]
 
 
-async def test_a_node_that_is_terminated_stops_its_children_and_ends_cleanly(tmp_path: Path) -> None:
+async def test_sigterm_stops_children_and_exits_cleanly(tmp_path: Path) -> None:
     directory = tmp_path / "runner"
     script = f'trap "echo bye > {tmp_path}/bye; exit 1" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
-    with a_host(directory, script) as host:
+    with start_host(directory, script) as host:
         pid = await pid_in(tmp_path / "pid")
         host.terminate()
         assert await trio.to_thread.run_sync(host.wait, 5) == 0
@@ -108,30 +108,32 @@ async def test_a_node_that_is_terminated_stops_its_children_and_ends_cleanly(tmp
         assert (tmp_path / "bye").exists()
         assert await locked_within(directory, 0.5) < 0.5
     async with open_world(directory) as world:
-        job = await the_job(world)
+        job = await only_job(world)
         await until(lambda: world.jobs[job.name].attempts[0].reason == "NodeLost")
 
 
 @pytest.mark.slow
-async def test_a_node_that_is_terminated_does_not_wait_for_children_that_do_not_listen(tmp_path: Path) -> None:
-    with a_host(tmp_path / "runner", f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done') as host:
+async def test_sigterm_kills_children_that_ignore_it(tmp_path: Path) -> None:
+    with start_host(
+        tmp_path / "runner", f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
+    ) as host:
         pid = await pid_in(tmp_path / "pid")
         host.terminate()
         assert await trio.to_thread.run_sync(host.wait, 5) == 0
         assert not alive(pid)
 
 
-async def test_a_job_that_ends_well_in_the_grace_of_its_node_is_not_run_again(tmp_path: Path) -> None:
+async def test_success_during_shutdown_is_not_rerun(tmp_path: Path) -> None:
     script = f'trap "exit 0" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(script, backoff_limit=1))
         await pid_in(tmp_path / "pid")
     async with open_world(tmp_path / "runner") as world:
-        assert (await the_job(world)).phase is Phase.SUCCEEDED
+        assert (await only_job(world)).phase is Phase.SUCCEEDED
         assert len(world.jobs[job.name].attempts) == 1
 
 
-async def test_without_its_guard_an_attempt_goes_on_and_the_next_gets_a_new_guard(tmp_path: Path) -> None:
+async def test_attempt_survives_its_guard(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(
             script_job(f"echo $$ > {tmp_path}/pid; while ! [ -e {tmp_path}/go ]; do sleep 0.01; done")
@@ -143,9 +145,9 @@ async def test_without_its_guard_an_attempt_goes_on_and_the_next_gets_a_new_guar
         assert (await world.ended(job)).phase is Phase.SUCCEEDED
 
 
-async def test_without_its_guard_a_node_that_is_killed_still_takes_its_children_with_it(tmp_path: Path) -> None:
+async def test_killed_node_without_guard_kills_children(tmp_path: Path) -> None:
     directory = tmp_path / "runner"
-    with a_host(directory, ESCAPE.format(path=tmp_path) + STAY.format(path=tmp_path)) as host:
+    with start_host(directory, ESCAPE.format(path=tmp_path) + STAY.format(path=tmp_path)) as host:
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "escaped")]
         guard = parent(parent(pids[0]))
         os.kill(guard, signal.SIGKILL)
@@ -154,7 +156,7 @@ async def test_without_its_guard_a_node_that_is_killed_still_takes_its_children_
         assert not any(alive(pid) for pid in pids)
 
 
-async def test_an_attempt_whose_keeper_is_killed_is_lost_with_all_that_ran_of_it(tmp_path: Path) -> None:
+async def test_killed_keeper_loses_the_attempt(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(ESCAPE.format(path=tmp_path) + STAY.format(path=tmp_path)))
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "escaped")]
@@ -165,10 +167,10 @@ async def test_an_attempt_whose_keeper_is_killed_is_lost_with_all_that_ran_of_it
         await until(lambda: not alive(pids[1]), within_seconds=1)
 
 
-async def test_what_even_the_keepers_death_left_is_killed_before_the_next_attempt(tmp_path: Path) -> None:
+async def test_orphans_are_killed_before_the_next_attempt(tmp_path: Path) -> None:
     directory = tmp_path / "runner"
     stray = f"(setsid sh -c 'echo $$ > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/stray; exec sleep 60' &);"
-    with a_host(directory, stray + STAY.format(path=tmp_path)) as host:
+    with start_host(directory, stray + STAY.format(path=tmp_path)) as host:
         pid, escaped = await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "stray")
         keeper = parent(pid)
         for victim in (parent(keeper), host.pid, keeper):  # all at once, like a careless `pkill -9 python`
@@ -176,14 +178,14 @@ async def test_what_even_the_keepers_death_left_is_killed_before_the_next_attemp
         await locked_within(directory, 1)
         await until(lambda: not alive(pid), within_seconds=1)
     async with open_world(directory) as world:
-        job = await the_job(world)
+        job = await only_job(world)
         await until(lambda: world.jobs[job.name].attempts[0].reason == "NodeLost")
         assert not alive(escaped)
 
 
-async def test_a_service_of_a_node_that_is_killed_dies_at_once_and_the_next_node_has_it_asleep(tmp_path: Path) -> None:
+async def test_killed_node_kills_its_services(tmp_path: Path) -> None:
     directory, port = tmp_path / "runner", free_port()
-    with a_host(directory, ESCAPE.format(path=tmp_path) + STAY.format(path=tmp_path), port) as host:
+    with start_host(directory, ESCAPE.format(path=tmp_path) + STAY.format(path=tmp_path), port) as host:
         pids = [await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "escaped")]
         host.kill()
         assert await locked_within(directory, 1) < 1
@@ -192,10 +194,10 @@ async def test_a_service_of_a_node_that_is_killed_dies_at_once_and_the_next_node
         await world.asleep()
 
 
-async def test_what_even_the_keepers_death_left_of_a_service_is_killed_by_the_next_node(tmp_path: Path) -> None:
+async def test_next_node_kills_service_orphans(tmp_path: Path) -> None:
     directory = tmp_path / "runner"
     stray = f"(setsid sh -c 'echo $$ > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/stray; exec sleep 60' &);"
-    with a_host(directory, stray + STAY.format(path=tmp_path), free_port()) as host:
+    with start_host(directory, stray + STAY.format(path=tmp_path), free_port()) as host:
         pid, escaped = await pid_in(tmp_path / "pid"), await pid_in(tmp_path / "stray")
         keeper = parent(pid)
         os.kill(host.pid, signal.SIGSTOP)  # or it would clean up after its keeper, or its keeper after it
@@ -208,7 +210,7 @@ async def test_what_even_the_keepers_death_left_of_a_service_is_killed_by_the_ne
 
 
 @pytest.mark.parametrize("signum", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP], ids=lambda signum: signum.name)
-async def test_signals_meant_for_the_node_do_not_end_the_guard(tmp_path: Path, signum: signal.Signals) -> None:
+async def test_guard_ignores_node_signals(tmp_path: Path, signum: signal.Signals) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(
             script_job(f"echo $$ > {tmp_path}/pid; while ! [ -e {tmp_path}/go ]; do sleep 0.01; done")

@@ -23,7 +23,7 @@ def children_of_the_guard() -> int:
 
 
 @pytest.mark.slow
-async def test_two_hundred_short_runs_at_once_leave_nothing_behind(tmp_path: Path) -> None:
+async def test_200_concurrent_runs_leak_nothing(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         await world.run(make_job("true"))
         gc.collect()

@@ -28,7 +28,7 @@ from slimjobs.eventlog.events.definitions import EnvironmentVariable
 from tests.core.orchestrators.process.support.world import World, make_job, open_world, script_job, until
 
 
-async def test_a_created_object_is_suspended_and_starts_nothing_until_its_uid_is_released(tmp_path: Path) -> None:
+async def test_object_is_suspended_until_released(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         mark = tmp_path / "mark"
         created = await world.create(make_job("touch", str(mark)))
@@ -41,14 +41,14 @@ async def test_a_created_object_is_suspended_and_starts_nothing_until_its_uid_is
         assert mark.exists()
 
 
-async def test_a_name_is_taken_once(tmp_path: Path) -> None:
+async def test_name_is_taken_once(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = make_job("true")
         created = await world.create(job)
         assert await world.runner.carry_out(Create(job)) == AlreadyExists(created)
 
 
-async def test_of_creates_that_race_one_wins_and_the_others_are_shown_it(tmp_path: Path) -> None:
+async def test_racing_creates_have_one_winner(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job, outcomes = make_job("true"), []
 
@@ -62,7 +62,7 @@ async def test_of_creates_that_race_one_wins_and_the_others_are_shown_it(tmp_pat
         assert len({outcome.job.uid for outcome in outcomes if isinstance(outcome, Created | AlreadyExists)}) == 1
 
 
-async def test_late_and_double_requests_change_nothing(tmp_path: Path) -> None:
+async def test_late_and_duplicate_requests_change_nothing(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.run(make_job("true"))
         assert await world.release(job) == Accepted()
@@ -78,7 +78,7 @@ async def test_late_and_double_requests_change_nothing(tmp_path: Path) -> None:
         assert await world.delete(job) == Missing()
 
 
-async def test_a_name_that_was_freed_gets_another_identity(tmp_path: Path) -> None:
+async def test_reused_name_gets_a_new_uid(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = make_job("true")
         first = await world.create(job)
@@ -89,7 +89,7 @@ async def test_a_name_that_was_freed_gets_another_identity(tmp_path: Path) -> No
         assert await world.release(second, uid=first.uid) == Missing()
 
 
-async def test_an_object_is_collected_when_its_time_to_live_has_passed_and_not_before_it_was_told_one(
+async def test_object_is_collected_only_after_its_ttl(
     tmp_path: Path,
 ) -> None:
     async with open_world(tmp_path) as world:
@@ -103,32 +103,30 @@ async def test_an_object_is_collected_when_its_time_to_live_has_passed_and_not_b
 
 
 @pytest.mark.parametrize(
-    ("variable", "said"),
+    ("variable", "message"),
     [
         (EnvironmentVariable("A", value_from=b"{}"), "valueFrom"),
         (EnvironmentVariable("A=B", "c"), "is not a valid variable"),
         (EnvironmentVariable("A", "\0"), "is not a valid variable"),
     ],
 )
-async def test_a_variable_that_no_process_can_have_is_rejected(
-    tmp_path: Path, variable: EnvironmentVariable, said: str
-) -> None:
+async def test_invalid_variable_is_rejected(tmp_path: Path, variable: EnvironmentVariable, message: str) -> None:
     job = make_job("true")
     job = msgspec.structs.replace(job, definition=msgspec.structs.replace(job.definition, environments=(variable,)))
     async with open_world(tmp_path) as world:
         outcome = await world.runner.carry_out(Create(job))
         assert isinstance(outcome, Rejected)
-        assert said in outcome.detail
+        assert message in outcome.detail
 
 
-async def test_a_job_without_a_command_is_rejected(tmp_path: Path) -> None:
+async def test_job_without_command_is_rejected(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         outcome = await world.runner.carry_out(Create(make_job()))
         assert isinstance(outcome, Rejected)
         assert "no Command" in outcome.detail
 
 
-async def test_a_disk_that_refuses_is_unavailable_and_nothing_was_done(tmp_path: Path) -> None:
+async def test_disk_error_is_unavailable_and_changes_nothing(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = make_job("true")
         # A directory at the place of the new file makes the write fail, even for root.
@@ -140,7 +138,7 @@ async def test_a_disk_that_refuses_is_unavailable_and_nothing_was_done(tmp_path:
         assert (await world.run(job)).phase is Phase.SUCCEEDED
 
 
-async def test_what_does_not_run_is_deleted_even_if_nothing_can_be_written(tmp_path: Path) -> None:
+async def test_idle_object_is_deleted_on_a_full_disk(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.run(make_job("true"))
         (tmp_path / "objects" / f".{job.name}.json.new").mkdir()
@@ -148,7 +146,7 @@ async def test_what_does_not_run_is_deleted_even_if_nothing_can_be_written(tmp_p
         await world.gone(job)
 
 
-async def test_an_end_that_the_disk_refused_is_written_when_it_takes_it_again(tmp_path: Path) -> None:
+async def test_exit_is_persisted_after_a_disk_error(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         job = await world.start(script_job(f"while ! [ -e {tmp_path}/go ]; do sleep 0.01; done"))
         await world.reached(job, Phase.RUNNING)
@@ -164,7 +162,7 @@ async def test_an_end_that_the_disk_refused_is_written_when_it_takes_it_again(tm
         assert (await world.ended(job)).phase is Phase.SUCCEEDED
 
 
-async def test_objects_survive_a_restart_as_they_were_acknowledged(tmp_path: Path) -> None:
+async def test_objects_survive_a_restart(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         waiting = await world.create(make_job("true"))
         done = await world.run(make_job("echo", "kept"))
@@ -180,7 +178,7 @@ async def test_objects_survive_a_restart_as_they_were_acknowledged(tmp_path: Pat
         assert (await world.ended(waiting)).phase is Phase.SUCCEEDED
 
 
-async def test_a_damaged_object_is_refused_by_its_name(tmp_path: Path) -> None:
+async def test_damaged_object_error_names_the_file(tmp_path: Path) -> None:
     (tmp_path / "objects").mkdir()
     (tmp_path / "objects" / "torn.json").write_bytes(b"{")
     with pytest.raises(DamagedObject, match=r"torn\.json"):
@@ -188,7 +186,7 @@ async def test_a_damaged_object_is_refused_by_its_name(tmp_path: Path) -> None:
             pass
 
 
-async def test_object_of_a_newer_format_is_refused_as_newer(tmp_path: Path) -> None:
+async def test_newer_object_format_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "objects").mkdir()
     (tmp_path / "objects" / "later.json").write_bytes(b'{"format": 99, "another": "shape"}')
     with pytest.raises(DamagedObject, match=r"later\.json: format 99 is newer than"):
@@ -196,7 +194,7 @@ async def test_object_of_a_newer_format_is_refused_as_newer(tmp_path: Path) -> N
             pass
 
 
-async def test_a_watcher_hears_of_a_list_sees_it_and_then_every_change_in_order(tmp_path: Path) -> None:
+async def test_watch_lists_then_reports_changes_in_order(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         await until(lambda: len(world.seen) == 2)
         job = await world.run(script_job("exit 0"))
@@ -208,7 +206,7 @@ async def test_a_watcher_hears_of_a_list_sees_it_and_then_every_change_in_order(
         assert phases == [Phase.SUSPENDED, Phase.PENDING, Phase.RUNNING, Phase.SUCCEEDED]
 
 
-async def test_a_watcher_that_is_too_slow_gets_a_new_list(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_slow_watcher_gets_a_new_list(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watch, "BUFFER_SIZE", 3)
     async with open_world(tmp_path) as world:
         slow = world.runner.observe()
@@ -222,7 +220,7 @@ async def test_a_watcher_that_is_too_slow_gets_a_new_list(tmp_path: Path, monkey
         assert await anext(slow) == Changed(created)
 
 
-async def test_a_closing_runner_takes_nothing_on(tmp_path: Path) -> None:
+async def test_closing_runner_is_unavailable(tmp_path: Path) -> None:
     world: World
     async with open_world(tmp_path) as world:
         pass

@@ -19,10 +19,10 @@ from tests.core.orchestrators.process.support.world import make_job, open_world,
 def read(file: OutputFile, position: int = 0) -> bytes:
     text = b""
     while True:
-        piece, position = file.read_chunk(position)
-        if not piece:
+        chunk, position = file.read_chunk(position)
+        if not chunk:
             return text
-        text += piece
+        text += chunk
 
 
 def written(path: Path, limit: int, *chunks: bytes) -> OutputFile:
@@ -32,17 +32,17 @@ def written(path: Path, limit: int, *chunks: bytes) -> OutputFile:
     return OutputFile(path)
 
 
-def test_what_fits_is_kept_whole(tmp_path: Path) -> None:
+def test_short_output_is_kept_whole(tmp_path: Path) -> None:
     assert read(written(tmp_path / "output", 10, b"01234", b"56789")) == b"0123456789"
 
 
-def test_of_what_does_not_fit_the_first_and_the_last_half_are_kept(tmp_path: Path) -> None:
+def test_long_output_keeps_head_and_tail(tmp_path: Path) -> None:
     file = written(tmp_path / "output", 10, b"0123456789", b"abc")
     assert read(file) == b"01234\n[... 3 bytes left out ...]\n89abc"
 
 
 @given(limit=st.integers(2, 50), chunks=st.lists(st.binary(min_size=1, max_size=40), max_size=8))
-def test_head_and_tail_are_right_for_every_limit_and_every_way_of_writing(
+def test_ring_is_correct_for_any_limit_and_writes(
     tmp_path_factory: pytest.TempPathFactory, limit: int, chunks: list[bytes]
 ) -> None:
     file = written(tmp_path_factory.mktemp("output") / "output", limit, *chunks)
@@ -57,7 +57,7 @@ def test_head_and_tail_are_right_for_every_limit_and_every_way_of_writing(
     wanted=st.integers(0, 14),
     ended=st.booleans(),
 )
-def test_the_tail_begins_where_the_last_lines_do(
+def test_tail_starts_at_the_last_lines(
     tmp_path_factory: pytest.TempPathFactory, lines: list[bytes], wanted: int, ended: bool
 ) -> None:
     text = b"\n".join(lines) + (b"\n" if ended and lines else b"")
@@ -66,7 +66,7 @@ def test_the_tail_begins_where_the_last_lines_do(
     assert read(file, file.tail(wanted)) == b"".join(expected)
 
 
-def test_a_reader_that_is_overrun_goes_on_behind_what_was_left_out(tmp_path: Path) -> None:
+def test_overrun_reader_skips_ahead(tmp_path: Path) -> None:
     output = OutputRing(bytes(tmp_path / "output"), 10)
     output.write(b"01234567")
     file = OutputFile(tmp_path / "output")
@@ -76,14 +76,14 @@ def test_a_reader_that_is_overrun_goes_on_behind_what_was_left_out(tmp_path: Pat
     assert read(file, 11) == b"bcdef"
 
 
-async def test_output_and_errors_are_kept_together_as_they_were_written(tmp_path: Path) -> None:
+async def test_stdout_and_stderr_keep_their_order(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         ended = await world.run(script_job("echo one; echo two >&2; echo three; printf end"))
         assert await world.output(ended) == b"one\ntwo\nthree\nend"
         assert await world.output(ended, tail=2) == b"three\nend"
 
 
-async def test_output_can_be_read_while_the_process_runs(tmp_path: Path) -> None:
+async def test_output_is_readable_while_running(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         script = f"echo early; touch {tmp_path}/said; while ! [ -e {tmp_path}/go ]; do sleep 0.01; done; echo late"
         job = await world.start(script_job(script))
@@ -94,19 +94,19 @@ async def test_output_can_be_read_while_the_process_runs(tmp_path: Path) -> None
         assert await world.output(job) == b"early\nlate\n"
 
 
-async def test_who_follows_gets_every_line_as_it_is_written_until_the_end(tmp_path: Path) -> None:
+async def test_follow_streams_until_the_end(tmp_path: Path) -> None:
     async with open_world(tmp_path / "runner") as world:
         script = f"for n in 1 2 3; do echo line $n; while ! [ -e {tmp_path}/$n ]; do sleep 0.005; done; done"
         job = await world.start(script_job(script))
         await world.reached(job, Phase.RUNNING)
         lines = []
-        async for piece in world.runner.output(job.name, job.uid, None, None, True):
-            lines.append(piece)
+        async for chunk in world.runner.output(job.name, job.uid, None, None, True):
+            lines.append(chunk)
             (tmp_path / str(len(lines))).touch()
         assert lines == [b"line 1\n", b"line 2\n", b"line 3\n"]
 
 
-async def test_several_can_follow_at_once_each_at_their_own_pace(tmp_path: Path) -> None:
+async def test_followers_are_independent(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.start(script_job("for n in $(seq 200); do echo $n; sleep 0.001; done"))
         await world.reached(job, Phase.RUNNING, Phase.SUCCEEDED)
@@ -114,8 +114,8 @@ async def test_several_can_follow_at_once_each_at_their_own_pace(tmp_path: Path)
 
         async def follow(pause_seconds: float) -> None:
             text = b""
-            async for piece in world.runner.output(job.name, job.uid, None, None, True):
-                text += piece
+            async for chunk in world.runner.output(job.name, job.uid, None, None, True):
+                text += chunk
                 await trio.sleep(pause_seconds)
             found.append(text)
 
@@ -125,7 +125,7 @@ async def test_several_can_follow_at_once_each_at_their_own_pace(tmp_path: Path)
         assert found == ["".join(f"{n}\n" for n in range(1, 201)).encode()] * 3
 
 
-async def test_who_follows_is_let_go_when_the_object_is_deleted(tmp_path: Path) -> None:
+async def test_delete_ends_a_follow(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.start(script_job("echo begun; exec sleep 60"))
         await world.reached(job, Phase.RUNNING)
@@ -141,7 +141,7 @@ async def test_who_follows_is_let_go_when_the_object_is_deleted(tmp_path: Path) 
         assert text == [b"begun\n"]
 
 
-async def test_a_flood_is_cut_to_its_limit(tmp_path: Path) -> None:
+async def test_flood_is_truncated_to_the_limit(tmp_path: Path) -> None:
     async with open_world(tmp_path, RunnerSettings(max_output_bytes=1000)) as world:
         ended = await world.run(script_job("seq 1 100000"))
         text = await world.output(ended)
@@ -151,7 +151,7 @@ async def test_a_flood_is_cut_to_its_limit(tmp_path: Path) -> None:
         assert (await world.output(ended, tail=2)) == b"99999\n100000\n"
 
 
-async def test_output_that_is_not_there_is_missing_for_a_reason(tmp_path: Path) -> None:
+async def test_missing_output_has_a_reason(tmp_path: Path) -> None:
     async with open_world(tmp_path) as world:
         job = await world.create(make_job("true"))
         with pytest.raises(OutputMissing, match=r"no attempt .* has started yet"):

@@ -25,7 +25,7 @@ READY = probed(STARTING, True)
 TWO = probed(started(started(scaled(ASLEEP, 2, "v2"), 0), 1), True)
 
 
-def said(kept: ServiceState) -> str:
+def reason_of(kept: ServiceState) -> str:
     shown = observed(kept)
     assert shown.ready == (shown.reason == "")
     return shown.reason or "ready"
@@ -52,8 +52,8 @@ def said(kept: ServiceState) -> str:
         (scaled(TWO, 1, "v3"), "ready"),
     ],
 )
-def test_why_a_service_is_not_ready(kept: ServiceState, reason: str) -> None:
-    assert said(kept) == reason
+def test_unready_reason(kept: ServiceState, reason: str) -> None:
+    assert reason_of(kept) == reason
 
 
 @pytest.mark.parametrize(
@@ -72,11 +72,11 @@ def test_why_a_service_is_not_ready(kept: ServiceState, reason: str) -> None:
         (scaled(READY, 2, "v3"), False),
     ],
 )
-def test_a_port_is_looked_at_only_while_it_is_not_known_whether_it_answers(kept: ServiceState, doubtful: bool) -> None:
+def test_port_is_probed_only_while_uncertain(kept: ServiceState, doubtful: bool) -> None:
     assert kept.needs_probe == doubtful
 
 
-def test_the_version_changes_with_replicas_and_declaration_only() -> None:
+def test_version_tracks_replicas_and_declaration() -> None:
     assert scaled(READY, 1, "v3") is READY
     assert redeclared(READY, Service(("web", "--fast"), 8081), "v3") is READY
     assert scaled(READY, 2, "v3").version == "v3"
@@ -85,18 +85,18 @@ def test_the_version_changes_with_replicas_and_declaration_only() -> None:
 
 
 @pytest.mark.parametrize("other", [Service(("web", "--slow"), 8081), Service(WEB.command, 8082)])
-def test_a_process_of_another_program_does_not_count(other: Service) -> None:
+def test_process_of_another_program_does_not_count(other: Service) -> None:
     changed = redeclared(READY, other, "v3")
     assert (changed.replicas, changed.running) == (1, frozenset())
-    assert said(changed) == f"nothing answers on port {other.ready_port} yet"
+    assert reason_of(changed) == f"nothing answers on port {other.ready_port} yet"
 
 
-def test_processes_stay_when_only_the_sleep_is_declared_otherwise() -> None:
-    assert said(redeclared(READY, Service(WEB.command, 8081, 3, 10), "v3")) == "ready"
+def test_new_sleep_time_keeps_processes() -> None:
+    assert reason_of(redeclared(READY, Service(WEB.command, 8081, 3, 10), "v3")) == "ready"
 
 
 @pytest.mark.parametrize(
-    ("exit", "last_words", "trouble"),
+    ("exit", "last_line", "error"),
     [
         (
             Exit(127, "StartError"),
@@ -109,5 +109,5 @@ def test_processes_stay_when_only_the_sleep_is_declared_otherwise() -> None:
         (KEEPER_LOST, "", "its process was killed together with its guard, and is being restarted"),
     ],
 )
-def test_what_went_wrong_tells_nothing_of_what_a_process_wrote(exit: Exit, last_words: str, trouble: str) -> None:
-    assert exit_message(exit, last_words) == trouble
+def test_exit_message_omits_process_output(exit: Exit, last_line: str, error: str) -> None:
+    assert exit_message(exit, last_line) == error

@@ -37,7 +37,7 @@ GONE_9 = "its process ended with exit code 137, and is being restarted"
 # Waking and sleeping --------------------------------------------------------------------------------------------------
 
 
-async def test_what_is_declared_is_listed_and_sleeps_and_no_definitions_are_found(tmp_path: Path) -> None:
+async def test_declared_service_is_listed_asleep(tmp_path: Path) -> None:
     web = Service(("web",), 8081, replicas_at_start=2, sleep_after_seconds=60)
     async with serving(tmp_path, {"web": web}) as world:
         asleep = await world.asleep()
@@ -45,7 +45,7 @@ async def test_what_is_declared_is_listed_and_sleeps_and_no_definitions_are_foun
         assert asleep == ObservedService("web", False, "it is scaled to 0", 0, asleep.version, Scaling(2, 0, 60))
 
 
-async def test_a_service_that_is_woken_is_ready_when_its_port_answers_and_gone_when_it_sleeps(tmp_path: Path) -> None:
+async def test_service_wakes_and_sleeps(tmp_path: Path) -> None:
     web = server_service(tmp_path)
     async with serving(tmp_path / "runner", {"web": web}) as world:
         await world.wake()
@@ -59,7 +59,7 @@ async def test_a_service_that_is_woken_is_ready_when_its_port_answers_and_gone_w
         assert len(started(tmp_path)) == 2
 
 
-async def test_a_process_that_runs_is_not_ready_before_it_listens(tmp_path: Path) -> None:
+async def test_service_is_unready_until_it_listens(tmp_path: Path) -> None:
     program = "import os, sys, time\nwhile not os.path.exists(sys.argv[2] + '/go'): time.sleep(0.01)\n"
     program += "import socket\nwith socket.create_server(('127.0.0.1', int(sys.argv[1]))) as server: time.sleep(600)"
     web = server_service(tmp_path, program=program)
@@ -72,7 +72,7 @@ async def test_a_process_that_runs_is_not_ready_before_it_listens(tmp_path: Path
         await world.ready()
 
 
-async def test_only_who_saw_the_latest_version_scales(tmp_path: Path) -> None:
+async def test_scale_needs_the_latest_version(tmp_path: Path) -> None:
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path)}) as world:
         asleep = await world.asleep()
         assert await world.scale("web", 1, version=asleep.version) == Accepted()
@@ -82,7 +82,7 @@ async def test_only_who_saw_the_latest_version_scales(tmp_path: Path) -> None:
         assert await world.discovery.scale(Scale("other", awake.version, 1)) == Missing()
 
 
-async def test_a_version_of_a_former_runner_is_of_no_use(tmp_path: Path) -> None:
+async def test_version_of_former_runner_is_rejected(tmp_path: Path) -> None:
     services = {"web": server_service(tmp_path)}
     async with serving(tmp_path / "runner", services) as world:
         former = await world.asleep()
@@ -90,7 +90,7 @@ async def test_a_version_of_a_former_runner_is_of_no_use(tmp_path: Path) -> None
         assert await world.scale("web", 1, version=former.version) == Missing()
 
 
-async def test_a_service_woken_while_it_goes_to_sleep_starts_when_its_last_process_is_gone(tmp_path: Path) -> None:
+async def test_wake_waits_for_the_stopping_process(tmp_path: Path) -> None:
     program = """
 import os, signal, socket, sys
 place = sys.argv[2]
@@ -118,7 +118,7 @@ with socket.create_server(("127.0.0.1", int(sys.argv[1]))) as server:
         assert (tmp_path / "told").read_text().split() == ["began", "ended", "began"]
 
 
-async def test_all_replicas_run_and_the_service_is_ready_as_long_as_one_answers(tmp_path: Path) -> None:
+async def test_one_listening_replica_is_ready(tmp_path: Path) -> None:
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path)}) as world:
         await world.wake(replicas=2)
         await until(lambda: len(started(tmp_path)) == 2)
@@ -135,7 +135,7 @@ async def test_all_replicas_run_and_the_service_is_ready_as_long_as_one_answers(
 # What goes wrong ------------------------------------------------------------------------------------------------------
 
 
-async def test_a_process_that_dies_makes_its_service_unready_and_another_takes_its_place(tmp_path: Path) -> None:
+async def test_dead_process_is_replaced(tmp_path: Path) -> None:
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path)}) as world:
         await world.wake()
         seen = len(world.events)
@@ -146,21 +146,19 @@ async def test_a_process_that_dies_makes_its_service_unready_and_another_takes_i
         assert [alive(pid) for pid in started(tmp_path)] == [False, True]
 
 
-async def test_an_answer_to_a_process_that_has_died_meanwhile_does_not_count(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    looking, seen = trio.Event(), trio.Event()
+async def test_probe_of_a_dead_process_is_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    watching, seen = trio.Event(), trio.Event()
 
     async def answers_late(port: int) -> bool:
-        first = not looking.is_set()
-        looking.set()
+        first = not watching.is_set()
+        watching.set()
         await seen.wait()
         return first
 
     monkeypatch.setattr(service_manager, "is_listening", answers_late)
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path)}) as world:
         await world.scale("web", 1)
-        await looking.wait()
+        await watching.wait()
         await until(lambda: len(started(tmp_path)) == 1)
         os.kill(started(tmp_path)[0], signal.SIGKILL)
         await world.wait_for_reason(GONE_9)
@@ -169,7 +167,7 @@ async def test_an_answer_to_a_process_that_has_died_meanwhile_does_not_count(
         assert "ready" not in world.reported()
 
 
-async def test_a_process_that_dies_again_and_again_is_started_with_a_back_off_and_one_reason(tmp_path: Path) -> None:
+async def test_crash_loop_backs_off_with_one_reason(tmp_path: Path) -> None:
     program = "import os, sys, time\nopen(sys.argv[2] + '/at', 'a').write(f'{time.monotonic()}\\n')\nsys.exit(3)"
     settings = RunnerSettings(backoff_seconds=0.2)
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path, program=program)}, settings) as world:
@@ -182,7 +180,7 @@ async def test_a_process_that_dies_again_and_again_is_started_with_a_back_off_an
         assert world.reported()[1:] == ["its process ended with exit code 3, and is being restarted"]
 
 
-async def test_a_service_that_sleeps_in_its_back_off_starts_at_once_when_it_is_woken(tmp_path: Path) -> None:
+async def test_sleep_resets_the_backoff(tmp_path: Path) -> None:
     program = "import sys\nopen(sys.argv[2] + '/at', 'a').write('once\\n')"
     settings = RunnerSettings(backoff_seconds=600)
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path, program=program)}, settings) as world:
@@ -199,25 +197,25 @@ async def test_a_service_that_sleeps_in_its_back_off_starts_at_once_when_it_is_w
 @pytest.mark.parametrize(
     ("program", "why"), [("no-such-program", "No such file or directory"), ("/etc/passwd", "Permission denied")]
 )
-async def test_a_program_that_cannot_be_started_is_the_reason(tmp_path: Path, program: str, why: str) -> None:
+async def test_start_error_is_the_reason(tmp_path: Path, program: str, why: str) -> None:
     async with serving(tmp_path, {"web": Service((program,), free_port())}) as world:
         await world.scale("web", 1)
         await world.wait_for_reason(f"its program cannot be started: {why}")
 
 
-async def test_a_port_that_is_taken_is_not_taken_for_an_answer_and_is_used_when_it_is_free(tmp_path: Path) -> None:
-    with socket.create_server(("127.0.0.1", free_port())) as stranger:
-        port = stranger.getsockname()[1]
+async def test_taken_port_blocks_the_start(tmp_path: Path) -> None:
+    with socket.create_server(("127.0.0.1", free_port())) as other_listener:
+        port = other_listener.getsockname()[1]
         async with serving(tmp_path / "runner", {"web": server_service(tmp_path, port)}) as world:
             await world.scale("web", 1)
             await world.wait_for_reason(f"port {port} is taken by another process")
             assert started(tmp_path) == []
-            stranger.close()
+            other_listener.close()
             await world.ready()
             assert "ready" not in world.reported()[:-1]
 
 
-async def test_without_its_keeper_a_process_is_gone_with_all_that_it_started(tmp_path: Path) -> None:
+async def test_killed_keeper_kills_all_descendants(tmp_path: Path) -> None:
     stray = f"(setsid sh -c 'echo $$ > {tmp_path}/new; mv {tmp_path}/new {tmp_path}/stray; exec sleep 60' &);"
     script = f"{stray} echo $$ > {tmp_path}/pid; exec sleep 60"
     async with serving(tmp_path / "runner", {"web": Service(("sh", "-c", script), free_port())}) as world:
@@ -233,7 +231,7 @@ async def test_without_its_keeper_a_process_is_gone_with_all_that_it_started(tmp
 # What is declared -----------------------------------------------------------------------------------------------------
 
 
-async def test_what_is_declared_no_more_is_stopped_and_asleep_when_it_is_declared_again(tmp_path: Path) -> None:
+async def test_undeclared_service_is_stopped(tmp_path: Path) -> None:
     web, other = server_service(tmp_path), Service(("other",), 8082)
     async with serving(tmp_path / "runner", {"web": web, "other": other}) as world:
         await world.wake()
@@ -246,7 +244,7 @@ async def test_what_is_declared_no_more_is_stopped_and_asleep_when_it_is_declare
         assert len(started(tmp_path)) == 1
 
 
-async def test_a_changed_command_has_the_service_started_again(tmp_path: Path) -> None:
+async def test_changed_command_restarts_the_service(tmp_path: Path) -> None:
     (tmp_path / "old").mkdir()
     (tmp_path / "new").mkdir()
     port = free_port()
@@ -261,7 +259,7 @@ async def test_a_changed_command_has_the_service_started_again(tmp_path: Path) -
         assert world.services["web"].version != former.version
 
 
-async def test_what_concerns_only_its_sleep_leaves_a_process_alone(tmp_path: Path) -> None:
+async def test_new_sleep_time_keeps_the_process(tmp_path: Path) -> None:
     web = server_service(tmp_path)
     async with serving(tmp_path / "runner", {"web": web}) as world:
         former = await world.wake()
@@ -272,22 +270,20 @@ async def test_what_concerns_only_its_sleep_leaves_a_process_alone(tmp_path: Pat
         assert [alive(pid) for pid in started(tmp_path)] == [True]
 
 
-async def test_the_same_declaration_again_changes_nothing(tmp_path: Path) -> None:
+async def test_same_declaration_changes_nothing(tmp_path: Path) -> None:
     web = server_service(tmp_path)
     async with serving(tmp_path / "runner", {"web": web}) as world:
         former = await world.wake()
-        lookout = world.runner.watch_services()
-        assert await lookout.next({"web": web}) == DefinitionsFound(())
-        assert await lookout.next({"web": web}) == ServicesListed((former,))
+        watch = world.runner.watch_services()
+        assert await watch.next({"web": web}) == DefinitionsFound(())
+        assert await watch.next({"web": web}) == ServicesListed((former,))
         assert world.services["web"] == former
 
 
 # What a process is given, and its end ---------------------------------------------------------------------------------
 
 
-async def test_a_process_of_a_service_gets_a_minimal_environment_and_its_output_is_bounded(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_service_has_minimal_env_and_bounded_output(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("SECRET_OF_THE_NODE", "x")
     script = f"env > {tmp_path}/env; yes | head -c 1000000; echo $$ > {tmp_path}/pid; exec sleep 60"
     settings = RunnerSettings(max_output_bytes=10_000)
@@ -302,7 +298,7 @@ async def test_a_process_of_a_service_gets_a_minimal_environment_and_its_output_
         assert kept.stat().st_size < 11_000
 
 
-async def test_services_get_their_grace_when_the_runner_ends(tmp_path: Path) -> None:
+async def test_shutdown_allows_the_grace_period(tmp_path: Path) -> None:
     script = f'trap "echo bye > {tmp_path}/bye; exit 0" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
     async with serving(tmp_path / "runner", {"web": Service(("sh", "-c", script), free_port())}) as world:
         await world.scale("web", 1)
@@ -311,7 +307,7 @@ async def test_services_get_their_grace_when_the_runner_ends(tmp_path: Path) -> 
     assert not alive(pid)
 
 
-async def test_services_that_do_not_listen_to_it_do_not_keep_the_runner_from_ending(tmp_path: Path) -> None:
+async def test_shutdown_kills_services_that_ignore_sigterm(tmp_path: Path) -> None:
     script = f'trap "" TERM; echo $$ > {tmp_path}/pid; while :; do sleep 0.01; done'
     async with serving(tmp_path / "runner", {"web": Service(("sh", "-c", script), free_port())}) as world:
         await world.scale("web", 1)

@@ -43,10 +43,10 @@ class Gated(WithoutServices):
 
     def __init__(self) -> None:
         self.gate = trio.Event()
-        self.asked: list[Effect] = []
+        self.effects: list[Effect] = []
 
     async def carry_out(self, effect: Effect) -> Outcome:
-        self.asked.append(effect)
+        self.effects.append(effect)
         await self.gate.wait()
         return Accepted()
 
@@ -64,17 +64,17 @@ class Gated(WithoutServices):
         raise OutputUnavailable("what runs the jobs is away")
 
 
-async def test_while_there_is_no_runner_everything_says_so_and_what_was_tried(tmp_path: Path) -> None:
+async def test_absent_runner_is_reported_everywhere(tmp_path: Path) -> None:
     with free_address() as address:
         async with open_remote(address) as remote:
-            said = f"the runner at unix:{address.path} cannot be reached: No such file or directory"
-            assert await remote.carry_out(Create(make_job("true"))) == Unavailable(f"{said} (tried for 2 s)")
-            assert await anext(remote.observe()) == Unobserved(said)
+            message = f"the runner at unix:{address.path} cannot be reached: No such file or directory"
+            assert await remote.carry_out(Create(make_job("true"))) == Unavailable(f"{message} (tried for 2 s)")
+            assert await anext(remote.observe()) == Unobserved(message)
             with pytest.raises(OutputUnavailable, match="cannot be reached"):
                 await anext(remote.output("name", "uid", None, None, False))
 
 
-async def test_a_node_finds_its_runner_when_it_comes_and_begins_a_new_list_each_time_it_comes_back(
+async def test_reconnect_starts_a_new_list(
     tmp_path: Path,
 ) -> None:
     with free_address() as address:
@@ -87,16 +87,16 @@ async def test_a_node_finds_its_runner_when_it_comes_and_begins_a_new_list_each_
                     await until(lambda: world.seen[-1] == Listed((world.jobs[job.name],)))
                     assert await world.output(job) == b"kept\n"
                     seen = world.seen[:]
-        told = [each.detail if isinstance(each, Unobserved) else type(each) for each in seen]
+        reported = [each.detail if isinstance(each, Unobserved) else type(each) for each in seen]
         at = f"the runner at unix:{address.path}"
-        assert told[:3] == [f"{at} cannot be reached: No such file or directory", "", Listed]
-        lost = told.index(f"{at} closed the connection")
-        assert set(told[3:lost]) == {Changed}
-        assert set(told[lost + 1 : -2]) <= {f"{at} cannot be reached: Connection refused"}
-        assert told[-2:] == ["", Listed]
+        assert reported[:3] == [f"{at} cannot be reached: No such file or directory", "", Listed]
+        lost = reported.index(f"{at} closed the connection")
+        assert set(reported[3:lost]) == {Changed}
+        assert set(reported[lost + 1 : -2]) <= {f"{at} cannot be reached: Connection refused"}
+        assert reported[-2:] == ["", Listed]
 
 
-async def test_a_request_whose_connection_breaks_may_have_arrived_and_says_so() -> None:
+async def test_broken_request_has_unknown_outcome() -> None:
     orchestrator, outcomes = Gated(), []
     with free_address() as address:
         async with open_remote(address) as remote, trio.open_nursery() as nursery:
@@ -106,12 +106,12 @@ async def test_a_request_whose_connection_breaks_may_have_arrived_and_says_so() 
 
             async with served(orchestrator, address):
                 nursery.start_soon(ask)
-                await until(lambda: bool(orchestrator.asked))
-        said = f"the runner at unix:{address.path} closed the connection; the request may have arrived"
-        assert outcomes == [Unavailable(said)]
+                await until(lambda: bool(orchestrator.effects))
+        message = f"the runner at unix:{address.path} closed the connection; the request may have arrived"
+        assert outcomes == [Unavailable(message)]
 
 
-async def test_a_runner_that_does_not_answer_is_not_waited_for_for_ever(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_effect_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(calls, "RESPONSE_TIMEOUT_SECONDS", 0.1)
     with free_address() as address:
         async with served(Gated(), address), open_remote(address) as remote:
@@ -120,7 +120,7 @@ async def test_a_runner_that_does_not_answer_is_not_waited_for_for_ever(monkeypa
             assert "did not answer within 0.1 s; the request may have arrived" in outcome.detail
 
 
-async def test_many_effects_are_under_way_at_once_over_one_connection() -> None:
+async def test_effects_share_one_connection() -> None:
     orchestrator, outcomes = Gated(), []
     with free_address() as address:
         async with served(orchestrator, address), open_remote(address) as remote, trio.open_nursery() as nursery:
@@ -130,12 +130,12 @@ async def test_many_effects_are_under_way_at_once_over_one_connection() -> None:
 
             for _ in range(2 * handlers.MAX_CONCURRENT_EFFECTS):
                 nursery.start_soon(ask)
-            await until(lambda: len(orchestrator.asked) == handlers.MAX_CONCURRENT_EFFECTS)
+            await until(lambda: len(orchestrator.effects) == handlers.MAX_CONCURRENT_EFFECTS)
             orchestrator.gate.set()
         assert outcomes == [Accepted()] * 2 * handlers.MAX_CONCURRENT_EFFECTS
 
 
-async def test_a_quiet_runner_is_heard_and_one_that_is_silent_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_heartbeats_keep_and_silence_ends_a_stream(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(streams, "IDLE_TIMEOUT_SECONDS", 0.3)
     monkeypatch.setattr(handlers, "HEARTBEAT_SECONDS", 0.05)
     orchestrator = Gated()
@@ -148,7 +148,7 @@ async def test_a_quiet_runner_is_heard_and_one_that_is_silent_is_given_up(monkey
             assert world.seen[2] == Unobserved(f"the runner at unix:{address.path} said nothing for 0.3 s")
 
 
-async def test_what_the_runners_own_orchestrator_cannot_see_or_read_reaches_the_node() -> None:
+async def test_orchestrator_errors_reach_the_node() -> None:
     orchestrator = Gated()
     with free_address() as address:
         async with served(orchestrator, address), open_client(address) as world:
@@ -161,7 +161,7 @@ async def test_what_the_runners_own_orchestrator_cannot_see_or_read_reaches_the_
                 await anext(output)
 
 
-async def test_output_that_breaks_off_does_not_look_like_its_end() -> None:
+async def test_broken_output_is_an_error() -> None:
     with free_address() as address:
         async with open_remote(address) as remote:
             output = remote.output("name", "uid", None, None, True)
@@ -171,7 +171,7 @@ async def test_output_that_breaks_off_does_not_look_like_its_end() -> None:
                 await anext(output)
 
 
-async def test_who_stops_waiting_for_output_is_given_it_the_next_time() -> None:
+async def test_cancelled_output_read_loses_nothing() -> None:
     orchestrator = Gated()
     with free_address() as address:
         async with served(orchestrator, address), open_remote(address) as remote:
@@ -184,8 +184,8 @@ async def test_who_stops_waiting_for_output_is_given_it_the_next_time() -> None:
                 await anext(output)
 
 
-async def test_readers_of_output_find_no_room_before_nodes_do(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server, "OUTPUTS", 1)
+async def test_output_readers_leave_connections_for_nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(server, "MAX_OUTPUTS", 1)
     async with open_shared_world(tmp_path) as world:
         job = await world.start(script_job("echo begun; exec sleep 60"))
         await world.reached(job, Phase.RUNNING)
@@ -198,7 +198,7 @@ async def test_readers_of_output_find_no_room_before_nodes_do(tmp_path: Path, mo
             await world.output(job)
 
 
-async def test_two_nodes_see_the_same_objects_and_either_may_act_on_them(tmp_path: Path) -> None:
+async def test_two_nodes_share_objects(tmp_path: Path) -> None:
     with free_address() as address:
         async with (
             open_runner(tmp_path, QUICK) as runner,
@@ -216,9 +216,7 @@ async def test_two_nodes_see_the_same_objects_and_either_may_act_on_them(tmp_pat
 
 
 @pytest.mark.slow
-async def test_a_thousand_objects_are_listed_in_parts_and_seen_as_one_list(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_long_list_is_sent_in_parts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(protocol, "LIST_PART_BYTES", 10_000)
     with free_address() as address:
         async with open_runner(tmp_path, QUICK) as runner, served(runner, address):
@@ -232,7 +230,7 @@ async def test_a_thousand_objects_are_listed_in_parts_and_seen_as_one_list(
                 assert len(list(list_parts(tuple(second.jobs.values())))) > 10
 
 
-async def test_a_job_that_is_too_large_for_a_frame_is_refused_for_good(tmp_path: Path) -> None:
+async def test_oversized_job_is_rejected(tmp_path: Path) -> None:
     async with open_shared_world(tmp_path) as world:
         outcome = await world.runner.carry_out(Create(make_job("echo", "x" * protocol.MAX_FRAME_BYTES)))
         assert isinstance(outcome, Rejected)
@@ -240,7 +238,7 @@ async def test_a_job_that_is_too_large_for_a_frame_is_refused_for_good(tmp_path:
         assert (await world.run(make_job("true"))).phase is Phase.SUCCEEDED
 
 
-async def test_a_loopback_port_does_as_well(tmp_path: Path) -> None:
+async def test_loopback_port_works(tmp_path: Path) -> None:
     with trio.socket.socket() as probe:
         await probe.bind(("127.0.0.1", 0))
         port = probe.getsockname()[1]
@@ -249,7 +247,7 @@ async def test_a_loopback_port_does_as_well(tmp_path: Path) -> None:
         assert await world.output(await world.run(make_job("echo", "here"))) == b"here\n"
 
 
-async def test_an_output_that_is_missing_is_told_apart_from_one_that_cannot_be_asked_for(tmp_path: Path) -> None:
+async def test_missing_and_unavailable_output_differ(tmp_path: Path) -> None:
     async with open_shared_world(tmp_path) as world:
         with pytest.raises(OutputMissing, match="is gone") as raised:
             await anext(world.runner.output("name", "uid", None, None, False))

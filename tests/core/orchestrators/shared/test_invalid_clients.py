@@ -44,14 +44,14 @@ from slimjobs.eventlog.transport.frames import FrameReader, frame
 from tests.core.orchestrators.process.support.world import QUICK, make_job, until
 from tests.core.orchestrators.shared.support.shared_world import WithoutServices, free_address, open_client, served
 
-GREETING = framed(RunnerHello(PROTOCOL, ForEffects()))
+HELLO = framed(RunnerHello(PROTOCOL, ForEffects()))
 
 
-async def answer_to(address: UnixAddress, *said: bytes) -> bytes:
+async def response_to(address: UnixAddress, *message: bytes) -> bytes:
     """Everything that the runner answers to this, until it closes the connection."""
     with trio.fail_after(10):
         async with await trio.open_unix_socket(os.fspath(address.path)) as stream:
-            for part in said:
+            for part in message:
                 await stream.send_all(part)
             try:
                 return b"".join([bytes(chunk) async for chunk in stream])
@@ -68,55 +68,53 @@ GARBAGE = {
     "no MessagePack": frame(b"\xc1 is none"),
     "a greeting without purpose": frame(msgspec.msgpack.encode({"type": "Hello", "protocol": PROTOCOL})),
     "no greeting": framed(Next()),
-    "two greetings": GREETING + GREETING,
-    "a word for another purpose": GREETING + framed(Next()),
-    "a long frame": GREETING + struct.pack(">I", 4 * 1024 * 1024 + 1),
-    "a greeting while observing": framed(RunnerHello(PROTOCOL, ForObservations())) + GREETING,
+    "two greetings": HELLO + HELLO,
+    "a word for another purpose": HELLO + framed(Next()),
+    "a long frame": HELLO + struct.pack(">I", 4 * 1024 * 1024 + 1),
+    "a greeting while observing": framed(RunnerHello(PROTOCOL, ForObservations())) + HELLO,
 }
 
 
-@pytest.mark.parametrize("said", GARBAGE.values(), ids=GARBAGE.keys())
-async def test_garbage_ends_its_own_connection_only(tmp_path: Path, said: bytes) -> None:
+@pytest.mark.parametrize("garbage", GARBAGE.values(), ids=GARBAGE.keys())
+async def test_garbage_ends_only_its_connection(tmp_path: Path, garbage: bytes) -> None:
     with free_address() as address:
         async with open_runner(tmp_path, QUICK) as runner, served(runner, address), open_client(address) as world:
             job = await world.create(make_job("true"))
-            assert await answer_to(address, said) in (b"", framed(HelloAccepted()))
+            assert await response_to(address, garbage) in (b"", framed(HelloAccepted()))
             await world.release(job)
             assert (await world.ended(job)).phase is Phase.SUCCEEDED
             assert [type(seen).__name__ for seen in world.seen[:2]] == ["Unobserved", "Listed"]
             assert {type(seen).__name__ for seen in world.seen[2:]} == {"Changed"}
 
 
-async def test_who_speaks_another_protocol_is_told_which_one_is_understood(tmp_path: Path) -> None:
+async def test_other_protocol_version_is_rejected(tmp_path: Path) -> None:
     with free_address() as address:
         async with open_runner(tmp_path, QUICK) as runner, served(runner, address):
             frames = FrameReader()
-            frames.feed(await answer_to(address, framed(RunnerHello(PROTOCOL + 1, ForEffects()))))
+            frames.feed(await response_to(address, framed(RunnerHello(PROTOCOL + 1, ForEffects()))))
             assert [decode_reply(body) for body in frames.take_all()] == [
                 HelloRejected(f"it speaks protocol {PROTOCOL}, and was spoken to in {PROTOCOL + 1}")
             ]
 
 
-async def test_who_does_not_introduce_itself_is_not_waited_for(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_missing_hello_times_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(server, "CONNECT_SECONDS", 0.1)
     with free_address() as address:
         async with open_runner(tmp_path, QUICK) as runner, served(runner, address):
-            assert await answer_to(address, GREETING[:5]) == b""
+            assert await response_to(address, HELLO[:5]) == b""
 
 
-async def test_connections_beyond_the_limit_are_closed_and_leave_room_again(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    monkeypatch.setattr(server, "CONNECTIONS", 3)
+async def test_connections_beyond_the_limit_are_closed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(server, "MAX_CONNECTIONS", 3)
     with free_address() as address:
         async with open_runner(tmp_path, QUICK) as runner, served(runner, address), open_client(address) as world:
             await world.run(make_job("true"))
             async with await trio.open_unix_socket(os.fspath(address.path)):
-                assert await answer_to(address) == b""
+                assert await response_to(address) == b""
             assert (await world.run(make_job("true"))).phase is Phase.SUCCEEDED
 
 
-async def ask_without_end(deaf: trio.SocketStream) -> None:
+async def request_forever(deaf: trio.SocketStream) -> None:
     await deaf.send_all(framed(RunnerHello(PROTOCOL, ForObservations())))
     while True:
         await deaf.send_all(framed(Next()))
@@ -140,35 +138,35 @@ class Crowded(WithoutServices):
         raise OutputMissing("there is none")
 
 
-async def test_a_node_that_does_not_read_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_node_that_does_not_read_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection, "IDLE_TIMEOUT_SECONDS", 0.2)
     with free_address() as address, trio.fail_after(10):
         async with served(Crowded(), address), open_client(address) as world:
             async with await trio.open_unix_socket(os.fspath(address.path)) as deaf:
                 with pytest.raises(trio.BrokenResourceError):
-                    await ask_without_end(deaf)
+                    await request_forever(deaf)
             await until(lambda: len(world.jobs) == 1)
 
 
 # Listening ----------------------------------------------------------------------------------------------------------
 
 
-def test_a_sockets_file_is_for_its_user_alone_and_goes_with_its_runner() -> None:
+def test_socket_file_is_private_and_removed() -> None:
     with free_address() as address:
         with listening(address):
             assert stat.S_IMODE(address.path.stat().st_mode) == 0o600
         assert not address.path.exists()
 
 
-def test_an_address_where_a_runner_answers_is_taken() -> None:
+def test_address_of_a_live_runner_is_taken() -> None:
     with free_address() as address, listening(address):
-        said = r"cannot listen on unix:.*: another runner already listens there"
-        with pytest.raises(AddressTaken, match=said), listening(address):
+        message = r"cannot listen on unix:.*: another runner already listens there"
+        with pytest.raises(AddressTaken, match=message), listening(address):
             pass
         assert address.path.exists()
 
 
-def test_the_file_that_a_dead_runner_left_is_replaced() -> None:
+def test_stale_socket_file_is_replaced() -> None:
     with free_address() as address:
         with socket.socket(socket.AF_UNIX) as dead:
             dead.bind(os.fspath(address.path))
@@ -177,7 +175,7 @@ def test_the_file_that_a_dead_runner_left_is_replaced() -> None:
             somebody.connect(os.fspath(address.path))
 
 
-def test_a_file_that_is_no_socket_is_left_alone() -> None:
+def test_regular_file_is_not_replaced() -> None:
     with free_address() as address:
         address.path.write_text("precious")
         with pytest.raises(AddressTaken, match="the path exists and is not a socket"), listening(address):
@@ -185,7 +183,7 @@ def test_a_file_that_is_no_socket_is_left_alone() -> None:
         assert address.path.read_text() == "precious"
 
 
-def test_a_runner_whose_file_was_removed_by_hand_does_not_remove_that_of_the_next() -> None:
+def test_runner_keeps_its_successors_socket_file() -> None:
     with free_address() as address, ExitStack() as second:
         with listening(address):
             address.path.unlink()
@@ -194,19 +192,19 @@ def test_a_runner_whose_file_was_removed_by_hand_does_not_remove_that_of_the_nex
 
 
 @pytest.mark.parametrize(
-    ("path", "said"),
+    ("path", "message"),
     [("missing/runner.sock", "No such file or directory"), ("x" * 200, "AF_UNIX path too long")],
 )
-def test_a_path_that_cannot_be_used_is_told(path: str, said: str) -> None:
+def test_unusable_path_is_reported(path: str, message: str) -> None:
     with free_address() as address:
         elsewhere = UnixAddress(address.path.parent / path)
-        with pytest.raises(AddressTaken, match=said), listening(elsewhere):
+        with pytest.raises(AddressTaken, match=message), listening(elsewhere):
             pass
 
 
-def test_a_port_that_is_taken_is_told() -> None:
+def test_taken_port_is_reported() -> None:
     with socket.create_server(("127.0.0.1", 0)) as taken:
         port = taken.getsockname()[1]
-        said = f"cannot listen on 127.0.0.1:{port}: Address already in use"
-        with pytest.raises(AddressTaken, match=said), listening(LoopbackAddress("127.0.0.1", port)):
+        message = f"cannot listen on 127.0.0.1:{port}: Address already in use"
+        with pytest.raises(AddressTaken, match=message), listening(LoopbackAddress("127.0.0.1", port)):
             pass

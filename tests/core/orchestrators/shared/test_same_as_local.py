@@ -30,7 +30,7 @@ def behaviours() -> Iterator[tuple[ModuleType, Callable[..., Awaitable[None]]]]:
 @pytest.mark.parametrize(
     ("module", "test"), list(behaviours()), ids=lambda each: each.__name__.rpartition(".")[2].removeprefix("test_")
 )
-async def test_a_shared_runner_is_like_one_inside(
+async def test_shared_runner_behaves_like_local(
     module: ModuleType, test: Callable[..., Awaitable[None]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(module, "a_world", open_shared_world)

@@ -58,14 +58,14 @@ def behaviours() -> Iterator[Callable[..., Awaitable[None]]]:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("test", list(behaviours()), ids=lambda test: test.__name__.removeprefix("test_"))
-async def test_services_of_a_shared_runner_are_like_those_inside(
+async def test_shared_services_behave_like_local(
     test: Callable[..., Awaitable[None]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(test_services, "serving", shared_serving)
     await test(tmp_path)
 
 
-async def test_a_service_stays_when_nobody_looks_and_the_next_who_declares_it_finds_it_awake(tmp_path: Path) -> None:
+async def test_service_stays_awake_without_a_watcher(tmp_path: Path) -> None:
     services = {"web": server_service(tmp_path)}
     with free_address() as address:
         async with open_runner(tmp_path / "runner", QUICK) as runner, served(runner, address):
@@ -77,7 +77,7 @@ async def test_a_service_stays_when_nobody_looks_and_the_next_who_declares_it_fi
                 assert [alive(pid) for pid in started(tmp_path)] == [True]
 
 
-async def test_of_two_who_declare_otherwise_the_one_who_goes_on_looking_has_its_way(tmp_path: Path) -> None:
+async def test_active_watcher_wins_the_declaration(tmp_path: Path) -> None:
     (tmp_path / "old").mkdir()
     (tmp_path / "new").mkdir()
     deposed, leads = {"web": server_service(tmp_path / "old")}, {"web": server_service(tmp_path / "new")}
@@ -98,7 +98,7 @@ async def test_of_two_who_declare_otherwise_the_one_who_goes_on_looking_has_its_
 
 
 @pytest.mark.slow
-async def test_a_runner_that_comes_back_is_told_again_what_is_declared_and_has_it_asleep(tmp_path: Path) -> None:
+async def test_restarted_runner_gets_the_declaration(tmp_path: Path) -> None:
     with free_address() as address:
         async with (
             open_remote(address) as remote,
@@ -115,9 +115,7 @@ async def test_a_runner_that_comes_back_is_told_again_what_is_declared_and_has_i
                 await world.wake()
 
 
-async def test_what_is_too_long_to_be_declared_is_said_and_a_shorter_declaration_mends_it(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_oversized_declaration_is_reported(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(protocol, "MAX_FRAME_BYTES", 1000)
     async with shared_serving(tmp_path, {"web": Service(("x" * 1000,), 8081)}) as world:
         await world.wait_for(lambda: bool(world.events))
@@ -127,7 +125,7 @@ async def test_what_is_too_long_to_be_declared_is_said_and_a_shorter_declaration
         await world.asleep()
 
 
-async def test_who_goes_while_a_service_starts_leaves_it_to_start(tmp_path: Path) -> None:
+async def test_service_starts_after_its_watcher_leaves(tmp_path: Path) -> None:
     services = {"web": server_service(tmp_path)}
     with free_address() as address:
         async with open_runner(tmp_path / "runner", QUICK) as runner, served(runner, address):

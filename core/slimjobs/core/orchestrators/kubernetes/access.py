@@ -69,21 +69,21 @@ class KubeconfigAccess(msgspec.Struct, frozen=True):
         try:
             load(self.path, client_configuration=configuration, persist_config=False)
             # The loader only logs the failure of a plugin. Anonymous requests would be refused for ever, with 403.
-            if not (configuration.api_key or configuration.cert_file) and (plugin := _plugin_of(self.path)):
+            if not (configuration.api_key or configuration.cert_file) and (plugin := _exec_plugin(self.path)):
                 raise ValueError(f"its plugin {plugin} gave no credentials; the log has its error")
         except (*client.failures, *failures) as error:
             raise AccessUnusable(f"the kubeconfig {self.path} cannot be used: {describe_error(error)}") from error
         return configuration
 
 
-def _plugin_of(kubeconfig: str) -> str:
+def _exec_plugin(kubeconfig: str) -> str:
     """The command from which the user of the current context gets credentials; empty if there is none."""
     from kubernetes.config.kube_config import KubeConfigMerger
 
     merged = KubeConfigMerger(kubeconfig).config
     context = merged["contexts"].get_with_name(merged["current-context"])["context"]
-    named = merged["users"].get_with_name(context.safe_get("user"), safe=True) if merged.safe_get("users") else None
-    plugin = named["user"].safe_get("exec") if named is not None else None
+    user = merged["users"].get_with_name(context.safe_get("user"), safe=True) if merged.safe_get("users") else None
+    plugin = user["user"].safe_get("exec") if user is not None else None
     return str(plugin["command"]) if plugin else ""
 
 
@@ -94,7 +94,7 @@ def find_access(environment: Mapping[str, str], service_account: Path) -> Access
     return PodAccess(service_account, environment)
 
 
-def bearer_of(configuration: Configuration) -> str:
+def authorization_header(configuration: Configuration) -> str:
     """The value of the Authorization header, renewed if necessary. Empty with a client certificate. Blocks.
 
     Raises `AccessUnusable` for an invalid token, because an HTTP error would reveal it.
@@ -109,7 +109,7 @@ def bearer_of(configuration: Configuration) -> str:
     return bearer
 
 
-def target_of(configuration: Configuration) -> Target:
+def connection_target(configuration: Configuration) -> Target:
     """Where connections lead. Blocks, since it reads certificates. Raises `AccessUnusable`."""
     try:
         address = urlsplit(configuration.host)
@@ -118,7 +118,7 @@ def target_of(configuration: Configuration) -> Target:
     except lean_client().failures as error:
         raise AccessUnusable(f"the API server cannot be connected to: {describe_error(error)}") from error
     target = Target(host, port, address.path.rstrip("/"), tls, configuration.tls_server_name or host)
-    return _through_proxy(target, configuration)
+    return _with_proxy(target, configuration)
 
 
 def _tls(configuration: Configuration) -> ssl.SSLContext:
@@ -131,7 +131,7 @@ def _tls(configuration: Configuration) -> ssl.SSLContext:
 
 
 # The proxy's URL may contain a password, and errors end up in the log of events. So none of them quotes it.
-def _through_proxy(target: Target, configuration: Configuration) -> Target:
+def _with_proxy(target: Target, configuration: Configuration) -> Target:
     """The target with its proxy, if it has one by the official client's rules."""
     if not configuration.proxy:
         return target

@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 from typing import Final
 
-_WHOLE_NUMBER: Final = re.compile(r"\s*([0-9]{1,18})\s*")
+_INTEGER: Final = re.compile(r"\s*([0-9]{1,18})\s*")
 
 
 def parse_integer(text: str) -> int | None:
     """The whole number in this text, if it has at most 18 digits. (Python refuses to read more than 4,300.)"""
-    match = _WHOLE_NUMBER.fullmatch(text)
+    match = _INTEGER.fullmatch(text)
     return None if match is None else int(match[1])

@@ -76,13 +76,13 @@ class _Status(WithMessage, frozen=True):
     reason: str = ""
 
 
-def api_error(answer: ApiResponse) -> ApiError:
+def api_error(response: ApiResponse) -> ApiError:
     """The refusal in an answer, whatever its body is."""
     try:
-        said = msgspec.json.decode(answer.body, type=_Status)
+        status = msgspec.json.decode(response.body, type=_Status)
     except (msgspec.MsgspecError, UnicodeDecodeError):
-        said = _Status()
-    return ApiError(answer.status, said.reason, said.message, answer.retry_after)
+        status = _Status()
+    return ApiError(response.status, status.reason, status.message, response.retry_after)
 
 
 class Api:
@@ -113,12 +113,12 @@ class Api:
     ) -> ApiResponse:
         """Send a request once. Raises `NoResponse`; the request may have been carried out even so."""
         content = b"" if body is None else msgspec.json.encode(body)
-        with _in_time(timeout_seconds):
+        with _timeout(timeout_seconds):
             await self._rate.acquire()
             async with self._calls:
                 response = await self._send(ApiRequest(method, path, content, content_type))
                 try:
-                    return await _whole(response, max_bytes)
+                    return await _read_all(response, max_bytes)
                 finally:
                     response.end()
 
@@ -126,27 +126,27 @@ class Api:
         """GET, retried after 429, 5xx or `NoResponse` until the time is over. Then returns or raises what came last."""
         deadline, pause = trio.current_time() + timeout_seconds, INITIAL_BACKOFF_SECONDS
         while True:
-            left = max(0.0, deadline - trio.current_time())
+            remaining = max(0.0, deadline - trio.current_time())
             try:
-                answer: ApiResponse | NoResponse = await self.call(
-                    "GET", path, timeout_seconds=left, max_bytes=max_bytes
+                response: ApiResponse | NoResponse = await self.call(
+                    "GET", path, timeout_seconds=remaining, max_bytes=max_bytes
                 )
             except ResponseTooLarge:
                 raise
-            except NoResponse as away:
-                answer = away
+            except NoResponse as error:
+                response = error
             wait = pause * random.uniform(0.5, 1)
-            if isinstance(answer, ApiResponse):
-                if answer.status != _TOO_MANY and answer.status < _SERVER_ERROR:
-                    return answer
-                wait = max(wait, answer.retry_after or 0.0)
+            if isinstance(response, ApiResponse):
+                if response.status != _TOO_MANY and response.status < _SERVER_ERROR:
+                    return response
+                wait = max(wait, response.retry_after or 0.0)
             if trio.current_time() + wait >= deadline:
                 break
             await trio.sleep(wait)
             pause = min(2 * pause, MAX_BACKOFF_SECONDS)
-        if isinstance(answer, NoResponse):
-            raise answer
-        return answer
+        if isinstance(response, NoResponse):
+            raise response
+        return response
 
     @asynccontextmanager
     async def stream(self, path: str, *, idle_seconds: float | None) -> AsyncIterator[AsyncIterator[bytes]]:
@@ -154,12 +154,12 @@ class Api:
 
         Raises `ApiError`, and `NoResponse`, also during iteration.
         """
-        with _in_time(min(idle_seconds or HEAD_SECONDS, HEAD_SECONDS)):
+        with _timeout(min(idle_seconds or HEAD_SECONDS, HEAD_SECONDS)):
             response = await self._send(ApiRequest("GET", path))
         try:
             if response.status != _OK:
-                with _in_time(HEAD_SECONDS):
-                    raise api_error(await _whole(response, MAX_BYTES))
+                with _timeout(HEAD_SECONDS):
+                    raise api_error(await _read_all(response, MAX_BYTES))
             yield _Chunks(response, math.inf if idle_seconds is None else idle_seconds)
         finally:
             response.end()
@@ -184,16 +184,16 @@ class _Chunks(AsyncIterator[bytes]):
 
     async def __anext__(self) -> bytes:
         with trio.move_on_after(self._idle_seconds) as scope:
-            piece = await self._response.read()
+            chunk = await self._response.read()
         if scope.cancelled_caught:
             raise NoResponse(f"nothing came for {self._idle_seconds:g} s")
-        if not piece:
+        if not chunk:
             raise StopAsyncIteration
-        return piece
+        return chunk
 
 
 @contextmanager
-def _in_time(seconds: float) -> Iterator[None]:
+def _timeout(seconds: float) -> Iterator[None]:
     """Raises `NoResponse` if the block takes longer."""
     with trio.move_on_after(seconds) as scope:
         yield
@@ -201,25 +201,25 @@ def _in_time(seconds: float) -> Iterator[None]:
         raise NoResponse(f"no complete answer within {seconds:g} s")
 
 
-async def _whole(response: StreamedResponse, max_bytes: int) -> ApiResponse:
+async def _read_all(response: StreamedResponse, max_bytes: int) -> ApiResponse:
     """Read all of an answer. Raises `ResponseTooLarge` as soon as it exceeds the limit."""
-    pieces, size = list[bytes](), 0
-    while piece := await response.read():
-        pieces.append(piece)
-        size += len(piece)
+    chunks, size = list[bytes](), 0
+    while chunk := await response.read():
+        chunks.append(chunk)
+        size += len(chunk)
         if size > max_bytes:
             raise ResponseTooLarge(f"the answer has more than {max_bytes} bytes")
-    return ApiResponse(response.status, b"".join(pieces), response.retry_after)
+    return ApiResponse(response.status, b"".join(chunks), response.retry_after)
 
 
 def _verb(method: str, path: str) -> str:
     """The RBAC verb of a request (Kubernetes, "Determine the request verb")."""
-    place, _, query = path.partition("?")
+    path_only, _, query = path.partition("?")
     if method != "GET":
         return {"POST": "create", "PUT": "update"}.get(method, method.lower())
     if "watch=" in query:
         return "watch"
-    return "list" if _is_collection(place) else "get"
+    return "list" if _is_collection(path_only) else "get"
 
 
 def _kind(path: str) -> str:
@@ -230,20 +230,20 @@ def _kind(path: str) -> str:
     return parts[-1] if _is_collection(path.partition("?")[0]) else parts[-2]
 
 
-def _is_collection(place: str) -> bool:
+def _is_collection(path: str) -> bool:
     """Whether a path names a collection: in a namespace, exactly one word follows the namespace's name."""
-    parts = place.strip("/").split("/")
+    parts = path.strip("/").split("/")
     after = parts[parts.index("namespaces") + 2 :] if "namespaces" in parts[:-1] else parts[-1:]
     return len(after) == 1
 
 
 @asynccontextmanager
 async def open_api(
-    access: Access, *, per_second: float = CALLS_PER_SECOND, after_a_pause: int = CALL_BURST
+    access: Access, *, per_second: float = CALLS_PER_SECOND, burst: int = CALL_BURST
 ) -> AsyncIterator[Api]:
     """Open the API server that this access leads to. It need not be reachable yet."""
     client = ApiClient(access)
     try:
-        yield Api(client, RateLimiter(per_second, after_a_pause))
+        yield Api(client, RateLimiter(per_second, burst))
     finally:
         client.close()

@@ -33,7 +33,7 @@ TERMINAL_PHASES: Final = frozenset({"Succeeded", "Failed"})
 _NOT_FOUND: Final = "ContainerStatusUnknown"
 """The kubelet's reason for a container that it does not find. Such an end has no times, and a made-up exit code."""
 
-_NOT_EXECUTED: Final = ("no such file or directory", "executable file not found in $PATH", "permission denied")
+_START_ERRORS: Final = ("no such file or directory", "executable file not found in $PATH", "permission denied")
 """The usual reasons in the message of a container that could not be started."""
 
 
@@ -71,12 +71,12 @@ class PodCounts(msgspec.Struct, frozen=True, gc=False):
     ever: int
     ended: int
 
-    def lost(self, seen: int, over: int) -> int:
-        """How many pods are gone unseen, if `seen` of them are known, of which `over` have ended.
+    def lost(self, seen: int, terminated: int) -> int:
+        """How many pods are gone unseen, if `seen` of them are known, of which `terminated` have ended.
 
         Job and pods were observed at different moments. A pod that only one of them shows so far is not lost.
         """
-        return max(0, min(self.ever - seen, self.ended - over))
+        return max(0, min(self.ever - seen, self.ended - terminated))
 
 
 def pod_counts(job: JobObject) -> PodCounts:
@@ -96,20 +96,20 @@ def is_failing(job: JobObject) -> bool:
 def attempts_of(pod: PodObject) -> PodAttempts:
     """The attempts that a pod reports."""
     created = ms(pod.metadata.creation_timestamp) or 0
-    container = _as_it_ran(main_container(pod) or ContainerStatus(""))
-    told = (*_restarted(pod, container), *_latest(pod, container))
+    container = _corrected_status(main_container(pod) or ContainerStatus(""))
+    attempts = (*_previous_attempt(pod, container), *_current_attempt(pod, container))
     if pod.status.phase != "Failed":
-        return PodAttempts(created, container.restart_count + 1, told)
-    is_withdrawn = pod.metadata.deletion_timestamp is not None and not termination_reason(pod)
-    if not told and not is_withdrawn:
-        told = (_never_begun(pod, created),)
-    return PodAttempts(created, container.restart_count + 1, told, _cause(pod, container))
+        return PodAttempts(created, container.restart_count + 1, attempts)
+    is_deleted = pod.metadata.deletion_timestamp is not None and not termination_reason(pod)
+    if not attempts and not is_deleted:
+        attempts = (_unstarted_attempt(pod, created),)
+    return PodAttempts(created, container.restart_count + 1, attempts, _cause(pod, container))
 
 
 # The kubelet reports an end for every container of an ended pod, also for one that never started. And it counts a
 # restart when a running container has disappeared, though none may follow (kubernetes, pkg/kubelet: TerminatePod and
 # convertToAPIContainerStatuses).
-def _as_it_ran(container: ContainerStatus) -> ContainerStatus:
+def _corrected_status(container: ContainerStatus) -> ContainerStatus:
     """The status without an end or a restart that did not happen. A container that is not found counts as waiting."""
     state, last, restarts = container.state, container.last_state, container.restart_count
     if _is_not_found(state):
@@ -127,10 +127,10 @@ def _is_not_found(state: ContainerState) -> bool:
 
 
 # A message about a container is never quoted: it may have a variable, or a command in which a secret was expanded.
-def _cause(pod: PodObject, own: ContainerStatus) -> str:
-    ended = own.state.terminated
+def _cause(pod: PodObject, main: ContainerStatus) -> str:
+    ended = main.state.terminated
     if ended is not None and ended.reason == "StartError":
-        return next((reason for reason in _NOT_EXECUTED if reason in ended.message), "")
+        return next((reason for reason in _START_ERRORS if reason in ended.message), "")
     name, failure = failed_init_container(pod)
     return pod.status.message.strip() or (f"its init container '{name}' failed" if failure is not None else "")
 
@@ -147,11 +147,11 @@ def failed_init_container(pod: PodObject) -> tuple[str, ContainerTerminated | No
 
 def interrupted_attempts(attempts: PodAttempts, at_ms: int) -> PodAttempts:
     """The attempts of a pod that was removed at this time, whether its container had ended or not."""
-    told = tuple(
+    closed = tuple(
         each if each.ended_at_ms is not None else msgspec.structs.replace(each, ended_at_ms=at_ms, reason="PodDeleted")
         for each in attempts.attempts
     )
-    return msgspec.structs.replace(attempts, attempts=told)
+    return msgspec.structs.replace(attempts, attempts=closed)
 
 
 # By default this is the first container of the template, but an admission webhook may have put a proxy before it.
@@ -173,27 +173,27 @@ def termination_reason(pod: PodObject) -> str:
 
 
 # While a container waits for its restart, `restart_count` is still the number of the attempt that ended.
-def _restarted(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
+def _previous_attempt(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
     ended = container.last_state.terminated
     number = container.restart_count - (container.state.waiting is None)
-    is_cut_short = container.state.waiting is not None and ended is not None and bool(termination_reason(pod))
-    if (is_cut_short or _is_not_found(container.last_state)) and number >= 0:
+    is_interrupted = container.state.waiting is not None and ended is not None and bool(termination_reason(pod))
+    if (is_interrupted or _is_not_found(container.last_state)) and number >= 0:
         yield ObservedAttempt(
-            number, _begun(pod), _over_at(pod, _begun(pod)), None, termination_reason(pod) or _NOT_FOUND
+            number, _started_at(pod), _ended_at(pod, _started_at(pod)), None, termination_reason(pod) or _NOT_FOUND
         )
     elif ended is not None and number >= 0:
-        yield _ended(number, ended, ended)
+        yield _ended_attempt(number, ended, ended)
 
 
-def _latest(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
-    number, state, is_over = container.restart_count, container.state, pod.status.phase in TERMINAL_PHASES
-    if state.terminated is not None and (is_over or _has_ended(pod, state.terminated)):
-        ended = _ended(number, state.terminated, _feed(pod, state.terminated))
+def _current_attempt(pod: PodObject, container: ContainerStatus) -> Iterator[ObservedAttempt]:
+    number, state, is_terminal = container.restart_count, container.state, pod.status.phase in TERMINAL_PHASES
+    if state.terminated is not None and (is_terminal or _has_ended(pod, state.terminated)):
+        ended = _ended_attempt(number, state.terminated, _deciding_exit(pod, state.terminated))
         yield msgspec.structs.replace(ended, reason=termination_reason(pod) or ended.reason)
-    elif (begun := state.running or state.terminated) is not None:
-        started = ms(begun.started_at) or _begun(pod)
-        if is_over:  # nobody was left to report how the container ended
-            yield ObservedAttempt(number, started, _over_at(pod, started), None, termination_reason(pod) or "Error")
+    elif (started_state := state.running or state.terminated) is not None:
+        started = ms(started_state.started_at) or _started_at(pod)
+        if is_terminal:  # nobody was left to report how the container ended
+            yield ObservedAttempt(number, started, _ended_at(pod, started), None, termination_reason(pod) or "Error")
         else:
             yield ObservedAttempt(number, started)
 
@@ -204,36 +204,36 @@ def _has_ended(pod: PodObject, terminated: ContainerTerminated) -> bool:
     return is_restarted or all(status.state.running is None for status in pod.status.container_statuses)
 
 
-def _feed(pod: PodObject, own: ContainerTerminated) -> ContainerTerminated:
+def _deciding_exit(pod: PodObject, main: ContainerTerminated) -> ContainerTerminated:
     """The container whose end counts for the pod: the job's own, or one beside it that failed."""
-    if pod.status.phase != "Failed" or own.exit_code != 0:
-        return own
+    if pod.status.phase != "Failed" or main.exit_code != 0:
+        return main
     ends = (status.state.terminated for status in pod.status.container_statuses)
-    return next((end for end in ends if end is not None and end.exit_code != 0), own)
+    return next((end for end in ends if end is not None and end.exit_code != 0), main)
 
 
-def _ended(number: int, times: ContainerTerminated, teller: ContainerTerminated) -> ObservedAttempt:
-    ended = ms(teller.finished_at) or ms(times.finished_at) or 0
+def _ended_attempt(number: int, times: ContainerTerminated, deciding: ContainerTerminated) -> ObservedAttempt:
+    ended = ms(deciding.finished_at) or ms(times.finished_at) or 0
     started = ms(times.started_at) or ended
-    reason = sys.intern(teller.reason or ("Error" if teller.exit_code else "Completed"))
-    return ObservedAttempt(number, started, max(started, ended), teller.exit_code, reason)
+    reason = sys.intern(deciding.reason or ("Error" if deciding.exit_code else "Completed"))
+    return ObservedAttempt(number, started, max(started, ended), deciding.exit_code, reason)
 
 
 # The pod was rejected by its node, evicted before its image was there, or failed by an init container. It still counts
 # against `backoffLimit`.
-def _never_begun(pod: PodObject, created: int) -> ObservedAttempt:
+def _unstarted_attempt(pod: PodObject, created: int) -> ObservedAttempt:
     started, (_, failure) = ms(pod.status.start_time) or created, failed_init_container(pod)
     if failure is not None and not termination_reason(pod):
         reason = sys.intern(f"Init:{failure.reason or 'Error'}")
-        return ObservedAttempt(0, started, _over_at(pod, started), failure.exit_code, reason)
-    return ObservedAttempt(0, started, _over_at(pod, started), None, termination_reason(pod) or "Error")
+        return ObservedAttempt(0, started, _ended_at(pod, started), failure.exit_code, reason)
+    return ObservedAttempt(0, started, _ended_at(pod, started), None, termination_reason(pod) or "Error")
 
 
-def _begun(pod: PodObject) -> int:
+def _started_at(pod: PodObject) -> int:
     return ms(pod.status.start_time) or ms(pod.metadata.creation_timestamp) or 0
 
 
-def _over_at(pod: PodObject, started: int) -> int:
+def _ended_at(pod: PodObject, started: int) -> int:
     """When a pod ended whose container does not say so: the time of its latest condition."""
     return max([started, *(_changed_at(condition) for condition in pod.status.conditions)])
 

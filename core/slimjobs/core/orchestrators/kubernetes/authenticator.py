@@ -23,7 +23,7 @@ from slimjobs.core.orchestrators.kubernetes.watch import (
 )
 from slimjobs.core.orchestrators.ports import UNKNOWN_IDENTITY, CallerIdentity
 
-PAGE: Final = 100
+PAGE_SIZE: Final = 100
 """Every node lists all pods. Small pages keep its peak low."""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
@@ -32,9 +32,9 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kub
 class KubernetesAuthenticator:
     """The port `Insiders` for a namespace. Made by `open_authenticator`."""
 
-    def __init__(self, namespace_pods: NamespacePods, reviews: TokenReviewer) -> None:
+    def __init__(self, namespace_pods: NamespacePods, reviewer: TokenReviewer) -> None:
         self._namespace_pods = namespace_pods
-        self._reviews = reviews
+        self._reviewer = reviewer
 
     def has_address(self, address: str) -> bool:
         """Whether a trusted pod has this address. See the port."""
@@ -46,7 +46,7 @@ class KubernetesAuthenticator:
 
     async def has_token(self, token: str, address: str) -> bool:
         """Whether this token is for us, and of a service account of the namespace. See the port."""
-        return await self._reviews.accept(token, address)
+        return await self._reviewer.accept(token, address)
 
     def workload_at(self, address: str) -> CallerIdentity:
         """The pod that has this address. See the port."""
@@ -61,27 +61,27 @@ class KubernetesAuthenticator:
 
 async def _watch(api: Api, namespace: str, namespace_pods: NamespacePods) -> None:
     """Keep the pods as the API server reports them, for ever."""
-    pods = ResourceKind(pods_path(namespace), Pod, fields=FIELD_SELECTOR, page=PAGE)
-    begun, are_listed, told = trio.current_time(), True, ""
+    pods = ResourceKind(pods_path(namespace), Pod, fields=FIELD_SELECTOR, page=PAGE_SIZE)
+    list_started_at, are_listed, logged = trio.current_time(), True, ""
     async with aclosing(
         list_and_watch_reduced(api, pods, namespace_pod, lambda: namespace_pods.confirm(trio.current_time()))
-    ) as news:
-        async for each in news:
-            match each:
+    ) as events:
+        async for event in events:
+            match event:
                 case Relisting(detail):
-                    if not are_listed and detail != told:
+                    if not are_listed and detail != logged:
                         _log.warning("cannot watch pods; callers from pods count as external", reason=detail)
-                        told = detail
-                    begun, are_listed = trio.current_time(), False
+                        logged = detail
+                    list_started_at, are_listed = trio.current_time(), False
                 case FullList():
-                    namespace_pods.replace_all(each.items)
-                    namespace_pods.confirm(begun)  # pods may have changed since the list began
-                    are_listed, told = True, ""
+                    namespace_pods.replace_all(event.items)
+                    namespace_pods.confirm(list_started_at)  # pods may have changed since the list began
+                    are_listed, logged = True, ""
                 case Put():
-                    namespace_pods.put(each.item)
+                    namespace_pods.put(event.item)
                 case Removal():
-                    namespace_pods.remove(each.item.name)
-            del each  # may be a whole list: freed before waiting
+                    namespace_pods.remove(event.item.name)
+            del event  # may be a whole list: freed before waiting
 
 
 @asynccontextmanager

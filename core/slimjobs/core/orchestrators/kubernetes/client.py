@@ -13,8 +13,14 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.access import Access, AccessUnusable, bearer_of, describe_error, target_of
-from slimjobs.core.orchestrators.kubernetes.connection import FAILURES, ApiConnection, connect
+from slimjobs.core.orchestrators.kubernetes.access import (
+    Access,
+    AccessUnusable,
+    authorization_header,
+    connection_target,
+    describe_error,
+)
+from slimjobs.core.orchestrators.kubernetes.connection import CONNECTION_ERRORS, ApiConnection, connect
 
 if TYPE_CHECKING:
     import h11
@@ -47,22 +53,22 @@ class ApiRequest(NamedTuple):
 class StreamedResponse:
     """An answer: its status, and a body that is still to be read. Its owner must call `end`."""
 
-    def __init__(self, head: h11.Response, connection: ApiConnection, let_go: Callable[[ApiConnection], None]) -> None:
+    def __init__(self, head: h11.Response, connection: ApiConnection, release: Callable[[ApiConnection], None]) -> None:
         self.status = head.status_code
         self.retry_after = next((_seconds(value) for name, value in head.headers if name == b"retry-after"), None)
         self._connection = connection
-        self._let_go = let_go
+        self._release = release
 
     async def read(self) -> bytes:
         """The next piece of the body. Empty at the end. Raises `NoResponse`."""
         try:
             return await self._connection.read()
-        except FAILURES as error:
+        except CONNECTION_ERRORS as error:
             raise NoResponse(_reason(error)) from error
 
     def end(self) -> None:
         """Stop reading. The connection is kept if everything was read, and closed otherwise."""
-        self._let_go(self._connection)
+        self._release(self._connection)
 
 
 class _Credentials:
@@ -70,12 +76,12 @@ class _Credentials:
 
     def __init__(self, access: Access) -> None:
         self._configuration = access.load()
-        self.target = target_of(self._configuration)
-        self.token = bearer_of(self._configuration)
+        self.target = connection_target(self._configuration)
+        self.token = authorization_header(self._configuration)
         self.renewed_at = 0.0
 
-    def renewed(self) -> str:
-        return bearer_of(self._configuration)
+    def read_token(self) -> str:
+        return authorization_header(self._configuration)
 
 
 class ApiClient:
@@ -86,7 +92,7 @@ class ApiClient:
         self._thread = trio.CapacityLimiter(1)
         self._loading = trio.Lock()
         self._credentials: _Credentials | None = None
-        self._kept: list[ApiConnection] = []
+        self._idle: list[ApiConnection] = []
 
     async def send(self, request: ApiRequest) -> StreamedResponse:
         """Send a request, and repeat it only if the credentials were refused. Raises `NoResponse`."""
@@ -94,14 +100,14 @@ class ApiClient:
         response = await self._send(credentials, request)
         if response.status == _UNAUTHORIZED:
             response.end()
-            response = await self._send(await self._load(instead_of=credentials), request)
+            response = await self._send(await self._load(rejected=credentials), request)
         return response
 
     def close(self) -> None:
         """Close all connections that are not in use. The others are closed when they are released."""
         self._credentials = None
-        while self._kept:
-            self._kept.pop().close()
+        while self._idle:
+            self._idle.pop().close()
 
     async def _send(self, credentials: _Credentials, request: ApiRequest) -> StreamedResponse:
         connection = await self._connection(credentials)
@@ -110,7 +116,7 @@ class ApiClient:
             headers.append(("Authorization", credentials.token))
         if request.body:
             headers += [("Content-Type", request.content_type), ("Content-Length", str(len(request.body)))]
-        asked_at = trio.current_time()
+        requested_at = trio.current_time()
         try:
             head = await connection.request(
                 request.method, credentials.target.prefix + request.path, headers, request.body
@@ -119,46 +125,46 @@ class ApiClient:
             connection.close()
             # If this connection was silent, the kept ones lead to the same silent server. But a caller that gave up
             # early proves nothing.
-            if isinstance(error, FAILURES) or trio.current_time() - asked_at >= IDLE_TIMEOUT_SECONDS:
-                self._forget(credentials)
-            if not isinstance(error, FAILURES):
+            if isinstance(error, CONNECTION_ERRORS) or trio.current_time() - requested_at >= IDLE_TIMEOUT_SECONDS:
+                self._invalidate(credentials)
+            if not isinstance(error, CONNECTION_ERRORS):
                 raise
             raise NoResponse(_reason(error)) from error
 
-        def let_go(connection: ApiConnection) -> None:
-            if self._credentials is credentials and len(self._kept) < MAX_IDLE_CONNECTIONS and connection.is_free:
-                self._kept.append(connection)
+        def release(connection: ApiConnection) -> None:
+            if self._credentials is credentials and len(self._idle) < MAX_IDLE_CONNECTIONS and connection.is_reusable:
+                self._idle.append(connection)
             else:
                 connection.close()
 
-        return StreamedResponse(head, connection, let_go)
+        return StreamedResponse(head, connection, release)
 
     async def _connection(self, credentials: _Credentials) -> ApiConnection:
-        while self._kept:
-            connection = self._kept.pop()
-            if connection.is_free:
+        while self._idle:
+            connection = self._idle.pop()
+            if connection.is_reusable:
                 return connection
             connection.close()
         with trio.move_on_after(CONNECT_SECONDS):
             try:
                 return await connect(credentials.target)
-            except FAILURES as error:
-                self._forget(credentials)
+            except CONNECTION_ERRORS as error:
+                self._invalidate(credentials)
                 raise NoResponse(_reason(error)) from error
-        self._forget(credentials)
+        self._invalidate(credentials)
         raise NoResponse(f"no connection within {CONNECT_SECONDS:g} s")
 
-    async def _load(self, instead_of: _Credentials | None = None) -> _Credentials:
+    async def _load(self, rejected: _Credentials | None = None) -> _Credentials:
         """The current credentials. Loads new ones if there are none, or still those that were refused."""
-        if (credentials := self._credentials) is None or credentials is instead_of:
+        if (credentials := self._credentials) is None or credentials is rejected:
             async with self._loading:
-                if (credentials := self._credentials) is None or credentials is instead_of:
+                if (credentials := self._credentials) is None or credentials is rejected:
                     self.close()
                     credentials = self._credentials = await self._in_thread(lambda: _Credentials(self._access))
                     credentials.renewed_at = trio.current_time()
         if trio.current_time() - credentials.renewed_at > TOKEN_SECONDS:
             credentials.renewed_at = trio.current_time()  # meanwhile, others use the old one
-            credentials.token = await self._in_thread(credentials.renewed)
+            credentials.token = await self._in_thread(credentials.read_token)
         return credentials
 
     async def _in_thread(self, read: Callable[[], T]) -> T:
@@ -167,7 +173,7 @@ class ApiClient:
         except AccessUnusable as error:
             raise NoResponse(str(error)) from error
 
-    def _forget(self, credentials: _Credentials) -> None:
+    def _invalidate(self, credentials: _Credentials) -> None:
         if self._credentials is credentials:
             self.close()
 

@@ -18,7 +18,7 @@ Headers = list[tuple[str, str]]
 CHUNK_BYTES: Final = 96 << 10
 """The most that is read from the socket at once."""
 
-FAILURES: Final = (OSError, trio.BrokenResourceError, trio.ClosedResourceError, h11.ProtocolError)
+CONNECTION_ERRORS: Final = (OSError, trio.BrokenResourceError, trio.ClosedResourceError, h11.ProtocolError)
 """The errors that mean that a connection cannot be made, or cannot be used any more."""
 
 
@@ -43,7 +43,9 @@ class Target(NamedTuple):
 
 
 class ApiConnection:
-    """Takes one request after another. Every method may raise `FAILURES`. After that, or a cancellation, close it."""
+    """Takes one request after another. Every method may raise `CONNECTION_ERRORS`. After that, or a cancellation, close
+    it.
+    """
 
     def __init__(self, stream: trio.SocketStream | TlsStream, socket: trio.SocketStream) -> None:
         self._stream = stream
@@ -64,19 +66,19 @@ class ApiConnection:
 
     async def read(self) -> bytes:
         """The part of the answer's body that has arrived, as soon as there is some. Empty at the end."""
-        pieces: list[bytes] = []
+        chunks: list[bytes] = []
         while self._http.their_state is h11.SEND_BODY:
             event = self._http.next_event()
             if isinstance(event, h11.Data):
-                pieces.append(event.data)
-            elif event is h11.NEED_DATA and pieces:
+                chunks.append(event.data)
+            elif event is h11.NEED_DATA and chunks:
                 break
             elif event is h11.NEED_DATA:
                 await self._receive()
-        return b"".join(pieces)
+        return b"".join(chunks)
 
     @property
-    def is_free(self) -> bool:
+    def is_reusable(self) -> bool:
         """Whether it can take another request: the previous answer was complete, and the connection is still open."""
         if self._http.states == {h11.CLIENT: h11.DONE, h11.SERVER: h11.DONE}:
             self._http.start_next_cycle()
@@ -93,12 +95,12 @@ class ApiConnection:
 
 
 async def connect(target: Target) -> ApiConnection:
-    """Make a connection, including its handshakes. Raises `FAILURES`."""
+    """Make a connection, including its handshakes. Raises `CONNECTION_ERRORS`."""
     host, port = target.proxy or (target.host, target.port)
     socket = await trio.open_tcp_stream(host, port)
     try:
         if target.proxy is not None:
-            await _pass_through(socket, target)
+            await _open_tunnel(socket, target)
         if target.tls is None:
             return ApiConnection(socket, socket)
         stream = TlsStream(socket, target.tls, target.tls_name)
@@ -109,9 +111,9 @@ async def connect(target: Target) -> ApiConnection:
         raise
 
 
-async def _pass_through(socket: trio.SocketStream, target: Target) -> None:
+async def _open_tunnel(socket: trio.SocketStream, target: Target) -> None:
     """Ask the proxy for a tunnel (RFC 9110 §9.3.6)."""
     headers = [("Host", target.authority), *target.proxy_headers]
-    answer = await ApiConnection(socket, socket).request("CONNECT", target.authority, headers)
-    if not 200 <= answer.status_code < 300:
-        raise ConnectionRefusedError(f"the proxy answers with status {answer.status_code}")
+    response = await ApiConnection(socket, socket).request("CONNECT", target.authority, headers)
+    if not 200 <= response.status_code < 300:
+        raise ConnectionRefusedError(f"the proxy answers with status {response.status_code}")

@@ -39,7 +39,7 @@ from slimjobs.core.orchestrators.ports import (
     Unavailable,
 )
 
-_GONE: Final = frozenset({404, 409})
+_MISSING_STATUSES: Final = frozenset({404, 409})
 
 T = TypeVar("T")
 
@@ -55,7 +55,7 @@ class KubernetesDiscovery:
 
     def watch(self) -> AsyncIterator[DiscoveryEvent]:
         """See the port. Ends with its last reference."""
-        return _Events(Pump(self._nursery, self._give))
+        return _Events(Pump(self._nursery, self._produce))
 
     async def scale(self, effect: Scale) -> Outcome:
         """See the port."""
@@ -63,22 +63,24 @@ class KubernetesDiscovery:
         path = f"{path_of(self._namespace, effect.name)}/scale"
         body = {"metadata": {"resourceVersion": effect.version}, "spec": {"replicas": effect.replicas}}
         try:
-            answer = await self._api.call("PATCH", path, body, content_type=MERGE_PATCH)
-        except NoResponse as away:
-            return Unavailable(str(away))
-        if answer.status < 300:
+            response = await self._api.call("PATCH", path, body, content_type=MERGE_PATCH)
+        except NoResponse as error:
+            return Unavailable(str(error))
+        if response.status < 300:
             return Accepted()
-        if answer.status in _GONE:
+        if response.status in _MISSING_STATUSES:
             return Missing()
-        said = str(api_error(answer))
-        return Rejected(said) if answer.status in PERMANENT_STATUSES else Unavailable(said)
+        message = str(api_error(response))
+        return Rejected(message) if response.status in PERMANENT_STATUSES else Unavailable(message)
 
-    async def _give(self, send: Send[DiscoveryEvent]) -> None:
-        around = _Combined(self._stateful_sets)
+    async def _produce(self, send: Send[DiscoveryEvent]) -> None:
+        combined = _Combined(self._stateful_sets)
         watches: tuple[_Watch[CronJob] | _Watch[Workload], ...] = (
-            _Watch(ResourceKind(cron_jobs_path(self._namespace), CronJob), "definitions", around.take_cron_jobs),
-            _Watch(ResourceKind(deployments_path(self._namespace), Workload), "services", around.deployments.take),
-            _Watch(ResourceKind(stateful_sets_path(self._namespace), Workload), "services", around.stateful_sets.take),
+            _Watch(ResourceKind(cron_jobs_path(self._namespace), CronJob), "definitions", combined.apply_cron_jobs),
+            _Watch(ResourceKind(deployments_path(self._namespace), Workload), "services", combined.deployments.apply),
+            _Watch(
+                ResourceKind(stateful_sets_path(self._namespace), Workload), "services", combined.stateful_sets.apply
+            ),
         )
         async with trio.open_nursery() as nursery:
             for watch in watches:
@@ -99,27 +101,27 @@ class _Watch(Generic[T]):
     def __init__(
         self,
         kind: ResourceKind[T],
-        what: Literal["services", "definitions"],
-        take: Callable[[FullList[T] | Put[T] | Removal[T]], DiscoveryEvent | None],
+        subject: Literal["services", "definitions"],
+        apply: Callable[[FullList[T] | Put[T] | Removal[T]], DiscoveryEvent | None],
     ) -> None:
         self._kind = kind
-        self._what = what
-        self._take = take
+        self._subject = subject
+        self._apply = apply
 
     async def run(self, api: Api, send: Callable[[DiscoveryEvent], Awaitable[None]]) -> None:
-        told = ""
-        async with aclosing(list_and_watch(api, self._kind)) as news:
-            async for each in news:
-                if not isinstance(each, Relisting):
-                    sight = self._take(each)
-                    del each  # may be a whole list: freed before waiting
-                    if sight is not None:
-                        await send(sight)
-                    del sight
-                    told = ""
-                elif each.detail and each.detail != told:
-                    told = each.detail
-                    await send(DiscoveryUnavailable(self._what, told))
+        reported = ""
+        async with aclosing(list_and_watch(api, self._kind)) as changes:
+            async for change in changes:
+                if not isinstance(change, Relisting):
+                    event = self._apply(change)
+                    del change  # may be a whole list: freed before waiting
+                    if event is not None:
+                        await send(event)
+                    del event
+                    reported = ""
+                elif change.detail and change.detail != reported:
+                    reported = change.detail
+                    await send(DiscoveryUnavailable(self._subject, reported))
 
 
 class _Workloads:
@@ -129,15 +131,15 @@ class _Workloads:
         self.seen: dict[str, ObservedService] | None = None
         self._changed = changed
 
-    def take(self, news: FullList[Workload] | Put[Workload] | Removal[Workload]) -> DiscoveryEvent | None:
-        if isinstance(news, FullList):
-            self.seen = {each.metadata.name: observed_service(each) for each in news.items}
+    def apply(self, change: FullList[Workload] | Put[Workload] | Removal[Workload]) -> DiscoveryEvent | None:
+        if isinstance(change, FullList):
+            self.seen = {each.metadata.name: observed_service(each) for each in change.items}
             return self._changed(None)
         assert self.seen is not None
-        name = news.item.metadata.name
+        name = change.item.metadata.name
         before = self.seen.get(name)
-        if isinstance(news, Put):
-            self.seen[name] = observed_service(news.item)
+        if isinstance(change, Put):
+            self.seen[name] = observed_service(change.item)
         else:
             self.seen.pop(name, None)
         return self._changed(name) if self.seen.get(name) != before else None
@@ -152,15 +154,15 @@ class _Combined:
         self._only_stateful_sets = only_stateful_sets
         self._found: dict[str, FoundDefinition] = {}
 
-    def take_cron_jobs(self, news: FullList[CronJob] | Put[CronJob] | Removal[CronJob]) -> DiscoveryEvent | None:
+    def apply_cron_jobs(self, change: FullList[CronJob] | Put[CronJob] | Removal[CronJob]) -> DiscoveryEvent | None:
         found = dict(self._found)
-        if isinstance(news, FullList):
-            found = {each.metadata.name: found_definition(each) for each in news.items if each.declares}
-        elif isinstance(news, Put) and news.item.declares:
-            found[news.item.metadata.name] = found_definition(news.item)
+        if isinstance(change, FullList):
+            found = {each.metadata.name: found_definition(each) for each in change.items if each.declares}
+        elif isinstance(change, Put) and change.item.declares:
+            found[change.item.metadata.name] = found_definition(change.item)
         else:
-            found.pop(news.item.metadata.name, None)
-        if found == self._found and not isinstance(news, FullList):
+            found.pop(change.item.metadata.name, None)
+        if found == self._found and not isinstance(change, FullList):
             return None
         self._found = found
         return DefinitionsFound(tuple(found[name] for name in sorted(found)))

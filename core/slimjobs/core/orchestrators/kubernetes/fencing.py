@@ -29,12 +29,12 @@ MAX_CONCURRENT_WAITS: Final = 8
 FENCED: Final = "SlimFaas/FencedAtVersion"
 """An annotation that differs in each try. A controller that has put off its report looks again only after a change."""
 
-_ENDS: Final = frozenset({"FailureTarget", "Failed", "SuccessCriteriaMet", "Complete"})
+_FINAL_CONDITIONS: Final = frozenset({"FailureTarget", "Failed", "SuccessCriteriaMet", "Complete"})
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
 
 
-class Fences:
+class JobFencer:
     """Fences the Jobs of a namespace."""
 
     def __init__(self, api: Api, namespace: str) -> None:
@@ -49,15 +49,15 @@ class Fences:
         even then. Raises `NoResponse`.
         """
         path = jobs_path(self._namespace, name)
-        job = _job_in(await self._api.call("GET", path))
+        job = _decode_job(await self._api.call("GET", path))
         if job is not None and (job.metadata.uid != uid or _has_ended(job)):
             return None
         # A suspended Job gets the deadline too, since a release may still be on its way.
         annotations = {FENCED: "" if job is None else job.metadata.resource_version}
         patch = {"metadata": {"uid": uid, "annotations": annotations}, "spec": {"activeDeadlineSeconds": 0}}
-        answer = await self._api.call("PATCH", path, patch, content_type=MERGE_PATCH)
-        if (job := _job_in(answer)) is None:
-            return _after_refusal(name, answer)
+        response = await self._api.call("PATCH", path, patch, content_type=MERGE_PATCH)
+        if (job := _decode_job(response)) is None:
+            return _on_patch_error(name, response)
         if job.spec.active_deadline_seconds != 0:
             _warn(name, "a policy has overridden its deadline")
             return None
@@ -85,14 +85,14 @@ class Fences:
                         return None
 
 
-def _after_refusal(name: str, answer: ApiResponse) -> Unavailable | None:
-    if isinstance(update_outcome(name, answer.status, answer.body), Missing):
+def _on_patch_error(name: str, response: ApiResponse) -> Unavailable | None:
+    if isinstance(update_outcome(name, response.status, response.body), Missing):
         return None
-    reason = str(api_error(answer))
-    if answer.status in PERMANENT_STATUSES | {403} or "failed calling webhook" in reason:
+    reason = str(api_error(response))
+    if response.status in PERMANENT_STATUSES | {403} or "failed calling webhook" in reason:
         _warn(name, reason)
         return None
-    return Unavailable(reason, answer.retry_after or 0.0)
+    return Unavailable(reason, response.retry_after or 0.0)
 
 
 def _warn(name: str, reason: str) -> None:
@@ -101,16 +101,16 @@ def _warn(name: str, reason: str) -> None:
 
 def _is_awaited(job: JobObject, uid: str) -> bool:
     """Whether the Job controller has yet to act on the deadline. That of a suspended Job is inert."""
-    is_worked_on = job.spec.managed_by == JOB_CONTROLLER and not job.spec.suspend
-    return job.metadata.uid == uid and is_worked_on and not _has_ended(job)
+    is_reconciled = job.spec.managed_by == JOB_CONTROLLER and not job.spec.suspend
+    return job.metadata.uid == uid and is_reconciled and not _has_ended(job)
 
 
 def _has_ended(job: JobObject) -> bool:
-    return any(each.status == "True" and each.type in _ENDS for each in job.status.conditions)
+    return any(each.status == "True" and each.type in _FINAL_CONDITIONS for each in job.status.conditions)
 
 
-def _job_in(answer: ApiResponse) -> JobObject | None:
+def _decode_job(response: ApiResponse) -> JobObject | None:
     try:
-        return msgspec.json.decode(answer.body, type=JobObject) if answer.status == 200 else None
+        return msgspec.json.decode(response.body, type=JobObject) if response.status == 200 else None
     except (msgspec.DecodeError, UnicodeDecodeError):
         return None

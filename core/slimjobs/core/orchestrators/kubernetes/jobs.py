@@ -16,7 +16,7 @@ import trio
 
 from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Api, ApiResponse, NoResponse
 from slimjobs.core.orchestrators.kubernetes.attempts import TERMINAL_PHASES
-from slimjobs.core.orchestrators.kubernetes.fencing import Fences
+from slimjobs.core.orchestrators.kubernetes.fencing import JobFencer
 from slimjobs.core.orchestrators.kubernetes.manifest import TemplateUnusable, manifest
 from slimjobs.core.orchestrators.kubernetes.objects import (
     MAX_TTL_SECONDS,
@@ -51,7 +51,7 @@ from slimjobs.core.orchestrators.ports import (
     Unavailable,
 )
 
-GIVEN_UP: Final = {"activeDeadlineSeconds": 1}
+GIVE_UP_PATCH: Final = {"activeDeadlineSeconds": 1}
 """A deadline of 1 s, which ends a Job that started earlier: it removes its pods and fails with `DeadlineExceeded`."""
 
 _UNTRACKED: Final[Mapping[str, object]] = {"managedFields": [{}]}
@@ -68,7 +68,7 @@ class KubernetesJobs:
         self._api = api
         self._namespace = namespace
         self._nursery = nursery
-        self._fences = Fences(api, namespace)
+        self._fencer = JobFencer(api, namespace)
         self._output_readers = trio.Semaphore(MAX_CONCURRENT_STREAMS)
 
     async def carry_out(self, effect: Effect) -> Outcome:
@@ -82,11 +82,11 @@ class KubernetesJobs:
                 case Expire(ttl_seconds=seconds):
                     return await self._patch(effect, {"ttlSecondsAfterFinished": min(seconds, MAX_TTL_SECONDS)})
                 case GiveUp():
-                    return await self._patch(effect, GIVEN_UP)
+                    return await self._patch(effect, GIVE_UP_PATCH)
                 case Delete():
                     return await self._delete(effect)
-        except NoResponse as away:
-            return Unavailable(str(away))
+        except NoResponse as error:
+            return Unavailable(str(error))
 
     def observe(self) -> AsyncIterator[Observation]:
         """See the port. Ends with its last reference."""
@@ -96,73 +96,73 @@ class KubernetesJobs:
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
         """The output as the kubelet keeps it. Errors are raised while reading. See the port."""
-        wanted = OutputRequest(name, uid, attempt, tail_lines, follow)
-        return PodOutput(self._api, self._namespace, self._nursery, self._output_readers, wanted)
+        request = OutputRequest(name, uid, attempt, tail_lines, follow)
+        return PodOutput(self._api, self._namespace, self._nursery, self._output_readers, request)
 
     async def _create(self, job: Job) -> Outcome:
         try:
             body = manifest(job, self._ownership().installation)
-        except TemplateUnusable as unusable:
-            return Rejected(str(unusable))
-        answer = await self._api.call("POST", jobs_path(self._namespace), body)
-        outcome = create_outcome(job.name, answer.status, answer.body)
+        except TemplateUnusable as error:
+            return Rejected(str(error))
+        response = await self._api.call("POST", jobs_path(self._namespace), body)
+        outcome = create_outcome(job.name, response.status, response.body)
         if isinstance(outcome, Rejected):
             return rejection_message(outcome, len(msgspec.json.encode(body)))
         if outcome is not None:
-            return _with_pause(outcome, answer)
-        there = await self._api.get(jobs_path(self._namespace, job.name))
-        return lookup_outcome(job.name, there.status, there.body)
+            return _with_retry_after(outcome, response)
+        existing = await self._api.get(jobs_path(self._namespace, job.name))
+        return lookup_outcome(job.name, existing.status, existing.body)
 
     async def _patch(
         self, effect: Release | Expire | GiveUp, spec: Mapping[str, object], **metadata: object
     ) -> Outcome:
         body = {"metadata": {"uid": effect.uid, **metadata}, "spec": spec}
         path = jobs_path(self._namespace, effect.name)
-        return await self._changed(effect, await self._api.call("PATCH", path, body, content_type=MERGE_PATCH))
+        return await self._update_outcome(effect, await self._api.call("PATCH", path, body, content_type=MERGE_PATCH))
 
     async def _delete(self, effect: Delete) -> Outcome:
-        if (not_yet := await self._fences.fence(effect.name, effect.uid)) is not None:
-            return not_yet
+        if (unavailable := await self._fencer.fence(effect.name, effect.uid)) is not None:
+            return unavailable
         options = {
             "apiVersion": "v1",
             "kind": "DeleteOptions",
             "propagationPolicy": "Foreground",
             "preconditions": {"uid": effect.uid},
         }
-        answer = await self._api.call("DELETE", jobs_path(self._namespace, effect.name), options)
-        return await self._changed(effect, answer)
+        response = await self._api.call("DELETE", jobs_path(self._namespace, effect.name), options)
+        return await self._update_outcome(effect, response)
 
-    async def _changed(self, effect: Release | Expire | GiveUp | Delete, answer: ApiResponse) -> Outcome:
-        outcome = update_outcome(effect.name, answer.status, answer.body)
+    async def _update_outcome(self, effect: Release | Expire | GiveUp | Delete, response: ApiResponse) -> Outcome:
+        outcome = update_outcome(effect.name, response.status, response.body)
         if isinstance(outcome, Missing) and not isinstance(effect, Expire):
-            return await self._what_is_left(effect)
-        return _with_pause(outcome, answer)
+            return await self._outcome_without_job(effect)
+        return _with_retry_after(outcome, response)
 
     # If somebody deletes a Job with kubectl, by default it is gone before its pods are.
-    async def _what_is_left(self, effect: Release | GiveUp | Delete) -> Outcome:
+    async def _outcome_without_job(self, effect: Release | GiveUp | Delete) -> Outcome:
         """The outcome for an object that does not exist: it is `Missing` only if nothing of it runs any more."""
         query = urlencode({"labelSelector": f"{OWNER_UID}={effect.uid}"})
-        answer = await self._api.get(f"{pods_path(self._namespace)}?{query}")
-        if answer.status != 200:
-            return update_outcome(effect.name, answer.status, answer.body)
+        response = await self._api.get(f"{pods_path(self._namespace)}?{query}")
+        if response.status != 200:
+            return update_outcome(effect.name, response.status, response.body)
         try:
-            pods = msgspec.json.decode(answer.body, type=PodList).items
+            pods = msgspec.json.decode(response.body, type=PodList).items
         except msgspec.DecodeError as error:
             return Unavailable(f"the API server's answer cannot be read: {error}")
-        living = [pod.metadata for pod in pods if pod.status.phase not in TERMINAL_PHASES]
-        if not living:
+        running = [pod.metadata for pod in pods if pod.status.phase not in TERMINAL_PHASES]
+        if not running:
             return Missing()
         if not isinstance(effect, Delete):
             return Unavailable(f"{effect.name} is gone, but its pods still run")
         # Pods are deleted with their Job, unless that was done with `--cascade=orphan`. We may not delete pods.
-        left = [pod.name for pod in living if pod.deletion_timestamp is None and not pod.owner_references]
-        said = f"{effect.name} was deleted without its pods; delete them by hand: {' and '.join(left)}"
-        return Unavailable(said) if left else Accepted()
+        orphans = [pod.name for pod in running if pod.deletion_timestamp is None and not pod.owner_references]
+        message = f"{effect.name} was deleted without its pods; delete them by hand: {' and '.join(orphans)}"
+        return Unavailable(message) if orphans else Accepted()
 
 
-def _with_pause(outcome: Outcome, answer: ApiResponse) -> Outcome:
+def _with_retry_after(outcome: Outcome, response: ApiResponse) -> Outcome:
     """The outcome, with the answer's `Retry-After` if it may pass."""
-    return Unavailable(outcome.detail, answer.retry_after or 0.0) if isinstance(outcome, Unavailable) else outcome
+    return Unavailable(outcome.detail, response.retry_after or 0.0) if isinstance(outcome, Unavailable) else outcome
 
 
 @asynccontextmanager

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from kubernetes.config.incluster_config import InClusterConfigLoader
 
 # `kubernetes.client` may be executed: it imports names only when they are used.
-NEVER_RUN: Final = ("kubernetes", "kubernetes.config", "kubernetes.utils")
+SKIPPED_PACKAGES: Final = ("kubernetes", "kubernetes.config", "kubernetes.utils")
 
 
 class LeanClient(NamedTuple):
@@ -34,7 +34,7 @@ class LeanClient(NamedTuple):
 @cache
 def lean_client() -> LeanClient:
     """Import these parts at the first call: a node that needs no API server does not pay for them."""
-    for name in NEVER_RUN:
+    for name in SKIPPED_PACKAGES:
         if name not in sys.modules:
             spec = find_spec(name)
             assert spec is not None, name

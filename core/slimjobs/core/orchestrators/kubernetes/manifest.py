@@ -51,18 +51,18 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
     if definition.active_deadline_seconds is not None:
         spec["activeDeadlineSeconds"] = definition.active_deadline_seconds
     # Policies of many clusters want a label of every workload: who gives one to the pods gives it to their Job.
-    metadata = {"name": job.name, "labels": {**labels, **_recommended(job)}}
+    metadata = {"name": job.name, "labels": {**labels, **_recommended_labels(job)}}
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
 
 
 # All of these are valid label values: a job's name is a DNS label, and an object's name has at most 63 characters.
-def _identity(job: Job, installation: str) -> dict[str, str]:
+def _identity_labels(job: Job, installation: str) -> dict[str, str]:
     """The labels by which we find the Job and its pods."""
     labels = {JOB_NAME: job.job, RUN: run_id_text(job.run), CLUSTER: job.cluster}
     return {**labels, INSTALLATION: installation} if installation else labels
 
 
-def _recommended(job: Job) -> dict[str, str]:
+def _recommended_labels(job: Job) -> dict[str, str]:
     """The recommended labels. Policies and services may select pods by them, so those of the template win."""
     return {
         "app.kubernetes.io/name": job.job,
@@ -76,20 +76,20 @@ def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject]:
     """What pods are made of, and their labels."""
     template = _template(job.definition)
     spec = _child(template, "spec", "PodTemplate")
-    own, *others = _containers(spec)
-    own = _container(job, own)
+    main, *others = _containers(spec)
+    main = _container(job, main)
     spec["restartPolicy"] = job.definition.restart_policy.value
-    spec["containers"] = [own, *others]
+    spec["containers"] = [main, *others]
     metadata = _child(template, "metadata", "PodTemplate")
     labels, annotations = (_child(metadata, kind, "PodTemplate.metadata") for kind in ("labels", "annotations"))
     labels.pop(INSTALLATION, None)  # a template that was copied from another installation's Job has its label
-    metadata["labels"] = labels = {**_recommended(job), **labels, **_identity(job, installation)}
-    metadata["annotations"] = {**_trust(job.definition), **annotations, OWN_CONTAINER: own["name"]}
+    metadata["labels"] = labels = {**_recommended_labels(job), **labels, **_identity_labels(job, installation)}
+    metadata["annotations"] = {**_trust_annotation(job.definition), **annotations, OWN_CONTAINER: main["name"]}
     return {**template, "metadata": metadata, "spec": spec}, labels
 
 
 # If external callers can start a job, its pods do not count as internal, unless the template says so.
-def _trust(definition: Definition) -> JsonObject:
+def _trust_annotation(definition: Definition) -> JsonObject:
     return {TRUST: "Untrusted"} if definition.visibility is Visibility.PUBLIC else {}
 
 
@@ -112,18 +112,18 @@ def _container(job: Job, container: JsonObject) -> JsonObject:
     if definition.command:
         container["command"] = definition.command
     if definition.args:
-        container["args"] = definition.args if job.chosen.args is None else [*map(_literal, definition.args)]
+        container["args"] = definition.args if job.chosen.args is None else [*map(_escape, definition.args)]
     if resources := _resources(definition, _child(container, "resources", where), where):
         container["resources"] = resources
     container["env"] = _environment(job, _expected(container.get("env"), list[dict[str, object]], f"{where}.env"))
-    container["securityContext"] = _privileges(_child(container, "securityContext", where))
+    container["securityContext"] = _security_context(_child(container, "securityContext", where))
     return container
 
 
 def _resources(definition: Definition, resources: JsonObject, where: str) -> JsonObject:
     """The template's resources, merged by kind and key with those of the definition, which win."""
-    own = {"requests": definition.resources.requests, "limits": definition.resources.limits}
-    for kind, amounts in own.items():
+    configured = {"requests": definition.resources.requests, "limits": definition.resources.limits}
+    for kind, amounts in configured.items():
         if amounts:
             resources[kind] = {**_child(resources, kind, f"{where}.resources"), **amounts}
     return resources
@@ -135,30 +135,30 @@ def _environment(job: Job, template: list[JsonObject]) -> list[JsonObject]:
     Order matters: Kubernetes expands `$(NAME)` only from variables that precede the value. Nothing can override the
     run's identity, as with processes.
     """
-    who: dict[object, JsonObject] = {
+    identity: dict[object, JsonObject] = {
         "SLIMFAAS_JOB_ID": {"name": "SLIMFAAS_JOB_ID", "value": run_id_text(job.run)},
-        "SLIMFAAS_JOB_PATH": {"name": "SLIMFAAS_JOB_PATH", "value": _literal(job.path)},
+        "SLIMFAAS_JOB_PATH": {"name": "SLIMFAAS_JOB_PATH", "value": _escape(job.path)},
     }
     named = {variable.get("name"): variable for variable in template}
-    chosen = {variable.name for variable in job.chosen.environments or ()}
-    named.update((each.name, _variable(each, each.name in chosen)) for each in job.definition.environments)
-    return list({**who, **named, **who}.values())
+    overridden = {variable.name for variable in job.chosen.environments or ()}
+    named.update((each.name, _variable(each, each.name in overridden)) for each in job.definition.environments)
+    return list({**identity, **named, **identity}.values())
 
 
 def _variable(variable: EnvironmentVariable, is_literal: bool) -> JsonObject:
     if variable.value_from is not None:
         return {"name": variable.name, "valueFrom": msgspec.Raw(variable.value_from)}
     value = variable.value or ""
-    return {"name": variable.name, "value": _literal(value) if is_literal else value}
+    return {"name": variable.name, "value": _escape(value) if is_literal else value}
 
 
 # A definition may expand its secrets with `$(NAME)`. A caller may not.
-def _literal(text: str) -> str:
+def _escape(text: str) -> str:
     """Escape text against the kubelet, which expands `$(NAME)`, and turns `$$` into `$`."""
     return text.replace("$", "$$")
 
 
-def _privileges(context: JsonObject) -> JsonObject:
+def _security_context(context: JsonObject) -> JsonObject:
     """Forbid privilege escalation, unless the template allows it.
 
     Some other settings imply that: the API rejects a privileged container that may not escalate.

@@ -79,14 +79,14 @@ class NamespacePod(msgspec.Struct, frozen=True, gc=False):
 
 def namespace_pod(pod: Pod) -> NamespacePod:
     """Reduce a pod to what matters. One that is being deleted still has its address, but is not trusted any more."""
-    runs = pod.status.phase == "Running"
+    is_running = pod.status.phase == "Running"
     trusted = (
-        runs
+        is_running
         and not pod.spec.host_network
         and pod.metadata.deletion_timestamp is None
         and pod.metadata.annotations.default_trust == _TRUSTED
     )
-    parsed = [parse_address(each.ip) for each in pod.status.pod_ips] if runs else []
+    parsed = [parse_address(each.ip) for each in pod.status.pod_ips] if is_running else []
     addresses = dict.fromkeys([str(each) for each in parsed if each is not None])
     return NamespacePod(pod.metadata.name, tuple(addresses), trusted, sys.intern(pod.spec.service_account_name))
 
@@ -98,7 +98,7 @@ class NamespacePods:
         self._pods: dict[str, NamespacePod] = {}
         # None if several pods are reported with this address: nobody has it until all but one are gone.
         self._holders: dict[str, NamespacePod | None] = {}
-        self._heard_at = float("-inf")
+        self._confirmed_at = float("-inf")
 
     def trusts(self, address: str, now: float) -> bool:
         """Whether this address, written as by `parse_address`, certainly belongs to a trusted pod."""
@@ -112,11 +112,11 @@ class NamespacePods:
 
     def holder(self, address: str, now: float) -> NamespacePod | None:
         """The pod that certainly has this address, trusted or not."""
-        return self._holders.get(address) if now - self._heard_at < MAX_STALE_SECONDS else None
+        return self._holders.get(address) if now - self._confirmed_at < MAX_STALE_SECONDS else None
 
     def confirm(self, now: float) -> None:
         """Everything known was true at this time."""
-        self._heard_at = now
+        self._confirmed_at = now
 
     def replace_all(self, pods: Iterable[NamespacePod]) -> None:
         """Replace all pods by this complete list."""
@@ -136,5 +136,5 @@ class NamespacePods:
         pod = self._pods.pop(name, None)
         for address in pod.addresses if pod is not None else ():
             if self._holders.pop(address) is None:
-                left = [other for other in self._pods.values() if address in other.addresses]
-                self._holders[address] = left[0] if len(left) == 1 else None
+                remaining = [other for other in self._pods.values() if address in other.addresses]
+                self._holders[address] = remaining[0] if len(remaining) == 1 else None

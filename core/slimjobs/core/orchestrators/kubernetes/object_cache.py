@@ -22,22 +22,22 @@ of its pods was not reported yet.
 """
 
 
-class _Live(msgspec.Struct):
+class _LiveObject(msgspec.Struct):
     """An object whose end is not certain yet, or of which something runs.
 
-    `lost` is how many pods it had before the first of `pods`, known once all pods were listed. `refusal` is why no pod
-    is created, or why the latest does not start, if that was reported since the last news of a pod.
+    `lost` is how many pods it had before the first of `pods`, known once all pods were listed. `blocked_reason` is why
+    no pod is created, or why the latest does not start, if that was reported since the last news of a pod.
     """
 
     job: JobSummary | None = None
     is_gone: bool = False
     pods: dict[str, PodSummary] = {}
     lost: int | None = None
-    refusal: str = ""
+    blocked_reason: str = ""
     reported: ObservedJob | None = None
 
     @property
-    def runs(self) -> bool:
+    def has_running_pod(self) -> bool:
         return any(not pod.terminated for pod in self.pods.values())
 
     @property
@@ -47,10 +47,10 @@ class _Live(msgspec.Struct):
     @property
     def lost_before(self) -> int:
         """How many pods there were that nobody saw."""
-        over = sum(pod.terminated for pod in self.pods.values())
-        return 0 if self.job is None else self.job.pods.lost(len(self.pods), over)
+        terminated = sum(pod.terminated for pod in self.pods.values())
+        return 0 if self.job is None else self.job.pods.lost(len(self.pods), terminated)
 
-    def gone(self) -> None:
+    def mark_gone(self) -> None:
         """The Job no longer exists."""
         self.is_gone = True
         if self.job is not None:
@@ -61,7 +61,7 @@ class ObjectCache:
     """The objects by uid. It survives a lost watch, so that attempts keep their numbers."""
 
     def __init__(self) -> None:
-        self._live: dict[str, _Live] = {}
+        self._live: dict[str, _LiveObject] = {}
         self._ended: dict[str, ObservedJob] = {}
         self._is_listed = False
 
@@ -80,21 +80,21 @@ class ObjectCache:
     def replace_jobs(self, jobs: Iterable[JobSummary | ObservedJob]) -> None:
         """Take a complete list of Jobs. An `ObservedJob` is one that has ended, and whose pods do not matter."""
         self._is_listed = False
-        there: set[str] = set()
+        listed_uids: set[str] = set()
         for job in jobs:
             if isinstance(job, ObservedJob):
-                there.add(job.uid)
+                listed_uids.add(job.uid)
                 self._live.pop(job.uid, None)
                 self._ended[job.uid] = job
             else:
-                there.add(job.owner.uid)
+                listed_uids.add(job.owner.uid)
                 self.put_job(job)
-        for uid in self._ended.keys() - there:
+        for uid in self._ended.keys() - listed_uids:
             del self._ended[uid]
-        for uid in self._live.keys() - there:
-            self._live[uid].gone()
+        for uid in self._live.keys() - listed_uids:
+            self._live[uid].mark_gone()
 
-    def shared(self, ended: ObservedJob) -> ObservedJob:
+    def deduplicate(self, ended: ObservedJob) -> ObservedJob:
         """The equal object that is kept already, if there is one. A new list then takes no memory for it."""
         kept = self._ended.get(ended.uid)
         return kept if kept is not None and kept == ended else ended
@@ -102,12 +102,12 @@ class ObjectCache:
     def replace_pods(self, pods: Iterable[PodSummary], now_ms: int) -> None:
         """Take a complete list of pods."""
         self._is_listed = False
-        there: set[str] = set()
+        listed_uids: set[str] = set()
         for pod in pods:
-            there.add(pod.uid)
+            listed_uids.add(pod.uid)
             self.put_pod(pod)
         for live in self._live.values():
-            for missing in [pod for pod in live.pods.values() if not pod.terminated and pod.uid not in there]:
+            for missing in [pod for pod in live.pods.values() if not pod.terminated and pod.uid not in listed_uids]:
                 live.pods[missing.uid] = removed(missing, now_ms)
 
     def listed(self) -> Listed:
@@ -115,15 +115,15 @@ class ObjectCache:
         self._is_listed = True
         for uid, live in list(self._live.items()):
             if live.job is None:
-                live.gone()
-            if live.is_gone and not live.runs:
+                live.mark_gone()
+            if live.is_gone and not live.has_running_pod:
                 del self._live[uid]
                 continue
             if live.lost is None:
                 live.lost = live.lost_before
-            self._tell(uid, live)
-        told = (live.reported for live in self._live.values())
-        return Listed((*self._ended.values(), *(job for job in told if job is not None)))
+            self._report(uid, live)
+        reported = (live.reported for live in self._live.values())
+        return Listed((*self._ended.values(), *(job for job in reported if job is not None)))
 
     # Changes --------------------------------------------------------------------------------------------------------
 
@@ -137,48 +137,48 @@ class ObjectCache:
                 return None
             self._ended[uid] = msgspec.structs.replace(ended, ending=job.ending, ttl_seconds=ttl_seconds)
             return Changed(self._ended[uid])
-        live = self._live.setdefault(uid, _Live())
+        live = self._live.setdefault(uid, _LiveObject())
         live.job, live.is_gone = job, False
-        return self._tell(uid, live)
+        return self._report(uid, live)
 
     def remove_job(self, job: JobSummary) -> Update:
         """A Job was deleted. `job` is its last state."""
         uid = job.owner.uid
         if (ended := self._ended.pop(uid, None)) is not None:
             return Vanished(msgspec.structs.replace(ended, ending=True))
-        live = self._live.setdefault(uid, _Live())
+        live = self._live.setdefault(uid, _LiveObject())
         live.job = job
-        live.gone()
-        return self._told_or_gone(uid, live)
+        live.mark_gone()
+        return self._report_or_vanish(uid, live)
 
     def put_pod(self, pod: PodSummary) -> Update:
         """A pod appeared or changed."""
         uid = pod.owner.uid
         if uid in self._ended:
             return None
-        live = self._live.setdefault(uid, _Live())
+        live = self._live.setdefault(uid, _LiveObject())
         before = live.pods.get(pod.uid)
         if before is None or (before.terminated, before.status) != (pod.terminated, pod.status):
-            live.refusal = ""
+            live.blocked_reason = ""
         live.pods[pod.uid] = pod
-        return self._told_or_gone(uid, live)
+        return self._report_or_vanish(uid, live)
 
-    def on_pod_rejected(self, uid: str, why: str, at_ms: int) -> Changed | None:
+    def on_pod_rejected(self, uid: str, reason: str, at_ms: int) -> Changed | None:
         """No pod is created for a Job, for this reason. Ignored if that was reported before the latest pod."""
         live = self._live.get(uid)
-        if live is None or live.job is None or live.runs:
+        if live is None or live.job is None or live.has_running_pod:
             return None
         if any(pod.attempts.created_at_ms > at_ms for pod in live.pods.values()):
             return None
-        live.refusal = why
-        return self._tell(uid, live)
+        live.blocked_reason = reason
+        return self._report(uid, live)
 
-    def on_pod_blocked(self, pod: str, why: str, _: int) -> Changed | None:
+    def on_pod_blocked(self, pod: str, reason: str, _: int) -> Changed | None:
         """A pod of this uid exists but does not start, for this reason."""
         for uid, live in self._live.items():
             if pod in live.pods and not live.pods[pod].terminated and live.pods[pod].status is PENDING:
-                live.refusal = why
-                return self._tell(uid, live)
+                live.blocked_reason = reason
+                return self._report(uid, live)
         return None
 
     def remove_pod(self, pod: PodSummary, now_ms: int) -> Update:
@@ -186,13 +186,13 @@ class ObjectCache:
         uid = pod.owner.uid
         change = self.put_pod(removed(pod, now_ms))
         live = self._live.get(uid)
-        if live is not None and live.job is None and not live.runs:
+        if live is not None and live.job is None and not live.has_running_pod:
             del self._live[uid]
         return change
 
-    def _told_or_gone(self, uid: str, live: _Live) -> Update:
-        changed = self._tell(uid, live)
-        if not live.is_gone or live.runs or live.reported is None:
+    def _report_or_vanish(self, uid: str, live: _LiveObject) -> Update:
+        changed = self._report(uid, live)
+        if not live.is_gone or live.has_running_pod or live.reported is None:
             return changed
         if live.reported.phase not in FINAL and not live.knows_all_pods:
             return Unobserved("")
@@ -200,16 +200,16 @@ class ObjectCache:
         self._ended.pop(uid, None)
         return Vanished(live.reported)
 
-    def _tell(self, uid: str, live: _Live) -> Changed | None:
+    def _report(self, uid: str, live: _LiveObject) -> Changed | None:
         """The object's new state, if it differs from the one last shown. Keeps only that if it can change no more."""
         before = live.reported
         if not self._is_listed or (live.job is None and not live.is_gone):
             return None
-        told = observed(live.job, list(live.pods.values()), live.lost or 0, live.refusal)
+        state = observed(live.job, list(live.pods.values()), live.lost or 0, live.blocked_reason)
         if before is not None and before.phase in FINAL:
-            told = msgspec.structs.replace(told, phase=before.phase, reason=before.reason, detail=before.detail)
-        live.reported = told
-        if told.phase in FINAL and live.knows_all_pods and not live.runs:
+            state = msgspec.structs.replace(state, phase=before.phase, reason=before.reason, detail=before.detail)
+        live.reported = state
+        if state.phase in FINAL and live.knows_all_pods and not live.has_running_pod:
             del self._live[uid]
-            self._ended[uid] = told
-        return None if told == before else Changed(told)
+            self._ended[uid] = state
+        return None if state == before else Changed(state)

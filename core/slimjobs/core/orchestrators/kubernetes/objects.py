@@ -113,7 +113,7 @@ class StatusCondition(WithMessage, frozen=True, rename="camel"):
     last_transition_time: datetime | None = None
 
 
-class Uncounted(msgspec.Struct, frozen=True):
+class UncountedPods(msgspec.Struct, frozen=True):
     """Uids of pods that have ended, but are not in their Job's counters yet."""
 
     succeeded: tuple[str, ...] = ()
@@ -128,7 +128,7 @@ class JobStatus(msgspec.Struct, frozen=True, rename="camel"):
     terminating: int = 0
     succeeded: int = 0
     failed: int = 0
-    uncounted_terminated_pods: Uncounted = Uncounted()
+    uncounted_terminated_pods: UncountedPods = UncountedPods()
     conditions: tuple[StatusCondition, ...] = ()
 
 
@@ -268,10 +268,10 @@ class WarningEvent(WithMessage, frozen=True, rename="camel"):
     last_timestamp: datetime | None = None
 
 
-PODS_REFUSED: Final = "involvedObject.kind=Job,reason=FailedCreate"
+FAILED_CREATE_EVENTS: Final = "involvedObject.kind=Job,reason=FailedCreate"
 """Selects events of Jobs (kubernetes, pkg/controller, FailedCreatePodReason)."""
 
-VOLUMES_MISSING: Final = "involvedObject.kind=Pod,reason=FailedMount"
+FAILED_MOUNT_EVENTS: Final = "involvedObject.kind=Pod,reason=FailedMount"
 """Selects events of pods whose volumes are not to be had: what they are made of is missing, or their disk is elsewhere
 (kubernetes, pkg/kubelet/events, FailedMountVolume). The pod itself says nothing of it.
 """

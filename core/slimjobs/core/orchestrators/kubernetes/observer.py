@@ -25,8 +25,8 @@ from slimjobs.core.orchestrators.kubernetes.attempts import ms
 from slimjobs.core.orchestrators.kubernetes.object_cache import ObjectCache, Update
 from slimjobs.core.orchestrators.kubernetes.objects import (
     CLUSTER,
-    PODS_REFUSED,
-    VOLUMES_MISSING,
+    FAILED_CREATE_EVENTS,
+    FAILED_MOUNT_EVENTS,
     JobObject,
     PodObject,
     WarningEvent,
@@ -54,10 +54,10 @@ MAX_BACKOFF_SECONDS: Final = 10.0
 GATHER_FROM_RUNS: Final = 10
 GATHER_SECONDS_EACH, MAX_GATHER_SECONDS = 0.002, 0.1
 
-CHANGES_AHEAD: Final = 64
+BUFFER_SIZE: Final = 64
 """How many changes may wait to be taken."""
 
-UNTOLD_SECONDS: Final = 60.0
+EVENTS_RETRY_SECONDS: Final = 60.0
 """The pause after the events of refused pods could not be read: an older Role does not allow that."""
 
 T = TypeVar("T")
@@ -68,7 +68,7 @@ _JobEvent = FullList[_ReducedJob] | Put[_ReducedJob] | Removal[_ReducedJob]
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kubernetes")
 
 
-class _Lost(NamedTuple):
+class _WatchLost(NamedTuple):
     """One of the watches is lost, or lags too far behind the other. In the latter case there is no detail."""
 
     detail: str
@@ -85,38 +85,38 @@ class Observations(AsyncIterator[Observation]):
         self._api = api
         self._namespace = namespace
         self._nursery = nursery
-        self._view = ObjectCache()
-        self._watches: Pump[Observation | _Lost] | None = None
-        self._trouble: str | None = ""
-        self._is_told = False
-        self._pause_seconds = 0.0
+        self._cache = ObjectCache()
+        self._watches: Pump[Observation | _WatchLost] | None = None
+        self._error: str | None = ""
+        self._is_reported = False
+        self._backoff_seconds = 0.0
 
     async def __anext__(self) -> Observation:
         while True:
-            if self._trouble is not None:
-                return await self._tell_trouble(self._trouble)
+            if self._error is not None:
+                return await self._report_error(self._error)
             if self._watches is None:
-                source = _Watches(self._api, self._namespace, self._view, self._ownership).run
-                self._watches = Pump(self._nursery, source, ahead=CHANGES_AHEAD)
-            heard = await self._watches.next()
-            if not isinstance(heard, _Lost):
-                self._pause_seconds = 0.0
-                return heard
+                source = _Watches(self._api, self._namespace, self._cache, self._ownership).run
+                self._watches = Pump(self._nursery, source, buffer_size=BUFFER_SIZE)
+            item = await self._watches.next()
+            if not isinstance(item, _WatchLost):
+                self._backoff_seconds = 0.0
+                return item
             self._watches.close()
-            self._watches, self._trouble = None, heard.detail
+            self._watches, self._error = None, item.detail
 
     # Sent at once, and if that is followed by a pause, again right before the lists begin: what came and went during
     # the pause is in none of them. The pause grows while the lists keep failing.
-    async def _tell_trouble(self, trouble: str) -> Unobserved:
-        if self._pause_seconds and not self._is_told:
-            self._is_told = True
+    async def _report_error(self, error: str) -> Unobserved:
+        if self._backoff_seconds and not self._is_reported:
+            self._is_reported = True
             await trio.lowlevel.checkpoint()
-            return Unobserved(trouble)
-        await trio.sleep(self._pause_seconds * random.uniform(0.5, 1))
-        longer = min(2 * self._pause_seconds, MAX_BACKOFF_SECONDS)
-        self._pause_seconds = max(INITIAL_BACKOFF_SECONDS, longer)
-        self._trouble, self._is_told = None, False
-        return Unobserved(trouble)
+            return Unobserved(error)
+        await trio.sleep(self._backoff_seconds * random.uniform(0.5, 1))
+        longer = min(2 * self._backoff_seconds, MAX_BACKOFF_SECONDS)
+        self._backoff_seconds = max(INITIAL_BACKOFF_SECONDS, longer)
+        self._error, self._is_reported = None, False
+        return Unobserved(error)
 
 
 # Of the changes of a run's Job and pod, three or four change what the port shows, and a dozen do not. So the view is
@@ -124,15 +124,15 @@ class Observations(AsyncIterator[Observation]):
 class _Watches:
     """Both watches, from the beginning of their lists. Nothing is reported before both lists are complete."""
 
-    def __init__(self, api: Api, namespace: str, view: ObjectCache, ownership: Ownership) -> None:
+    def __init__(self, api: Api, namespace: str, cache: ObjectCache, ownership: Ownership) -> None:
         self._ownership = ownership
         self._api = api
         self._namespace = namespace
-        self._view = view
+        self._cache = cache
         self._listed: set[type[JobSummary | PodSummary]] = set()
         self._both_were_listed = trio.Event()
 
-    async def run(self, send: Send[Observation | _Lost]) -> None:
+    async def run(self, send: Send[Observation | _WatchLost]) -> None:
         """Report what is observed, until one of the watches is lost."""
         jobs = ResourceKind(
             jobs_path(self._namespace), JobObject
@@ -140,16 +140,16 @@ class _Watches:
         pods = ResourceKind(pods_path(self._namespace), PodObject, CLUSTER)
         job_changes: AsyncGenerator[Relisting | _JobEvent, None] = self._changes(jobs, self._reduce_job)
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._watch, job_changes, self._take_jobs, send)
-            nursery.start_soon(self._watch, self._changes(pods, self._reduce_pod), self._take_pods, send)
-            nursery.start_soon(self._heed, PODS_REFUSED, self._view.on_pod_rejected, send)
-            nursery.start_soon(self._heed, VOLUMES_MISSING, self._view.on_pod_blocked, send)
+            nursery.start_soon(self._watch, job_changes, self._apply_jobs, send)
+            nursery.start_soon(self._watch, self._changes(pods, self._reduce_pod), self._apply_pods, send)
+            nursery.start_soon(self._watch_warnings, FAILED_CREATE_EVENTS, self._cache.on_pod_rejected, send)
+            nursery.start_soon(self._watch_warnings, FAILED_MOUNT_EVENTS, self._cache.on_pod_blocked, send)
 
     def _reduce_job(self, job: JobObject) -> _ReducedJob | None:
         if JobSummary in self._listed:
             return self._ownership.job(job)
         reduced = self._ownership.listed_job(job)
-        return self._view.shared(reduced) if isinstance(reduced, ObservedJob) else reduced
+        return self._cache.deduplicate(reduced) if isinstance(reduced, ObservedJob) else reduced
 
     def _reduce_pod(self, pod: PodObject) -> PodSummary | None:
         return self._ownership.pod(pod) if PodSummary in self._listed else self._ownership.listed_pod(pod)
@@ -157,85 +157,87 @@ class _Watches:
     def _changes(
         self, kind: ResourceKind[T], reduce: Callable[[T], S | None]
     ) -> AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None]:
-        return list_and_watch_reduced(self._api, kind, reduce, gather_seconds=lambda: gather_seconds(self._view.live))
+        return list_and_watch_reduced(self._api, kind, reduce, gather_seconds=lambda: gather_seconds(self._cache.live))
 
     async def _watch(
         self,
-        seen: AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None],
-        take: Callable[[FullList[S] | Put[S] | Removal[S]], Observation | _Lost | None],
-        send: Send[Observation | _Lost],
+        source: AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None],
+        apply: Callable[[FullList[S] | Put[S] | Removal[S]], Observation | _WatchLost | None],
+        send: Send[Observation | _WatchLost],
     ) -> None:
-        begun = False
-        async with aclosing(seen) as events:
+        started = False
+        async with aclosing(source) as events:
             async for event in events:
                 if not isinstance(event, Relisting):
-                    news = take(event)
+                    update = apply(event)
                     del event  # may be a whole list: freed before waiting
-                    if news is not None:
-                        await send(news)
-                        del news
-                elif begun:
-                    await send(_Lost(event.detail))
+                    if update is not None:
+                        await send(update)
+                        del update
+                elif started:
+                    await send(_WatchLost(event.detail))
                     return
-                begun = True
+                started = True
 
-    async def _heed(
-        self, fields: str, take: Callable[[str, str, int], Changed | None], send: Send[Observation | _Lost]
+    async def _watch_warnings(
+        self, fields: str, apply: Callable[[str, str, int], Changed | None], send: Send[Observation | _WatchLost]
     ) -> None:
         await self._both_were_listed.wait()
-        kind, told = ResourceKind(events_path(self._namespace), WarningEvent, fields=fields), ""
+        kind, logged = ResourceKind(events_path(self._namespace), WarningEvent, fields=fields), ""
         async with aclosing(list_and_watch(self._api, kind)) as events:
             async for event in events:
                 if isinstance(event, Relisting) and event.detail:
-                    if event.detail != told:
+                    if event.detail != logged:
                         _log.info(
                             "cannot watch the events that say why pods are not created, or do not start",
                             reason=event.detail,
                         )
-                    told = event.detail
-                    await trio.sleep(UNTOLD_SECONDS)
-                said = event.items if isinstance(event, FullList) else (event.item,) if isinstance(event, Put) else ()
+                    logged = event.detail
+                    await trio.sleep(EVENTS_RETRY_SECONDS)
+                warnings = (
+                    event.items if isinstance(event, FullList) else (event.item,) if isinstance(event, Put) else ()
+                )
                 del event  # may be a whole list: freed before waiting
-                for each in said:
-                    said_at_ms = ms(each.last_timestamp) or _now_ms()
-                    news = take(each.involved_object.uid, each.message, said_at_ms)
-                    if news is not None:
-                        await send(news)
+                for each in warnings:
+                    at_ms = ms(each.last_timestamp) or _now_ms()
+                    update = apply(each.involved_object.uid, each.message, at_ms)
+                    if update is not None:
+                        await send(update)
 
-    def _take_jobs(self, event: _JobEvent) -> Observation | _Lost | None:
+    def _apply_jobs(self, event: _JobEvent) -> Observation | _WatchLost | None:
         match event:
             case FullList(jobs):
-                self._view.replace_jobs(jobs)
+                self._cache.replace_jobs(jobs)
                 return self._both_listed(JobSummary)
             case Put(JobSummary() as job):
-                return self._once_listed(self._view.put_job(job))
+                return self._once_listed(self._cache.put_job(job))
             case Removal(JobSummary() as job):
-                return self._once_listed(self._view.remove_job(job))
+                return self._once_listed(self._cache.remove_job(job))
         raise AssertionError("only a list has Jobs in their final form")
 
-    def _take_pods(
+    def _apply_pods(
         self, event: FullList[PodSummary] | Put[PodSummary] | Removal[PodSummary]
-    ) -> Observation | _Lost | None:
+    ) -> Observation | _WatchLost | None:
         match event:
             case FullList(pods):
-                self._view.replace_pods(pods, _now_ms())
+                self._cache.replace_pods(pods, _now_ms())
                 return self._both_listed(PodSummary)
             case Put(pod):
-                return self._once_listed(self._view.put_pod(pod))
+                return self._once_listed(self._cache.put_pod(pod))
             case Removal(pod):
-                return self._once_listed(self._view.remove_pod(pod, _now_ms()))
+                return self._once_listed(self._cache.remove_pod(pod, _now_ms()))
 
     def _both_listed(self, kind: type[JobSummary | PodSummary]) -> Listed | None:
         self._listed.add(kind)
         if len(self._listed) < 2:
             return None
         self._both_were_listed.set()
-        return self._view.listed()
+        return self._cache.listed()
 
-    def _once_listed(self, told: Update) -> Observation | _Lost | None:
+    def _once_listed(self, update: Update) -> Observation | _WatchLost | None:
         if len(self._listed) < 2:
             return None
-        return _Lost(told.detail) if isinstance(told, Unobserved) else told
+        return _WatchLost(update.detail) if isinstance(update, Unobserved) else update
 
 
 # The pause grows with the number of runs that share it, so that few runs do not wait long for a small saving.

@@ -32,7 +32,7 @@ LARGE_BYTES: Final = 1 << 20
 """From this size on, a requested Job may have been too large. The stored one is at most some hundred KiB longer."""
 
 _TOO_LARGE: Final = ("controller-uid", "too large")
-_OF_ANOTHER_UID: Final = ("the UID in the precondition", "Precondition failed: UID in precondition")
+_UID_CONFLICT: Final = ("the UID in the precondition", "Precondition failed: UID in precondition")
 """Only this text tells a conflict about the uid from one between writers, which passes."""
 
 
@@ -59,22 +59,22 @@ _DECODE_JOB: Final = msgspec.json.Decoder(JobObject)
 def create_outcome(name: str, status: int, body: bytes) -> Outcome | None:
     """The outcome of a creation. None if the name is taken: then ask for the object that has it."""
     if status in (200, 201, 202):
-        job = _read(body)
+        job = _decode_job(body)
         return Unavailable(f"{name} was created, but the answer cannot be read") if job is None else Created(job)
-    refused = _refused(body)
-    if status == 409 and refused.reason == "AlreadyExists":
+    error = _decode_status(body)
+    if status == 409 and error.reason == "AlreadyExists":
         return None
-    return _refusal(status, refused)
+    return _error_outcome(status, error)
 
 
 # etcd stores 1.5 MiB by default. The API server retries a larger write, and then objects to the labels that it has
 # added itself.
-def rejection_message(rejected: Rejected, asked_bytes: int) -> Rejected:
+def rejection_message(rejected: Rejected, request_bytes: int) -> Rejected:
     """The refusal of a creation, with a clear message if the Job was too large."""
-    if asked_bytes < LARGE_BYTES or not any(words in rejected.detail for words in _TOO_LARGE):
+    if request_bytes < LARGE_BYTES or not any(text in rejected.detail for text in _TOO_LARGE):
         return rejected
     return Rejected(
-        f"its Job is too large: it has {asked_bytes >> 10} KiB, and Kubernetes allows 1536 KiB including its own "
+        f"its Job is too large: it has {request_bytes >> 10} KiB, and Kubernetes allows 1536 KiB including its own "
         "fields; shorten its arguments, variables or pod template"
     )
 
@@ -83,9 +83,9 @@ def lookup_outcome(name: str, status: int, body: bytes) -> Outcome:
     """The outcome of a creation whose name was taken, from the answer to a GET of the object that has it."""
     if status != 200:
         return Unavailable(
-            f"{name} already exists, and its owner cannot be determined: {_in_words(status, _refused(body))}"
+            f"{name} already exists, and its owner cannot be determined: {_error_message(status, _decode_status(body))}"
         )
-    job = _read(body)
+    job = _decode_job(body)
     return Unavailable(f"{name} already exists and belongs to somebody else") if job is None else AlreadyExists(job)
 
 
@@ -93,39 +93,39 @@ def update_outcome(name: str, status: int, body: bytes) -> Outcome:
     """The outcome of a patch or a deletion that names the object's uid."""
     if status in (200, 201, 202):
         return Accepted()
-    refused = _refused(body)
-    return Missing() if _is_missing(name, status, refused) else _refusal(status, refused)
+    error = _decode_status(body)
+    return Missing() if _is_missing(name, status, error) else _error_outcome(status, error)
 
 
-def _is_missing(name: str, status: int, refused: _Status) -> bool:
+def _is_missing(name: str, status: int, error: _Status) -> bool:
     """Whether this says that no object has this name and uid.
 
     A server that does not serve this kind yet also says "Not found", but without the object's name.
     """
     if status == 404:
-        return refused.reason == "NotFound" and refused.details.name == name
+        return error.reason == "NotFound" and error.details.name == name
     if status == 409:
-        return any(words in refused.message for words in _OF_ANOTHER_UID)
-    return status == 422 and any(cause.field == "metadata.uid" for cause in refused.details.causes)
+        return any(text in error.message for text in _UID_CONFLICT)
+    return status == 422 and any(cause.field == "metadata.uid" for cause in error.details.causes)
 
 
-def _refusal(status: int, refused: _Status) -> Outcome:
-    words = _in_words(status, refused)
-    return Rejected(words) if status in PERMANENT_STATUSES else Unavailable(words)
+def _error_outcome(status: int, error: _Status) -> Outcome:
+    text = _error_message(status, error)
+    return Rejected(text) if status in PERMANENT_STATUSES else Unavailable(text)
 
 
-def _in_words(status: int, refused: _Status) -> str:
-    return refused.message or refused.reason or f"the API server answered with status {status}"
+def _error_message(status: int, error: _Status) -> str:
+    return error.message or error.reason or f"the API server answered with status {status}"
 
 
-def _refused(body: bytes) -> _Status:
+def _decode_status(body: bytes) -> _Status:
     try:
         return _DECODE_STATUS.decode(body)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return _Status()
 
 
-def _read(body: bytes) -> ObservedJob | None:
+def _decode_job(body: bytes) -> ObservedJob | None:
     """The Job in an answer, without its pods. None if it is unreadable, or not a run's."""
     try:
         job = summarize_job(_DECODE_JOB.decode(body))

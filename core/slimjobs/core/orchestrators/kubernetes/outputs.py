@@ -40,7 +40,7 @@ MAX_CONCURRENT_STREAMS: Final = 100
 TIMEOUT_SECONDS: Final = 5.0
 """The limit for finding an output, since its reader waits."""
 
-_NEVER_THERE: Final = frozenset({400, 404})
+_MISSING_STATUSES: Final = frozenset({400, 404})
 """The API server knows that there is no such output: the container has not started, or the pod is gone."""
 
 T = TypeVar("T")
@@ -71,30 +71,30 @@ class PodOutput(AsyncIterator[bytes]):
     """
 
     def __init__(
-        self, api: Api, namespace: str, nursery: trio.Nursery, readers: trio.Semaphore, wanted: OutputRequest
+        self, api: Api, namespace: str, nursery: trio.Nursery, readers: trio.Semaphore, request: OutputRequest
     ) -> None:
-        self._pieces: Pump[bytes | OutputMissing] = Pump(nursery, _Source(api, namespace, readers, wanted).give)
+        self._chunks: Pump[bytes | OutputMissing] = Pump(nursery, _Source(api, namespace, readers, request).produce)
 
     async def __anext__(self) -> bytes:
         try:
-            piece = await self._pieces.next()
+            chunk = await self._chunks.next()
         except trio.EndOfChannel:
             raise StopAsyncIteration from None
-        if isinstance(piece, OutputMissing):
-            raise piece
-        return piece
+        if isinstance(chunk, OutputMissing):
+            raise chunk
+        return chunk
 
 
 class _Source:
     """Finds the output and hands it over."""
 
-    def __init__(self, api: Api, namespace: str, readers: trio.Semaphore, wanted: OutputRequest) -> None:
+    def __init__(self, api: Api, namespace: str, readers: trio.Semaphore, request: OutputRequest) -> None:
         self._api = api
         self._namespace = namespace
         self._readers = readers
-        self._wanted = wanted
+        self._request = request
 
-    async def give(self, send: Send[bytes | OutputMissing]) -> None:
+    async def produce(self, send: Send[bytes | OutputMissing]) -> None:
         try:
             self._readers.acquire_nowait()
         except trio.WouldBlock:
@@ -103,48 +103,48 @@ class _Source:
             )
             return
         try:
-            await self._give(send)
+            await self._stream(send)
         finally:
             self._readers.release()
 
-    async def _give(self, send: Send[bytes | OutputMissing]) -> None:
+    async def _stream(self, send: Send[bytes | OutputMissing]) -> None:
         try:
-            path = log_path(self._namespace, await self._place(), self._wanted)
-            idle_seconds = None if self._wanted.follow else IDLE_SECONDS
-            async with self._api.stream(path, idle_seconds=idle_seconds) as pieces:
-                async for piece in pieces:
-                    await send(piece)
+            path = log_path(self._namespace, await self._find_container(), self._request)
+            idle_seconds = None if self._request.follow else IDLE_SECONDS
+            async with self._api.stream(path, idle_seconds=idle_seconds) as chunks:
+                async for chunk in chunks:
+                    await send(chunk)
         except OutputMissing as missing:
             await send(missing)
-        except ApiError as refused:
-            await send(_why_refused(refused))
-        except NoResponse as away:
-            await send(OutputUnavailable(str(away)))
+        except ApiError as rejected:
+            await send(_output_error(rejected))
+        except NoResponse as error:
+            await send(OutputUnavailable(str(error)))
 
-    async def _place(self) -> ContainerRef:
-        name, uid, attempt, _, _ = self._wanted
-        answer = await self._ask(jobs_path(self._namespace, name))
-        job = None if answer.status == 404 else _read(answer, JobObject)
+    async def _find_container(self) -> ContainerRef:
+        name, uid, attempt, _, _ = self._request
+        response = await self._get(jobs_path(self._namespace, name))
+        job = None if response.status == 404 else _decode(response, JobObject)
         if job is None or job.metadata.uid != uid:
             raise OutputMissing(f"{name} is gone, and so is its output")
         query = urlencode({"labelSelector": f"{OWNER_UID}={uid}"})
-        pods = _read(await self._ask(f"{pods_path(self._namespace)}?{query}"), PodList).items
+        pods = _decode(await self._get(f"{pods_path(self._namespace)}?{query}"), PodList).items
         return find_container(name, pods, _lost(job, pods), attempt)
 
-    async def _ask(self, path: str) -> ApiResponse:
+    async def _get(self, path: str) -> ApiResponse:
         return await self._api.get(path, timeout_seconds=TIMEOUT_SECONDS)
 
 
-def log_path(namespace: str, place: ContainerRef, wanted: OutputRequest) -> str:
+def log_path(namespace: str, ref: ContainerRef, request: OutputRequest) -> str:
     """The path of an output. The log before a restart is complete, so it is never followed."""
-    query: dict[str, str | int] = {"container": place.container}
-    if place.previous:
+    query: dict[str, str | int] = {"container": ref.container}
+    if ref.previous:
         query["previous"] = "true"
-    elif wanted.follow:
+    elif request.follow:
         query["follow"] = "true"
-    if wanted.tail_lines is not None:
-        query["tailLines"] = wanted.tail_lines
-    return f"{pods_path(namespace, place.pod)}/log?{urlencode(query)}"
+    if request.tail_lines is not None:
+        query["tailLines"] = request.tail_lines
+    return f"{pods_path(namespace, ref.pod)}/log?{urlencode(query)}"
 
 
 def find_container(name: str, pods: Sequence[PodObject], lost: int, attempt: int | None) -> ContainerRef:
@@ -152,38 +152,38 @@ def find_container(name: str, pods: Sequence[PodObject], lost: int, attempt: int
 
     If an init container failed the pod, the job's own container never ran, and the output is the init container's.
     """
-    places: dict[int, ContainerRef] = {}
+    refs: dict[int, ContainerRef] = {}
     before = lost + 1
     for pod in sorted(pods, key=lambda pod: pod.metadata.creation_timestamp):
-        told, container = attempts_of(pod), failed_init_container(pod)[0] or main_container_name(pod)
-        restarts = told.count - 1
-        for each in told.attempts:
-            places[before + each.number] = ContainerRef(pod.metadata.name, container, each.number < restarts)
-        before += told.count
-    if not places and lost == 0:
+        attempts, container = attempts_of(pod), failed_init_container(pod)[0] or main_container_name(pod)
+        restarts = attempts.count - 1
+        for each in attempts.attempts:
+            refs[before + each.number] = ContainerRef(pod.metadata.name, container, each.number < restarts)
+        before += attempts.count
+    if not refs and lost == 0:
         raise OutputMissing(f"no attempt of {name} has started yet")
-    number = max(places, default=before - 1) if attempt is None else attempt
-    if number not in places:
-        there = ", ".join(map(str, sorted(places))) or "none"
+    number = max(refs, default=before - 1) if attempt is None else attempt
+    if number not in refs:
+        available = ", ".join(map(str, sorted(refs))) or "none"
         raise OutputMissing(
-            f"the output of attempt {number} of {name} does not exist (any more, or yet); available: {there}"
+            f"the output of attempt {number} of {name} does not exist (any more, or yet); available: {available}"
         )
-    return places[number]
+    return refs[number]
 
 
 def _lost(job: JobObject, pods: Sequence[PodObject]) -> int:
     return pod_counts(job).lost(len(pods), sum(pod.status.phase in TERMINAL_PHASES for pod in pods))
 
 
-def _read(answer: ApiResponse, kind: type[T]) -> T:
-    if answer.status != 200:
-        raise api_error(answer)
+def _decode(response: ApiResponse, kind: type[T]) -> T:
+    if response.status != 200:
+        raise api_error(response)
     try:
-        return msgspec.json.decode(answer.body, type=kind)
+        return msgspec.json.decode(response.body, type=kind)
     except msgspec.DecodeError as error:
         raise OutputUnavailable(f"the API server's answer cannot be read: {error}") from None
 
 
-def _why_refused(refused: ApiError) -> OutputMissing:
-    words = refused.message or refused.reason or f"the API server answered with status {refused.status}"
-    return OutputMissing(words) if refused.status in _NEVER_THERE else OutputUnavailable(words)
+def _output_error(rejected: ApiError) -> OutputMissing:
+    words = rejected.message or rejected.reason or f"the API server answered with status {rejected.status}"
+    return OutputMissing(words) if rejected.status in _MISSING_STATUSES else OutputUnavailable(words)

@@ -30,27 +30,27 @@ class Ownership(NamedTuple):
 
     def job(self, job: JobObject) -> JobSummary | None:
         """Reduce a Job that has changed."""
-        seen = summarize_job(job)
-        return None if seen is None or self._is_unrelated(seen.owner) else seen
+        summary = summarize_job(job)
+        return None if summary is None or self._is_unrelated(summary.owner) else summary
 
     def pod(self, pod: PodObject) -> PodSummary | None:
         """Reduce a pod that has changed."""
-        seen = summarize_pod(pod)
-        return None if seen is None or self._is_unrelated(seen.owner) else seen
+        summary = summarize_pod(pod)
+        return None if summary is None or self._is_unrelated(summary.owner) else summary
 
     def listed_job(self, job: JobObject) -> JobSummary | ObservedJob | None:
         """Reduce a Job in a list. Another cluster's finished one needs no pods, and gets its final form."""
-        seen = self.job(job)
-        if seen is None or not self._is_foreign(seen.owner):
-            return seen
-        if seen.end is None or job.status.active or job.status.terminating:
-            return seen
-        return msgspec.structs.replace(observed(seen, (), 0), detail="")
+        summary = self.job(job)
+        if summary is None or not self._is_foreign(summary.owner):
+            return summary
+        if summary.end is None or job.status.active or job.status.terminating:
+            return summary
+        return msgspec.structs.replace(observed(summary, (), 0), detail="")
 
     def listed_pod(self, pod: PodObject) -> PodSummary | None:
         """Reduce a pod in a list."""
-        seen = self.pod(pod)
-        return None if seen is None or (seen.terminated and self._is_foreign(seen.owner)) else seen
+        summary = self.pod(pod)
+        return None if summary is None or (summary.terminated and self._is_foreign(summary.owner)) else summary
 
     def _is_foreign(self, owner: Owner) -> bool:
         return self.cluster not in ("", owner.cluster)

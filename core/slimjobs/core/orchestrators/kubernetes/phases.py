@@ -48,7 +48,7 @@ from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id
 
 FINAL: Final = frozenset({Phase.SUCCEEDED, Phase.FAILED})
 
-NO_IMAGE: Final = frozenset(
+IMAGE_REASONS: Final = frozenset(
     {
         "ErrImagePull",
         "ImagePullBackOff",
@@ -61,13 +61,13 @@ NO_IMAGE: Final = frozenset(
 )
 """The reasons for which a container waits for its image (kubelet, pkg/kubelet/images)."""
 
-CLOCKS_APART_SECONDS: Final = 10
+MAX_CLOCK_SKEW_SECONDS: Final = 10
 """How far the clocks of a cluster's machines differ at most."""
 
 FIRST_BACKOFF_SECONDS: Final = 10
 """The pause after the first failed pod (kubernetes, pkg/controller/job, DefaultJobPodFailureBackOff)."""
 
-_BEING_MADE: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+_STARTING_REASONS: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 
 
 class PhaseStatus(msgspec.Struct, frozen=True, gc=False):
@@ -120,20 +120,20 @@ PENDING: Final = PhaseStatus(Phase.PENDING)
 # Anybody may remove a Job's labels. Those of its pod template stay, and the Job goes on creating pods.
 def summarize_job(job: JobObject) -> JobSummary | None:
     """Reduce a Job to what matters. None if it is not a run's."""
-    meta, lasting = job.metadata, job.spec.template.metadata.labels
-    labels = lasting if lasting.cluster and lasting.run else meta.labels
+    meta, template_labels = job.metadata, job.spec.template.metadata.labels
+    labels = template_labels if template_labels.cluster and template_labels.run else meta.labels
     owner = _owner(meta.name, meta.uid, labels.cluster, labels.run, labels.installation)
     if owner is None:
         return None
     pods = pod_counts(job)
     suspended = job.spec.suspend and not meta.annotations.released
-    held_up = None if suspended else _held_up(job)
+    blocked = None if suspended else _blocked_status(job)
     final = _final_condition(job.status.conditions)
-    end, ending = _end(final), meta.deletion_timestamp is not None
+    end, ending = _final_status(final), meta.deletion_timestamp is not None
     retries, ttl = 0 if is_failing(job) else job.spec.backoff_limit, job.spec.ttl_seconds_after_finished
     ttl_if_set = ttl if ttl < MAX_TTL_SECONDS else None
     ended_at_ms = ms(final.last_transition_time) if final is not None and owner.installation else None
-    return JobSummary(owner, ending, suspended, end, pods, retries, held_up, ttl_if_set, ended_at_ms)
+    return JobSummary(owner, ending, suspended, end, pods, retries, blocked, ttl_if_set, ended_at_ms)
 
 
 def summarize_pod(pod: PodObject) -> PodSummary | None:
@@ -142,44 +142,45 @@ def summarize_pod(pod: PodObject) -> PodSummary | None:
     owner = _owner(labels.owner_name, labels.owner_uid, labels.cluster, labels.run, labels.installation)
     if owner is None:
         return None
-    return PodSummary(owner, pod.metadata.uid, pod.status.phase in TERMINAL_PHASES, _verdict(pod), attempts_of(pod))
+    return PodSummary(owner, pod.metadata.uid, pod.status.phase in TERMINAL_PHASES, _pod_status(pod), attempts_of(pod))
 
 
 def removed(pod: PodSummary, at_ms: int) -> PodSummary:
     """The last state of a pod that was removed at this time: nothing of it runs any more."""
-    verdict = pod.status if pod.status.phase is Phase.SUCCEEDED else PENDING
+    status = pod.status if pod.status.phase is Phase.SUCCEEDED else PENDING
     return msgspec.structs.replace(
-        pod, terminated=True, status=verdict, attempts=interrupted_attempts(pod.attempts, at_ms)
+        pod, terminated=True, status=status, attempts=interrupted_attempts(pod.attempts, at_ms)
     )
 
 
-def observed(job: JobSummary | None, pods: Sequence[PodSummary], lost: int, refusal: str = "") -> ObservedJob:
+def observed(job: JobSummary | None, pods: Sequence[PodSummary], lost: int, blocked_reason: str = "") -> ObservedJob:
     """The object as the port shows it. Needs the Job or a pod: if the Job is gone, its pods are enough.
 
-    `lost` is the number of its pods before the first of these, `refusal` the reason why the next one is not created.
+    `lost` is the number of its pods before the first of these, `blocked_reason` the reason why the next one is not
+    created.
     """
     owner = job.owner if job is not None else pods[0].owner
-    verdict, attempts = _of_all(job, pods), number_attempts((pod.attempts for pod in pods), lost)
-    if verdict is PENDING and job is not None and job.blocked_reason is not None:
-        verdict = job.blocked_reason
-    elif verdict is PENDING and refusal:
-        verdict = PhaseStatus(Phase.PENDING, "FailedCreate", refusal)
-    elif verdict is PENDING and job is not None and attempts and all(pod.terminated for pod in pods):
-        verdict = _between_attempts(attempts[-1], lost + len(pods), job.retries)
-    elif verdict.reason == BACKOFF_LIMIT_EXCEEDED and attempts:
+    status, attempts = _combined_status(job, pods), number_attempts((pod.attempts for pod in pods), lost)
+    if status is PENDING and job is not None and job.blocked_reason is not None:
+        status = job.blocked_reason
+    elif status is PENDING and blocked_reason:
+        status = PhaseStatus(Phase.PENDING, "FailedCreate", blocked_reason)
+    elif status is PENDING and job is not None and attempts and all(pod.terminated for pod in pods):
+        status = _backoff_status(attempts[-1], lost + len(pods), job.retries)
+    elif status.reason == BACKOFF_LIMIT_EXCEEDED and attempts:
         last, cause = attempts[-1], max(pods, key=lambda pod: pod.attempts.created_at_ms).attempts.cause
-        said = describe_exhausted(last.number, last.reason, last.exit_code)
-        verdict = PhaseStatus(Phase.FAILED, BACKOFF_LIMIT_EXCEEDED, f"{said} ({cause})" if cause else said)
+        detail = describe_exhausted(last.number, last.reason, last.exit_code)
+        status = PhaseStatus(Phase.FAILED, BACKOFF_LIMIT_EXCEEDED, f"{detail} ({cause})" if cause else detail)
     return ObservedJob(
         name=owner.name,
         uid=owner.uid,
         cluster=owner.cluster,
         run=owner.run,
-        phase=verdict.phase,
+        phase=status.phase,
         ending=job is None or job.ending,
         attempts=attempts,
-        reason=verdict.reason,
-        detail=verdict.detail,
+        reason=status.reason,
+        detail=status.detail,
         ttl_seconds=job.ttl_seconds if job is not None else None,
         installation=owner.installation,
         ended_at_ms=job.ended_at_ms if job is not None else None,
@@ -202,7 +203,7 @@ def _final_condition(conditions: Iterable[StatusCondition]) -> StatusCondition |
     return next((each for each in conditions if each.status == "True" and each.type in ("Complete", "Failed")), None)
 
 
-def _end(final: StatusCondition | None) -> PhaseStatus | None:
+def _final_status(final: StatusCondition | None) -> PhaseStatus | None:
     if final is None:
         return None
     if final.type == "Complete":
@@ -210,7 +211,7 @@ def _end(final: StatusCondition | None) -> PhaseStatus | None:
     return PhaseStatus(Phase.FAILED, sys.intern(final.reason), final.message)
 
 
-def _held_up(job: JobObject) -> PhaseStatus | None:
+def _blocked_status(job: JobObject) -> PhaseStatus | None:
     if job.metadata.deletion_timestamp is not None:
         return PhaseStatus(Phase.PENDING, "Deleted", "its Job is being deleted")
     if job.spec.suspend:
@@ -220,18 +221,18 @@ def _held_up(job: JobObject) -> PhaseStatus | None:
     return None
 
 
-def _between_attempts(last: ObservedAttempt, failures: int, retries: int) -> PhaseStatus:
+def _backoff_status(last: ObservedAttempt, failures: int, retries: int) -> PhaseStatus:
     if failures > retries or last.exit_code == 0:
         return PENDING  # the Job is about to report its end
     return PhaseStatus(Phase.PENDING, "BackOff", describe_backoff(last, backoff(failures, FIRST_BACKOFF_SECONDS)))
 
 
 # Before Kubernetes 1.31, a Job says `Failed` while it still ends its pods. But nothing has ended while something runs.
-def _of_all(job: JobSummary | None, pods: Sequence[PodSummary]) -> PhaseStatus:
+def _combined_status(job: JobSummary | None, pods: Sequence[PodSummary]) -> PhaseStatus:
     """The verdict on the latest pod that is not over; else the Job's end; else a pod's success, which comes earlier."""
-    under_way = [pod for pod in pods if not pod.terminated]
-    if under_way:
-        return max(under_way, key=lambda pod: pod.attempts.created_at_ms).status
+    active = [pod for pod in pods if not pod.terminated]
+    if active:
+        return max(active, key=lambda pod: pod.attempts.created_at_ms).status
     if job is not None and job.end is not None:
         return job.end
     for pod in pods:
@@ -240,31 +241,31 @@ def _of_all(job: JobSummary | None, pods: Sequence[PodSummary]) -> PhaseStatus:
     return PhaseStatus(Phase.SUSPENDED) if job is not None and job.suspended and not pods else PENDING
 
 
-def _verdict(pod: PodObject) -> PhaseStatus:
+def _pod_status(pod: PodObject) -> PhaseStatus:
     if pod.status.phase in TERMINAL_PHASES:
         return PhaseStatus(Phase.SUCCEEDED) if pod.status.phase == "Succeeded" and _ended_by_itself(pod) else PENDING
     container = main_container(pod)
-    waiting = list(_waiting(pod))
+    waiting = list(_waiting_reasons(pod))
     # While the job's own container runs, others may start later. If it does not run, a missing image holds up the pod.
     if container is not None and container.state.running is not None:
         return PhaseStatus(Phase.RUNNING, *next(iter(waiting), ()))
     for reason, message in waiting:
-        if reason in NO_IMAGE:
+        if reason in IMAGE_REASONS:
             return PhaseStatus(Phase.WAITING_FOR_IMAGE, reason, message or reason)
     if pod.status.phase == "Running" and not (container is not None and container.state.waiting is not None):
-        return _beside_others(pod, container)
+        return _running_status(pod, container)
     return next((PhaseStatus(Phase.PENDING, reason, message) for reason, message in waiting), PENDING)
 
 
 # A proxy that was injected at admission may never end, and then the run never does.
-def _beside_others(pod: PodObject, own: ContainerStatus | None) -> PhaseStatus:
+def _running_status(pod: PodObject, main: ContainerStatus | None) -> PhaseStatus:
     """The verdict on a running pod whose own container has ended, or is unknown yet."""
     others = [f"'{status.name}'" for status in pod.status.container_statuses if status.state.running is not None]
-    if own is None or own.state.terminated is None or not others:
+    if main is None or main.state.terminated is None or not others:
         return PhaseStatus(Phase.RUNNING)
-    ended = describe_attempt(own.state.terminated.reason or "Completed", own.state.terminated.exit_code)
-    said = f"its own container has ended: {ended}; its pod goes on until {' and '.join(others)} ends"
-    return PhaseStatus(Phase.RUNNING, "ContainersBeside", said)
+    ended = describe_attempt(main.state.terminated.reason or "Completed", main.state.terminated.exit_code)
+    detail = f"its own container has ended: {ended}; its pod goes on until {' and '.join(others)} ends"
+    return PhaseStatus(Phase.RUNNING, "ContainersBeside", detail)
 
 
 # A container that is told to end, by a deletion or a deadline, may exit with code 0, which is no success of the job.
@@ -274,22 +275,22 @@ def _ended_by_itself(pod: PodObject) -> bool:
     if meta.deletion_timestamp is None:
         return True
     ended = container.state.terminated.finished_at if container is not None and container.state.terminated else None
-    asked = meta.deletion_timestamp.timestamp() - (meta.deletion_grace_period_seconds or 0)
-    return ended is not None and ended.timestamp() + CLOCKS_APART_SECONDS < asked
+    deleted_at = meta.deletion_timestamp.timestamp() - (meta.deletion_grace_period_seconds or 0)
+    return ended is not None and ended.timestamp() + MAX_CLOCK_SKEW_SECONDS < deleted_at
 
 
-def _waiting(pod: PodObject) -> Iterator[tuple[str, str]]:
+def _waiting_reasons(pod: PodObject) -> Iterator[tuple[str, str]]:
     """Why a pod does not proceed, each reason with a message: those of its containers, or why it is not scheduled."""
-    status, own = pod.status, main_container_name(pod)
+    status, main = pod.status, main_container_name(pod)
     for container in (*status.container_statuses, *status.init_container_statuses):
-        waits = container.state.waiting
-        if waits is not None and waits.reason not in _BEING_MADE:
-            said, ended = waits.message, container.last_state.terminated
-            if waits.reason == "CrashLoopBackOff" and ended is not None:
-                said = f"{describe_attempt(ended.reason or 'Error', ended.exit_code)}; {said or waits.reason}"
+        waiting = container.state.waiting
+        if waiting is not None and waiting.reason not in _STARTING_REASONS:
+            detail, ended = waiting.message, container.last_state.terminated
+            if waiting.reason == "CrashLoopBackOff" and ended is not None:
+                detail = f"{describe_attempt(ended.reason or 'Error', ended.exit_code)}; {detail or waiting.reason}"
             yield (
-                waits.reason,
-                said if container.name == own else f"container '{container.name}': {said or waits.reason}",
+                waiting.reason,
+                detail if container.name == main else f"container '{container.name}': {detail or waiting.reason}",
             )
     for container in status.init_container_statuses:
         if container.state.running is not None and container.name not in pod.spec.sidecars:

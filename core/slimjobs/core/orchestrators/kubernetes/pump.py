@@ -22,12 +22,14 @@ Send = Callable[[T], Awaitable[None]]
 class Pump(Generic[T]):
     """Runs a source and returns its items one by one. The source must not refer to the pump, or it would never end.
 
-    The source may get `ahead` by so many items. It does not give way to other tasks while there is room, and neither
-    does the consumer while items wait. So what came together stays together.
+    The source may get `buffer_size` by so many items. It does not give way to other tasks while there is room, and
+    neither does the consumer while items wait. So what came together stays together.
     """
 
-    def __init__(self, nursery: trio.Nursery, source: Callable[[Send[T]], Awaitable[None]], ahead: int = 0) -> None:
-        send, self._receive = trio.open_memory_channel[T](ahead)
+    def __init__(
+        self, nursery: trio.Nursery, source: Callable[[Send[T]], Awaitable[None]], buffer_size: int = 0
+    ) -> None:
+        send, self._receive = trio.open_memory_channel[T](buffer_size)
         scope = trio.CancelScope()
         token = trio.lowlevel.current_trio_token()
         self._finalizer = weakref.finalize(self, _end, token, scope, self._receive)
@@ -48,17 +50,17 @@ class Pump(Generic[T]):
 async def _run(
     source: Callable[[Send[T]], Awaitable[None]], send: trio.MemorySendChannel[T], scope: trio.CancelScope
 ) -> None:
-    async def hand_over(item: T) -> None:
+    async def put(item: T) -> None:
         await trio.lowlevel.checkpoint_if_cancelled()  # the pump may be closed
-        room = send.statistics()
-        if room.current_buffer_used < room.max_buffer_size:
+        statistics = send.statistics()
+        if statistics.current_buffer_used < statistics.max_buffer_size:
             send.send_nowait(item)
         else:
             await send.send(item)
 
     # BrokenResourceError: nobody takes the items any more, and the scope is about to be cancelled.
     with scope, suppress(trio.BrokenResourceError), send:
-        await source(hand_over)
+        await source(put)
 
 
 # The last reference may be dropped in any thread, even after the trio loop has ended.

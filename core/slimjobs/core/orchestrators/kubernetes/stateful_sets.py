@@ -45,10 +45,10 @@ class _Spec(msgspec.Struct, rename="camel"):
     ordinals: _Ordinals = msgspec.field(default_factory=_Ordinals)
 
 
-class _Found(msgspec.Struct, tag_field="kind", tag="StatefulSet"):
+class _StatefulSetObject(msgspec.Struct, tag_field="kind", tag="StatefulSet"):
     spec: _Spec
 
-    def named(self, namespace: str, name: str) -> StatefulSet:
+    def to_stateful_set(self, namespace: str, name: str) -> StatefulSet:
         spec = self.spec
         return StatefulSet(name, namespace, spec.service_name, spec.replicas, spec.ordinals.start)
 
@@ -57,73 +57,73 @@ class _Details(msgspec.Struct):
     name: str = ""
 
 
-class _Refused(WithMessage, frozen=True, tag_field="kind", tag="Status"):
+class _Status(WithMessage, frozen=True, tag_field="kind", tag="Status"):
     reason: str = ""
     details: _Details = msgspec.field(default_factory=_Details)
 
 
-_ANSWERS = msgspec.json.Decoder(_Found | _Refused)
+_RESPONSES = msgspec.json.Decoder(_StatefulSetObject | _Status)
 
 
 async def find_stateful_set(
-    api: Api, namespace: str, name: str, patience: Timeouts | None = None
+    api: Api, namespace: str, name: str, timeouts: Timeouts | None = None
 ) -> StatefulSet | None:
     """The StatefulSet of this name, or None if there is none. Raises `LookupTimeout` when the time is over."""
-    patience = patience or Timeouts()
-    deadline = trio.current_time() + patience.total_seconds
-    told = ""
+    timeouts = timeouts or Timeouts()
+    deadline = trio.current_time() + timeouts.total_seconds
+    logged = ""
     while True:
         try:
-            return await _ask(api, namespace, name, patience.attempt_seconds)
+            return await _ask(api, namespace, name, timeouts.attempt_seconds)
         except NoResponse as error:
             reason = str(error)
-        if trio.current_time() + patience.pause_seconds >= deadline:
+        if trio.current_time() + timeouts.pause_seconds >= deadline:
             raise LookupTimeout(reason)
-        if reason != told:
+        if reason != logged:
             _log.warning("cannot read the StatefulSet; retrying", name=name, namespace=namespace, reason=reason)
-            told = reason
-        await trio.sleep(patience.pause_seconds)
+            logged = reason
+        await trio.sleep(timeouts.pause_seconds)
 
 
 async def _ask(api: Api, namespace: str, name: str, seconds: float) -> StatefulSet | None:
-    answer = await api.call("GET", stateful_sets_path(namespace, name), timeout_seconds=seconds)
-    return parse_response(answer, namespace, name)
+    response = await api.call("GET", stateful_sets_path(namespace, name), timeout_seconds=seconds)
+    return parse_response(response, namespace, name)
 
 
-def parse_response(answer: ApiResponse, namespace: str, name: str) -> StatefulSet | None:
+def parse_response(response: ApiResponse, namespace: str, name: str) -> StatefulSet | None:
     """Interpret an answer. Raises `NoResponse` unless it is this StatefulSet, or says that there is none."""
     try:
-        body = _ANSWERS.decode(answer.body)
+        body = _RESPONSES.decode(response.body)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        start = shortened(answer.body[:200].decode(errors="replace"))
-        raise NoResponse(f"status {answer.status} with {start!r}, which is no answer of the API: {error}") from None
-    if answer.status == 200 and isinstance(body, _Found):
-        return body.named(namespace, name)
-    if isinstance(body, _Found):
-        raise NoResponse(f"status {answer.status} with a StatefulSet")
+        start = shortened(response.body[:200].decode(errors="replace"))
+        raise NoResponse(f"status {response.status} with {start!r}, which is no answer of the API: {error}") from None
+    if response.status == 200 and isinstance(body, _StatefulSetObject):
+        return body.to_stateful_set(namespace, name)
+    if isinstance(body, _StatefulSetObject):
+        raise NoResponse(f"status {response.status} with a StatefulSet")
     # A server that does not serve this kind yet also says "Not found", but without the object's name.
-    if answer.status == 404 and body.reason == "NotFound" and body.details.name == name:
+    if response.status == 404 and body.reason == "NotFound" and body.details.name == name:
         return None
-    raise NoResponse(f"status {answer.status}: {body.message or body.reason or 'for no reason'}")
+    raise NoResponse(f"status {response.status}: {body.message or body.reason or 'for no reason'}")
 
 
-async def follow_stateful_set(api: Api, namespace: str, name: str, tell: Callable[[StatefulSet], None]) -> None:
-    """Pass the StatefulSet of this name to `tell`, now and after every change, until cancelled.
+async def follow_stateful_set(api: Api, namespace: str, name: str, on_change: Callable[[StatefulSet], None]) -> None:
+    """Pass the StatefulSet of this name to `on_change`, now and after every change, until cancelled.
 
     While there is none, or no answer, the last state stands.
     """
-    kind, complaint = ResourceKind(stateful_sets_path(namespace), _Found, fields=f"metadata.name={name}"), ""
-    async with aclosing(list_and_watch(api, kind)) as news:
-        async for each in news:
-            match each:
+    kind, logged = ResourceKind(stateful_sets_path(namespace), _StatefulSetObject, fields=f"metadata.name={name}"), ""
+    async with aclosing(list_and_watch(api, kind)) as events:
+        async for event in events:
+            match event:
                 case Relisting(detail):
-                    if detail and detail != complaint:
+                    if detail and detail != logged:
                         _log.warning(
                             "cannot watch the StatefulSet; changes of its replicas are not noticed", reason=detail
                         )
-                    complaint = detail
+                    logged = detail
                 case FullList(items):
                     for found in items:
-                        tell(found.named(namespace, name))
+                        on_change(found.to_stateful_set(namespace, name))
                 case Put(item):
-                    tell(item.named(namespace, name))
+                    on_change(item.to_stateful_set(namespace, name))

@@ -57,19 +57,19 @@ class TlsStream:
         """The content of all complete records. None if there is none yet. An end or an error comes after them."""
         if self._failure is not None:
             raise self._failure
-        pieces: list[bytes] = []
+        chunks: list[bytes] = []
         try:
-            while piece := self._tls.read(_RECORD_BYTES):
-                pieces.append(piece)
+            while chunk := self._tls.read(_RECORD_BYTES):
+                chunks.append(chunk)
         except ssl.SSLWantReadError:
-            return b"".join(pieces) or None
+            return b"".join(chunks) or None
         except (ssl.SSLEOFError, ssl.SSLZeroReturnError):
             pass
         except ssl.SSLError as failure:
             self._failure = failure
-            if not pieces:
+            if not chunks:
                 raise
-        return b"".join(pieces)
+        return b"".join(chunks)
 
     async def _exchange(self, max_bytes: int) -> None:
         """Send what TLS has to say, and wait for what the server says."""

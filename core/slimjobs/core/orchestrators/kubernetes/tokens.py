@@ -114,8 +114,8 @@ def _is_account_of(namespace: str, username: str) -> bool:
 class _Review:
     """One review. `done` is set when it is over, with or without an answer."""
 
-    def __init__(self, asked_at: float) -> None:
-        self.requested_at = asked_at
+    def __init__(self, requested_at: float) -> None:
+        self.requested_at = requested_at
         self.done = trio.Event()
         self.accepted = False
 
@@ -128,75 +128,75 @@ class TokenReviewer:
         self._namespace = namespace
         self._nursery = nursery
         self._rate = RateLimiter(REVIEWS_PER_SECOND, REVIEW_BURST)
-        self._of_each = KeyedRateLimiter(PER_CALLER_RATE, PER_CALLER_BURST)
-        self._at_once = trio.CapacityLimiter(MAX_CONCURRENT_REVIEWS)
-        self._known: dict[bytes, _Review] = {}  # the oldest first
-        self._under_way = 0
-        self._trouble = ""
+        self._per_caller = KeyedRateLimiter(PER_CALLER_RATE, PER_CALLER_BURST)
+        self._concurrency = trio.CapacityLimiter(MAX_CONCURRENT_REVIEWS)
+        self._cache: dict[bytes, _Review] = {}  # the oldest first
+        self._in_flight = 0
+        self._error = ""
 
     async def accept(self, token: str, address: str) -> bool:
         """Whether the API server accepts this token, now or some seconds ago. Concurrent calls share one review."""
         now = trio.current_time()
-        self._forget(now - CACHE_SECONDS)
+        self._expire(now - CACHE_SECONDS)
         digest = blake2b(token.encode()).digest()
-        review = self._known.get(digest)
+        review = self._cache.get(digest)
         if review is None:
             if not may_be_for_us(claims_of(token), self._namespace):
                 return False
-            is_busy = self._rate.is_busy or self._under_way >= MAX_CONCURRENT_REVIEWS
-            if is_busy and not self._of_each.try_acquire(address):
+            is_busy = self._rate.is_busy or self._in_flight >= MAX_CONCURRENT_REVIEWS
+            if is_busy and not self._per_caller.try_acquire(address):
                 return False
             if not self._rate.try_acquire():
                 return False
-            review = self._known[digest] = _Review(now)
-            self._under_way += 1
+            review = self._cache[digest] = _Review(now)
+            self._in_flight += 1
             self._nursery.start_soon(self._review, token, digest, review)
         await review.done.wait()
         return review.accepted
 
-    def _forget(self, asked_before: float) -> None:
-        while self._known:
-            digest, oldest = next(iter(self._known.items()))
-            if oldest.requested_at > asked_before:
+    def _expire(self, requested_before: float) -> None:
+        while self._cache:
+            digest, oldest = next(iter(self._cache.items()))
+            if oldest.requested_at > requested_before:
                 return
-            del self._known[digest]
+            del self._cache[digest]
 
     # Any answer is remembered, even a refusal: a node without the right to review would get one for every request. Only
     # `NoResponse` is forgotten.
     async def _review(self, token: str, digest: bytes, review: _Review) -> None:
         try:
-            review.accepted = is_accepted(await self._ask(token), self._namespace)
-            self._tell("")
-        except ApiError as refused:
-            self._tell(str(refused))
-        except NoResponse as away:
-            self._tell(str(away))
-            self._known.pop(digest, None)
+            review.accepted = is_accepted(await self._request_review(token), self._namespace)
+            self._log_error("")
+        except ApiError as rejected:
+            self._log_error(str(rejected))
+        except NoResponse as error:
+            self._log_error(str(error))
+            self._cache.pop(digest, None)
         finally:
-            self._under_way -= 1
+            self._in_flight -= 1
         review.done.set()
 
-    async def _ask(self, token: str) -> ReviewStatus:
+    async def _request_review(self, token: str) -> ReviewStatus:
         """The API server's verdict on a token. Raises `ApiError` and `NoResponse`."""
         spec = {"token": token, "audiences": [AUDIENCE]}
         body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": spec}
         try:
             with trio.fail_after(TIMEOUT_SECONDS):
-                async with self._at_once:
-                    answer = await self._api.call("POST", REVIEWS_PATH, body, timeout_seconds=TIMEOUT_SECONDS)
+                async with self._concurrency:
+                    response = await self._api.call("POST", REVIEWS_PATH, body, timeout_seconds=TIMEOUT_SECONDS)
         except trio.TooSlowError:
             raise NoResponse(f"others were asked about for {TIMEOUT_SECONDS:g} s") from None
-        if answer.status != _CREATED:
-            raise api_error(answer)
+        if response.status != _CREATED:
+            raise api_error(response)
         try:
-            return _REVIEWS.decode(answer.body).status
+            return _REVIEWS.decode(response.body).status
         except (msgspec.MsgspecError, UnicodeDecodeError) as error:
             raise NoResponse(f"the review cannot be read: {error}") from error
 
-    def _tell(self, trouble: str) -> None:
+    def _log_error(self, error: str) -> None:
         """Log once that reviews fail, and once that they work again."""
-        if trouble and not self._trouble:
-            _log.warning("cannot review tokens of callers: they count as external", reason=trouble)
-        elif self._trouble and not trouble:
+        if error and not self._error:
+            _log.warning("cannot review tokens of callers: they count as external", reason=error)
+        elif self._error and not error:
             _log.info("tokens of callers can be reviewed again")
-        self._trouble = trouble
+        self._error = error

@@ -29,7 +29,7 @@ from slimjobs.core.orchestrators.kubernetes.api import (
 from slimjobs.core.orchestrators.kubernetes.connection import CHUNK_BYTES
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 
-PAGE: Final = 150
+PAGE_SIZE: Final = 150
 WATCH_SECONDS: Final = 25
 """The API server ends a watch after this time. So one that does not end is known to be dead soon after."""
 
@@ -50,7 +50,7 @@ GATHERED_BYTES: Final = CHUNK_BYTES // 2
 """After a piece of this size the next is read at once: more may have arrived, and a watch must not fall behind."""
 
 IDLE_TIMEOUT_SECONDS: Final = 30.0
-RESUMED_FOR_SECONDS: Final = 5.0
+RESUME_TIMEOUT_SECONDS: Final = 5.0
 INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 0.1, 10.0
 
 _OK, _GONE = 200, 410
@@ -70,7 +70,7 @@ class ResourceKind(msgspec.Struct, Generic[T], frozen=True):
     item: type[T]
     selector: str = ""
     fields: str = ""
-    page: int = PAGE
+    page: int = PAGE_SIZE
 
 
 class Relisting(msgspec.Struct, frozen=True):
@@ -117,7 +117,7 @@ class _Versioned(WithMessage, frozen=True):
     code: int = 0
 
 
-class _Lost(Exception):
+class _WatchLost(Exception):
     """The watch is lost, for a reason in words. `retry_after` is the requested pause in seconds, if there was one."""
 
     def __init__(self, detail: str, retry_after: float | None = None) -> None:
@@ -149,36 +149,36 @@ async def list_and_watch_reduced(
     api: Api,
     kind: ResourceKind[T],
     reduce: Callable[[T], S | None],
-    heard: Callable[[], None] = _nobody_listens,
+    on_message: Callable[[], None] = _nobody_listens,
     gather_seconds: Callable[[], float] = _at_once,
 ) -> AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None]:
     """Like `list_and_watch`, with each object replaced by the result of `reduce`; None leaves it out.
 
-    `heard` is called whenever the API server has sent anything, even if nothing has changed: at least every
+    `on_message` is called whenever the API server has sent anything, even if nothing has changed: at least every
     `WATCH_SECONDS` while all is well. Lists are reduced page by page: ten thousand whole pods take 26 MB, what matters
     of them 5. After each read of the watch, further changes may gather for `gather_seconds`, and then come together.
     """
-    watch, detail, pauses = _Watch(api, kind, reduce, heard), "", _Backoff()
+    watch, detail, backoff = _Watch(api, kind, reduce, on_message), "", _Backoff()
     while True:
         yield Relisting(detail)
-        begun, at_least = trio.current_time(), 0.0
+        started_at, at_least = trio.current_time(), 0.0
         try:
             yield FullList(await watch.list())
             async with aclosing(watch.changes(gather_seconds)) as changes:
                 async for change in changes:
-                    pauses.reset()
+                    backoff.reset()
                     yield change
-        except (_Lost, NoResponse, ApiError) as lost:
-            detail, at_least = str(lost), _seconds_told(lost)
-        if trio.current_time() - begun > MAX_BACKOFF_SECONDS:
-            pauses.reset()
-        await pauses.take(at_least)
+        except (_WatchLost, NoResponse, ApiError) as lost:
+            detail, at_least = str(lost), _retry_after(lost)
+        if trio.current_time() - started_at > MAX_BACKOFF_SECONDS:
+            backoff.reset()
+        await backoff.wait(at_least)
 
 
-def _seconds_told(lost: _Lost | NoResponse | ApiError) -> float:
+def _retry_after(lost: _WatchLost | NoResponse | ApiError) -> float:
     """The pause that the API server has requested, limited to `MAX_BACKOFF_SECONDS`."""
-    told = None if isinstance(lost, NoResponse) else lost.retry_after
-    return min(told or 0.0, MAX_BACKOFF_SECONDS)
+    seconds = None if isinstance(lost, NoResponse) else lost.retry_after
+    return min(seconds or 0.0, MAX_BACKOFF_SECONDS)
 
 
 class _Backoff:
@@ -190,7 +190,7 @@ class _Backoff:
     def reset(self) -> None:
         self._next = 0.0
 
-    async def take(self, at_least: float) -> None:
+    async def wait(self, at_least: float) -> None:
         await trio.sleep(max(self._next * random.uniform(0.5, 1), at_least))
         self._next = min(max(2 * self._next, INITIAL_BACKOFF_SECONDS), MAX_BACKOFF_SECONDS)
 
@@ -199,78 +199,78 @@ class _Watch(Generic[T, S]):
     """The watch of one kind, and the last version that it has seen."""
 
     def __init__(
-        self, api: Api, kind: ResourceKind[T], reduce: Callable[[T], S | None], heard: Callable[[], None]
+        self, api: Api, kind: ResourceKind[T], reduce: Callable[[T], S | None], on_message: Callable[[], None]
     ) -> None:
         self._api = api
         self._kind = kind
         self._reduce = reduce
-        self._heard = heard
+        self._on_message = on_message
         self._items = msgspec.json.Decoder(kind.item)
         self._version = ""
 
     async def list(self) -> tuple[S, ...]:
         items: list[S] = []
-        more, limit = "", self._kind.page
+        token, limit = "", self._kind.page
         while True:
             query: dict[str, str | int] = {"limit": limit, **self._selector()}
-            if more:
-                query["continue"] = more
-            longest = MAX_PAGE_BYTES if limit > 1 else MAX_BYTES
+            if token:
+                query["continue"] = token
+            max_bytes = MAX_PAGE_BYTES if limit > 1 else MAX_BYTES
             try:
-                answer = await self._api.get(f"{self._kind.path}?{urlencode(query)}", max_bytes=longest)
+                response = await self._api.get(f"{self._kind.path}?{urlencode(query)}", max_bytes=max_bytes)
             except ResponseTooLarge:
                 if limit == 1:
                     raise
                 limit = max(1, limit // 4)
                 continue
             limit = min(2 * limit, self._kind.page)
-            if answer.status != _OK:
-                raise api_error(answer)
-            page = _decoded(_PAGES, answer.body)
-            items += (kept for kept in map(self._read, page.items) if kept is not None)
-            more, self._version = page.metadata.more, page.metadata.resource_version
-            del answer, page  # not kept while the next one is read
-            if not more:
+            if response.status != _OK:
+                raise api_error(response)
+            page = _decoded(_PAGES, response.body)
+            items += (item for item in map(self._read, page.items) if item is not None)
+            token, self._version = page.metadata.more, page.metadata.resource_version
+            del response, page  # not kept while the next one is read
+            if not token:
                 return tuple(items)
 
     async def changes(self, gather_seconds: Callable[[], float]) -> AsyncGenerator[Put[S] | Removal[S], None]:
-        """Changes since that version. Raises `_Lost` when they are no longer available."""
-        pauses, heard_at, was_lost = _Backoff(), trio.current_time(), False
+        """Changes since that version. Raises `_WatchLost` when they are no longer available."""
+        backoff, received_at, was_lost = _Backoff(), trio.current_time(), False
         while True:
-            begun, at_least = trio.current_time(), 0.0
+            started_at, at_least = trio.current_time(), 0.0
             try:
                 if was_lost:
                     await self._check_version()
                     was_lost = False
-                async with self._api.stream(self._path(), idle_seconds=IDLE_TIMEOUT_SECONDS) as pieces:
-                    async with aclosing(lines_of(pieces, gather_seconds)) as lines:
+                async with self._api.stream(self._path(), idle_seconds=IDLE_TIMEOUT_SECONDS) as chunks:
+                    async with aclosing(split_lines(chunks, gather_seconds)) as lines:
                         async for line in lines:
-                            heard_at = trio.current_time()
+                            received_at = trio.current_time()
                             change = self._change(line)
-                            self._heard()
+                            self._on_message()
                             if change is not None:
                                 yield change
-                    heard_at = trio.current_time()
-                    self._heard()
+                    received_at = trio.current_time()
+                    self._on_message()
             except (ApiError, NoResponse) as lost:
                 is_gone = isinstance(lost, ApiError) and lost.status == _GONE
-                if is_gone or trio.current_time() - heard_at > RESUMED_FOR_SECONDS:
-                    raise _Lost(str(lost), _seconds_told(lost)) from lost
-                at_least, was_lost = _seconds_told(lost), True
-            if trio.current_time() - begun > MIN_WATCH_SECONDS:
-                pauses.reset()
-            await pauses.take(at_least)
+                if is_gone or trio.current_time() - received_at > RESUME_TIMEOUT_SECONDS:
+                    raise _WatchLost(str(lost), _retry_after(lost)) from lost
+                at_least, was_lost = _retry_after(lost), True
+            if trio.current_time() - started_at > MIN_WATCH_SECONDS:
+                backoff.reset()
+            await backoff.wait(at_least)
 
     # An API server that was restored from a backup waits silently for our version, as if it were in the future.
     async def _check_version(self) -> None:
-        """Raises `_Lost` if the API server is at an earlier version than the last one that was seen."""
+        """Raises `_WatchLost` if the API server is at an earlier version than the last one that was seen."""
         path = f"{self._kind.path}?{urlencode({'limit': 1, **self._selector()})}"
-        answer = await self._api.call("GET", path, timeout_seconds=READ_SECONDS)
-        if answer.status != _OK:
-            raise api_error(answer)
-        versions = _decoded(_PAGES, answer.body).metadata.resource_version, self._version
+        response = await self._api.call("GET", path, timeout_seconds=READ_SECONDS)
+        if response.status != _OK:
+            raise api_error(response)
+        versions = _decoded(_PAGES, response.body).metadata.resource_version, self._version
         if all(version.isdecimal() for version in versions) and int(versions[0]) < int(versions[1]):
-            raise _Lost("the API server is back at an earlier version")
+            raise _WatchLost("the API server is back at an earlier version")
 
     def _path(self) -> str:
         seconds = random.randint(WATCH_SECONDS - 5, WATCH_SECONDS)
@@ -286,30 +286,30 @@ class _Watch(Generic[T, S]):
 
     def _change(self, line: bytes) -> Put[S] | Removal[S] | None:
         event = _decoded(_EVENTS, line)
-        about = _decoded(_VERSIONS, event.object)
+        header = _decoded(_VERSIONS, event.object)
         if event.type == "ERROR":
-            raise ApiError(about.code, "", about.message)
-        self._version = about.metadata.resource_version or self._version
-        if event.type not in _CHANGES or (kept := self._read(event.object)) is None:
+            raise ApiError(header.code, "", header.message)
+        self._version = header.metadata.resource_version or self._version
+        if event.type not in _CHANGES or (item := self._read(event.object)) is None:
             return None
-        return Removal(kept) if event.type == "DELETED" else Put(kept)
+        return Removal(item) if event.type == "DELETED" else Put(item)
 
 
-async def lines_of(pieces: AsyncIterator[bytes], gather_seconds: Callable[[], float]) -> AsyncGenerator[bytes, None]:
+async def split_lines(chunks: AsyncIterator[bytes], gather_seconds: Callable[[], float]) -> AsyncGenerator[bytes, None]:
     """The lines in the pieces of a watch. Whenever it has caught up, it lets more gather for so many seconds."""
-    held: list[bytes] = []
+    partial: list[bytes] = []
     size = 0
-    async for piece in pieces:
-        rest, *others = piece.split(b"\n")
-        held.append(rest)
+    async for chunk in chunks:
+        rest, *others = chunk.split(b"\n")
+        partial.append(rest)
         size += len(rest)
         for other in others:
-            if line := b"".join(held):
+            if line := b"".join(partial):
                 yield line
-            held, size = [other], len(other)
+            partial, size = [other], len(other)
         if size > MAX_LINE_BYTES:
-            raise _Lost(f"a change has more than {MAX_LINE_BYTES} bytes")
-        has_caught_up = len(piece) < GATHERED_BYTES and piece.endswith(b"\n")
+            raise _WatchLost(f"a change has more than {MAX_LINE_BYTES} bytes")
+        has_caught_up = len(chunk) < GATHERED_BYTES and chunk.endswith(b"\n")
         if has_caught_up and (seconds := gather_seconds()):
             await trio.sleep(seconds)
 
@@ -318,4 +318,4 @@ def _decoded(decoder: msgspec.json.Decoder[T], content: bytes | msgspec.Raw) -> 
     try:
         return decoder.decode(content)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-        raise _Lost(f"the API server's answer cannot be read: {error}") from error
+        raise _WatchLost(f"the API server's answer cannot be read: {error}") from error

@@ -77,39 +77,39 @@ class Workload(msgspec.Struct, frozen=True):
 def observed_service(workload: Workload) -> ObservedService:
     """The workload as the port shows it. Only one that may be scaled has a version, because versions change often."""
     replicas, ready = workload.spec.replicas, workload.status.ready_replicas
-    least, complaint = _whole(workload, REPLICAS_MIN, 0)
-    scaling, other = _scaling(workload, least)
-    complaint = complaint or other
+    minimum, error = _integer_annotation(workload, REPLICAS_MIN, 0)
+    scaling, scaling_error = _scaling(workload, minimum)
+    error = error or scaling_error
     is_current = workload.status.observed_generation >= workload.metadata.generation
-    is_ready = is_current and min(replicas, ready) >= max(1, least)
-    why = "" if is_ready else _why_not(replicas, workload.status, max(1, least), is_current)
-    if complaint:
-        why = f"{why}; {complaint}" if why else ""
+    is_ready = is_current and min(replicas, ready) >= max(1, minimum)
+    reason = "" if is_ready else _unready_reason(replicas, workload.status, max(1, minimum), is_current)
+    if error:
+        reason = f"{reason}; {error}" if reason else ""
         scaling = None
     version = workload.metadata.resource_version if scaling is not None else ""
-    return ObservedService(workload.metadata.name, is_ready, why, replicas, version, scaling)
+    return ObservedService(workload.metadata.name, is_ready, reason, replicas, version, scaling)
 
 
-def _why_not(replicas: int, status: WorkloadStatus, least: int, is_current: bool) -> str:
+def _unready_reason(replicas: int, status: WorkloadStatus, minimum: int, is_current: bool) -> str:
     if not is_current:
         return "Kubernetes has not processed its newest version yet"
     if replicas == 0:
         return "it has no replicas"
-    why = f"{status.ready_replicas} of {max(replicas, least)} replicas are ready"
-    refused = (each.message for each in status.conditions if each.type == "ReplicaFailure" and each.status == "True")
-    return ": ".join([why, *refused])
+    reason = f"{status.ready_replicas} of {max(replicas, minimum)} replicas are ready"
+    failures = (each.message for each in status.conditions if each.type == "ReplicaFailure" and each.status == "True")
+    return ": ".join([reason, *failures])
 
 
-def _scaling(workload: Workload, least: int) -> tuple[Scaling | None, str]:
+def _scaling(workload: Workload, minimum: int) -> tuple[Scaling | None, str]:
     """How the workload is scaled, if its annotations declare that; and what is wrong with them."""
     if (_annotation(workload, FUNCTION) or "").lower() != "true":
         return None, ""
-    at_start, first = _whole(workload, REPLICAS_AT_START, 1)
-    sleep_after, second = _whole(workload, SLEEP_AFTER, 300)
-    return Scaling(at_start, least, sleep_after), first or second
+    at_start, first = _integer_annotation(workload, REPLICAS_AT_START, 1)
+    sleep_after, second = _integer_annotation(workload, SLEEP_AFTER, 300)
+    return Scaling(at_start, minimum, sleep_after), first or second
 
 
-def _whole(workload: Workload, name: str, default: int) -> tuple[int, str]:
+def _integer_annotation(workload: Workload, name: str, default: int) -> tuple[int, str]:
     """The whole number in an annotation, and what is wrong with it. The default replaces an invalid one."""
     text = _annotation(workload, name)
     if text is None:

@@ -22,7 +22,7 @@ from slimjobs.core.orchestrators.process.states import KEEPER_LOST, Exit
 
 _log = structlog.get_logger(__name__)
 
-_GUARD_ENDS_SECONDS: Final = 2.0
+_GUARD_EXIT_SECONDS: Final = 2.0
 # Imported rather than run as a file, so that its bytecode is used if there is any: that saves 1 MiB.
 # `orphans.py` recognises keepers by the last two lines.
 _GUARD_PROGRAM: Final = f"""
@@ -48,7 +48,7 @@ class Guard:
             if self._process is None or self._process.poll() is not None:
                 await self._start()
 
-    async def keeper(self) -> socket.socket:
+    async def fork_keeper(self) -> socket.socket:
         """Request a new keeper, and return the channel to it. Raises OSError if there is no guard to fork one."""
         ours, theirs = socket.socketpair()
         ours.setblocking(False)
@@ -94,7 +94,7 @@ class Guard:
 
     def _wait(self, process: subprocess.Popen[bytes]) -> None:
         try:
-            process.wait(_GUARD_ENDS_SECONDS)
+            process.wait(_GUARD_EXIT_SECONDS)
         except subprocess.TimeoutExpired:
             _log.warning("guard process has not ended: a job's process cannot be killed", pid=process.pid)
 
@@ -109,20 +109,20 @@ class Attempt:
         self._request = _request(output, limit, command, environment)
         self._channel: socket.socket | None = None
         self._commands = b""  # held back until the request is sent, or the keeper would read them as part of it
-        self._asked = False
-        self._growth = trio.Event()
+        self._wants_output = False
+        self._new_output = trio.Event()
         self.ended = False
 
     async def run(self, guard_process: Guard) -> Exit:
         """Start the process and wait until nothing of it is left. If this is cancelled, the keeper kills all of it."""
         try:
-            channel = await guard_process.keeper()
+            channel = await guard_process.fork_keeper()
         except OSError as error:
             _log.error("cannot start a guard process", error=str(error))
             self._end()
             return KEEPER_LOST
         try:
-            return await self._hear(channel)
+            return await self._communicate(channel)
         finally:
             self._channel = None
             channel.close()
@@ -130,43 +130,43 @@ class Attempt:
 
     def terminate(self) -> None:
         """Send SIGTERM to the process group, if it runs."""
-        self._tell(guard.TERMINATE)
+        self._send_commands(guard.TERMINATE)
 
     def kill(self) -> None:
         """Send SIGKILL to the process and everything that it has started."""
-        self._tell(guard.KILL)
+        self._send_commands(guard.KILL)
 
     async def wait_for_output(self) -> None:
         """Wait until there may be more output than at the call, or the attempt has ended."""
         if self.ended:
             return
-        growth = self._growth
-        if not self._asked:
-            self._asked = True
-            self._tell(guard.NOTIFY_OUTPUT)
-        await growth.wait()
+        new_output = self._new_output
+        if not self._wants_output:
+            self._wants_output = True
+            self._send_commands(guard.NOTIFY_OUTPUT)
+        await new_output.wait()
 
-    async def _hear(self, channel: socket.socket) -> Exit:
+    async def _communicate(self, channel: socket.socket) -> Exit:
         stream = trio.socket.from_stdlib_socket(channel)
         received = b""
         # A killed keeper may reset its channel instead of closing it.
         with contextlib.suppress(BrokenPipeError, ConnectionResetError):
             await _send_all(stream, self._request)
             self._channel = channel
-            self._tell(self._commands)
-            while piece := await stream.recv(4096):
-                *lines, received = (received + piece).split(b"\n")
+            self._send_commands(self._commands)
+            while chunk := await stream.recv(4096):
+                *lines, received = (received + chunk).split(b"\n")
                 for line in lines:
-                    if exit := self._heard(line.decode().split()):
+                    if exit := self._on_report(line.decode().split()):
                         return exit
         return KEEPER_LOST
 
-    def _heard(self, words: list[str]) -> Exit | None:
-        match words:
+    def _on_report(self, fields: list[str]) -> Exit | None:
+        match fields:
             case ["output"]:
-                self._asked = False
-                self._growth.set()
-                self._growth = trio.Event()
+                self._wants_output = False
+                self._new_output.set()
+                self._new_output = trio.Event()
             case ["unstarted", code]:
                 return Exit(int(code), "StartError")
             case ["ended", code]:
@@ -175,9 +175,9 @@ class Attempt:
 
     def _end(self) -> None:
         self.ended = True
-        self._growth.set()
+        self._new_output.set()
 
-    def _tell(self, commands: bytes) -> None:
+    def _send_commands(self, commands: bytes) -> None:
         if self._channel is None:
             self._commands += commands
         else:

@@ -15,8 +15,8 @@ from slimjobs.core.orchestrators.process.states import RunObject
 _log = structlog.get_logger(__name__)
 
 # The wall clock is checked at least this often, because it may be set.
-_LONGEST_SLEEP_SECONDS: Final = 30.0
-_DISK_AGAIN_MS: Final = 1000
+_MAX_SLEEP_SECONDS: Final = 30.0
+_DISK_RETRY_MS: Final = 1000
 
 
 class Collector:
@@ -27,25 +27,25 @@ class Collector:
         self._now_ms = now_ms
         self._due: dict[str, int] = {}
         self._queue: list[tuple[int, str, str]] = []
-        self._news = trio.Event()
+        self._wakeup = trio.Event()
 
-    def consider(self, run: RunObject) -> None:
+    def schedule(self, run: RunObject) -> None:
         """Plan the removal of this object, if its time is known."""
         at_ms = run.collected_at_ms
         if at_ms is not None and self._due.get(run.uid) != at_ms:
-            self._plan(at_ms, run.name, run.uid)
+            self._enqueue(at_ms, run.name, run.uid)
 
     async def run(self) -> None:
         """Collect for ever."""
         while True:
-            self._news = trio.Event()
+            self._wakeup = trio.Event()
             while self._queue and self._queue[0][0] <= self._now_ms():
                 await self._collect(*heapq.heappop(self._queue))
             sleep_seconds = math.inf
             if self._queue:  # the next may have become due since the clock was looked at
-                sleep_seconds = min(max(self._queue[0][0] - self._now_ms(), 0) / 1000, _LONGEST_SLEEP_SECONDS)
+                sleep_seconds = min(max(self._queue[0][0] - self._now_ms(), 0) / 1000, _MAX_SLEEP_SECONDS)
             with trio.move_on_after(sleep_seconds):
-                await self._news.wait()
+                await self._wakeup.wait()
 
     async def _collect(self, at_ms: int, name: str, uid: str) -> None:
         if self._due.get(uid) != at_ms:  # another time was set meanwhile
@@ -54,11 +54,11 @@ class Collector:
             await self._remove(name, uid)
         except OSError as error:
             _log.error("cannot remove an old object", name=name, error=str(error))
-            self._plan(self._now_ms() + _DISK_AGAIN_MS, name, uid)
+            self._enqueue(self._now_ms() + _DISK_RETRY_MS, name, uid)
         else:
             self._due.pop(uid, None)
 
-    def _plan(self, at_ms: int, name: str, uid: str) -> None:
+    def _enqueue(self, at_ms: int, name: str, uid: str) -> None:
         self._due[uid] = at_ms
         heapq.heappush(self._queue, (at_ms, name, uid))
-        self._news.set()
+        self._wakeup.set()

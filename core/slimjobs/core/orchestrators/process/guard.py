@@ -60,9 +60,9 @@ _PR_SET_CHILD_SUBREAPER = 36
 _prctl = ctypes.CDLL(None).prctl
 
 # A terminal or an init system may send these to all processes, but only the node obeys. The guard ends after the node.
-_NOT_FOR_US = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+_IGNORED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 # Signals that a started process must find with their default actions. Python ignores the last two.
-_RESET = (*_NOT_FOR_US, signal.SIGPIPE, signal.SIGXFSZ)
+_RESET_SIGNALS = (*_IGNORED_SIGNALS, signal.SIGPIPE, signal.SIGXFSZ)
 
 
 # The guard ------------------------------------------------------------------------------------------------------------
@@ -73,7 +73,7 @@ def main(control_fd: int, lock_fd: int | None = None) -> None:
     for fd in (control_fd, lock_fd):
         if fd is not None:
             os.set_inheritable(fd, False)
-    for signum in _NOT_FOR_US:
+    for signum in _IGNORED_SIGNALS:
         signal.signal(signum, signal.SIG_IGN)
     _prctl(_PR_SET_CHILD_SUBREAPER, 1)
     gc.collect()
@@ -86,15 +86,15 @@ def main(control_fd: int, lock_fd: int | None = None) -> None:
 
 
 def _serve(control: socket, keepers: set[int]) -> None:
-    deaths = _wake_at_deaths()
+    sigchld = _sigchld_pipe()
     poll = select.poll()
     poll.register(control.fileno(), select.POLLIN)
-    poll.register(deaths, select.POLLIN)
+    poll.register(sigchld, select.POLLIN)
     while True:
         ready = {fd for fd, _ in poll.poll()}
-        if deaths in ready:
-            os.read(deaths, 4096)
-            _bury(keepers)
+        if sigchld in ready:
+            os.read(sigchld, 4096)
+            _reap_keepers(keepers)
         if control.fileno() in ready:
             message, ancillary, _, _ = control.recvmsg(1, CMSG_LEN(4))
             if not message:
@@ -103,30 +103,30 @@ def _serve(control: socket, keepers: set[int]) -> None:
             for _, _, rights in ancillary:
                 channel = int.from_bytes(rights[:4], sys.byteorder)
                 os.set_inheritable(channel, False)  # a job must not speak to the node in its keeper's name
-                keepers |= _fork_keeper(channel, control, deaths)
+                keepers |= _fork_keeper(channel, control, sigchld)
                 os.close(channel)
 
 
-def _fork_keeper(channel: int, control: socket, deaths: int) -> set[int]:
+def _fork_keeper(channel: int, control: socket, sigchld: int) -> set[int]:
     try:
         pid = os.fork()
     except OSError as error:
-        _tell(channel, _not_started(error))
+        _report(channel, _not_started(error))
         return set()
     if pid:
         return {pid}
     try:
         # If the control socket stayed open here, the node would not notice the guard's death.
         control.close()
-        os.close(deaths)
-        keep(channel)
+        os.close(sigchld)
+        run_keeper(channel)
     except OSError as error:
         sys.stderr.write(f"slimjobs: lost an attempt: {error}\n")
     finally:
         os._exit(0)
 
 
-def _bury(keepers: set[int]) -> None:
+def _reap_keepers(keepers: set[int]) -> None:
     """Reap children, and kill the processes that were adopted because their keeper is gone."""
     for pid, _ in _reaped():
         keepers.discard(pid)
@@ -137,11 +137,11 @@ def _bury(keepers: set[int]) -> None:
 # A keeper -------------------------------------------------------------------------------------------------------------
 
 
-def keep(channel: int) -> None:
+def run_keeper(channel: int) -> None:
     """Run one attempt: read the request, start the process, keep its output, report its end, leave nothing running."""
     os.setsid()  # a signal to the guard's group must not take the keepers with it
     _prctl(_PR_SET_CHILD_SUBREAPER, 1)
-    deaths = _wake_at_deaths()
+    sigchld = _sigchld_pipe()
     request = _receive_request(channel)
     if request is None:
         return
@@ -151,13 +151,13 @@ def keep(channel: int) -> None:
         pid, pipe = _start(argv, environment)
     except OSError as error:
         output.write(b"slimjobs: cannot start %s: %s\n" % (argv[0], os.fsencode(error.strerror or repr(error))))
-        _tell(channel, _not_started(error))
+        _report(channel, _not_started(error))
         return
-    _tell(channel, b"started %d" % pid)
-    status = Keeper(channel, pid, pipe, output).supervise(deaths)
+    _report(channel, b"started %d" % pid)
+    status = Keeper(channel, pid, pipe, output).supervise(sigchld)
     if status is not None:
         code = os.waitstatus_to_exitcode(status)
-        _tell(channel, b"ended %d" % (code if code >= 0 else 128 - code))
+        _report(channel, b"ended %d" % (code if code >= 0 else 128 - code))
 
 
 class Keeper:
@@ -168,32 +168,32 @@ class Keeper:
         self._pid = pid
         self._pipe = pipe
         self._output = output
-        self._asked = False
+        self._wants_output = False
 
-    def supervise(self, deaths: int) -> int | None:
+    def supervise(self, sigchld: int) -> int | None:
         """The process's wait status once nothing of it is left, or None if the node is gone (and nothing is left)."""
         poll = select.poll()
-        for fd in (self._channel, self._pipe, deaths):
+        for fd in (self._channel, self._pipe, sigchld):
             poll.register(fd, select.POLLIN)
         while True:
             ready = {fd for fd, _ in poll.poll()}
-            if self._pipe in ready and not self._keep_some():
+            if self._pipe in ready and not self._copy_output():
                 poll.unregister(self._pipe)
-            if self._channel in ready and not self._obey():
-                _end_descendants()
+            if self._channel in ready and not self._handle_commands():
+                _kill_descendants()
                 return None
-            if self._asked and self._output.grown:
-                self._asked = self._output.grown = False
-                _tell(self._channel, b"output")
-            if deaths in ready:
-                os.read(deaths, 4096)
+            if self._wants_output and self._output.has_new_output:
+                self._wants_output = self._output.has_new_output = False
+                _report(self._channel, b"output")
+            if sigchld in ready:
+                os.read(sigchld, 4096)
                 status = dict(_reaped()).get(self._pid)
                 if status is not None:
-                    _end_descendants()
+                    _kill_descendants()
                     self._drain()
                     return status
 
-    def _obey(self) -> bool:
+    def _handle_commands(self) -> bool:
         """Carry out the node's commands. False if the channel has ended, which is the order to kill everything."""
         try:
             commands = os.read(self._channel, 256)
@@ -204,10 +204,10 @@ class Keeper:
             _kill(_descendants())
         elif TERMINATE in commands:
             _kill_group(self._pid, signal.SIGTERM)
-        self._asked = self._asked or NOTIFY_OUTPUT in commands
+        self._wants_output = self._wants_output or NOTIFY_OUTPUT in commands
         return bool(commands)
 
-    def _keep_some(self) -> bool:
+    def _copy_output(self) -> bool:
         """Keep what waits in the pipe. False at its end."""
         try:
             chunk = os.read(self._pipe, _READ_BYTES)
@@ -247,12 +247,12 @@ def _receive(channel: int, size: int) -> bytes:
     received = bytearray()
     while len(received) < size:
         try:
-            piece = os.read(channel, size - len(received))
+            chunk = os.read(channel, size - len(received))
         except ConnectionResetError:
             return b""
-        if not piece:
+        if not chunk:
             return b""
-        received += piece
+        received += chunk
     return bytes(received)
 
 
@@ -262,7 +262,7 @@ def _start(argv: list[bytes], environment: dict[bytes, bytes]) -> tuple[int, int
     failure, failed = os.pipe()  # a successful exec closes it, and nothing was written
     pid = os.fork()
     if pid == 0:
-        _become(argv, environment, output, failed)
+        _exec(argv, environment, output, failed)
     os.close(output)
     os.close(failed)
     number = os.read(failure, 16)
@@ -274,12 +274,12 @@ def _start(argv: list[bytes], environment: dict[bytes, bytes]) -> tuple[int, int
     return pid, pipe
 
 
-def _become(argv: list[bytes], environment: dict[bytes, bytes], output: int, failed: int) -> None:
+def _exec(argv: list[bytes], environment: dict[bytes, bytes], output: int, failed: int) -> None:
     """In the forked child: execute the program, or report the error and exit."""
     try:
         os.setsid()
         _prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-        for signum in _RESET:
+        for signum in _RESET_SIGNALS:
             signal.signal(signum, signal.SIG_DFL)
         null = os.open(os.devnull, os.O_RDONLY)
         for source, target in ((null, 0), (output, 1), (output, 2)):
@@ -291,7 +291,7 @@ def _become(argv: list[bytes], environment: dict[bytes, bytes], output: int, fai
         os._exit(NOT_STARTED)
 
 
-def _tell(channel: int, line: bytes) -> None:
+def _report(channel: int, line: bytes) -> None:
     # An error here needs no handling: the end of the channel tells whoever waits on it.
     with contextlib.suppress(OSError):
         os.write(channel, line + b"\n")
@@ -306,14 +306,14 @@ class OutputRing:
     """The file that keeps the first and the last half of at most `limit` bytes of output. `outputs.py` reads it."""
 
     def __init__(self, path: bytes, limit: int) -> None:
-        self.grown = False
+        self.has_new_output = False
         self._written = 0
         self._head_bytes = limit // 2
         self._ring_bytes = limit - self._head_bytes
         # If the disk is full, the job goes on without its output.
         try:
             self._fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-            self._put(0, self._head_bytes, self._ring_bytes, 0, 0)
+            self._write_header(0, self._head_bytes, self._ring_bytes, 0, 0)
         except OSError:
             self._fd = -1
 
@@ -328,31 +328,31 @@ class OutputRing:
         reserved = self._written + len(chunk)
         with contextlib.suppress(OSError):
             if reserved > self._head_bytes + self._ring_bytes:
-                self._put(16, reserved)
-            self._put_down(chunk)
-            self._put(16, reserved, reserved)
+                self._write_header(16, reserved)
+            self._write_chunk(chunk)
+            self._write_header(16, reserved, reserved)
             self._written = reserved
-            self.grown = True
+            self.has_new_output = True
 
-    def _put(self, offset: int, *numbers: int) -> None:
+    def _write_header(self, offset: int, *numbers: int) -> None:
         os.pwrite(self._fd, b"".join(number.to_bytes(8, "big") for number in numbers), offset)
 
-    def _put_down(self, chunk: bytes) -> None:
+    def _write_chunk(self, chunk: bytes) -> None:
         position, rest = self._written, memoryview(chunk)
         while rest:
             if position < self._head_bytes:
-                place, room = position, self._head_bytes - position
+                offset, space = position, self._head_bytes - position
             else:
-                turn = (position - self._head_bytes) % self._ring_bytes
-                place, room = self._head_bytes + turn, self._ring_bytes - turn
-            put = os.pwrite(self._fd, rest[:room], OUTPUT_HEADER_BYTES + place)
-            position, rest = position + put, rest[put:]
+                ring_offset = (position - self._head_bytes) % self._ring_bytes
+                offset, space = self._head_bytes + ring_offset, self._ring_bytes - ring_offset
+            count = os.pwrite(self._fd, rest[:space], OUTPUT_HEADER_BYTES + offset)
+            position, rest = position + count, rest[count:]
 
 
 # Processes ------------------------------------------------------------------------------------------------------------
 
 
-def _wake_at_deaths() -> int:
+def _sigchld_pipe() -> int:
     """A descriptor that becomes readable when a child of this process has ended."""
     reader, writer = os.pipe()
     os.set_blocking(writer, False)
@@ -378,7 +378,7 @@ def _reaped() -> Iterator[tuple[int, int]]:
         yield pid, status
 
 
-def _end_descendants() -> None:
+def _kill_descendants() -> None:
     """Kill everything below this process, at any depth, until nothing is left. Orphans become its own children."""
     while _has_children():
         _kill(_descendants())
@@ -388,9 +388,9 @@ def _end_descendants() -> None:
 def _descendants() -> set[int]:
     found: set[int] = set()
     parents = _parents()
-    wave = {os.getpid()}
-    while wave := {pid for pid, parent in parents.items() if parent in wave}:
-        found |= wave
+    generation = {os.getpid()}
+    while generation := {pid for pid, parent in parents.items() if parent in generation}:
+        found |= generation
     return found
 
 

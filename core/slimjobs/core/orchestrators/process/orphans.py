@@ -26,7 +26,7 @@ SERVICE_OUTPUT: Final = "SLIMFAAS_SERVICE_OUTPUT"
 _GUARD_COMMAND: Final = b"\nimport guard\nguard.main("
 """Part of the command line of a guard and its keepers (`attempts.py`). Other releases look for it too."""
 
-_LOOK_AGAIN_SECONDS: Final = 0.005
+_POLL_SECONDS: Final = 0.005
 
 Mark = Callable[[bytes], bool]
 """Whether a variable, as NAME=value, marks a process."""
@@ -61,7 +61,7 @@ def kill_orphans(mark: Mark) -> None:
         for pid in pids:
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.kill(pid, signal.SIGKILL)
-        time.sleep(_LOOK_AGAIN_SECONDS)
+        time.sleep(_POLL_SECONDS)
 
 
 def _orphans(mark: Mark) -> list[int]:
@@ -71,7 +71,7 @@ def _orphans(mark: Mark) -> list[int]:
     own = os.getpid()
     lineage = {own, *_ancestors(own)}
     adopters = lineage if lineage.isdisjoint(marked) else set()
-    return [pid for pid in marked if not any(each not in adopters and _keeps(each) for each in _ancestors(pid))]
+    return [pid for pid in marked if not any(each not in adopters and _is_keeper(each) for each in _ancestors(pid))]
 
 
 def _environment(pid: int) -> list[bytes]:
@@ -82,7 +82,7 @@ def _environment(pid: int) -> list[bytes]:
         return []
 
 
-def _keeps(pid: int) -> bool:
+def _is_keeper(pid: int) -> bool:
     """Whether this is a keeper, or another runner's guard. Our own guard has adopted only orphans."""
     return _GUARD_COMMAND in _read(pid, "cmdline") and _parent(pid) != os.getpid()
 

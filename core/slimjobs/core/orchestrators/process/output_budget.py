@@ -28,7 +28,7 @@ class OutputBudget:
     def __init__(self, max_bytes: int, volume: Callable[[], Volume]) -> None:
         self._max_bytes = max_bytes
         self._volume = volume
-        self._promised_bytes = 0
+        self._reserved_bytes = 0
 
     @asynccontextmanager
     async def allowance(self) -> AsyncIterator[int]:
@@ -37,10 +37,10 @@ class OutputBudget:
             free = (await trio.to_thread.run_sync(self._volume)).free
         except OSError:  # the attempt's own writes report a disk that fails
             free = 0
-        share = (free - KEPT_FREE_BYTES - self._promised_bytes) // SHARE
+        share = (free - KEPT_FREE_BYTES - self._reserved_bytes) // SHARE
         limit = min(self._max_bytes, max(MIN_OUTPUT_BYTES, share))
-        self._promised_bytes += limit
+        self._reserved_bytes += limit
         try:
             yield limit
         finally:
-            self._promised_bytes -= limit
+            self._reserved_bytes -= limit

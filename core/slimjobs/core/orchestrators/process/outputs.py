@@ -17,7 +17,7 @@ from slimjobs.core.orchestrators.ports import OutputMissing
 from slimjobs.core.orchestrators.process.attempts import Attempt
 from slimjobs.core.orchestrators.process.guard import OUTPUT_HEADER_BYTES
 
-_PIECE_BYTES: Final = 65536
+_CHUNK_BYTES: Final = 65536
 
 
 class Extent(NamedTuple):
@@ -45,7 +45,9 @@ class OutputFile:
     def extent(self) -> Extent:
         """The extent now. All zero before the keeper has written the header."""
         header = os.pread(self._fd, OUTPUT_HEADER_BYTES, 0).ljust(OUTPUT_HEADER_BYTES, b"\0")
-        return Extent(*(int.from_bytes(header[place : place + 8], "big") for place in range(0, OUTPUT_HEADER_BYTES, 8)))
+        return Extent(
+            *(int.from_bytes(header[offset : offset + 8], "big") for offset in range(0, OUTPUT_HEADER_BYTES, 8))
+        )
 
     def read_chunk(self, position: int) -> tuple[bytes, int]:
         """Some bytes from this position, and the position after them. No bytes at the end.
@@ -58,43 +60,43 @@ class OutputFile:
         if position >= extent.written:
             return b"", position
         if position < extent.oldest:
-            return _left_out(extent.oldest - position), extent.oldest
-        turn = (position - extent.head) % extent.ring
-        size = min(extent.ring - turn, extent.written - position)
-        found = self._read(position, size, extent.head + turn)
+            return _omission_marker(extent.oldest - position), extent.oldest
+        ring_offset = (position - extent.head) % extent.ring
+        size = min(extent.ring - ring_offset, extent.written - position)
+        found = self._read(position, size, extent.head + ring_offset)
         after = self.extent()
         if position < after.oldest:  # overwritten during the read; skip half a ring, or it would happen again at once
             ahead = after.reserved - after.ring // 2
-            return _left_out(ahead - position), ahead
+            return _omission_marker(ahead - position), ahead
         return found
 
     def tail(self, lines: int) -> int:
         """The position where the last `lines` lines begin."""
         extent = self.extent()
         # A line feed at the very end begins no further line.
-        wanted = lines
-        if wanted == 0:
+        remaining = lines
+        if remaining == 0:
             return extent.written
         for low, high in _windows_backwards(extent, max(0, extent.written - 1)):
             text = self._between(low, high)
-            place = len(text)
-            while (place := text.rfind(b"\n", 0, place)) >= 0:
-                wanted -= 1
-                if wanted == 0:
-                    return low + place + 1
+            offset = len(text)
+            while (offset := text.rfind(b"\n", 0, offset)) >= 0:
+                remaining -= 1
+                if remaining == 0:
+                    return low + offset + 1
         return 0
 
     def _between(self, low: int, high: int) -> bytes:
         text = b""
         while low < high:
-            piece, low = self.read_chunk(low)
-            if not piece:
+            chunk, low = self.read_chunk(low)
+            if not chunk:
                 break
-            text += piece
+            text += chunk
         return text[: len(text) - max(0, low - high)]
 
-    def _read(self, position: int, size: int, place: int) -> tuple[bytes, int]:
-        found = os.pread(self._fd, min(size, _PIECE_BYTES), OUTPUT_HEADER_BYTES + place)
+    def _read(self, position: int, size: int, offset: int) -> tuple[bytes, int]:
+        found = os.pread(self._fd, min(size, _CHUNK_BYTES), OUTPUT_HEADER_BYTES + offset)
         return found, position + len(found)
 
 
@@ -141,9 +143,9 @@ class OutputStream(AsyncIterator[bytes]):
         while True:
             # Checked before the read, so that nothing written in between is missed.
             ended = self._live is None or self._live.ended
-            piece = await trio.to_thread.run_sync(self._read)
-            if piece:
-                return piece
+            chunk = await trio.to_thread.run_sync(self._read)
+            if chunk:
+                return chunk
             if ended or self._live is None or not self._follow:
                 raise StopAsyncIteration
             await self._live.wait_for_output()
@@ -154,8 +156,8 @@ class OutputStream(AsyncIterator[bytes]):
         assert self._file is not None
         if not self._follow and self._position >= self._end:
             return b""
-        piece, self._position = self._file.read_chunk(self._position)
-        return piece
+        chunk, self._position = self._file.read_chunk(self._position)
+        return chunk
 
     def _open(self) -> bool:
         """Open the file for the first read. False if the attempt has only just begun and has written nothing yet."""
@@ -172,7 +174,7 @@ class OutputStream(AsyncIterator[bytes]):
         return True
 
 
-def _left_out(count: int) -> bytes:
+def _omission_marker(count: int) -> bytes:
     return b"\n[... %d bytes left out ...]\n" % count
 
 
@@ -180,6 +182,6 @@ def _windows_backwards(extent: Extent, end: int) -> list[tuple[int, int]]:
     """What is kept of the bytes before `end`, in windows, the last one first."""
     windows = []
     for low, high in ((extent.oldest, end), (0, min(extent.head, end))):
-        for edge in range(high, low, -_PIECE_BYTES):
-            windows.append((max(low, edge - _PIECE_BYTES), edge))
+        for edge in range(high, low, -_CHUNK_BYTES):
+            windows.append((max(low, edge - _CHUNK_BYTES), edge))
     return windows

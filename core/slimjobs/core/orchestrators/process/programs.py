@@ -46,14 +46,14 @@ def program(job: Job) -> Program:
 def environment(run: RunObject, node: Mapping[str, str]) -> dict[str, str]:
     """An attempt's whole environment: PATH and HOME, the job's own variables, and the run's identity, which wins."""
     return {
-        **minimal(node),
+        **base_environment(node),
         **dict(run.program.environment),
         "SLIMFAAS_JOB_ID": run_id_text(run.run),
         "SLIMFAAS_JOB_PATH": run.path,
     }
 
 
-def minimal(node: Mapping[str, str]) -> dict[str, str]:
+def base_environment(node: Mapping[str, str]) -> dict[str, str]:
     """All that a process gets of the node's environment."""
     return {"PATH": node.get("PATH", os.defpath), "HOME": node.get("HOME", "/")}
 

@@ -20,7 +20,7 @@ from slimjobs.core.orchestrators.process.attempts import Attempt
 from slimjobs.core.orchestrators.process.orphans import SERVICE_OUTPUT, kill_orphans, service_mark
 from slimjobs.core.orchestrators.process.outputs import OutputFile
 from slimjobs.core.orchestrators.process.port_probe import ProbeBackoff, is_listening
-from slimjobs.core.orchestrators.process.programs import minimal
+from slimjobs.core.orchestrators.process.programs import base_environment
 from slimjobs.core.orchestrators.process.run_drivers import RunnerContext
 from slimjobs.core.orchestrators.process.services import (
     ServiceState,
@@ -31,118 +31,118 @@ from slimjobs.core.orchestrators.process.services import (
     started,
 )
 from slimjobs.core.orchestrators.process.states import KEEPER_LOST, Exit
-from slimjobs.core.retries import MAX_BACKOFF_SECONDS, backoff
+from slimjobs.core.retries import MAX_BACKOFF_FACTOR, backoff
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.runner")
 
-_LAST_WORDS: Final = 200
+_MAX_LAST_LINE_LENGTH: Final = 200
 
 Step = Callable[[ServiceState], ServiceState]
 
 
 class Replica:
-    """Runs one place of a service. `kept` returns the service as it is wanted, `change` reports what happened here."""
+    """Runs one place of a service. `state` returns the service as it is wanted, `change` reports what happened here."""
 
     def __init__(
         self,
-        at: RunnerContext,
-        place: int,
+        context: RunnerContext,
+        ordinal: int,
         output: Path,
-        kept: Callable[[], ServiceState | None],
+        state: Callable[[], ServiceState | None],
         change: Callable[[Step], None],
     ) -> None:
-        self._at = at
-        self._place = place
+        self._context = context
+        self._ordinal = ordinal
         self._output = output
-        self._kept = kept
+        self._state = state
         self._change = change
-        self._serves: Service | None = None
-        self._relieved = trio.Event()
+        self._service: Service | None = None
+        self._stopping = trio.Event()
 
     def notify(self) -> None:
         """The service has changed: end the process that runs here, unless it is still wanted."""
-        wanted = self._wanted()
-        if self._serves is None or wanted is None or not same_program(wanted, self._serves):
-            self._relieved.set()
+        desired = self._desired()
+        if self._service is None or desired is None or not same_program(desired, self._service):
+            self._stopping.set()
 
     async def run(self) -> None:
         """Run what is wanted here until nothing is. Returns when nothing of it is left."""
-        while (wanted := self._wanted()) is not None:
-            self._serves, self._relieved = wanted, trio.Event()
-            await self._serve(wanted)
+        while (desired := self._desired()) is not None:
+            self._service, self._stopping = desired, trio.Event()
+            await self._serve(desired)
 
-    def _wanted(self) -> Service | None:
-        kept = self._kept()
-        if kept is None or self._place >= kept.replicas or self._at.closing.is_set():
+    def _desired(self) -> Service | None:
+        state = self._state()
+        if state is None or self._ordinal >= state.replicas or self._context.closing.is_set():
             return None
-        return kept.declared
+        return state.declared
 
     async def _serve(self, service: Service) -> None:
         """Run one process after another until this program is no longer wanted here."""
         failures = 0
-        while await self._may_begin(service.ready_port):
+        while await self._wait_for_port(service.ready_port):
             began = trio.current_time()
             await self._run_process(service)
             if self._lasted(trio.current_time() - began):
                 failures = 0
-            await self._pause(backoff(failures, self._at.settings.backoff_seconds) if failures else 0)
+            await self._pause(backoff(failures, self._context.settings.backoff_seconds) if failures else 0)
             failures += 1
 
     def _lasted(self, seconds: float) -> bool:
-        return seconds >= MAX_BACKOFF_SECONDS * self._at.settings.backoff_seconds
+        return seconds >= MAX_BACKOFF_FACTOR * self._context.settings.backoff_seconds
 
     # Something that answers before any process of ours runs is a stranger, and would be mistaken for the service.
-    async def _may_begin(self, port: int) -> bool:
+    async def _wait_for_port(self, port: int) -> bool:
         """Wait until the port is free, or used by another replica. False if this is no longer wanted."""
-        pauses = ProbeBackoff()
-        while not self._relieved.is_set():
-            kept = self._kept()
-            if (kept is not None and kept.running) or not await is_listening(port):
+        backoff = ProbeBackoff()
+        while not self._stopping.is_set():
+            state = self._state()
+            if (state is not None and state.running) or not await is_listening(port):
                 break
-            self._tell(lambda kept: blocked(kept, f"port {port} is taken by another process"))
-            await self._pause(pauses.next_seconds())
-        return not self._relieved.is_set()
+            self._report(lambda state: blocked(state, f"port {port} is taken by another process"))
+            await self._pause(backoff.next_seconds())
+        return not self._stopping.is_set()
 
     async def _run_process(self, service: Service) -> None:
         """Run one process until nothing of it is left."""
-        self._tell(lambda kept: started(kept, self._place))
-        variables = {**minimal(os.environ), SERVICE_OUTPUT: os.fspath(self._output)}
-        attempt = Attempt(self._place, self._output, self._at.outputs.max_bytes, service.command, variables)
+        self._report(lambda state: started(state, self._ordinal))
+        variables = {**base_environment(os.environ), SERVICE_OUTPUT: os.fspath(self._output)}
+        attempt = Attempt(self._ordinal, self._output, self._context.outputs.max_bytes, service.command, variables)
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._end_when_relieved, attempt)
-            exit = await attempt.run(self._at.guard)
+            nursery.start_soon(self._terminate_on_stop, attempt)
+            exit = await attempt.run(self._context.guard)
             nursery.cancel_scope.cancel()
-        if not self._relieved.is_set():
-            await self._lose(exit)
+        if not self._stopping.is_set():
+            await self._report_exit(exit)
         if exit is KEEPER_LOST:
             await trio.to_thread.run_sync(kill_orphans, service_mark(self._output))
 
-    async def _end_when_relieved(self, attempt: Attempt) -> None:
-        await self._relieved.wait()
-        await self._at.end(attempt)
+    async def _terminate_on_stop(self, attempt: Attempt) -> None:
+        await self._stopping.wait()
+        await self._context.terminate(attempt)
 
-    async def _lose(self, exit: Exit) -> None:
+    async def _report_exit(self, exit: Exit) -> None:
         """Report that a process has ended that was to stay."""
-        last_words = await trio.to_thread.run_sync(_last_words, self._output)
-        trouble = exit_message(exit, last_words)
-        self._tell(lambda kept: ended(kept, self._place, trouble))
-        _log.warning("a service's process ended", output=str(self._output), reason=trouble, last_words=last_words)
+        last_line = await trio.to_thread.run_sync(_last_line, self._output)
+        error = exit_message(exit, last_line)
+        self._report(lambda state: ended(state, self._ordinal, error))
+        _log.warning("a service's process ended", output=str(self._output), reason=error, last_words=last_line)
 
-    def _tell(self, step: Step) -> None:
+    def _report(self, step: Step) -> None:
         """Report what has happened, unless this is no longer wanted."""
-        if not self._relieved.is_set():
+        if not self._stopping.is_set():
             self._change(step)
 
     async def _pause(self, seconds: float) -> None:
         with trio.move_on_after(seconds):
-            await self._relieved.wait()
+            await self._stopping.wait()
 
 
-def _last_words(output: Path) -> str:
+def _last_line(output: Path) -> str:
     """The last line of an output. Empty if there is none."""
     try:
         file = OutputFile(output)
     except OSError:
         return ""
     line, _ = file.read_chunk(file.tail(1))
-    return line.decode(errors="replace").strip()[-_LAST_WORDS:]
+    return line.decode(errors="replace").strip()[-_MAX_LAST_LINE_LENGTH:]

@@ -36,7 +36,7 @@ from slimjobs.core.orchestrators.process.store import ObjectStore, Step
 
 _log = structlog.get_logger(__name__)
 
-_DISK_AGAIN_SECONDS: Final = 1.0
+_DISK_RETRY_SECONDS: Final = 1.0
 # A node ends within 5 s of its SIGTERM. This much of it is for jobs to end by themselves.
 _CLOSING_GRACE_SECONDS: Final = 1.5
 
@@ -68,7 +68,7 @@ class RunnerContext:
             await trio.to_thread.run_sync(self.outputs.remove, uid, [attempt.number for attempt in run.attempts])
         return run is not None
 
-    async def end(self, attempt: Attempt) -> None:
+    async def terminate(self, attempt: Attempt) -> None:
         """Send SIGTERM, then SIGKILL after the grace period, which is short once the node closes."""
         attempt.terminate()
         grace_seconds = self.settings.grace_seconds
@@ -82,13 +82,13 @@ class RunDriver:
     """Drives one object. See the module."""
 
     def __init__(self, context: RunnerContext, name: str, uid: str) -> None:
-        self._at = context
+        self._context = context
         self._name = name
         self._uid = uid
         self._interrupted = trio.Event()
         self._overdue = False
         self._due: dict[int, float] = {}
-        self._refusal = ""
+        self._disk_error = ""
         self.attempt: Attempt | None = None
 
     def interrupt(self) -> None:
@@ -97,95 +97,97 @@ class RunDriver:
 
     async def run(self) -> None:
         """Drive the object until it has ended or is removed, or the node closes."""
-        while (run := self._at.store.get(self._name, self._uid)) is not None and not self._at.closing.is_set():
+        while (
+            run := self._context.store.get(self._name, self._uid)
+        ) is not None and not self._context.closing.is_set():
             self._restart_future_waits(run)
             if run.running:  # started by a former node
-                await self._end_orphans(run)
-                await self._conclude(NODE_LOST)
+                await self._kill_orphans(run)
+                await self._record_exit(NODE_LOST)
             elif run.ending:
                 await self._remove()
             elif run.stage not in ACTIVE:
                 return
             elif self._passed(run.deadline_ms):
-                await self._insist(lambda run: deadline_exceeded(run, self._at.now_ms()))
+                await self._persist(lambda run: deadline_exceeded(run, self._context.now_ms()))
             elif run.next_attempt_at_ms is not None and not self._passed(run.next_attempt_at_ms):
                 await self._wait(
                     min(run.next_attempt_at_ms, run.deadline_ms or run.next_attempt_at_ms, key=self._due_at)
                 )
             else:
-                async with self._at.output_budget.allowance() as max_output_bytes:
+                async with self._context.output_budget.allowance() as max_output_bytes:
                     await self._attempt(run, max_output_bytes)
 
     async def _attempt(self, run: RunObject, max_output_bytes: int) -> None:
-        outputs, number = self._at.outputs, run.last_attempt + 1
+        outputs, number = self._context.outputs, run.last_attempt + 1
         path, variables = outputs.path(run.uid, number), environment(run, os.environ)
         self.attempt = attempt = Attempt(number, path, max_output_bytes, run.program.command, variables)
-        begun = await self._insist(lambda run: attempt_started(run, self._at.now_ms()))
-        if begun is not None and begun.running:  # else it was deleted meanwhile
+        started = await self._persist(lambda run: attempt_started(run, self._context.now_ms()))
+        if started is not None and started.running:  # else it was deleted meanwhile
             await self._remove_output(run.uid, number - KEPT_ATTEMPTS)
-            await self._attend(attempt, begun)
+            await self._supervise(attempt, started)
         self.attempt = None
 
-    async def _attend(self, attempt: Attempt, run: RunObject) -> None:
+    async def _supervise(self, attempt: Attempt, run: RunObject) -> None:
         self._overdue = False
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._stop_when_due, attempt, run)
-            exit = await attempt.run(self._at.guard)
+            exit = await attempt.run(self._context.guard)
             nursery.cancel_scope.cancel()
         if exit is KEEPER_LOST:
-            await self._end_orphans(run)
+            await self._kill_orphans(run)
         # While the node closes, only success is recorded. The next node finds any other attempt, and counts it as lost.
-        if exit.succeeded or not self._at.closing.is_set():
-            await self._conclude(exit)
+        if exit.succeeded or not self._context.closing.is_set():
+            await self._record_exit(exit)
 
     async def _stop_when_due(self, attempt: Attempt, run: RunObject) -> None:
         """Stop the attempt when the object is to be removed, its deadline has passed, or the node closes."""
         await self._wait(run.deadline_ms)
         self._overdue = not self._interrupted.is_set()
-        await self._at.end(attempt)
+        await self._context.terminate(attempt)
 
-    async def _conclude(self, exit: Exit) -> None:
+    async def _record_exit(self, exit: Exit) -> None:
         """Record how the attempt ended, which decides what follows."""
-        now_ms, backoff_seconds = self._at.now_ms(), self._at.settings.backoff_seconds
+        now_ms, backoff_seconds = self._context.now_ms(), self._context.settings.backoff_seconds
         if self._overdue:
-            await self._insist(lambda run: deadline_exceeded(run, now_ms, exit.code))
+            await self._persist(lambda run: deadline_exceeded(run, now_ms, exit.code))
         else:
-            await self._insist(lambda run: attempt_ended(run, exit, now_ms, backoff_seconds))
+            await self._persist(lambda run: attempt_ended(run, exit, now_ms, backoff_seconds))
 
     async def _remove(self) -> None:
         try:
-            await self._at.remove(self._name, self._uid)
+            await self._context.remove(self._name, self._uid)
         except OSError as error:
-            await self._disk_refused(error)
+            await self._on_disk_error(error)
 
-    async def _end_orphans(self, run: RunObject) -> None:
+    async def _kill_orphans(self, run: RunObject) -> None:
         """Kill whatever is left of a lost attempt, before another one may start."""
         while True:
             try:
                 return await trio.to_thread.run_sync(kill_orphans, run_mark(run.run))
             except OSError as error:
-                await self._disk_refused(error)
+                await self._on_disk_error(error)
 
     async def _remove_output(self, uid: str, attempt: int) -> None:
         """Remove the output of an old attempt. If the disk refuses, it is removed with the object."""
         try:
-            await trio.to_thread.run_sync(self._at.outputs.remove, uid, [attempt])
+            await trio.to_thread.run_sync(self._context.outputs.remove, uid, [attempt])
         except OSError as error:
             _log.warning("an old output could not be removed", name=self._name, attempt=attempt, error=str(error))
 
-    async def _insist(self, step: Step) -> RunObject | None:
+    async def _persist(self, step: Step) -> RunObject | None:
         """Apply a step, retrying for as long as the disk refuses: it records what has already happened."""
         while True:
             try:
-                return await self._at.store.change(self._name, self._uid, step)
+                return await self._context.store.change(self._name, self._uid, step)
             except OSError as error:
-                await self._disk_refused(error)
+                await self._on_disk_error(error)
 
-    async def _disk_refused(self, error: OSError) -> None:
-        if str(error) != self._refusal:  # a full disk is tried every second, but logged once
-            self._refusal = str(error)
-            _log.error("cannot write to the runner's disk", name=self._name, error=self._refusal)
-        await trio.sleep(_DISK_AGAIN_SECONDS)
+    async def _on_disk_error(self, error: OSError) -> None:
+        if str(error) != self._disk_error:  # a full disk is tried every second, but logged once
+            self._disk_error = str(error)
+            _log.error("cannot write to the runner's disk", name=self._name, error=self._disk_error)
+        await trio.sleep(_DISK_RETRY_SECONDS)
 
     async def _wait(self, until_ms: int | None) -> None:
         """Wait until this instant or an interruption. None: wait for an interruption only."""
@@ -199,10 +201,10 @@ class RunDriver:
         """Count a deadline or back-off from now if it began in the future: a former node's clock was ahead."""
         ended_ms = run.attempts[-1].ended_at_ms if run.attempts else None
         for began_ms, until_ms in ((run.released_at_ms, run.deadline_ms), (ended_ms, run.next_attempt_at_ms)):
-            if began_ms is not None and until_ms is not None and began_ms > self._at.now_ms():
+            if began_ms is not None and until_ms is not None and began_ms > self._context.now_ms():
                 self._due.setdefault(until_ms, trio.current_time() + (until_ms - began_ms) / 1000)
 
     # Deadlines and back-offs are durations. So a clock that is set in the meantime neither ends nor prolongs them.
     def _due_at(self, at_ms: int) -> float:
         """An instant on trio's clock, as it was when first asked for."""
-        return self._due.setdefault(at_ms, trio.current_time() + (at_ms - self._at.now_ms()) / 1000)
+        return self._due.setdefault(at_ms, trio.current_time() + (at_ms - self._context.now_ms()) / 1000)

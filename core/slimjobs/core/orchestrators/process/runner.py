@@ -104,7 +104,7 @@ class ProcessRunner:
     """The port `Orchestrator` for processes, and a host of services (`declared.Runner`). Made by `open_runner`."""
 
     def __init__(self, context: RunnerContext, services: ServiceManager, nursery: trio.Nursery) -> None:
-        self._at = context
+        self._context = context
         self._services = services
         self._nursery = nursery
         self._collector = Collector(context.remove, context.now_ms)
@@ -115,14 +115,14 @@ class ProcessRunner:
 
     async def carry_out(self, effect: Effect) -> Outcome:
         """See the port. The result is on the disk when this returns."""
-        if self._at.closing.is_set():
+        if self._context.closing.is_set():
             return Unavailable("the runner is closing")
         try:
             match effect:
                 case Create(job=job):
                     return await self._create(job)
                 case Release():
-                    return await self._change(effect, lambda run: released(run, self._at.now_ms()))
+                    return await self._change(effect, lambda run: released(run, self._context.now_ms()))
                 case Expire(ttl_seconds=ttl_seconds):
                     return await self._change(effect, lambda run: expiring(run, ttl_seconds))
                 case Delete():
@@ -134,13 +134,13 @@ class ProcessRunner:
 
     def observe(self) -> AsyncIterator[Observation]:
         """See the port. A watcher that is too slow gets a new list."""
-        return self._at.store.watch()
+        return self._context.store.watch()
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
         """The output of an attempt: head and tail if it is long. Raises `OutputMissing`. See the port."""
-        run = self._at.store.get(name, uid)
+        run = self._context.store.get(name, uid)
         if run is None:
             raise OutputMissing(f"{name} is gone, and so is its output")
         if run.last_attempt == 0:
@@ -152,9 +152,9 @@ class ProcessRunner:
                 f"{run.last_attempt}"
             )
         driver = self._drivers.get(uid)
-        attempt_now = driver.attempt if driver else None
-        live = attempt_now if attempt_now and attempt_now.number == number else None
-        return OutputStream(self._at.outputs.path(uid, number), tail_lines, live, follow)
+        current = driver.attempt if driver else None
+        live = current if current and current.number == number else None
+        return OutputStream(self._context.outputs.path(uid, number), tail_lines, live, follow)
 
     async def scale(self, effect: Scale) -> Outcome:
         """See the port `Discovery`."""
@@ -171,12 +171,12 @@ class ProcessRunner:
     def resume(self) -> None:
         """Continue what a former runner left: pursue what is active or ending, collect what has expired."""
         self._nursery.start_soon(self._collector.run)
-        for run in self._at.store:
-            self._follow_up(run)
+        for run in self._context.store:
+            self._reconcile(run)
 
     async def close(self) -> None:
         """Accept nothing more, and stop all processes within 3 s. The guard then kills what is left."""
-        self._at.closing.set()
+        self._context.closing.set()
         with trio.move_on_after(_CLOSING_SECONDS):
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._services.close)
@@ -194,7 +194,7 @@ class ProcessRunner:
     async def _create(self, job: Job) -> Outcome:
         if found := list(problems(job)):
             return Rejected("; ".join(found))
-        asked = RunObject(
+        new = RunObject(
             name=job.name,
             uid=str(uuid.uuid4()),
             cluster=job.cluster,
@@ -202,36 +202,36 @@ class ProcessRunner:
             path=job.path,
             program=program(job),
         )
-        run = await self._at.store.add(asked)
-        return Created(observed(run)) if run.uid == asked.uid else AlreadyExists(observed(run))
+        run = await self._context.store.add(new)
+        return Created(observed(run)) if run.uid == new.uid else AlreadyExists(observed(run))
 
     async def _delete(self, effect: Delete) -> Outcome:
         # What does not run is removed at once, even from a full disk. The rest is marked, and removed after its end.
-        if await self._at.remove(effect.name, effect.uid):
+        if await self._context.remove(effect.name, effect.uid):
             return Accepted()
         return await self._change(effect, deleted)
 
     async def _change(self, effect: Release | Expire | Delete, step: Step) -> Outcome:
-        run = await self._at.store.change(effect.name, effect.uid, step)
+        run = await self._context.store.change(effect.name, effect.uid, step)
         if run is None:
             return Missing()
-        self._follow_up(run)
+        self._reconcile(run)
         return Accepted()
 
-    def _follow_up(self, run: RunObject) -> None:
+    def _reconcile(self, run: RunObject) -> None:
         """Do what follows from the object's present state: start or interrupt its driver, or plan its collection."""
         if run.stage in ACTIVE or run.ending:
-            if run.uid not in self._drivers and not self._at.closing.is_set():
-                self._drivers[run.uid] = RunDriver(self._at, run.name, run.uid)
+            if run.uid not in self._drivers and not self._context.closing.is_set():
+                self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid)
                 self._nursery.start_soon(self._drive, run.name, run.uid)
             if run.ending and run.uid in self._drivers:
                 self._drivers[run.uid].interrupt()
-        self._collector.consider(run)
+        self._collector.schedule(run)
 
     async def _drive(self, name: str, uid: str) -> None:
         await self._drivers[uid].run()
         del self._drivers[uid]
         if not self._drivers:
             self._idle.set()
-        if run := self._at.store.get(name, uid):
-            self._collector.consider(run)
+        if run := self._context.store.get(name, uid):
+            self._collector.schedule(run)

@@ -20,8 +20,8 @@ from slimjobs.core.orchestrators.process.states import Exit
 class ServiceState(msgspec.Struct, frozen=True):
     """A service: its declaration, the wanted replicas, and what was found.
 
-    `running` are the places whose process runs and is to stay. `answers` is the last finding about the port, which is
-    `certain` if no process has ended since. `trouble` is what went wrong since the port last answered.
+    `running` are the places whose process runs and is to stay. `listening` is the last finding about the port, which is
+    `certain` if no process has ended since. `error` is what went wrong since the port last answered.
     """
 
     name: str
@@ -49,76 +49,76 @@ def same_program(one: Service, other: Service) -> bool:
     return (one.command, one.ready_port) == (other.command, other.ready_port)
 
 
-def redeclared(kept: ServiceState, declared: Service, version: str) -> ServiceState:
+def redeclared(state: ServiceState, declared: Service, version: str) -> ServiceState:
     """Replace the declaration. Processes of another program no longer count. The same declaration changes nothing."""
-    if declared == kept.declared:
-        return kept
-    changed = msgspec.structs.replace(kept, declared=declared, version=version)
-    return changed if same_program(declared, kept.declared) else _without_processes(changed)
+    if declared == state.declared:
+        return state
+    changed = msgspec.structs.replace(state, declared=declared, version=version)
+    return changed if same_program(declared, state.declared) else _without_processes(changed)
 
 
-def scaled(kept: ServiceState, replicas: int, version: str) -> ServiceState:
+def scaled(state: ServiceState, replicas: int, version: str) -> ServiceState:
     """Set the wanted replicas. Places beyond that no longer count. The same number changes nothing."""
-    if replicas == kept.replicas:
-        return kept
-    changed = msgspec.structs.replace(kept, replicas=replicas, version=version)
-    staying = frozenset(place for place in kept.running if place < replicas)
+    if replicas == state.replicas:
+        return state
+    changed = msgspec.structs.replace(state, replicas=replicas, version=version)
+    staying = frozenset(ordinal for ordinal in state.running if ordinal < replicas)
     if not staying:
         return _without_processes(changed)
-    return msgspec.structs.replace(changed, running=staying, certain=kept.certain and staying == kept.running)
+    return msgspec.structs.replace(changed, running=staying, certain=state.certain and staying == state.running)
 
 
-def started(kept: ServiceState, place: int) -> ServiceState:
+def started(state: ServiceState, ordinal: int) -> ServiceState:
     """A process was started at this place."""
-    return msgspec.structs.replace(kept, running=kept.running | {place})
+    return msgspec.structs.replace(state, running=state.running | {ordinal})
 
 
-def ended(kept: ServiceState, place: int, trouble: str) -> ServiceState:
+def ended(state: ServiceState, ordinal: int, error: str) -> ServiceState:
     """The process at this place has ended, though it was to stay. Whether the others answer has to be checked."""
-    others = kept.running - {place}
+    others = state.running - {ordinal}
     return msgspec.structs.replace(
-        kept, running=others, listening=kept.listening and bool(others), certain=False, error=trouble
+        state, running=others, listening=state.listening and bool(others), certain=False, error=error
     )
 
 
-def blocked(kept: ServiceState, trouble: str) -> ServiceState:
+def blocked(state: ServiceState, error: str) -> ServiceState:
     """No process can be started, for this reason."""
-    return msgspec.structs.replace(kept, error=trouble)
+    return msgspec.structs.replace(state, error=error)
 
 
-def probed(kept: ServiceState, answers: bool) -> ServiceState:
+def probed(state: ServiceState, listening: bool) -> ServiceState:
     """The port was checked, and accepts connections or not."""
-    trouble = "" if answers else kept.error
-    return msgspec.structs.replace(kept, listening=answers, certain=answers, error=trouble)
+    error = "" if listening else state.error
+    return msgspec.structs.replace(state, listening=listening, certain=listening, error=error)
 
 
-def observed(kept: ServiceState) -> ObservedService:
+def observed(state: ServiceState) -> ObservedService:
     """The service as the port shows it."""
     return ObservedService(
-        name=kept.name,
-        ready=kept.ready,
-        reason="" if kept.ready else _reason(kept),
-        replicas=kept.replicas,
-        version=kept.version,
-        scaling=Scaling(kept.declared.replicas_at_start, 0, kept.declared.sleep_after_seconds),
+        name=state.name,
+        ready=state.ready,
+        reason="" if state.ready else _reason(state),
+        replicas=state.replicas,
+        version=state.version,
+        scaling=Scaling(state.declared.replicas_at_start, 0, state.declared.sleep_after_seconds),
     )
 
 
-def exit_message(exit: Exit, last_words: str) -> str:
-    """Why a process that was to stay has ended, for users. `last_words` is the last line of its output."""
+def exit_message(exit: Exit, last_line: str) -> str:
+    """Why a process that was to stay has ended, for users. `last_line` is the last line of its output."""
     if exit.reason == "StartError":
-        return f"its program cannot be started: {last_words.rpartition(': ')[2] or f'exit code {exit.code}'}"
+        return f"its program cannot be started: {last_line.rpartition(': ')[2] or f'exit code {exit.code}'}"
     if exit.code is None:
         return "its process was killed together with its guard, and is being restarted"
     return f"its process ended with exit code {exit.code}, and is being restarted"
 
 
 # Without the number of attempts or the time until the next: every change of this text is a `ServiceChanged`.
-def _reason(kept: ServiceState) -> str:
-    if not kept.replicas:
+def _reason(state: ServiceState) -> str:
+    if not state.replicas:
         return "it is scaled to 0"
-    return kept.error or f"nothing answers on port {kept.declared.ready_port} yet"
+    return state.error or f"nothing answers on port {state.declared.ready_port} yet"
 
 
-def _without_processes(kept: ServiceState) -> ServiceState:
-    return msgspec.structs.replace(kept, running=frozenset(), listening=False, certain=False, error="")
+def _without_processes(state: ServiceState) -> ServiceState:
+    return msgspec.structs.replace(state, running=frozenset(), listening=False, certain=False, error="")

@@ -19,18 +19,18 @@ BUFFER_SIZE: Final = 1000
 
 
 class Watch(AsyncIterator[Item], Generic[Item]):
-    """One watcher's view: `beginning`, a complete list, then the changes since. If it is too slow, all over again.
+    """One watcher's view: `list_marker`, a complete list, then the changes since. If it is too slow, all over again.
 
     It needs no closing: it ends with its last reference.
     """
 
-    def __init__(self, beginning: Item, list_all: Callable[[], Item]) -> None:
-        self._beginning = beginning
+    def __init__(self, list_marker: Item, list_all: Callable[[], Item]) -> None:
+        self._list_marker = list_marker
         self._list_all = list_all
         self._changes: deque[Item] = deque()
         self._list_next = True
         self._announced = False
-        self._news = trio.Event()
+        self._wakeup = trio.Event()
 
     def notify(self, change: Item) -> None:
         """Buffer a change, or note that a list is due."""
@@ -39,16 +39,16 @@ class Watch(AsyncIterator[Item], Generic[Item]):
         else:
             self._changes.clear()
             self._list_next = True
-        self._news.set()
+        self._wakeup.set()
 
     async def __anext__(self) -> Item:
         await trio.lowlevel.checkpoint()
         while not self._list_next and not self._changes:
-            self._news = trio.Event()
-            await self._news.wait()
+            self._wakeup = trio.Event()
+            await self._wakeup.wait()
         if self._list_next and not self._announced:
             self._announced = True
-            return self._beginning
+            return self._list_marker
         if self._list_next:
             self._list_next = self._announced = False
             return self._list_all()
@@ -56,16 +56,16 @@ class Watch(AsyncIterator[Item], Generic[Item]):
 
 
 class Watchers(Generic[Item]):
-    """All current watchers. Before every list, each gets `beginning`."""
+    """All current watchers. Before every list, each gets `list_marker`."""
 
-    def __init__(self, beginning: Item, list_all: Callable[[], Item]) -> None:
-        self._beginning = beginning
+    def __init__(self, list_marker: Item, list_all: Callable[[], Item]) -> None:
+        self._list_marker = list_marker
         self._list_all = list_all
         self._watches: WeakSet[Watch[Item]] = WeakSet()
 
     def watch(self) -> Watch[Item]:
         """Add a watcher."""
-        watch = Watch(self._beginning, self._list_all)
+        watch = Watch(self._list_marker, self._list_all)
         self._watches.add(watch)
         return watch
 

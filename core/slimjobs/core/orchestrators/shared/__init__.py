@@ -9,11 +9,10 @@ loopback port everybody with an account on the machine. So prefer the socket.
 
 In reading order: `protocol.py` (the messages), `address.py` (where the runner listens), `connection.py` (sends and
 receives messages), `server.py`, `handlers.py` (serves each kind of connection), `remote.py` with `calls.py` (effects)
-and `streams.py` (observations, output and services), `claim.py` (refuses a copy of a running node).
+and `streams.py` (observations, output and services), `address.py` (refuses a copy of a running node).
 """
 
-from slimjobs.core.orchestrators.shared.address import AddressTaken, Listening, listening, shown
-from slimjobs.core.orchestrators.shared.claim import claim_runner
+from slimjobs.core.orchestrators.shared.address import AddressTaken, Listening, claim_runner, listening, shown
 from slimjobs.core.orchestrators.shared.remote import RemoteRunner, open_remote
 from slimjobs.core.orchestrators.shared.server import serve_runner
 

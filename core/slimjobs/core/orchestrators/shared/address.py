@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import hashlib
 import os
 import socket
 import stat
@@ -23,7 +24,7 @@ from slimjobs.core.configuration.setting_types import LoopbackAddress, RunnerAdd
 
 BACKLOG: Final = 128
 _SOCKET_MODE: Final = 0o600
-_FOLDER_LOCK_SECONDS: Final = 1.0
+_LOCK_TIMEOUT_SECONDS: Final = 1.0
 
 
 class AddressTaken(Exception):
@@ -79,21 +80,21 @@ def _listening_on_port(address: LoopbackAddress) -> Iterator[Listening]:
 def _listening_on_file(path: Path) -> Iterator[Listening]:
     with socket.socket(socket.AF_UNIX) as raw:
         try:
-            _take_file(raw, path)
-            mine = path.stat()
+            _bind_file(raw, path)
+            bound = path.stat()
         except OSError as error:
             raise _Unusable(error.strerror or str(error)) from error
         try:
             yield trio.SocketListener(trio.socket.from_stdlib_socket(raw))
         finally:
             with suppress(FileNotFoundError):
-                if os.path.samestat(path.stat(), mine):
+                if os.path.samestat(path.stat(), bound):
                     path.unlink()
 
 
-def _take_file(raw: socket.socket, path: Path) -> None:
-    with _folder_held(path.parent):
-        _remove_dead(path)
+def _bind_file(raw: socket.socket, path: Path) -> None:
+    with _directory_lock(path.parent):
+        _remove_stale_socket(path)
         raw.bind(os.fspath(path))
         path.chmod(_SOCKET_MODE)
         # Connections are refused until here, so none was accepted before the mode was set.
@@ -101,10 +102,10 @@ def _take_file(raw: socket.socket, path: Path) -> None:
 
 
 @contextmanager
-def _folder_held(folder: Path) -> Iterator[None]:
-    descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+def _directory_lock(directory: Path) -> Iterator[None]:
+    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     try:
-        deadline = time.monotonic() + _FOLDER_LOCK_SECONDS
+        deadline = time.monotonic() + _LOCK_TIMEOUT_SECONDS
         while True:
             try:
                 fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -118,7 +119,7 @@ def _folder_held(folder: Path) -> Iterator[None]:
         os.close(descriptor)
 
 
-def _remove_dead(path: Path) -> None:
+def _remove_stale_socket(path: Path) -> None:
     """Remove the file if it is the socket of a runner that has ended."""
     try:
         mode = path.lstat().st_mode
@@ -137,7 +138,7 @@ def _remove_dead(path: Path) -> None:
 # Connecting ---------------------------------------------------------------------------------------------------------
 
 
-def unconnected(address: RunnerAddress) -> socket.socket:
+def new_socket(address: RunnerAddress) -> socket.socket:
     """A new socket of the family that this address needs."""
     return socket.socket(_family(address))
 
@@ -162,3 +163,21 @@ def _family(address: RunnerAddress) -> socket.AddressFamily:
 def _ip(address: LoopbackAddress) -> str:
     # `localhost` is not looked up: what executes programs must not depend on somebody's resolver.
     return "127.0.0.1" if address.host == "localhost" else address.host
+
+
+@contextmanager
+def claim_runner(address: RunnerAddress, incarnation: str) -> Iterator[None]:
+    """Be the only node of this incarnation at the runner during the block. Raises `AddressTaken`."""
+    runner = os.path.realpath(address.path) if isinstance(address, UnixAddress) else str(address.port)
+    digest = hashlib.blake2b(os.fsencode(f"{incarnation} {runner}"), digest_size=16).hexdigest()
+    with socket.socket(socket.AF_UNIX) as claim:
+        try:
+            claim.bind(f"\0slimjobs-{digest}")
+        except OSError as error:
+            if error.errno != errno.EADDRINUSE:
+                raise
+            raise AddressTaken(
+                f"SlimFaas__Runner: {shown(address)} is used by a running node with a copy of this data directory, and "
+                "each would delete the other's jobs. Stop that node, or give this one another runner"
+            ) from None
+        yield

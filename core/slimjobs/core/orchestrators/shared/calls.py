@@ -44,13 +44,13 @@ class _Channel:
 
     def __init__(self, connection: ClientConnection) -> None:
         self._connection = connection
-        self._speaking = trio.StrictFIFOLock()
+        self._send_lock = trio.StrictFIFOLock()
         self._calls: dict[int, _Call] = {}
 
-    async def carry_out(self, number: int, asked: bytes) -> Outcome:
+    async def carry_out(self, number: int, frame: bytes) -> Outcome:
         call = self._calls[number] = _Call()
         try:
-            await self._say(asked)
+            await self._send(frame)
             with trio.move_on_after(RESPONSE_TIMEOUT_SECONDS):
                 await call.ended.wait()
         except ConnectionLost as lost:
@@ -62,15 +62,15 @@ class _Channel:
             "the request may have arrived"
         )
 
-    async def _say(self, asked: bytes) -> None:
-        async with self._speaking:
+    async def _send(self, frame: bytes) -> None:
+        async with self._send_lock:
             try:
-                await self._connection.send_frame(asked)
+                await self._connection.send_frame(frame)
             except BaseException:  # half a frame may have been sent, after which the connection is useless
                 self._connection.close()
                 raise
 
-    async def listen(self) -> str:
+    async def receive_responses(self) -> str:
         """Hand out answers until the connection is lost. Returns why."""
         try:
             while True:
@@ -87,58 +87,58 @@ class _Channel:
             self._connection.close()
 
 
-class Calls:
+class EffectClient:
     """Requests effects. `run` keeps the connection up."""
 
     def __init__(self, address: RunnerAddress) -> None:
         self._address = address
-        self._line: _Channel | None = None
-        self._found = trio.Event()
-        self._trouble = f"the runner at {shown(address)} has not been reached yet"
+        self._channel: _Channel | None = None
+        self._connected = trio.Event()
+        self._error = f"the runner at {shown(address)} has not been reached yet"
         self._last_number = 0
 
     async def carry_out(self, effect: Effect | Scale) -> Outcome:
         """The outcome of an effect, within a bounded time. Never raises for a failure of the runner or connection."""
         self._last_number = number = self._last_number + 1
         try:
-            asked = framed(EffectRequest(number, effect))
+            frame = framed(EffectRequest(number, effect))
         except FrameTooLong as error:
             return Rejected(f"it is too large for the runner: {error}")
-        line = await self._reached()
-        if line is None:
-            return Unavailable(f"{self._trouble} (tried for {CONNECT_TIMEOUT_SECONDS:g} s)")
-        return await line.carry_out(number, asked)
+        channel = await self._wait_for_channel()
+        if channel is None:
+            return Unavailable(f"{self._error} (tried for {CONNECT_TIMEOUT_SECONDS:g} s)")
+        return await channel.carry_out(number, frame)
 
-    async def _reached(self) -> _Channel | None:
+    async def _wait_for_channel(self) -> _Channel | None:
         with trio.move_on_after(CONNECT_TIMEOUT_SECONDS):
-            while self._line is None:
-                await self._found.wait()
-        return self._line
+            while self._channel is None:
+                await self._connected.wait()
+        return self._channel
 
     async def run(self) -> None:
         """Keep a connection up for ever."""
-        pauses = ReconnectBackoff()
+        backoff = ReconnectBackoff()
         while True:
-            await pauses.wait()
+            await backoff.wait()
             try:
-                line = _Channel(await dial(self._address, ForEffects()))
+                channel = _Channel(await dial(self._address, ForEffects()))
             except ConnectionLost as lost:
-                self._troubled(str(lost))
+                self._on_error(str(lost))
                 continue
-            pauses.reset()
+            backoff.reset()
             _log.info("connected to the runner", address=shown(self._address))
-            await self._use(line)
+            await self._use(channel)
 
-    async def _use(self, line: _Channel) -> None:
+    async def _use(self, channel: _Channel) -> None:
         """Use this connection for effects until it is lost."""
-        self._line, self._trouble = line, ""
-        self._found.set()
-        self._found = trio.Event()
-        why = await line.listen()
-        self._line = None
-        self._troubled(why)
+        self._channel, self._error = channel, ""
+        self._connected.set()
+        self._connected = trio.Event()
+        reason = await channel.receive_responses()
+        self._channel = None
+        self._on_error(reason)
 
-    def _troubled(self, why: str) -> None:
-        if why != self._trouble:
-            _log.warning("cannot reach the runner", reason=why)
-        self._trouble = why
+    def _on_error(self, reason: str) -> None:
+        if reason != self._error:
+            _log.warning("cannot reach the runner", reason=reason)
+        self._error = reason

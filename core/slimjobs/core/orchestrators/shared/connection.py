@@ -12,7 +12,7 @@ import msgspec
 import trio
 
 from slimjobs.core.configuration.setting_types import RunnerAddress
-from slimjobs.core.orchestrators.shared.address import connect, shown, unconnected
+from slimjobs.core.orchestrators.shared.address import connect, new_socket, shown
 from slimjobs.core.orchestrators.shared.protocol import (
     IDLE_TIMEOUT_SECONDS,
     MAX_FRAME_BYTES,
@@ -42,21 +42,21 @@ class ConnectionLost(Exception):
 class RunnerConnection(Generic[W]):
     """Sends messages and receives those of the other side. One task may send while another receives."""
 
-    def __init__(self, stream: trio.SocketStream, decode: Callable[[bytes], W], other: str, frame_bytes: int) -> None:
+    def __init__(self, stream: trio.SocketStream, decode: Callable[[bytes], W], peer: str, frame_bytes: int) -> None:
         self._stream = stream
         self._decode = decode
-        self._other = other
+        self._peer = peer
         self._frames = FrameReader(frame_bytes)
 
     def lost(self, how: str) -> ConnectionLost:
         """The error for a connection that is useless because the other side did this."""
-        return ConnectionLost(f"{self._other} {how}")
+        return ConnectionLost(f"{self._peer} {how}")
 
-    async def send(self, word: Request | Reply) -> None:
+    async def send(self, message: Request | Reply) -> None:
         """Send a message. Raises `ConnectionLost`, also if the other side does not read, or `FrameTooLong` with nothing
         sent.
         """
-        await self.send_frame(framed(word))
+        await self.send_frame(framed(message))
 
     async def send_frame(self, frame: bytes) -> None:
         """Send a message that is framed already. Raises `ConnectionLost`."""
@@ -68,13 +68,13 @@ class RunnerConnection(Generic[W]):
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise self.lost("closed the connection") from error
 
-    async def receive(self, within_seconds: float) -> W:
+    async def receive(self, timeout_seconds: float) -> W:
         """The next message. Raises `ConnectionLost` at the end, for an invalid message, or if none comes in time."""
         try:
-            with trio.fail_after(within_seconds):
+            with trio.fail_after(timeout_seconds):
                 return await self._receive()
         except trio.TooSlowError:
-            raise self.lost(f"said nothing for {within_seconds:g} s") from None
+            raise self.lost(f"said nothing for {timeout_seconds:g} s") from None
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise self.lost("closed the connection") from error
 
@@ -89,7 +89,7 @@ class RunnerConnection(Generic[W]):
         except (ProtocolError, msgspec.DecodeError) as error:
             raise self.lost(f"does not speak this protocol: {error}") from error
 
-    def trust(self) -> None:
+    def allow_large_frames(self) -> None:
         """Accept long messages from now on: the other side has introduced itself."""
         self._frames.max_bytes = MAX_FRAME_BYTES
 
@@ -109,12 +109,12 @@ class ClientConnection(RunnerConnection[Reply]):
 async def dial(address: RunnerAddress, purpose: Purpose) -> ClientConnection:
     """Connect and greet. Raises `ConnectionLost`, whose text names the address."""
     runner = f"the runner at {shown(address)}"
-    raw = unconnected(address)
+    raw = new_socket(address)
     with ExitStack() as unless_welcome:
         unless_welcome.callback(raw.close)
-        dialled = await _dialled(raw, address, runner, purpose)
+        connection = await _dialled(raw, address, runner, purpose)
         unless_welcome.pop_all()
-    return dialled
+    return connection
 
 
 async def _dialled(raw: socket.socket, address: RunnerAddress, runner: str, purpose: Purpose) -> ClientConnection:
@@ -127,12 +127,12 @@ async def _dialled(raw: socket.socket, address: RunnerAddress, runner: str, purp
         raise ConnectionLost(f"{runner} cannot be reached: {error.strerror or error}") from error
 
 
-async def _greeted(dialled: ClientConnection, purpose: Purpose) -> ClientConnection:
-    await dialled.send(RunnerHello(PROTOCOL, purpose))
-    match await dialled.receive(CONNECT_SECONDS):
+async def _greeted(connection: ClientConnection, purpose: Purpose) -> ClientConnection:
+    await connection.send(RunnerHello(PROTOCOL, purpose))
+    match await connection.receive(CONNECT_SECONDS):
         case HelloAccepted():
-            return dialled
+            return connection
         case HelloRejected(reason):
-            raise dialled.lost(f"refuses: {reason}")
+            raise connection.lost(f"refuses: {reason}")
         case _:
-            raise dialled.lost("does not greet as a runner does")
+            raise connection.lost("does not greet as a runner does")

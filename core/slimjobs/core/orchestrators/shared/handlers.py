@@ -40,28 +40,28 @@ T = TypeVar("T")
 
 async def serve_effects(connection: RunnerConnection[Request], runner: Runner) -> None:
     """Carry out the requested effects, many at once, and answer each when it is done."""
-    room = trio.Semaphore(MAX_CONCURRENT_EFFECTS)
-    answering = trio.StrictFIFOLock()
+    slots = trio.Semaphore(MAX_CONCURRENT_EFFECTS)
+    send_lock = trio.StrictFIFOLock()
 
-    async def carry_out(ask: EffectRequest) -> None:
-        effect = ask.effect
+    async def carry_out(request: EffectRequest) -> None:
+        effect = request.effect
         outcome = await (runner.scale(effect) if isinstance(effect, Scale) else runner.carry_out(effect))
-        async with answering:
-            await connection.send(EffectResponse(ask.number, outcome))
-        room.release()
+        async with send_lock:
+            await connection.send(EffectResponse(request.number, outcome))
+        slots.release()
 
     async with trio.open_nursery() as nursery:
         while True:
-            await room.acquire()
-            nursery.start_soon(carry_out, await _expected(connection, EffectRequest))
+            await slots.acquire()
+            nursery.start_soon(carry_out, await _expect(connection, EffectRequest))
 
 
 async def serve_observations(connection: RunnerConnection[Request], runner: Runner) -> None:
     """Send one observation per request. If a node requests them too slowly, its watch gives it a new list."""
     async with _closing(runner.observe()) as observations:
         while True:
-            await _expected(connection, Next)
-            observation = await _beating(connection, lambda: anext(observations))
+            await _expect(connection, Next)
+            observation = await _with_heartbeats(connection, lambda: anext(observations))
             if isinstance(observation, Listed):
                 for part in list_parts(observation.jobs):
                     await connection.send(part)
@@ -71,29 +71,31 @@ async def serve_observations(connection: RunnerConnection[Request], runner: Runn
 
 async def serve_services(connection: RunnerConnection[Request], runner: Runner) -> None:
     """Declare the services of each request, and answer with the next observation."""
-    lookout = runner.watch_services()
+    watch = runner.watch_services()
     while True:
-        look = await _expected(connection, DeclareServices)
-        await connection.send(await _beating(connection, partial(lookout.next, look.declared)))
+        request = await _expect(connection, DeclareServices)
+        await connection.send(await _with_heartbeats(connection, partial(watch.next, request.declared)))
 
 
-async def serve_output(connection: RunnerConnection[Request], runner: Runner, wanted: ForOutput) -> None:
+async def serve_output(connection: RunnerConnection[Request], runner: Runner, request: ForOutput) -> None:
     """Send one piece of the output per request, until its end."""
-    async with _closing(_words(runner, wanted)) as words:
-        word: Reply = KeepAlive()
-        while not isinstance(word, OutputEnd | NoOutput):
-            await _expected(connection, Next)
-            word = await _beating(connection, lambda: anext(words))
-            await connection.send(word)
+    async with _closing(_output_messages(runner, request)) as messages:
+        message: Reply = KeepAlive()
+        while not isinstance(message, OutputEnd | NoOutput):
+            await _expect(connection, Next)
+            message = await _with_heartbeats(connection, lambda: anext(messages))
+            await connection.send(message)
 
 
-async def _words(runner: Runner, wanted: ForOutput) -> AsyncGenerator[OutputChunk | OutputEnd | NoOutput, None]:
+async def _output_messages(
+    runner: Runner, request: ForOutput
+) -> AsyncGenerator[OutputChunk | OutputEnd | NoOutput, None]:
     """An output as messages of the protocol."""
     try:
-        output = runner.output(wanted.name, wanted.uid, wanted.attempt, wanted.tail_lines, wanted.follow)
-        async with _closing(output) as pieces:
-            async for piece in pieces:
-                yield OutputChunk(piece)
+        output = runner.output(request.name, request.uid, request.attempt, request.tail_lines, request.follow)
+        async with _closing(output) as chunks:
+            async for chunk in chunks:
+                yield OutputChunk(chunk)
     except OutputMissing as missing:
         yield NoOutput(str(missing), unknown=isinstance(missing, OutputUnavailable))
     else:
@@ -110,7 +112,7 @@ async def _closing(source: AsyncIterator[T]) -> AsyncIterator[AsyncIterator[T]]:
             await source.aclose()
 
 
-async def _expected(connection: RunnerConnection[Request], kind: type[T]) -> T:
+async def _expect(connection: RunnerConnection[Request], kind: type[T]) -> T:
     """The next request, however long it takes. Raises `ConnectionLost` if it is of another kind."""
     request = await connection.receive(math.inf)
     if not isinstance(request, kind):
@@ -118,17 +120,17 @@ async def _expected(connection: RunnerConnection[Request], kind: type[T]) -> T:
     return request
 
 
-async def _beating(connection: RunnerConnection[Request], take: Callable[[], Awaitable[T]]) -> T:
-    """The result of `take`. While it takes long, regular messages show the node that the runner is alive, and reveal a
-    node that has left.
+async def _with_heartbeats(connection: RunnerConnection[Request], receive: Callable[[], Awaitable[T]]) -> T:
+    """The result of `receive`. While it takes long, regular messages show the node that the runner is alive, and reveal
+    a node that has left.
 
-    `take` runs in a task of its own, because what it waits for may not survive a cancellation at every message.
+    `receive` runs in a task of its own, because what it waits for may not survive a cancellation at every message.
     """
-    taken: list[T] = []
+    results: list[T] = []
     done = trio.Event()
 
     async def wait() -> None:
-        taken.append(await take())
+        results.append(await receive())
         done.set()
 
     async with trio.open_nursery() as nursery:
@@ -138,4 +140,4 @@ async def _beating(connection: RunnerConnection[Request], take: Callable[[], Awa
                 await done.wait()
             if not done.is_set():
                 await connection.send(KeepAlive())
-    return taken[0]
+    return results[0]

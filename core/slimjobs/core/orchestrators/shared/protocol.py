@@ -168,9 +168,9 @@ class FrameTooLong(Exception):
     """A message is too long for a frame. The text says how long it is."""
 
 
-def framed(word: Request | Reply) -> bytes:
+def framed(message: Request | Reply) -> bytes:
     """A message as a frame. Raises `FrameTooLong`."""
-    body = encode(word)
+    body = encode(message)
     if len(body) > MAX_FRAME_BYTES:
         raise FrameTooLong(f"{len(body):,} bytes, where {MAX_FRAME_BYTES:,} are the limit")
     return frame(body)

@@ -13,7 +13,7 @@ import trio
 
 from slimjobs.core.configuration.setting_types import RunnerAddress
 from slimjobs.core.orchestrators.ports import Effect, Observation, Outcome, Scale
-from slimjobs.core.orchestrators.shared.calls import Calls
+from slimjobs.core.orchestrators.shared.calls import EffectClient
 from slimjobs.core.orchestrators.shared.protocol import ForOutput
 from slimjobs.core.orchestrators.shared.streams import RemoteObservations, RemoteOutput, RemoteServiceWatch
 
@@ -21,7 +21,7 @@ from slimjobs.core.orchestrators.shared.streams import RemoteObservations, Remot
 class RemoteRunner:
     """The port `Orchestrator` for a shared runner, and a host of its services. Made by `open_remote`."""
 
-    def __init__(self, address: RunnerAddress, calls: Calls) -> None:
+    def __init__(self, address: RunnerAddress, calls: EffectClient) -> None:
         self._address = address
         self._calls = calls
 
@@ -54,7 +54,7 @@ class RemoteRunner:
 async def open_remote(address: RunnerAddress) -> AsyncIterator[RemoteRunner]:
     """Open the runner at this address. It need not be reachable yet."""
     async with trio.open_nursery() as nursery:
-        calls = Calls(address)
+        calls = EffectClient(address)
         nursery.start_soon(calls.run)
         yield RemoteRunner(address, calls)
         nursery.cancel_scope.cancel()

@@ -29,15 +29,15 @@ from slimjobs.core.orchestrators.shared.protocol import (
     decode_request,
 )
 
-CONNECTIONS: Final = 320
+MAX_CONNECTIONS: Final = 320
 """The limit of connections at once. Further ones are closed unread."""
 
-OUTPUTS: Final = 256
+MAX_OUTPUTS: Final = 256
 """How many of them may read output, so that people who watch jobs never keep a node from running them."""
 
-_GREETING_BYTES: Final = 4096
+_MAX_HELLO_BYTES: Final = 4096
 
-_logger: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.runner")
+_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.runner")
 
 
 async def serve_runner(runner: Runner, listening: Listening) -> None:
@@ -55,18 +55,18 @@ class _Server:
         """Serve one connection, from its greeting to its end."""
         self._connections += 1
         try:
-            if self._connections > CONNECTIONS:
-                raise ConnectionLost(f"{CONNECTIONS} connections are already open")
-            await self._greet(RunnerConnection(stream, decode_request, "a node", _GREETING_BYTES))
+            if self._connections > MAX_CONNECTIONS:
+                raise ConnectionLost(f"{MAX_CONNECTIONS} connections are already open")
+            await self._handshake(RunnerConnection(stream, decode_request, "a node", _MAX_HELLO_BYTES))
         except* (ConnectionLost, FrameTooLong) as ended:
-            _logger.info("a connection ended", reason=str(_first(ended)))
+            _log.info("a connection ended", reason=str(_first(ended)))
         except* Exception:  # one faulty connection must not end everybody's jobs
-            _logger.exception("serving a connection failed; the runner continues")
+            _log.exception("serving a connection failed; the runner continues")
         finally:
             self._connections -= 1
             stream.socket.close()
 
-    async def _greet(self, connection: RunnerConnection[Request]) -> None:
+    async def _handshake(self, connection: RunnerConnection[Request]) -> None:
         hello = await connection.receive(CONNECT_SECONDS)
         if not isinstance(hello, RunnerHello):
             raise connection.lost("did not introduce itself")
@@ -75,7 +75,7 @@ class _Server:
                 HelloRejected(f"it speaks protocol {PROTOCOL}, and was spoken to in {hello.protocol}")
             )
             raise connection.lost(f"speaks protocol {hello.protocol}")
-        connection.trust()
+        connection.allow_large_frames()
         await self._serve_purpose(connection, hello.purpose)
 
     async def _serve_purpose(self, connection: RunnerConnection[Request], purpose: Purpose) -> None:
@@ -92,14 +92,14 @@ class _Server:
             case ForOutput():
                 await self._serve_output(connection, purpose)
 
-    async def _serve_output(self, connection: RunnerConnection[Request], wanted: ForOutput) -> None:
-        if self._outputs >= OUTPUTS:
-            await connection.send(HelloRejected(f"{OUTPUTS} outputs are being read already"))
+    async def _serve_output(self, connection: RunnerConnection[Request], request: ForOutput) -> None:
+        if self._outputs >= MAX_OUTPUTS:
+            await connection.send(HelloRejected(f"{MAX_OUTPUTS} outputs are being read already"))
             return
         self._outputs += 1
         try:
             await connection.send(HelloAccepted())
-            await serve_output(connection, self._runner, wanted)
+            await serve_output(connection, self._runner, request)
         finally:
             self._outputs -= 1
 

@@ -62,7 +62,7 @@ class _PullStream:
         return self._connection is not None
 
     @asynccontextmanager
-    async def requesting(self, asked: Next | DeclareServices = NEXT) -> AsyncIterator[ClientConnection]:
+    async def requesting(self, request: Next | DeclareServices = NEXT) -> AsyncIterator[ClientConnection]:
         """Request the next message. The block must receive all of it from the connection. Raises `ConnectionLost`."""
         # After an interruption, even by cancellation, nobody knows what comes next on the connection. So it is kept
         # only if all went well.
@@ -70,7 +70,7 @@ class _PullStream:
         if connection is None:
             connection = await dial(self._address, self._purpose)
         try:
-            await connection.send(asked)
+            await connection.send(request)
             yield connection
         except BaseException:
             connection.close()
@@ -78,7 +78,7 @@ class _PullStream:
         self._connection = connection
 
 
-async def _said(connection: ClientConnection) -> Reply:
+async def _receive_reply(connection: ClientConnection) -> Reply:
     """The next message that is not `KeepAlive`."""
     while isinstance(reply := await connection.receive(IDLE_TIMEOUT_SECONDS), KeepAlive):
         pass
@@ -92,34 +92,34 @@ class RemoteObservations(AsyncIterator[Observation]):
     """
 
     def __init__(self, address: RunnerAddress) -> None:
-        self._pulled = _PullStream(address, ForObservations())
-        self._pauses = ReconnectBackoff()
-        self._trouble = ""
+        self._stream = _PullStream(address, ForObservations())
+        self._backoff = ReconnectBackoff()
+        self._error = ""
 
     async def __anext__(self) -> Observation:
         while True:
             try:
                 return await self._next()
             except ConnectionLost as lost:
-                if str(lost) != self._trouble:
-                    self._trouble = str(lost)
-                    return Unobserved(self._trouble)
+                if str(lost) != self._error:
+                    self._error = str(lost)
+                    return Unobserved(self._error)
 
     async def _next(self) -> Observation:
-        if not self._pulled.is_connected:
-            await self._pauses.wait()
-        async with self._pulled.requesting() as connection:
+        if not self._stream.is_connected:
+            await self._backoff.wait()
+        async with self._stream.requesting() as connection:
             observation = await _observation(connection)
         if isinstance(observation, Listed):
-            self._trouble = ""
-            self._pauses.reset()
+            self._error = ""
+            self._backoff.reset()
         return observation
 
 
 async def _observation(connection: ClientConnection) -> Observation:
     jobs: list[ObservedJob] = []
     while True:
-        match await _said(connection):
+        match await _receive_reply(connection):
             case ListPart(jobs=part, more=more):
                 jobs += part
                 if not more:
@@ -136,11 +136,11 @@ class RemoteOutput(AsyncIterator[bytes]):
     The connection closes at the end, or with the last reference.
     """
 
-    def __init__(self, address: RunnerAddress, wanted: ForOutput) -> None:
+    def __init__(self, address: RunnerAddress, request: ForOutput) -> None:
         self._address = address
-        self._wanted = wanted
+        self._request = request
         self._connection: ClientConnection | None = None
-        self._is_asked = False
+        self._is_requested = False
 
     async def __anext__(self) -> bytes:
         try:
@@ -162,12 +162,12 @@ class RemoteOutput(AsyncIterator[bytes]):
     # An answer arrives even if the request for it was cancelled, so the request must not be repeated.
     async def _next(self) -> Output:
         if self._connection is None:
-            self._connection = await dial(self._address, self._wanted)
-        if not self._is_asked:
+            self._connection = await dial(self._address, self._request)
+        if not self._is_requested:
             await self._connection.send(NEXT)
-            self._is_asked = True
-        reply = await _said(self._connection)
-        self._is_asked = False
+            self._is_requested = True
+        reply = await _receive_reply(self._connection)
+        self._is_requested = False
         if not isinstance(reply, Output):
             raise self._connection.lost("does not give output as a runner does")
         return reply
@@ -175,7 +175,7 @@ class RemoteOutput(AsyncIterator[bytes]):
     def _close(self) -> None:
         if self._connection is not None:
             self._connection.close()
-        self._connection, self._is_asked = None, False
+        self._connection, self._is_requested = None, False
 
 
 class RemoteServiceWatch:
@@ -186,9 +186,9 @@ class RemoteServiceWatch:
     """
 
     def __init__(self, address: RunnerAddress) -> None:
-        self._pulled = _PullStream(address, ForServices())
-        self._pauses = ReconnectBackoff()
-        self._trouble = ""
+        self._stream = _PullStream(address, ForServices())
+        self._backoff = ReconnectBackoff()
+        self._error = ""
 
     async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
         """Declare these services, and return the next observation. After a cancellation it begins with a new list."""
@@ -196,18 +196,18 @@ class RemoteServiceWatch:
             try:
                 return await self._next(DeclareServices(declared))
             except (ConnectionLost, FrameTooLong) as lost:
-                if str(lost) != self._trouble:
-                    self._trouble = str(lost)
-                    return DiscoveryUnavailable("services", self._trouble)
+                if str(lost) != self._error:
+                    self._error = str(lost)
+                    return DiscoveryUnavailable("services", self._error)
 
-    async def _next(self, look: DeclareServices) -> DiscoveryEvent:
-        if not self._pulled.is_connected:
-            await self._pauses.wait()
-        async with self._pulled.requesting(look) as connection:
-            sight = await _said(connection)
-            if not isinstance(sight, DISCOVERY_EVENTS):
+    async def _next(self, request: DeclareServices) -> DiscoveryEvent:
+        if not self._stream.is_connected:
+            await self._backoff.wait()
+        async with self._stream.requesting(request) as connection:
+            event = await _receive_reply(connection)
+            if not isinstance(event, DISCOVERY_EVENTS):
                 raise connection.lost("does not look around as a runner does")
-        if isinstance(sight, ServicesListed):
-            self._trouble = ""
-            self._pauses.reset()
-        return sight
+        if isinstance(event, ServicesListed):
+            self._error = ""
+            self._backoff.reset()
+        return event

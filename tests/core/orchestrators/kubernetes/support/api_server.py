@@ -34,7 +34,7 @@ def refused(status: int, reason: str, message: str, **details: str) -> CannedRes
     return CannedResponse(status, {"kind": "Status", "reason": reason, "message": message, "details": details})
 
 
-def no_such(name: str = "slimjobs") -> CannedResponse:
+def not_found(name: str = "slimjobs") -> CannedResponse:
     return refused(404, "NotFound", f'statefulsets.apps "{name}" not found', name=name)
 
 
@@ -86,8 +86,8 @@ class ApiServer:
             "KUBERNETES_SERVICE_PORT": str(self._server.server_address[1]),
         }
 
-    def respond_with(self, *answers: CannedResponse) -> None:
-        self.responses = [*answers]
+    def respond_with(self, *responses: CannedResponse) -> None:
+        self.responses = [*responses]
 
     @contextmanager
     def running(self) -> Iterator[None]:
@@ -101,8 +101,8 @@ class ApiServer:
             thread.join()
             self._server.server_close()
 
-    def respond(self, asked: RecordedRequest) -> CannedResponse:
-        self.requests.append(asked)
+    def respond(self, request: RecordedRequest) -> CannedResponse:
+        self.requests.append(request)
         return self.responses.pop(0) if len(self.responses) > 1 else self.responses[0]
 
     def _handler(self) -> type[BaseHTTPRequestHandler]:

@@ -65,7 +65,7 @@ class FakeApi:
 
     def lists(self, path: str) -> int:
         """How often this path was listed."""
-        return sum(asked.path == path and "watch" not in asked.query for asked in self.requests)
+        return sum(request.path == path and "watch" not in request.query for request in self.requests)
 
     async def send_events(self, path: str, kind: str, *items: Mapping[str, object]) -> None:
         """Send changes in one piece in the watch on this path, as soon as there is one."""
@@ -120,15 +120,15 @@ class FakeApi:
                 content = self.rfile.read(int(self.headers["Content-Length"] or 0))
                 body = json.loads(content) if content else None
                 kind = self.headers["Content-Type"] or ""
-                asked = RecordedRequest(str(self.command), where.path, dict(parse_qsl(where.query)), kind, body)
-                server.requests.append(asked)
-                if "watch" in asked.query:
-                    self.watch(asked.path)
+                request = RecordedRequest(str(self.command), where.path, dict(parse_qsl(where.query)), kind, body)
+                server.requests.append(request)
+                if "watch" in request.query:
+                    self.watch(request.path)
                     return
                 server.free.wait(SECONDS)
-                said = server.responses.get((asked.method, asked.path), refused(404, "NotFound", "not found"))
-                text = said.body if isinstance(said.body, bytes) else json.dumps(said.body).encode()
-                self.send_response(said.status)
+                canned = server.responses.get((request.method, request.path), refused(404, "NotFound", "not found"))
+                text = canned.body if isinstance(canned.body, bytes) else json.dumps(canned.body).encode()
+                self.send_response(canned.status)
                 self.send_header("Content-Length", str(len(text)))
                 self.end_headers()
                 self.wfile.write(text)

@@ -85,8 +85,8 @@ def waiting(reason: str, message: str = "") -> Json:
 
 
 def ended(code: int = 0, since: float = 2, until: float = 9, reason: str = "") -> Json:
-    told = reason or ("Error" if code else "Completed")
-    return {"terminated": {"exitCode": code, "reason": told, "startedAt": at(since), "finishedAt": at(until)}}
+    exit_reason = reason or ("Error" if code else "Completed")
+    return {"terminated": {"exitCode": code, "reason": exit_reason, "startedAt": at(since), "finishedAt": at(until)}}
 
 
 def container(state: Json, last: Json | None = None, restarts: int = 0, name: str = "main") -> Json:

@@ -98,10 +98,10 @@ class ScriptedServer:
         """The next request; None at the end of the connection. Its body is read, but ignored."""
         received = b""
         while b"\r\n\r\n" not in received:
-            piece = await stream.receive_some()
-            if not piece:
+            chunk = await stream.receive_some()
+            if not chunk:
                 return None
-            received += piece
+            received += chunk
         head, _, body = received.partition(b"\r\n\r\n")
         exchange = Exchange(stream, head)
         while len(body) < int(exchange.headers.get("content-length", "0")):

@@ -46,9 +46,9 @@ async def start(runner: Runner, run_text: str, script: str) -> None:
 
 
 async def wake(runner: Runner, service: Service) -> None:
-    lookout = runner.watch_services()
-    await lookout.next({"web": service})
-    listed = await lookout.next({"web": service})
+    watch = runner.watch_services()
+    await watch.next({"web": service})
+    listed = await watch.next({"web": service})
     assert isinstance(listed, ServicesListed)
     await runner.scale(Scale("web", listed.services[0].version, 1))
 

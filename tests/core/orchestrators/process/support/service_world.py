@@ -48,15 +48,15 @@ def free_port() -> int:
                 return port
 
 
-def server_service(place: Path, port: int | None = None, program: str = LISTENING, replicas: int = 1) -> Service:
+def server_service(index: Path, port: int | None = None, program: str = LISTENING, replicas: int = 1) -> Service:
     """A service that runs this program. Each of its processes writes its pid into this directory."""
     at = port or free_port()
-    return Service((sys.executable, "-I", "-S", "-c", program, str(at), str(place)), at, replicas)
+    return Service((sys.executable, "-I", "-S", "-c", program, str(at), str(index)), at, replicas)
 
 
-def started(place: Path) -> list[int]:
+def started(index: Path) -> list[int]:
     """The pids of all service processes ever started with this directory, in order."""
-    file = place / "started"
+    file = index / "started"
     return [int(line) for line in file.read_text().splitlines()] if file.exists() else []
 
 
@@ -74,26 +74,26 @@ class ServiceWorld:
         self.discovery = DeclaredServices(runner, self.declaration)
         self.events: list[DiscoveryEvent] = []
         self.services: dict[str, ObservedService] = {}
-        self._news = trio.Event()
+        self._changed = trio.Event()
 
     async def watch(self) -> None:
-        async for sight in self.discovery.watch():
-            self.events.append(sight)
-            match sight:
+        async for event in self.discovery.watch():
+            self.events.append(event)
+            match event:
                 case ServicesListed(services=services):
                     self.services = {service.name: service for service in services}
                 case ServiceChanged(service=service):
                     self.services[service.name] = service
                 case ServiceVanished(name=name):
                     del self.services[name]
-            self._news.set()
-            self._news = trio.Event()
+            self._changed.set()
+            self._changed = trio.Event()
 
     async def wait_for(self, condition: Callable[[], bool]) -> None:
         """Wait until what was seen fulfils the condition."""
         with trio.fail_after(TIMEOUT_SECONDS):
             while not condition():
-                await self._news.wait()
+                await self._changed.wait()
 
     async def scale(self, name: str, replicas: int, version: str | None = None) -> Outcome:
         await self.wait_for(lambda: name in self.services)
@@ -119,7 +119,7 @@ class ServiceWorld:
 
     def reported(self, since: int = 0) -> list[str]:
         """What was reported after the first `since` sights: "ready", or why a service is not."""
-        changes = [sight.service for sight in self.events[since:] if isinstance(sight, ServiceChanged)]
+        changes = [event.service for event in self.events[since:] if isinstance(event, ServiceChanged)]
         return ["ready" if service.ready else service.reason for service in changes]
 
 

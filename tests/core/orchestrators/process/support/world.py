@@ -94,7 +94,7 @@ class World:
         self.seen: list[Observation] = []
         self.jobs: dict[str, ObservedJob] = {}
         self.last: dict[str, ObservedJob] = {}
-        self._news = trio.Event()
+        self._changed = trio.Event()
 
     async def watch(self) -> None:
         async for observation in self.runner.observe():
@@ -107,14 +107,14 @@ class World:
                 case Vanished(job=job):
                     del self.jobs[job.name]
                     self.last[job.name] = job
-            self._news.set()
-            self._news = trio.Event()
+            self._changed.set()
+            self._changed = trio.Event()
 
     async def wait_for(self, condition: Callable[[], bool]) -> None:
         """Wait until what was observed fulfils the condition."""
         with trio.fail_after(TIMEOUT_SECONDS):
             while not condition():
-                await self._news.wait()
+                await self._changed.wait()
 
     async def listed(self) -> None:
         """Wait for the first list."""
@@ -163,7 +163,7 @@ class World:
         self, job: ObservedJob, attempt: int | None = None, tail: int | None = None, follow: bool = False
     ) -> bytes:
         stream = self.runner.output(job.name, job.uid, attempt, tail, follow)
-        return b"".join([piece async for piece in stream])
+        return b"".join([chunk async for chunk in stream])
 
 
 @asynccontextmanager

@@ -21,14 +21,14 @@ def service() -> MemoryService:
 
 
 @pytest.fixture
-async def inside(service: MemoryService) -> AsyncIterator[Client]:
+async def internal_client(service: MemoryService) -> AsyncIterator[Client]:
     """A client that counts as internal."""
     async with running(service, ApiSettings(trusted_networks=LOOPBACK)) as client:
         yield client
 
 
 @pytest.fixture
-async def outside(service: MemoryService) -> AsyncIterator[Client]:
+async def external_client(service: MemoryService) -> AsyncIterator[Client]:
     """A client that counts as external."""
     async with running(service, ApiSettings()) as client:
         yield client

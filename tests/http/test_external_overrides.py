@@ -28,8 +28,8 @@ class Service:
 
     def __init__(self, live, client):
         self.live = live
-        self.internal = Client(client.port, client.stop, judged=True, address=INTERNAL)
-        self.external = Client(client.port, client.stop, judged=True, address=EXTERNAL)
+        self.internal = Client(client.port, client.stop, validated=True, address=INTERNAL)
+        self.external = Client(client.port, client.stop, validated=True, address=EXTERNAL)
 
     async def configure(self, job, schedules=()):
         """Use this definition for `report`, and as the Default."""
@@ -77,7 +77,7 @@ async def statuses(client, overrides, headers=None):
     ],
     ids=lambda variable: variable["name"],
 )
-async def test_unsafe_variable_is_refused_on_every_route_for_external_callers_only(variable):
+async def test_unsafe_variable_is_refused_if_external(variable):
     async with serving() as service:
         for response in await post_everywhere(service.external, {"Environments": [variable]}):
             assert response.status == 403
@@ -88,13 +88,13 @@ async def test_unsafe_variable_is_refused_on_every_route_for_external_callers_on
         assert await statuses(service.internal, {"Environments": [variable]}) == {201, 202}
 
 
-async def test_harmless_overrides_are_accepted_without_a_list():
+async def test_harmless_overrides_need_no_allowlist():
     overrides = {"Args": ["1"], "BackoffLimit": 2, "Environments": [{"name": "PYTHONUNBUFFERED"}, PASSWORD]}
     async with serving() as service:
         assert await statuses(service.external, overrides) == {201, 202}
 
 
-async def test_allowed_overrides_restricts_external_callers_only():
+async def test_allowlist_restricts_only_external_callers():
     async with serving(JOB | {"AllowedOverrides": ["Args", "Environments/REPORT_*"]}) as service:
         assert await statuses(service.external, {"Args": ["1"], "Environments": [{"name": "REPORT_DAY"}]}) == {201, 202}
         for overrides in ({"Environments": [{"name": "DAY"}]}, {"BackoffLimit": 2}):
@@ -104,7 +104,7 @@ async def test_allowed_overrides_restricts_external_callers_only():
         assert shown["AllowedOverrides"] == ["Args", "Environments/REPORT_*"]
 
 
-async def test_empty_list_allows_plain_and_traced_triggers_only():
+async def test_empty_allowlist_allows_plain_triggers():
     async with serving(JOB | {"AllowedOverrides": []}) as service:
         assert await statuses(service.external, {}) == {201, 202}
         assert await statuses(service.external, {}, TRACE) == {201, 202}
@@ -112,7 +112,7 @@ async def test_empty_list_allows_plain_and_traced_triggers_only():
         assert await statuses(service.external, {"Environments": [{"name": "TRACEPARENT", "value": "x"}]}) == {403}
 
 
-async def test_running_a_schedule_now_checks_its_overrides_as_those_of_its_author():
+async def test_run_now_checks_overrides_of_the_author():
     plan = YEARLY | {"Args": ["1"]}
     async with serving() as service:
         await service.internal.post("/job-schedules/report", plan | {"Environments": [PRELOAD]})
@@ -134,7 +134,7 @@ def paths_with_names(shown):
     return {path for path, body in shown.items() if b"hidden" in body}
 
 
-async def test_references_are_shown_to_internal_callers_only():
+async def test_references_are_internal_only():
     async with serving(schedules=[YEARLY | {"Environments": [PASSWORD]}]) as service:
         run = (await service.internal.post("/job/report", {"Environments": [PASSWORD]})).json["Id"]
         assert len(paths_with_names(await everything_shown(service.internal, run))) == 5
@@ -143,7 +143,7 @@ async def test_references_are_shown_to_internal_callers_only():
         assert json.loads(shown[f"/job/report/{run}"])["Definition"]["Environments"] == [{"name": "DB_PASSWORD"}]
 
 
-async def test_refused_schedule_does_not_name_its_references():
+async def test_refused_schedule_hides_references():
     other = {"name": "OTHER", "valueFrom": {"secretKeyRef": {"name": "hidden-too", "key": "hidden-key"}}}
     async with serving(schedules=[YEARLY | {"Environments": [other]}]) as service:
         [row] = (await service.external.get("/job-schedules/report")).json
@@ -158,7 +158,7 @@ async def shown_after(service, outcome):
         assert isinstance(effect, Create)
         return outcome
 
-    service.live.objects.carry_out = carry_out
+    service.live.orchestrator.carry_out = carry_out
     run = (await service.external.post("/job/report")).json["Id"]
     with trio.fail_after(10):
         while outcome.detail not in str((await service.internal.get(f"/job/report/{run}?wait=0.02")).json):
@@ -176,7 +176,7 @@ async def shown_after(service, outcome):
         'admission webhook "policy" denied the request: hidden-store must not be used',
     ],
 )
-async def test_orchestrator_message_that_may_name_a_secret_is_withheld(outcome, message):
+async def test_orchestrator_message_with_secret_is_redacted(outcome, message):
     async with serving(JOB | {"Environments": []}) as service:
         run, internal, external = await shown_after(service, outcome(message))
         assert f"/job/report/{run}" in paths_with_names(internal)
@@ -191,12 +191,12 @@ async def test_other_orchestrator_messages_are_shown():
             assert b"the Job is too large" in external[path]
 
 
-async def test_reason_for_missing_output_does_not_name_a_secret():
+async def test_missing_output_reason_is_redacted():
     def output(*_):
         raise OutputMissing('secret "hidden-store" not found')
 
     async with serving() as service:
-        service.live.objects.output = output
+        service.live.orchestrator.output = output
         run = (await service.external.post("/job/report")).json["Id"]
         with trio.fail_after(10):
             while b"hidden" not in (await service.internal.get(f"/job/report/{run}/logs")).body:

@@ -18,7 +18,7 @@ from slimjobs.core.node.service import NodeService
 from slimjobs.core.orchestrators.ports import Authenticator, NullAuthenticator
 from slimjobs.core.rate_limit import KeyedRateLimiter
 from slimjobs.http.context import ApiContext, ApiSettings, RequestContext
-from slimjobs.http.framework import BODY_SECONDS, DETAILS, REQUEST_CONTEXT, Framework
+from slimjobs.http.framework import BODY_SECONDS, DETAILS, REQUEST_CONTEXT, QuartApp
 from slimjobs.http.metrics.process import EXTERNAL_REQUESTS, MEMORY, ProcessMetrics
 from slimjobs.http.middleware.negotiation import reject_encoded
 from slimjobs.http.middleware.request_log import RequestLog
@@ -46,36 +46,40 @@ def create_app(
     service: NodeService,
     settings: ApiSettings,
     stop: trio.Event | None = None,
-    meters: ProcessMetrics | None = None,
-    insiders: Authenticator | None = None,
+    metrics: ProcessMetrics | None = None,
+    authenticator: Authenticator | None = None,
 ) -> ASGIFramework:
     """The REST API of a node, as an ASGI application for `server.serve`.
 
-    It shares `stop` and `meters` with the server. `insiders` are internal callers besides those of trusted networks.
+    It shares `stop` and `metrics` with the server. `authenticator` are internal callers besides those of trusted
+    networks.
     """
-    surface = ApiContext(service, settings, trio.Event() if stop is None else stop, meters or ProcessMetrics())
-    return Application(surface, insiders or NullAuthenticator())
+    api = ApiContext(service, settings, trio.Event() if stop is None else stop, metrics or ProcessMetrics())
+    return Application(api, authenticator or NullAuthenticator())
 
 
 class Application:
     """The ASGI application."""
 
-    def __init__(self, surface: ApiContext, insiders: Authenticator) -> None:
-        self._surface = surface
-        self._framework = Framework(surface)
-        self._requests = RequestLog()
-        settings = surface.settings
-        self._judge = TrustPolicy(
+    def __init__(self, api: ApiContext, authenticator: Authenticator) -> None:
+        self._api = api
+        self._framework = QuartApp(api)
+        self._request_log = RequestLog()
+        settings = api.settings
+        self._trust = TrustPolicy(
             settings.trusted_networks,
             settings.trusted_proxies,
-            insiders,
+            authenticator,
             settings.names,
             settings.local_token,
             settings.user_header,
         )
-        room = max(BODY_BUDGET_BYTES, self._framework.longest_body)
-        memory = surface.metrics.memory
-        self._inside, self._outside = surface.metrics.bodies = BodyBudget(room, memory), BodyBudget(room, memory)
+        budget_bytes = max(BODY_BUDGET_BYTES, self._framework.max_body_bytes)
+        memory = api.metrics.memory
+        self._internal_bodies, self._external_bodies = api.metrics.bodies = (
+            BodyBudget(budget_bytes, memory),
+            BodyBudget(budget_bytes, memory),
+        )
         self._in_progress = 0
         per_second = settings.external_requests_per_second
         self._rate = KeyedRateLimiter(per_second, max(1.0, per_second)) if per_second else None
@@ -85,121 +89,128 @@ class Application:
         if scope["type"] != "http":
             raise NotImplementedError(f"this application answers no {scope['type']}")
         started = trio.current_time()
-        headers = _joined(scope)
+        headers = _join_headers(scope)
         peer = scope["client"][0] if scope["client"] else ""
         local = scope["server"][0] if scope["server"] else ""
-        asked = RequestContext(
-            await self._judge.classify(peer, headers, local, scope["scheme"]), scope["path"], trace_of(headers)
+        context = RequestContext(
+            await self._trust.classify(peer, headers, local, scope["scheme"]), scope["path"], trace_of(headers)
         )
-        reply = _Responder(send, self._surface, asked)
+        responder = _Responder(send, self._api, context)
         try:
-            await self._answer(scope, headers, asked, receive, reply)
+            await self._dispatch(scope, headers, context, receive, responder)
         finally:
-            route, seconds = route_of(scope["method"], asked.path), trio.current_time() - started
-            self._surface.metrics.count_response(route, scope["method"], reply.status, seconds)
-            self._requests.write(scope["method"], route, asked, reply.status, reply.index, seconds, reply.problem)
+            route, seconds = route_of(scope["method"], context.path), trio.current_time() - started
+            self._api.metrics.count_response(route, scope["method"], responder.status, seconds)
+            self._request_log.write(
+                scope["method"], route, context, responder.status, responder.index, seconds, responder.problem
+            )
 
-    async def _answer(
-        self, scope: HTTPScope, headers: Headers, asked: RequestContext, receive: ASGIReceiveCallable, reply: _Responder
+    async def _dispatch(
+        self,
+        scope: HTTPScope,
+        headers: Headers,
+        context: RequestContext,
+        receive: ASGIReceiveCallable,
+        responder: _Responder,
     ) -> None:
-        refusal = self._too_often(asked) or self._without_memory(scope["method"], asked)
-        refusal = refusal or reject_encoded(headers, asked.path)
+        refusal = self._check_rate(context) or self._check_memory(scope["method"], context)
+        refusal = refusal or reject_encoded(headers, context.path)
         if refusal is not None:
-            await reply.send_response(refusal)
+            await responder.send_response(refusal)
             return
-        room = self._inside if asked.caller.internal else self._outside
-        body = BufferedBody(receive, room if scope["method"] == "POST" else None)
+        budget = self._internal_bodies if context.caller.internal else self._external_bodies
+        body = BufferedBody(receive, budget if scope["method"] == "POST" else None)
         self._in_progress += 1
         try:
-            if scope["method"] == "POST" and (trigger := triggers.match(asked.path)) is not None:
-                if (answer := await self._trigger(*trigger, headers, asked, body.receive)) is not None:
-                    await reply.send_response(answer)
+            if scope["method"] == "POST" and (trigger := triggers.match(context.path)) is not None:
+                if (response := await self._trigger(*trigger, headers, context, body.receive)) is not None:
+                    await responder.send_response(response)
             else:
-                REQUEST_CONTEXT.set((asked, headers))
-                await self._framework(scope, body.receive, reply.forward)
-            if body.exceeded and not reply.status:
-                await reply.send_response(self._unavailable(body.exceeded, asked))
+                REQUEST_CONTEXT.set((context, headers))
+                await self._framework(scope, body.receive, responder.forward)
+            if body.exceeded and not responder.status:
+                await responder.send_response(self._unavailable(body.exceeded, context))
         finally:
             self._in_progress -= 1
             body.release()
 
-    def _without_memory(self, method: str, asked: RequestContext) -> HttpResponse | None:
+    def _check_memory(self, method: str, context: RequestContext) -> HttpResponse | None:
         """The 503 for a request above the minimum while memory is short; None if the request may go on."""
         # Deletes free memory and metrics show the shortage, so they get a reserve. Probes get a larger one.
-        reserve = 1.0 if asked.path in PROBES else 0.5 if method == "DELETE" or asked.path == "/metrics" else 0.0
+        reserve = 1.0 if context.path in PROBES else 0.5 if method == "DELETE" or context.path == "/metrics" else 0.0
         if self._in_progress < MINIMUM_CONNECTIONS * (1 + reserve):
             return None
-        return None if self._surface.metrics.memory.allows(REQUEST_BYTES) else self._unavailable(MEMORY, asked)
+        return None if self._api.metrics.memory.allows(REQUEST_BYTES) else self._unavailable(MEMORY, context)
 
-    def _unavailable(self, limit: str, asked: RequestContext) -> HttpResponse:
-        self._surface.metrics.refusals[limit] += 1
+    def _unavailable(self, limit: str, context: RequestContext) -> HttpResponse:
+        self._api.metrics.refusals[limit] += 1
         return plain_problem(
-            503, REQUEST_REFUSED if limit == MEMORY else BODY_BUDGET_EXCEEDED, asked.path, ((b"retry-after", b"1"),)
+            503, REQUEST_REFUSED if limit == MEMORY else BODY_BUDGET_EXCEEDED, context.path, ((b"retry-after", b"1"),)
         )
 
-    def _too_often(self, asked: RequestContext) -> HttpResponse | None:
+    def _check_rate(self, context: RequestContext) -> HttpResponse | None:
         """The 429 for an external caller above its rate; None if the request may go on."""
-        if self._rate is None or asked.caller.internal or asked.path in PROBES:
+        if self._rate is None or context.caller.internal or context.path in PROBES:
             return None
-        if self._rate.try_acquire(host_of(asked.caller.address)):
+        if self._rate.try_acquire(host_of(context.caller.address)):
             return None
-        self._surface.metrics.refusals[EXTERNAL_REQUESTS] += 1
+        self._api.metrics.refusals[EXTERNAL_REQUESTS] += 1
         detail = "This address sends too many requests (SlimFaas__ExternalRequestsPerSecond)."
-        return plain_problem(429, detail, asked.path, ((b"retry-after", b"1"),))
+        return plain_problem(429, detail, context.path, ((b"retry-after", b"1"),))
 
     async def _trigger(
         self,
         route: Route,
         path_values: dict[str, str],
         headers: Headers,
-        asked: RequestContext,
+        context: RequestContext,
         receive: ASGIReceiveCallable,
     ) -> HttpResponse | None:
         """Read the body of a trigger and call its route. None if the client left before the body was complete."""
-        limit, announced = route.body_limit(self._surface.settings), headers.get(b"content-length", b"")
-        if announced.isdigit() and int(announced) > limit:
-            return too_large(limit, asked.path)
+        limit, content_length = route.body_limit(self._api.settings), headers.get(b"content-length", b"")
+        if content_length.isdigit() and int(content_length) > limit:
+            return too_large(limit, context.path)
         body = None
         with trio.move_on_after(BODY_SECONDS) as timeout:
             body = await _read_body(receive, limit)
         if body is None:
-            return plain_problem(408, DETAILS[408], asked.path) if timeout.cancelled_caught else None
+            return plain_problem(408, DETAILS[408], context.path) if timeout.cancelled_caught else None
         if len(body) > limit:
-            return too_large(limit, asked.path)
+            return too_large(limit, context.path)
         try:
-            answer = await route.respond(self._surface, asked, RawRequest("POST", path_values, {}, headers, body))
-            assert isinstance(answer, HttpResponse)
-            return answer
+            response = await route.respond(self._api, context, RawRequest("POST", path_values, {}, headers, body))
+            assert isinstance(response, HttpResponse)
+            return response
         except Exception:  # the client must get an answer whatever went wrong
-            log.exception("a trigger failed", path=asked.path)
-            return plain_problem(500, DETAILS[500], asked.path)
+            log.exception("a trigger failed", path=context.path)
+            return plain_problem(500, DETAILS[500], context.path)
 
 
 class _Responder:
     """Sends the answer to a request, and remembers its status, the log index that it reflects and a refusal's body."""
 
-    def __init__(self, send: ASGISendCallable, surface: ApiContext, asked: RequestContext) -> None:
+    def __init__(self, send: ASGISendCallable, api: ApiContext, context: RequestContext) -> None:
         self._send = send
-        self._surface = surface
-        self._name = REQUEST_ID, asked.trace.request.encode()
+        self._api = api
+        self._request_id = REQUEST_ID, context.trace.request.encode()
         self.status = 0
         self.index = 0
         self.problem = b""
 
-    async def send_response(self, answer: HttpResponse) -> None:
+    async def send_response(self, response: HttpResponse) -> None:
         """Send a complete answer."""
-        self.status, newest = answer.status, self._surface.newest_index
-        self.index = newest if answer.index is None else answer.index
-        self.problem = answer.body if answer.status >= 400 else b""
-        headers = [*answer.header_list(newest), self._name]
-        await self._send({"type": "http.response.start", "status": answer.status, "headers": headers})
-        await self._send({"type": "http.response.body", "body": answer.body, "more_body": False})
+        self.status, newest = response.status, self._api.newest_index
+        self.index = newest if response.index is None else response.index
+        self.problem = response.body if response.status >= 400 else b""
+        headers = [*response.header_list(newest), self._request_id]
+        await self._send({"type": "http.response.start", "status": response.status, "headers": headers})
+        await self._send({"type": "http.response.body", "body": response.body, "more_body": False})
 
     async def forward(self, event: ASGISendEvent) -> None:
         """Send a part of an answer that comes from the framework."""
         if event["type"] == "http.response.start":
-            self.status, self.index = event["status"], self._surface.newest_index
-            event = {**event, "headers": [*event["headers"], self._name]}
+            self.status, self.index = event["status"], self._api.newest_index
+            event = {**event, "headers": [*event["headers"], self._request_id]}
         elif event["type"] == "http.response.body" and self.status >= 400 and not self.problem:
             self.problem = event["body"]
         await self._send(event)
@@ -216,7 +227,7 @@ async def _read_body(receive: ASGIReceiveCallable, limit: int) -> bytes | None:
     return None
 
 
-def _joined(scope: HTTPScope) -> Headers:
+def _join_headers(scope: HTTPScope) -> Headers:
     """Headers by lower-case name, with the values of repeated ones joined (RFC 9110 §5.2)."""
     headers: Headers = {}
     for name, value in scope["headers"]:

@@ -60,7 +60,7 @@ def api_settings(settings: Settings, local_token: str | None = None) -> ApiSetti
     return ApiSettings(
         trusted_networks=settings.trusted_networks,
         trusted_proxies=settings.trusted_proxies,
-        names=frozenset(own_names(settings)),
+        names=frozenset(service_names(settings)),
         max_body_bytes=settings.max_body_bytes,
         max_batch_bytes=settings.max_batch_bytes,
         external_requests_per_second=settings.external_requests_per_second,
@@ -73,7 +73,7 @@ def api_settings(settings: Settings, local_token: str | None = None) -> ApiSetti
     )
 
 
-def own_names(settings: Settings) -> Iterator[str]:
+def service_names(settings: Settings) -> Iterator[str]:
     """The names of this service that look like public domain names: those configured, and those of its nodes.
 
     In a namespace `jobs`, `slimfaas.jobs` is one too, if the Service has the name of the StatefulSet.
@@ -94,17 +94,17 @@ class RequestContext(msgspec.Struct, frozen=True):
 
 
 @asynccontextmanager
-async def acquire_slot(turn: trio.Lock | trio.CapacityLimiter, seconds: float) -> AsyncIterator[bool]:
+async def acquire_slot(limiter: trio.Lock | trio.CapacityLimiter, seconds: float) -> AsyncIterator[bool]:
     """Hold a turn during the block. False if there was none within this time."""
-    with trio.move_on_after(seconds) as patience:
-        await turn.acquire()
-    if patience.cancelled_caught:
+    with trio.move_on_after(seconds) as timeout:
+        await limiter.acquire()
+    if timeout.cancelled_caught:
         yield False
         return
     try:
         yield True
     finally:
-        turn.release()
+        limiter.release()
 
 
 class BadRequest(Exception):
@@ -124,10 +124,10 @@ class ApiContext:
     `exports` their exports of the history, and `long_batches` lets one long batch at a time of each in.
     """
 
-    def __init__(self, service: NodeService, settings: ApiSettings, stop: trio.Event, meters: ProcessMetrics) -> None:
+    def __init__(self, service: NodeService, settings: ApiSettings, stop: trio.Event, metrics: ProcessMetrics) -> None:
         self.service = service
         self.settings = settings
-        self.metrics = meters
+        self.metrics = metrics
         self._stop = stop
         self.newest_index = 0
         self.counted_until = 0
@@ -144,17 +144,17 @@ class ApiContext:
         self.newest_index = max(self.newest_index, reply.index)
         return reply
 
-    async def command(self, command: Command, asked: RequestContext) -> Reply:
+    async def command(self, command: Command, context: RequestContext) -> Reply:
         """Have a command decided, with the caller as its actor. Routes send all commands this way."""
-        return self.observe(await self.service.command(command, asked.caller.actor(asked.trace.request)))
+        return self.observe(await self.service.command(command, context.caller.actor(context.trace.request)))
 
     # All reads that wait for the same index are answered in one turn of the event loop. Without a limit, external
     # callers would decide how much time and memory that takes. Stale reads have limits of their own, so that they never
     # queue behind reads that wait for a leader.
     async def view(self, query: View, stale: bool) -> Reply:
         """The reply to a query whose answer may be long, once it has its turn."""
-        async with acquire_slot(self._views[query.internal, stale], QUEUE_TIMEOUT_SECONDS) as has_turn:
-            if not has_turn:
+        async with acquire_slot(self._views[query.internal, stale], QUEUE_TIMEOUT_SECONDS) as acquired:
+            if not acquired:
                 return Reply(Index(self.newest_index), NoLeader("too many long answers are being sent"))
             return self.observe(await self.service.query(query, stale))
 
@@ -174,39 +174,39 @@ class ApiContext:
         """Whether the node was told to stop."""
         return self._stop.is_set()
 
-    async def unless_stopped(self, ask: Callable[[], Awaitable[_T]]) -> _T | None:
-        """The result of `ask`; None if the node is stopped first."""
-        answer = None
+    async def unless_stopped(self, call: Callable[[], Awaitable[_T]]) -> _T | None:
+        """The result of `call`; None if the node is stopped first."""
+        result = None
         if not self.is_stopping:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._cancel_at_stop, nursery.cancel_scope)
-                answer = await ask()
+                result = await call()
                 nursery.cancel_scope.cancel()
-        return answer
+        return result
 
     async def _cancel_at_stop(self, scope: trio.CancelScope) -> None:
         await self._stop.wait()
         scope.cancel()
 
-    def refusal(self, reply: Reply, asked: RequestContext, lines: Sequence[int] | None = None) -> HttpResponse:
+    def refusal(self, reply: Reply, context: RequestContext, lines: Sequence[int] | None = None) -> HttpResponse:
         """The answer to a request that the service refused."""
         if not isinstance(reply.value, Refusal):
-            raise TypeError(f"the node answered {asked.path} with {type(reply.value).__name__}")
+            raise TypeError(f"the node answered {context.path} with {type(reply.value).__name__}")
         self.metrics.count_refusal(reply.value)
-        return msgspec.structs.replace(refusal_response(reply.value, asked.path, lines), index=reply.index)
+        return msgspec.structs.replace(refusal_response(reply.value, context.path, lines), index=reply.index)
 
-    async def forbidden(self, job: str, asked: RequestContext, stale: bool = False) -> HttpResponse | None:
+    async def forbidden(self, job: str, context: RequestContext, stale: bool = False) -> HttpResponse | None:
         """The 403 for a caller that may not see this job; None if it may.
 
         For refusals without asking the service: they must tell an external caller nothing else about a private job.
         """
-        if asked.caller.internal:
+        if context.caller.internal:
             return None
         reply = self.observe(await self.service.query(ListRuns(job, internal=False, limit=1), stale))
-        return self.refusal(reply, asked) if isinstance(reply.value, Refusal) else None
+        return self.refusal(reply, context) if isinstance(reply.value, Refusal) else None
 
 
-def checked_name(text: str) -> str:
+def parse_job_name(text: str) -> str:
     """Read a part of the path as a job's name. Raises BadRequest."""
     name = job_name(text)
     if name is None:

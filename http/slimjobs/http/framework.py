@@ -47,16 +47,16 @@ class AnyPath(PathConverter):
     part_isolating = False
 
 
-class Framework(QuartTrio):
+class QuartApp(QuartTrio):
     """The web framework, without static files, sessions and timeouts of answers."""
 
-    def __init__(self, surface: ApiContext) -> None:
+    def __init__(self, api: ApiContext) -> None:
         super().__init__("slimjobs.http", static_folder=None)
-        self._surface = surface
+        self._api = api
         self.url_map.merge_slashes = False  # the path behind a job's name belongs to the caller
         self.url_map.converters = {**self.url_map.converters, "path": AnyPath}
-        self.longest_body = max(surface.settings.max_body_bytes, surface.settings.max_batch_bytes)
-        self.config["MAX_CONTENT_LENGTH"] = self.longest_body
+        self.max_body_bytes = max(api.settings.max_body_bytes, api.settings.max_batch_bytes)
+        self.config["MAX_CONTENT_LENGTH"] = self.max_body_bytes
         self.config["BODY_TIMEOUT"] = BODY_SECONDS
         # The server limits how long an answer takes: as long as its client keeps reading.
         self.config["RESPONSE_TIMEOUT"] = None
@@ -80,32 +80,32 @@ class Framework(QuartTrio):
         log.error("a route failed", method=request.method, path=request.path, exc_info=exception_info)
 
     async def _dispatch(self, route: Route, **path_values: str) -> Response:
-        asked, headers = REQUEST_CONTEXT.get()
+        context, headers = REQUEST_CONTEXT.get()
         body = b""
         if route.method == "POST":
-            limit = route.body_limit(self._surface.settings)
+            limit = route.body_limit(self._api.settings)
             if (request.content_length or 0) <= limit:
                 body = await request.get_data(cache=False, as_text=False, parse_form_data=False)
             if max(request.content_length or 0, len(body)) > limit:
-                return self._response(too_large(limit, asked.path))
+                return self._response(too_large(limit, context.path))
         raw = RawRequest(request.method, path_values, dict(request.args.lists()), headers, body)
-        return self._response(await route.respond(self._surface, asked, raw))
+        return self._response(await route.respond(self._api, context, raw))
 
     async def _http_problem(self, error: HTTPException) -> Response:
         status, path = error.code or 500, REQUEST_CONTEXT.get()[0].path
         if status == 413:
-            return self._response(too_large(self.longest_body, path))
+            return self._response(too_large(self.max_body_bytes, path))
         allow: tuple[Header, ...] = ()
         if isinstance(error, MethodNotAllowed) and error.valid_methods:
             allow = ((b"allow", ", ".join(sorted(error.valid_methods)).encode()),)
         return self._response(plain_problem(status, DETAILS.get(status) or error.description or "", path, allow))
 
-    def _response(self, answer: HttpResponse | StreamingResponse) -> Response:
-        headers = {name.decode(): value.decode() for name, value in answer.header_list(self._surface.newest_index)}
-        if isinstance(answer, StreamingResponse):
-            return TrioResponse(answer.chunks, 200, headers)
-        response = TrioResponse(answer.body, answer.status, headers)
-        if answer.status == NO_CONTENT:
+    def _response(self, result: HttpResponse | StreamingResponse) -> Response:
+        headers = {name.decode(): value.decode() for name, value in result.header_list(self._api.newest_index)}
+        if isinstance(result, StreamingResponse):
+            return TrioResponse(result.chunks, 200, headers)
+        response = TrioResponse(result.body, result.status, headers)
+        if result.status == NO_CONTENT:
             del response.headers["Content-Type"], response.headers["Content-Length"]  # the framework adds them
         return response
 

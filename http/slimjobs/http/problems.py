@@ -86,9 +86,9 @@ def history_problem(error: HistoryError, instance: str) -> HttpResponse:
 
 def unknown_outcome(detail: str, job: str, run: RunId, instance: str) -> HttpResponse:
     """The answer if one run may have been triggered or deleted: says where to look it up."""
-    place = run_location(job, run)
-    members: dict[str, Member] = {"Id": run_id_text(run), "Location": place}
-    return problem(PROBLEM_TYPES[OutcomeUnknown], detail, instance, members, [(b"location", place.encode())])
+    location = run_location(job, run)
+    members: dict[str, Member] = {"Id": run_id_text(run), "Location": location}
+    return problem(PROBLEM_TYPES[OutcomeUnknown], detail, instance, members, [(b"location", location.encode())])
 
 
 def unknown_outcomes(detail: str, runs: Sequence[tuple[str, RunId]], instance: str) -> HttpResponse:
@@ -107,7 +107,7 @@ def run_location(job: str, run: RunId) -> str:
 
 def plain_problem(status: int, detail: str, instance: str, headers: Sequence[Header] = ()) -> HttpResponse:
     """A problem that needs no type of its own: the HTTP status says what it is."""
-    return problem(_http_kind(status), detail, instance, {}, headers)
+    return problem(_generic_type(status), detail, instance, {}, headers)
 
 
 def too_large(limit: int, instance: str) -> HttpResponse:
@@ -120,20 +120,20 @@ def problem(
     kind: ProblemType, detail: str, instance: str, members: Mapping[str, Member], headers: Sequence[Header] = ()
 ) -> HttpResponse:
     """An answer with a problem document; `members` are added to the document."""
-    return HttpResponse(kind.status, _encoded(kind, detail, instance, members), PROBLEM_JSON, tuple(headers))
+    return HttpResponse(kind.status, _encode(kind, detail, instance, members), PROBLEM_JSON, tuple(headers))
 
 
 def problem_body(status: int, detail: str) -> bytes:
     """The problem document for a connection whose request could not be read, so it has no `instance`."""
-    return _encoded(_http_kind(status), detail, "", {})
+    return _encode(_generic_type(status), detail, "", {})
 
 
-def _http_kind(status: int) -> ProblemType:
+def _generic_type(status: int) -> ProblemType:
     """RFC 9457 §4.2.1: `about:blank` means no more than the status code, and its title is the status phrase."""
     return ProblemType(status, "", HTTPStatus(status).phrase)
 
 
-def _encoded(kind: ProblemType, detail: str, instance: str, members: Mapping[str, Member]) -> bytes:
+def _encode(kind: ProblemType, detail: str, instance: str, members: Mapping[str, Member]) -> bytes:
     document: dict[str, Member] = {
         "type": f"urn:slimjobs:problem:{kind.slug}" if kind.slug else "about:blank",
         "title": kind.title,

@@ -14,7 +14,7 @@ EVENT_STREAM: Final = b"text/event-stream"
 NO_CONTENT: Final = 204
 """Such an answer has neither Content-Type nor Content-Length (RFC 9110 §8.6)."""
 
-PIECE_BYTES: Final = 64 * 1024
+CHUNK_BYTES: Final = 64 * 1024
 
 Header = tuple[bytes, bytes]
 
@@ -31,11 +31,11 @@ class HttpResponse(msgspec.Struct, frozen=True):
     def header_list(self, newest: int) -> list[Header]:
         """All headers. An answer that does not depend on the log carries `newest`, the newest index sent so far."""
         index = newest if self.index is None else self.index
-        given: list[Header] = [(b"x-slimfaas-index", str(index).encode()), *self.headers]
+        headers: list[Header] = [(b"x-slimfaas-index", str(index).encode()), *self.headers]
         if self.status == NO_CONTENT:
-            return given
+            return headers
         length = str(len(self.body)).encode()
-        return [(b"content-type", self.content_type), (b"content-length", length), *given]
+        return [(b"content-type", self.content_type), (b"content-length", length), *headers]
 
 
 class StreamingResponse(msgspec.Struct, frozen=True):
@@ -56,27 +56,27 @@ def json_response(status: int, value: object, index: int, headers: tuple[Header,
     return HttpResponse(status, msgspec.json.encode(value), JSON, headers, index)
 
 
-def json_array_answer(items: Iterable[object], index: int) -> HttpResponse | StreamingResponse:
+def json_array_response(items: Iterable[object], index: int) -> HttpResponse | StreamingResponse:
     """A 200 with these items as a JSON array. A long one is encoded while it is sent: it may take many MiB."""
-    pieces = _array_pieces(items)
-    first = next(pieces)
-    if len(first) < PIECE_BYTES:
+    chunks = _array_chunks(items)
+    first = next(chunks)
+    if len(first) < CHUNK_BYTES:
         return HttpResponse(200, first, JSON, (), index)
 
-    async def stream(piece: bytes) -> AsyncGenerator[bytes, None]:
-        while piece:
-            yield piece
-            piece = next(pieces, b"")
+    async def stream(chunk: bytes) -> AsyncGenerator[bytes, None]:
+        while chunk:
+            yield chunk
+            chunk = next(chunks, b"")
 
     return StreamingResponse(stream(first), JSON, (), index)
 
 
-def _array_pieces(items: Iterable[object]) -> Iterator[bytes]:
-    """Only the last piece can be shorter than `PIECE_BYTES`."""
-    piece = bytearray(b"[")
+def _array_chunks(items: Iterable[object]) -> Iterator[bytes]:
+    """Only the last piece can be shorter than `CHUNK_BYTES`."""
+    chunk = bytearray(b"[")
     for number, item in enumerate(items):
-        piece += b"," * (number > 0) + msgspec.json.encode(item)
-        if len(piece) >= PIECE_BYTES:
-            yield bytes(piece)
-            piece.clear()
-    yield bytes(piece + b"]")
+        chunk += b"," * (number > 0) + msgspec.json.encode(item)
+        if len(chunk) >= CHUNK_BYTES:
+            yield bytes(chunk)
+            chunk.clear()
+    yield bytes(chunk + b"]")

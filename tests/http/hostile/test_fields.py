@@ -72,25 +72,25 @@ async def client() -> AsyncIterator[Client]:
 async def answers(client: Client, sent: Sequence[bytes]) -> list[int]:
     """The statuses of these requests on one connection. Fails if the server logs a warning or an error."""
     with structlog.testing.capture_logs() as logged:
-        answered = statuses(await send_raw(client, b"".join(sent)))
+        received = statuses(await send_raw(client, b"".join(sent)))
         await trio.testing.wait_all_tasks_blocked()
     assert [line for line in logged if line["log_level"] in ("warning", "error")] == []
-    return answered
+    return received
 
 
 @pytest.mark.parametrize("bad", BAD.values(), ids=BAD.keys())
-async def test_whatever_stands_in_a_path_or_a_query_is_answered_and_changes_nothing(client: Client, bad: bytes) -> None:
+async def test_fuzzed_path_and_query_change_nothing(client: Client, bad: bytes) -> None:
     gets = [request(b"GET %s HTTP/1.1" % target.replace(b"%s", bad)) for target in GETS]
     posts = [request(b"POST %s HTTP/1.1" % target.replace(b"%s", bad), b"content-length: 0") for target in POSTS]
-    answered = await answers(client, gets + posts)
-    assert len(answered) == len(gets) + len(posts)
-    assert set(answered) <= {200, 400, 404, 405}
-    assert set(answered[len(gets) :]) <= {400, 404, 405}
+    received = await answers(client, gets + posts)
+    assert len(received) == len(gets) + len(posts)
+    assert set(received) <= {200, 400, 404, 405}
+    assert set(received[len(gets) :]) <= {400, 404, 405}
     assert (await client.get("/job/fibonacci")).json == []
 
 
 @pytest.mark.parametrize("body", [b"\0", b'{"Args":["\0"]}', b'{"Args":["\xff"]}', b'{"Args":["\\ud800"]}'])
-async def test_a_body_is_text_without_nul(client: Client, body: bytes) -> None:
+async def test_body_must_be_text_without_nul(client: Client, body: bytes) -> None:
     length = b"content-length: %d" % len(body)
     targets = (b"/job/fibonacci", b"/jobs", b"/job-schedules/fibonacci", b"/cluster/transfer", b"/cluster/restore")
     assert await answers(client, [request(b"POST %s HTTP/1.1" % each, length, body=body) for each in targets]) == [
@@ -98,7 +98,7 @@ async def test_a_body_is_text_without_nul(client: Client, body: bytes) -> None:
     ]
 
 
-async def test_fields_may_hold_other_than_ascii_where_they_mean_nothing_here(client: Client) -> None:
+async def test_unused_headers_may_be_non_ascii(client: Client) -> None:
     odd = (b"x: \xff\xfe", b"accept: \xff", b"x-request-id: \xff", b"traceparent: \xff", b"x-forwarded-for: \xff")
     assert await answers(client, [request(b"GET /health HTTP/1.1", *odd)]) == [200]
     assert await answers(client, [request(b"POST /job/fibonacci HTTP/1.1", b"idempotency-key: \xff")]) == [400]
@@ -115,14 +115,12 @@ OVERSIZE = {
 
 
 @pytest.mark.parametrize("sent", OVERSIZE.values(), ids=OVERSIZE.keys())
-async def test_a_head_that_is_too_long_is_431_however_it_arrives(client: Client, sent: bytes) -> None:
+async def test_oversized_head_is_431(client: Client, sent: bytes) -> None:
     assert statuses(await send_raw(client, sent)) == [431]
 
 
 @pytest.mark.parametrize(("target", "limit"), [(b"/job/fibonacci", 256), (b"/jobs", 1024), (b"/job/x/y", 256)])
-async def test_a_body_that_is_too_long_is_413_with_and_without_a_length(
-    client: Client, target: bytes, limit: int
-) -> None:
+async def test_oversized_body_is_413(client: Client, target: bytes, limit: int) -> None:
     body = b" " * (limit * 1024 + 1)
     for framing, sent in (
         (b"content-length: %d" % len(body), body),
@@ -152,7 +150,7 @@ PARTS = (
 )
 
 
-async def test_random_bytes_end_nothing_but_their_connection(client: Client) -> None:
+async def test_random_bytes_close_only_their_connection(client: Client) -> None:
     with structlog.testing.capture_logs() as logged:
         for seed in range(SEEDS):
             drawn = random.Random(seed)

@@ -64,43 +64,45 @@ ALONE = {
 
 
 @pytest.mark.parametrize("message", REFUSED.values(), ids=REFUSED.keys())
-async def test_what_can_be_misread_is_refused_and_is_the_last_of_its_connection(
-    inside: Client, service: MemoryService, message: bytes
+async def test_ambiguous_request_is_rejected_and_closes(
+    internal_client: Client, service: MemoryService, message: bytes
 ) -> None:
-    received = await send_raw(inside, message + SMUGGLED)
+    received = await send_raw(internal_client, message + SMUGGLED)
     assert len(statuses(received)) == 1
     assert statuses(received)[0] in (400, 431, 501)
     assert service.commands == []
 
 
 @pytest.mark.parametrize("message", ALONE.values(), ids=ALONE.keys())
-async def test_nothing_is_taken_from_behind_a_body_in_chunks(
-    inside: Client, service: MemoryService, message: bytes
+async def test_no_request_follows_a_chunked_body(
+    internal_client: Client, service: MemoryService, message: bytes
 ) -> None:
-    received = await send_raw(inside, message + SMUGGLED)
+    received = await send_raw(internal_client, message + SMUGGLED)
     assert statuses(received) == [202]
     assert b"connection: close" in received.lower()
     assert triggered(service) == ["fibonacci"]
 
 
 @pytest.mark.parametrize("length", [b"content-length: %d", b"content-length: %d\r\nContent-Length: %d"])
-async def test_a_request_within_a_body_is_a_body(inside: Client, service: MemoryService, length: bytes) -> None:
+async def test_request_inside_a_body_is_not_executed(
+    internal_client: Client, service: MemoryService, length: bytes
+) -> None:
     size = (len(SMUGGLED),) * length.count(b"%d")
-    received = await send_raw(inside, request(b"GET /health HTTP/1.1", length % size, body=SMUGGLED))
+    received = await send_raw(internal_client, request(b"GET /health HTTP/1.1", length % size, body=SMUGGLED))
     assert statuses(received) == [200]
     assert service.commands == []
 
 
-async def test_half_a_request_is_not_done(inside: Client, service: MemoryService) -> None:
+async def test_truncated_request_is_not_executed(internal_client: Client, service: MemoryService) -> None:
     for half in (request(LINE, b"content-length: 3", body=b"{}"), request(LINE, CHUNKED, body=b"2\r\n{}\r\n")):
-        assert statuses(await send_raw(inside, half)) == [400]
+        assert statuses(await send_raw(internal_client, half)) == [400]
     assert service.commands == []
 
 
-async def test_what_is_sent_ahead_is_done_once_and_in_order(inside: Client, service: MemoryService) -> None:
+async def test_pipelined_requests_run_once_in_order(internal_client: Client, service: MemoryService) -> None:
     names = [f"job-{number}" for number in range(100)]
     sent = [request(b"POST /job/%s HTTP/1.1" % name.encode(), b"content-length: 2", body=b"{}") for name in names]
-    assert statuses(await send_raw(inside, b"".join(sent))) == [202] * len(names)
+    assert statuses(await send_raw(internal_client, b"".join(sent))) == [202] * len(names)
     assert triggered(service) == names
 
 

@@ -18,10 +18,10 @@ from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
 from slimjobs.core.decide.errors import Refusal
 from slimjobs.http.application import PROBES
 from slimjobs.http.context import ApiContext, ApiSettings
-from slimjobs.http.framework import Framework
+from slimjobs.http.framework import QuartApp
 from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.openapi.refusals import DETAILS, EXAMPLES
-from slimjobs.http.routes.table import ROUTES, SUBJECTS
+from slimjobs.http.routes.table import ROUTES, TAGS
 from slimjobs.http.schemas import requests
 from tests.http.openapi.support.conformance import DOCUMENT, check, resolved
 from tests.http.support.client import Client
@@ -56,31 +56,31 @@ def contents() -> Iterator[tuple[str, Mapping[str, Any]]]:
 
 
 @pytest.fixture
-def framework() -> Framework:
-    return Framework(ApiContext(MemoryService(), ApiSettings(), trio.Event(), ProcessMetrics()))
+def framework() -> QuartApp:
+    return QuartApp(ApiContext(MemoryService(), ApiSettings(), trio.Event(), ProcessMetrics()))
 
 
-def test_every_rule_and_method_of_the_framework_is_in_the_document_and_nothing_else(framework: Framework) -> None:
+def test_document_matches_url_map(framework: QuartApp) -> None:
     routed = {
         (method, as_documented(rule.rule)) for rule in framework.url_map.iter_rules() for method in rule.methods or ()
     }
     assert {(method, path) for method, path, _ in operations()} - HIDDEN_BY_TRIGGERS == routed
 
 
-def test_every_parameter_of_a_rule_is_one_of_its_operation() -> None:
+def test_path_parameters_match_url_rules() -> None:
     for method, path, operation in operations():
         named = [each["name"] for each in operation.get("parameters", ()) if each["in"] == "path"]
         assert named == re.findall(r"\{(\w+)\}", path), (method, path)
 
 
-def test_every_operation_has_a_name_of_its_own_and_a_subject() -> None:
+def test_operations_have_unique_ids_and_tags() -> None:
     names = [operation["operationId"] for _, _, operation in operations()]
     assert len(set(names)) == len(names)
     assert all(re.fullmatch(r"[a-z]\w*", name) for name in names)
-    assert {tag for _, _, operation in operations() for tag in operation["tags"]} == SUBJECTS.keys()
+    assert {tag for _, _, operation in operations() for tag in operation["tags"]} == TAGS.keys()
 
 
-def test_every_link_leads_to_an_operation_that_takes_what_it_gives() -> None:
+def test_links_match_target_parameters() -> None:
     taken = {
         each["operationId"]: {
             parameter["name"] for parameter in each.get("parameters", ()) if parameter["in"] == "path"
@@ -99,32 +99,32 @@ def test_every_link_leads_to_an_operation_that_takes_what_it_gives() -> None:
 
 
 @pytest.mark.parametrize("name", [name for name, _ in contents()])
-def test_every_example_is_what_its_schema_says(name: str) -> None:
+def test_examples_match_schemas(name: str) -> None:
     content = dict(contents())[name]
     examples = [each["value"] for each in content.get("examples", {}).values()] or [content["example"]]
     for example in examples:
         check(content["schema"], example)
 
 
-def test_every_example_of_a_parameter_is_what_its_schema_says() -> None:
+def test_parameter_examples_match_schemas() -> None:
     for _, _, operation in operations():
         for parameter in operation.get("parameters", ()):
             check(parameter["schema"], parameter["example"])
 
 
-def test_every_reference_leads_somewhere_and_every_component_is_referred_to() -> None:
+def test_references_resolve_and_components_are_used() -> None:
     found = set(re.findall(r'"\$ref": "#/components/(\w+)/([^"]+)"', json.dumps(DOCUMENT)))
     found |= {("securitySchemes", name) for choice in DOCUMENT["security"] for name in choice}
     there = {(kind, name) for kind, components in DOCUMENT["components"].items() for name in components}
     assert found == there
 
 
-def test_every_refusal_of_the_node_has_an_example() -> None:
+def test_every_refusal_has_an_example() -> None:
     explained = {re.sub(r"\W", "", kind.__name__) for kind in EXAMPLES} | {"OutcomeUnknown"}
     assert explained == {kind.__name__ for kind in Refusal.__args__}
 
 
-def test_whoever_is_counted_may_be_refused_for_asking_too_often() -> None:
+def test_rate_limited_routes_document_429() -> None:
     assert {route.path for route in ROUTES if 429 not in route.refusals} == PROBES
     assert set(DETAILS) >= {kind for route in ROUTES for kind in route.refusals if isinstance(kind, int)}
 
@@ -140,14 +140,14 @@ def test_whoever_is_counted_may_be_refused_for_asking_too_often() -> None:
         ("VariableAsked", environments.KEYS),
     ],
 )
-def test_the_keys_of_a_body_are_those_that_its_reader_knows(component: str, keys: Mapping[str, str]) -> None:
+def test_body_keys_match_readers(component: str, keys: Mapping[str, str]) -> None:
     schema = DOCUMENT["components"]["schemas"][component]
     assert set(schema["properties"]) == set(keys.values())
     assert schema["additionalProperties"] is False
 
 
-def test_what_is_taken_for_an_absent_key_is_what_the_reader_takes() -> None:
-    plan = requests.read_plan(b'{"Schedule":"@daily"}', "UTC")
+def test_defaults_match_readers() -> None:
+    plan = requests.read_schedule(b'{"Schedule":"@daily"}', "UTC")
     properties = DOCUMENT["components"]["schemas"]["ScheduleAsked"]["properties"]
     assert properties["ConcurrencyPolicy"]["default"] == plan.plan.concurrency
     assert properties["StartingDeadlineSeconds"]["default"] == plan.plan.starting_deadline_seconds
@@ -155,21 +155,21 @@ def test_what_is_taken_for_an_absent_key_is_what_the_reader_takes() -> None:
     assert plan.plan.starting_deadline_seconds == STARTING_DEADLINE_SECONDS
 
 
-async def test_anybody_may_read_it(outside: Client) -> None:
-    answer = await outside.get("/openapi.json")
-    assert answer.headers["content-type"] == "application/json"
-    assert answer.json == DOCUMENT
-    head = await outside.request("HEAD", "/openapi.json")
-    assert (head.status, head.body, head.headers["content-length"]) == (200, b"", str(len(answer.body)))
+async def test_document_is_public(external_client: Client) -> None:
+    response = await external_client.get("/openapi.json")
+    assert response.headers["content-type"] == "application/json"
+    assert response.json == DOCUMENT
+    head = await external_client.request("HEAD", "/openapi.json")
+    assert (head.status, head.body, head.headers["content-length"]) == (200, b"", str(len(response.body)))
 
 
-async def test_what_the_document_says_of_the_methods_of_a_path_its_options_say(outside: Client) -> None:
+async def test_options_matches_documented_methods(external_client: Client) -> None:
     for path, item in DOCUMENT["paths"].items():
         named = next(iter(item.values())).get("parameters", ())
         target = path
         for parameter in named:
             target = target.replace(f"{{{parameter['name']}}}", str(parameter["example"]))
-        answer = await outside.request("OPTIONS", target)
-        assert (answer.status, answer.body) == (204, b"")
-        assert answer.headers["allow"].split(", ") == sorted(method.upper() for method in item)
-        assert "content-type" not in answer.headers
+        response = await external_client.request("OPTIONS", target)
+        assert (response.status, response.body) == (204, b"")
+        assert response.headers["allow"].split(", ") == sorted(method.upper() for method in item)
+        assert "content-type" not in response.headers

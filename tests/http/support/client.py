@@ -38,11 +38,11 @@ class Response:
 class Client:
     """Sends requests to one server, each on its own connection, from a loopback address.
 
-    If it is `judged`, every answer must conform to the OpenAPI document.
+    If it is `validated`, every answer must conform to the OpenAPI document.
     """
 
-    def __init__(self, port: int, stop: trio.Event, *, judged: bool = False, address: str = "127.0.0.1") -> None:
-        self.validated = judged
+    def __init__(self, port: int, stop: trio.Event, *, validated: bool = False, address: str = "127.0.0.1") -> None:
+        self.validated = validated
         self.address = address
         self.port = port
         self.stop = stop
@@ -54,10 +54,10 @@ class Client:
         self, method: str, target: str, body: bytes = b"", *, chunked: bool = False, headers: Mapping[str, str] = NONE
     ) -> Response:
         async with await self.connect() as stream:
-            answer = await exchange(stream, method, target, body, chunked=chunked, headers=headers)
+            response = await exchange(stream, method, target, body, chunked=chunked, headers=headers)
         if self.validated:
-            check_response(method, target, answer.status, answer.headers, answer.body)
-        return answer
+            check_response(method, target, response.status, response.headers, response.body)
+        return response
 
     async def get(self, target: str, headers: Mapping[str, str] = NONE) -> Response:
         return await self.request("GET", target, headers=headers)
@@ -114,8 +114,8 @@ async def until_closed(stream: trio.SocketStream) -> bytes:
     """Everything that the server sends before the connection ends."""
     received = b""
     try:
-        while piece := await stream.receive_some():
-            received += piece
+        while chunk := await stream.receive_some():
+            received += chunk
     except trio.BrokenResourceError:
         pass
     return received
@@ -125,17 +125,17 @@ async def until_closed(stream: trio.SocketStream) -> bytes:
 async def running(
     service: NodeService,
     settings: ApiSettings,
-    meters: ProcessMetrics | None = None,
-    insiders: Authenticator | None = None,
+    metrics: ProcessMetrics | None = None,
+    authenticator: Authenticator | None = None,
 ) -> AsyncIterator[Client]:
     """The real server on a free loopback port, with the real application in front of this service."""
     stop = trio.Event()
     listeners = await listen("127.0.0.1", 0)
     async with trio.open_nursery() as nursery:
-        meters = meters or ProcessMetrics()
-        app = create_app(service, settings, stop, meters, insiders)
-        nursery.start_soon(serve, app, listeners, settings.connections, stop, meters)
+        metrics = metrics or ProcessMetrics()
+        app = create_app(service, settings, stop, metrics, authenticator)
+        nursery.start_soon(serve, app, listeners, settings.connections, stop, metrics)
         try:
-            yield Client(port_of(listeners), stop, judged=True)
+            yield Client(port_of(listeners), stop, validated=True)
         finally:
             stop.set()

@@ -116,11 +116,11 @@ class FakeOrchestrator:
         await trio.lowlevel.checkpoint()
         if isinstance(effect, Create):
             job = effect.job
-            made = ObservedJob(job.name, f"uid-{len(self.jobs)}", job.cluster, job.run, Phase.SUSPENDED)
-            self.jobs[job.name] = made
-            return Created(made)
-        held = self.jobs.get(effect.name)
-        if held is None or held.uid != effect.uid:
+            created = ObservedJob(job.name, f"uid-{len(self.jobs)}", job.cluster, job.run, Phase.SUSPENDED)
+            self.jobs[job.name] = created
+            return Created(created)
+        existing = self.jobs.get(effect.name)
+        if existing is None or existing.uid != effect.uid:
             return Missing()
         if isinstance(effect, Release):
             self.move(effect.run, Phase.RUNNING, ObservedAttempt(1, 1))
@@ -164,7 +164,7 @@ class LiveNode(msgspec.Struct, frozen=True):
 
     node: Node
     disk: MemoryDisk
-    objects: FakeOrchestrator
+    orchestrator: FakeOrchestrator
 
 
 @asynccontextmanager
@@ -174,10 +174,10 @@ async def live_node(
     """A single node that leads, with these definitions."""
     start = Start(id=NodeId(1), seed=7, membership=Membership())
     machine = Machine(start, State(), FREE_BYTES, "cluster", MachineSettings(limits=limits or Limits()), blank=True)
-    disk, objects = MemoryDisk(), FakeOrchestrator()
-    node = Node(machine, disk.start, objects, clock or SystemClock())
+    disk, orchestrator = MemoryDisk(), FakeOrchestrator()
+    node = Node(machine, disk.start, orchestrator, clock or SystemClock())
     async with _running(node, definitions):
-        yield LiveNode(node, disk, objects)
+        yield LiveNode(node, disk, orchestrator)
 
 
 @asynccontextmanager
@@ -196,12 +196,12 @@ async def node_on_disk(
 
 @asynccontextmanager
 async def node_with_history(
-    directory: Path, definitions: Iterable[tuple[str, Definition]], objects: FakeOrchestrator
+    directory: Path, definitions: Iterable[tuple[str, Definition]], orchestrator: FakeOrchestrator
 ) -> AsyncIterator[Node]:
     """The same with a history store, and with these objects."""
     files = DirectoryOnDisk(directory)
     async with open_machine(files, OPTIONS, SETTINGS) as opened:
-        node = Node(opened.machine, opened.start_disk, objects, SystemClock())
+        node = Node(opened.machine, opened.start_disk, orchestrator, SystemClock())
         node.history = history = LiveHistory(node, opened.machine, opened.log_source(files), Retention())
         async with _running(node, definitions), trio.open_nursery() as nursery:
             await nursery.start(history.run)

@@ -107,7 +107,7 @@ class MemoryService:
         self.promised = True
         self.uid = "uid-1"
         self.output_chunks: list[bytes] = [b"one\n", b"two\n"]
-        self.output_to_come: AsyncIterator[bytes] | None = None
+        self.output_source: AsyncIterator[bytes] | None = None
         """If set, the output comes from here, where a test sends it."""
         self.output_missing = ""
         self.output_requests: tuple[int | None, int | None, bool] | None = None
@@ -171,24 +171,24 @@ class MemoryService:
         row = DefinitionStatus("fibonacci", Source.CONFIGURATION, DEFINITION, 1, 0, (), ())
         return Reply(Index(self.index), Status((row,), ("something of 'private' is wrong",)))
 
-    async def events(self, place: Cursor, wanted: EventQuery) -> EventPage | EventsGone:
+    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
         """One event at every index, for ever, unless `gone` is set."""
         await trio.lowlevel.checkpoint()
         self.pages_sent += 1
-        return self.gone or EventPage((RenderedEvent(place, self.event),), Cursor(Index(place.index + 1)))
+        return self.gone or EventPage((RenderedEvent(cursor, self.event),), Cursor(Index(cursor.index + 1)))
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
         self.output_requests = (attempt, tail_lines, follow)
-        return self.output_to_come or self._output(follow)
+        return self.output_source or self._output(follow)
 
     async def _output(self, follow: bool) -> AsyncIterator[bytes]:
         if self.output_missing:
             raise OutputMissing(self.output_missing)
         try:
-            for piece in self.output_chunks:
-                yield piece
+            for chunk in self.output_chunks:
+                yield chunk
             if follow and self.gate is not None:
                 await self.gate.wait()
         finally:

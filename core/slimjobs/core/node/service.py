@@ -41,7 +41,7 @@ class NodeService(Protocol):
     ) -> AsyncIterator[bytes]:
         """The output of an attempt of a bound run, as the orchestrator keeps it. Raises `OutputMissing`."""
 
-    async def events(self, place: Cursor, wanted: EventQuery) -> EventPage | EventsGone:
+    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
         """The next events from a place on, all committed and in the order of the log. Waits for them without a limit. A
         page is empty if none of the new events are wanted.
         """

@@ -26,46 +26,46 @@ TEXT: Final = b"text/plain; version=0.0.4; charset=utf-8"
 
 
 # A page takes 10 ms, and 100 KiB while it is written. So requests that wait for it together get the same page.
-async def show_metrics(surface: ApiContext, asked: RequestContext) -> HttpResponse:
+async def show_metrics(api: ApiContext, context: RequestContext) -> HttpResponse:
     """`GET /metrics`: works on every node, leader or not. Query parameters are ignored: a scraper may add its own."""
-    asked_at, internal = trio.current_time(), asked.caller.internal
-    async with surface.metrics_lock:
-        begun, page = surface.metrics_pages.get(internal, (-math.inf, b""))
-        if begun <= asked_at:
-            begun = trio.current_time()
-            page = await _page(surface, asked)
-            surface.metrics_pages[internal] = begun, page
+    requested_at, internal = trio.current_time(), context.caller.internal
+    async with api.metrics_lock:
+        started_at, page = api.metrics_pages.get(internal, (-math.inf, b""))
+        if started_at <= requested_at:
+            started_at = trio.current_time()
+            page = await _page(api, context)
+            api.metrics_pages[internal] = started_at, page
     return HttpResponse(200, page, TEXT)
 
 
-async def _page(surface: ApiContext, asked: RequestContext) -> bytes:
-    ready = not surface.service.not_ready
-    measures = await _counted_in_log(surface, asked, ready)
-    usage = await trio.to_thread.run_sync(_usage, surface.metrics)
+async def _page(api: ApiContext, context: RequestContext) -> bytes:
+    ready = not api.service.not_ready
+    gauges = await _log_gauges(api, context, ready)
+    usage = await trio.to_thread.run_sync(_usage, api.metrics)
     samples = [
-        *(log_samples(measures, int(time.time() * 1000)) if measures is not None else ()),
-        *node_samples(surface.service.raft_status, ready, usage, surface.metrics),
-        *limit_samples(measures, usage, surface.metrics, surface.settings),
+        *(log_samples(gauges, int(time.time() * 1000)) if gauges is not None else ()),
+        *node_samples(api.service.raft_status, ready, usage, api.metrics),
+        *limit_samples(gauges, usage, api.metrics, api.settings),
     ]
     return await trio.to_thread.run_sync(format_samples, samples)
 
 
 # If a counter falls, Prometheus assumes that it restarted at 0, and counts all of it again. So a node whose state is
 # behind (after its start, or while the state is rebuilt) leaves out all counters of the log.
-async def _counted_in_log(surface: ApiContext, asked: RequestContext, ready: bool) -> Gauges | None:
-    if not (ready or surface.counted_until):
+async def _log_gauges(api: ApiContext, context: RequestContext, ready: bool) -> Gauges | None:
+    if not (ready or api.counted_until):
         return None
-    reply = surface.observe(await surface.service.query(ShowGauges(asked.caller.internal), stale=True))
-    if not isinstance(reply.value, Gauges) or reply.index < surface.counted_until:
+    reply = api.observe(await api.service.query(ShowGauges(context.caller.internal), stale=True))
+    if not isinstance(reply.value, Gauges) or reply.index < api.counted_until:
         return None
-    surface.counted_until = reply.index
+    api.counted_until = reply.index
     return reply.value
 
 
-def _usage(meters: ProcessMetrics) -> Usage | None:
+def _usage(metrics: ProcessMetrics) -> Usage | None:
     """The usage of the directory. None if the disk reports an error, so that the other metrics are still shown."""
     try:
-        return None if meters.directory is None else usage_of(meters.directory, meters.volume)
+        return None if metrics.directory is None else usage_of(metrics.directory, metrics.volume)
     except OSError:
         return None
 

@@ -37,7 +37,7 @@ class ProcessMetrics:
     """All meters of the process.
 
     `requests` by route, method and status; `durations` by route (us); `refusals` by limit; open `connections` by host;
-    the room for `bodies` and for `unsent` answers.
+    the room for `bodies` and for `responses` answers.
 
     From elsewhere: the log's `limits`, the durations of its fdatasyncs (us) and of calls to the API server by verb and
     outcome (us), and the directory whose disk usage is shown, with its `volume` if that is not the file system;
@@ -64,7 +64,7 @@ class ProcessMetrics:
         self.refusals: Counter[str] = Counter()
         self.connections: Counter[str] = Counter()
         self.bodies: tuple[BodyBudget, ...] = ()
-        self.unsent: ResponseBudget | None = None
+        self.responses: ResponseBudget | None = None
 
     def count_response(self, route: str, method: str, status: int, seconds: float) -> None:
         """Count an answered request. A status of 0 means that its client left before."""

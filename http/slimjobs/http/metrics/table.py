@@ -38,10 +38,10 @@ class Metric(NamedTuple):
 
 C, G, H = MetricType.COUNTER, MetricType.GAUGE, MetricType.HISTOGRAM
 LOG, NODE = Origin.LOG, Origin.NODE
-OF_DEFINITION: Final = ("definition",)
+BY_DEFINITION: Final = ("definition",)
 
 METRICS: Final = (
-    Metric("accepted_total", C, LOG, OF_DEFINITION, "Accepted runs, however they were triggered."),
+    Metric("accepted_total", C, LOG, BY_DEFINITION, "Accepted runs, however they were triggered."),
     Metric(
         "outcomes_total",
         C,
@@ -49,27 +49,27 @@ METRICS: Final = (
         ("definition", "outcome"),
         "Ended runs: Succeeded, Deleted, or the reason of the failure.",
     ),
-    Metric("wait_seconds", H, LOG, OF_DEFINITION, "Time that runs waited for a slot."),
-    Metric("run_seconds", H, LOG, OF_DEFINITION, "Time that runs held their slot until they succeeded or failed."),
-    Metric("queued_runs", G, LOG, OF_DEFINITION, "Queued runs."),
+    Metric("wait_seconds", H, LOG, BY_DEFINITION, "Time that runs waited for a slot."),
+    Metric("run_seconds", H, LOG, BY_DEFINITION, "Time that runs held their slot until they succeeded or failed."),
+    Metric("queued_runs", G, LOG, BY_DEFINITION, "Queued runs."),
     Metric(
         "runs_waiting_for_dependencies",
         G,
         LOG,
-        OF_DEFINITION,
+        BY_DEFINITION,
         "Queued runs that wait for a dependency.",
     ),
     Metric(
         "runs_waiting_for_nothing",
         G,
         LOG,
-        OF_DEFINITION,
+        BY_DEFINITION,
         "Queued runs with a free slot and all dependencies ready. Should be above 0 only for a moment.",
     ),
     Metric(
-        "oldest_queued_seconds", G, LOG, OF_DEFINITION, "Waiting time of the oldest queued run; 0 if there is none."
+        "oldest_queued_seconds", G, LOG, BY_DEFINITION, "Waiting time of the oldest queued run; 0 if there is none."
     ),
-    Metric("slots", G, LOG, OF_DEFINITION, "Number of slots (NumberParallelJob)."),
+    Metric("slots", G, LOG, BY_DEFINITION, "Number of slots (NumberParallelJob)."),
     Metric(
         "slots_held",
         G,
@@ -77,7 +77,7 @@ METRICS: Final = (
         ("definition", "status"),
         "Runs that hold a slot: Pending, Running, ImagePullBackOff, or Ending if deleted.",
     ),
-    Metric("schedules", G, LOG, OF_DEFINITION, "Schedules, including paused ones."),
+    Metric("schedules", G, LOG, BY_DEFINITION, "Schedules, including paused ones."),
     Metric(
         "instants_total",
         C,

@@ -13,9 +13,9 @@ from typing import Final
 from slimjobs.http.problems import plain_problem
 from slimjobs.http.responses import HttpResponse
 
-WILDCARDS: Final = b"*/*"
-MAX_REMEMBERED_BYTES: Final = 512
-PLAIN: Final = frozenset({b"", b"identity"})
+WILDCARD: Final = b"*/*"
+MAX_CACHED_BYTES: Final = 512
+IDENTITY_CODINGS: Final = frozenset({b"", b"identity"})
 
 _RANGE: Final = re.compile(r"(?P<range>[^\s;/]+/[^\s;/]+)(?P<parameters>\s*(?:;.*)?)", re.S)
 _WEIGHT: Final = re.compile(r";\s*q\s*=\s*([01](?:\.[0-9]*)?)\s*(?:;|$)")
@@ -23,10 +23,10 @@ _WEIGHT: Final = re.compile(r";\s*q\s*=\s*([01](?:\.[0-9]*)?)\s*(?:;|$)")
 
 def not_acceptable(accept: bytes | None, media: Sequence[str], instance: str) -> HttpResponse | None:
     """The 406 for a request whose `Accept` (repeated ones joined) excludes every type of its route; else None."""
-    if accept is None or accept == WILDCARDS or not media:
+    if accept is None or accept == WILDCARD or not media:
         return None
-    takes = _remembered if len(accept) <= MAX_REMEMBERED_BYTES else _takes
-    if takes(accept, tuple(media)):
+    accepts = _accepts_cached if len(accept) <= MAX_CACHED_BYTES else _accepts
+    if accepts(accept, tuple(media)):
         return None
     return plain_problem(406, f"Accept excludes the available media types: {', '.join(media)}.", instance)
 
@@ -34,7 +34,9 @@ def not_acceptable(accept: bytes | None, media: Sequence[str], instance: str) ->
 def accepts_explicitly(accept: bytes | None, media: bytes) -> bool:
     """Whether `Accept` names this type explicitly. A client that accepts anything must not get an endless stream."""
     named = (accept or b"").lower().split(b",")
-    return any(each.partition(b";")[0].strip() == media for each in named) and _takes(accept or b"", (media.decode(),))
+    return any(each.partition(b";")[0].strip() == media for each in named) and _accepts(
+        accept or b"", (media.decode(),)
+    )
 
 
 def preferred(accept: bytes | None, media: Sequence[str]) -> str:
@@ -46,13 +48,13 @@ def preferred(accept: bytes | None, media: Sequence[str]) -> str:
 def reject_encoded(headers: Mapping[bytes, bytes], instance: str) -> HttpResponse | None:
     """The 415 for a compressed body, with the encoding that is accepted instead (RFC 9110 §12.5.3); else None."""
     coding = headers.get(b"content-encoding", b"").strip().lower()
-    if coding in PLAIN:
+    if coding in IDENTITY_CODINGS:
         return None
     detail = "Request bodies with a Content-Encoding are not supported; send the body uncompressed."
     return plain_problem(415, detail, instance, ((b"accept-encoding", b"identity"),))
 
 
-def _takes(accept: bytes, media: tuple[str, ...]) -> bool:
+def _accepts(accept: bytes, media: tuple[str, ...]) -> bool:
     """Whether `Accept` allows any of these types."""
     weights = _weights(accept)
     return not weights or any(_weight(each, weights) for each in media)
@@ -73,4 +75,4 @@ def _weight(media: str, weights: Mapping[str, float]) -> float:
     return weights.get(media, weights.get(f"{media.partition('/')[0]}/*", weights.get("*/*", 0.0)))
 
 
-_remembered = lru_cache(maxsize=256)(_takes)
+_accepts_cached = lru_cache(maxsize=256)(_accepts)

@@ -45,13 +45,13 @@ class RequestLog:
         self._suppressed = Counter[bool]()
 
     def write(
-        self, method: str, route: str, asked: RequestContext, status: int, index: int, seconds: float, problem: bytes
+        self, method: str, route: str, context: RequestContext, status: int, index: int, seconds: float, problem: bytes
     ) -> None:
         """Log a request. Status 0 is a client that left before its response. `problem` is the body of a refusal."""
-        caller, write = asked.caller, _log.debug
-        fields: dict[str, object] = {each.name.lower(): each.value for each in asked.trace.variables}
+        caller, write = context.caller, _log.debug
+        fields: dict[str, object] = {each.name.lower(): each.value for each in context.trace.variables}
         if status >= 400 or not status:
-            known = {"pod": caller.workload.pod, "service_account": caller.workload.service_account}
+            known = {"pod": caller.identity.pod, "service_account": caller.identity.service_account}
             known |= {"user": caller.user, "reason": _reason(problem)}
             fields |= {name: text for name, text in known.items() if text}
             if self._is_within_rate(caller):
@@ -62,10 +62,10 @@ class RequestLog:
                 self._suppressed[caller.internal] += 1
         write(
             "request",
-            request=asked.trace.request,
+            request=context.trace.request,
             method=method[:MAX_ACTOR_TEXT],
             route=route,
-            path=asked.path[:MAX_ACTOR_TEXT],
+            path=context.path[:MAX_ACTOR_TEXT],
             status=status,
             index=index,
             milliseconds=round(seconds * 1000, 3),

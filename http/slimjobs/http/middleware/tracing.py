@@ -17,7 +17,7 @@ import msgspec
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides
 
 REQUEST_ID: Final = b"x-request-id"
-TRACED_BYTES: Final = 256 * 1024
+MAX_TRACE_BYTES: Final = 256 * 1024
 
 # Later versions may append fields, but the first ones keep their meaning (Trace Context §3.2.2.1, §4.2).
 _PARENT: Final = re.compile(
@@ -27,7 +27,7 @@ _PARENT: Final = re.compile(
 _STATE: Final = re.compile(rb"[\x20-\x7e]{1,512}")
 _ID: Final = re.compile(rb"[\x21-\x7e]{1,128}")
 
-_OURS: Final = secrets.token_hex(4)  # makes ids unique across nodes and restarts, where the numbers begin again
+_ID_PREFIX: Final = secrets.token_hex(4)  # makes ids unique across nodes and restarts, where the numbers begin again
 _numbers: Final = count(1)
 
 
@@ -45,7 +45,7 @@ def trace_of(headers: Mapping[bytes, bytes]) -> Trace:
     parent = headers.get(b"traceparent")
     found = None if parent is None else _PARENT.fullmatch(parent)
     if found is None or (found["version"] == b"00" and found["more"] is not None):
-        return Trace(own or f"{_OURS}-{next(_numbers)}")
+        return Trace(own or f"{_ID_PREFIX}-{next(_numbers)}")
     variables = [EnvironmentVariable("TRACEPARENT", f"00{found['known'].decode()}")]
     state = headers.get(b"tracestate", b"")
     if _STATE.fullmatch(state):
@@ -53,18 +53,18 @@ def trace_of(headers: Mapping[bytes, bytes]) -> Trace:
     return Trace(own or found["trace"].decode(), tuple(variables))
 
 
-def affordable(variables: Sequence[EnvironmentVariable], runs: int) -> Sequence[EnvironmentVariable]:
+def within_size_limit(variables: Sequence[EnvironmentVariable], runs: int) -> Sequence[EnvironmentVariable]:
     """The variables if this many runs may each have a copy, else none.
 
     A short line of a long batch must not become a long one in the log.
     """
     size = sum(len(each.name) + len(each.value or "") for each in variables)
-    return variables if runs * size <= TRACED_BYTES else ()
+    return variables if runs * size <= MAX_TRACE_BYTES else ()
 
 
-def traced(overrides: Overrides, variables: Sequence[EnvironmentVariable]) -> Overrides:
+def with_trace(overrides: Overrides, variables: Sequence[EnvironmentVariable]) -> Overrides:
     """Add these variables to the overrides, unless the caller has set any of them itself."""
-    asked = overrides.environments or ()
-    if not variables or {each.name for each in asked} & {each.name for each in variables}:
+    existing = overrides.environments or ()
+    if not variables or {each.name for each in existing} & {each.name for each in variables}:
         return overrides
-    return msgspec.structs.replace(overrides, environments=(*asked, *variables))
+    return msgspec.structs.replace(overrides, environments=(*existing, *variables))

@@ -40,7 +40,7 @@ Network = IPv4Network | IPv6Network
 Headers = Mapping[bytes, bytes]
 
 # Proxies name their client in these. From any peer but a trusted proxy, they only show that there is another client.
-FORWARDING: Final = (b"forwarded", b"x-forwarded-for", b"x-real-ip")
+FORWARDING_HEADERS: Final = (b"forwarded", b"x-forwarded-for", b"x-real-ip")
 
 _FORWARDED_PAIR: Final = re.compile(
     r"""[ \t]*(?P<name>[!#$%&'*+.^_`|~0-9A-Za-z-]+)[ \t]*=[ \t]*"""
@@ -48,7 +48,7 @@ _FORWARDED_PAIR: Final = re.compile(
 )
 _WITH_PORT: Final = re.compile(r"\[(?P<v6>[^\]]+)\](?::\w+)?|(?P<v4>[0-9.]+):\w+")
 # Nobody can register a domain under these: RFC 6761, RFC 8375, an ICANN resolution, and Kubernetes' own names.
-_FOR_NOBODY: Final = (".localhost", ".test", ".home.arpa", ".internal", ".svc", ".cluster.local")
+_RESERVED_SUFFIXES: Final = (".localhost", ".test", ".home.arpa", ".internal", ".svc", ".cluster.local")
 _NO_TOP_LEVEL: Final = re.compile(r"(?!xn--).*[0-9-]")
 """Addresses end like this, and many namespaces. Top-level domains have only letters, or begin with `xn--`."""
 
@@ -65,16 +65,16 @@ class Caller(msgspec.Struct, frozen=True):
 
     address: str
     internal: bool
-    workload: CallerIdentity = UNKNOWN_IDENTITY
+    identity: CallerIdentity = UNKNOWN_IDENTITY
     user: str = ""
 
     def actor(self, request_id: str) -> Actor:
         """The caller as the log records it."""
         kind = ActorKind.INTERNAL if self.internal else ActorKind.EXTERNAL
         actor = Actor(kind, actor_text(self.address), request_id, user=self.user)
-        if self.workload is UNKNOWN_IDENTITY:
+        if self.identity is UNKNOWN_IDENTITY:
             return actor
-        pod, account = actor_text(self.workload.pod), actor_text(self.workload.service_account)
+        pod, account = actor_text(self.identity.pod), actor_text(self.identity.service_account)
         return msgspec.structs.replace(actor, pod=pod, service_account=account)
 
 
@@ -89,21 +89,21 @@ class TrustPolicy:
         self,
         trusted_networks: Sequence[Network],
         trusted_proxies: Sequence[Network],
-        insiders: Authenticator,
+        authenticator: Authenticator,
         names: Collection[str] = (),
         local_token: str | None = None,
         user_header: str | None = None,
     ) -> None:
         self._networks = trusted_networks
         self._proxies = trusted_proxies
-        self._insiders = insiders
+        self._authenticator = authenticator
         self._names = names
         self._in_pod = local_token is not None
         self._local_token = (local_token or "").encode()
         self._user_header = None if user_header is None else user_header.lower().encode()
         self._has_seen_sidecar = False
         # Most requests come from few addresses, so the result for each network address is cached.
-        self._by_network = lru_cache(maxsize=1024)(self._judge_by_network)
+        self._by_network = lru_cache(maxsize=1024)(self._classify_by_network)
         self._may_be_sidecar = lru_cache(maxsize=1024)(may_be_sidecar)
 
     async def classify(self, peer: str, headers: Headers, local: str = "", scheme: str = "http") -> Caller:
@@ -120,23 +120,23 @@ class TrustPolicy:
             caller = await self._behind_sidecar(self._by_network(peer).address, headers)
         else:
             caller = await self._by_address(peer, headers)
-            pod = self._insiders.workload_at(caller.address)
-            if pod is not UNKNOWN_IDENTITY and caller.workload is UNKNOWN_IDENTITY:
-                caller = msgspec.structs.replace(caller, workload=pod)
+            pod = self._authenticator.workload_at(caller.address)
+            if pod is not UNKNOWN_IDENTITY and caller.identity is UNKNOWN_IDENTITY:
+                caller = msgspec.structs.replace(caller, identity=pod)
         if self._user_header is not None and self._user_header in headers and self._is_proxy(peer):
             user = actor_text(headers[self._user_header].decode(errors="replace"))
             caller = msgspec.structs.replace(caller, user=user)
         return caller
 
     async def _by_address(self, peer: str, headers: Headers) -> Caller:
-        is_sent_on = any(name in headers for name in FORWARDING)
-        asks = self._seen_by_proxies(peer, headers) if is_sent_on else peer
-        if asks is None:
+        is_forwarded = any(name in headers for name in FORWARDING_HEADERS)
+        client = self._forwarded_client(peer, headers) if is_forwarded else peer
+        if client is None:
             return Caller(self._by_network(peer).address, False)
-        caller = self._by_network(asks)
-        if _from_another_site(headers):
+        caller = self._by_network(client)
+        if _is_cross_site(headers):
             return Caller(caller.address, False)
-        if self._insiders.has_address(caller.address) or (caller.internal and self._is_ours(_host(headers))):
+        if self._authenticator.has_address(caller.address) or (caller.internal and self._is_safe_host(_host(headers))):
             return Caller(caller.address, True)
         return await self._by_token(caller.address, headers)
 
@@ -148,27 +148,27 @@ class TrustPolicy:
                 "'Service meshes' in docs/access.md",
                 address=address,
             )
-        return Caller(address, False) if _from_another_site(headers) else await self._by_token(address, headers)
+        return Caller(address, False) if _is_cross_site(headers) else await self._by_token(address, headers)
 
     async def _by_token(self, address: str, headers: Headers) -> Caller:
         token = _bearer(headers)
-        if token is None or not await self._insiders.has_token(token, address):
+        if token is None or not await self._authenticator.has_token(token, address):
             return Caller(address, False)
-        return Caller(address, True, self._insiders.workload_of(token))
+        return Caller(address, True, self._authenticator.workload_of(token))
 
     def _is_proxy(self, peer: str) -> bool:
         address = parse_address(peer)
         return address is not None and _within(address, self._proxies)
 
-    def _is_ours(self, name: str) -> bool:
+    def _is_safe_host(self, name: str) -> bool:
         """Whether a name can lead here only because this service's operators arranged it."""
-        return name in self._names or _is_of_no_domain(name)
+        return name in self._names or _is_unregistrable(name)
 
-    def _judge_by_network(self, text: str) -> Caller:
+    def _classify_by_network(self, text: str) -> Caller:
         address = parse_address(text)
         return Caller(text, False) if address is None else Caller(str(address), _within(address, self._networks))
 
-    def _seen_by_proxies(self, peer: str, headers: Headers) -> str | None:
+    def _forwarded_client(self, peer: str, headers: Headers) -> str | None:
         """The client's address as seen by the outermost trusted proxy; None if the peer is no trusted proxy."""
         hops = _forwarded_for(headers)
         if not hops or not self._is_proxy(peer):
@@ -188,14 +188,14 @@ def _within(address: IpAddress, networks: Sequence[Network]) -> bool:
 
 def _forwarded_for(headers: Headers) -> Sequence[str]:
     """The addresses that forwarding headers name, the client's first. Two kinds of header at once are not believed."""
-    standard, usual = headers.get(b"forwarded"), headers.get(b"x-forwarded-for")
-    if usual is not None and standard is None:
-        return [_without_port(hop.strip()) for hop in usual.decode("latin-1").split(",")]
-    return _nodes(standard.decode("latin-1")) if standard is not None and usual is None else []
+    standard, legacy = headers.get(b"forwarded"), headers.get(b"x-forwarded-for")
+    if legacy is not None and standard is None:
+        return [_without_port(hop.strip()) for hop in legacy.decode("latin-1").split(",")]
+    return _parse_forwarded(standard.decode("latin-1")) if standard is not None and legacy is None else []
 
 
 # A client can choose quoted parts of this header (`host`), so all of it is parsed by its grammar, or none is believed.
-def _nodes(forwarded: str) -> Sequence[str]:
+def _parse_forwarded(forwarded: str) -> Sequence[str]:
     """The `for` of each element of `ForwardedRequest` (RFC 7239 §4); empty for an element without one."""
     nodes: list[str] = []
     node, at = None, 0
@@ -224,7 +224,7 @@ def _bearer(headers: Headers) -> str | None:
     return match[1].decode() if match else None
 
 
-def _from_another_site(headers: Headers) -> bool:
+def _is_cross_site(headers: Headers) -> bool:
     """Whether a browser sent this for a page of another site. Then its user's address does not vouch for the page.
 
     Bodies are read whatever their Content-Type. So no preflight request would keep such a page from triggering jobs on
@@ -242,12 +242,12 @@ def _host(headers: Headers) -> str:
     return name.lower().removesuffix(".")
 
 
-def _is_of_no_domain(name: str) -> bool:
+def _is_unregistrable(name: str) -> bool:
     """Whether nobody can have this name by owning a public domain.
 
     The owner of a domain can point any name under it to this service. A page of that name then has the same origin as
     the service, and its visitor's browser reports no other site ("DNS rebinding"). Nothing else in a request proves
     that no browser sent it.
     """
-    above, _, last = name.rpartition(".")
-    return not above or name.endswith(_FOR_NOBODY) or _NO_TOP_LEVEL.match(last) is not None
+    parent, _, last = name.rpartition(".")
+    return not parent or name.endswith(_RESERVED_SUFFIXES) or _NO_TOP_LEVEL.match(last) is not None

@@ -23,12 +23,12 @@ from slimjobs.http.openapi.refusals import SCHEMAS, name_of, response_of, status
 from slimjobs.http.openapi.schemas import schemas_of
 from slimjobs.http.routes.declaration import Media, RefusalKind, ResponseSpec, Route
 from slimjobs.http.routes.parameters import Parameter, Schema
-from slimjobs.http.routes.table import ROUTES, SUBJECTS
+from slimjobs.http.routes.table import ROUTES, TAGS
 
 VERSION: Final = "3.1.1"
 DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 
-ABOUT: Final = """\
+DESCRIPTION: Final = """\
 Jobs are triggered over HTTP or by schedules, queued, and run a limited number at a time.
 
 Request bodies are read as JSON regardless of their Content-Type, an empty one as `{}`; keys are not case-sensitive.
@@ -83,14 +83,14 @@ TOKEN: Final[Schema] = {
     "description": "On Kubernetes, a token of a service account of the namespace with the audience `slimfaas` makes "
     "its caller internal from anywhere. Public jobs need no token.",
 }
-MADE: Final = {"name": "$request.path.name", "id": "$response.body#/Id"}
+LINK_PARAMETERS: Final = {"name": "$request.path.name", "id": "$response.body#/Id"}
 
 # These headers may be absent from an answer that lists them; all others are always present.
-SOMETIMES: Final = frozenset(
+OPTIONAL_HEADERS: Final = frozenset(
     {"Link", "Idempotent-Replayed", "X-SlimFaas-Complete-From", HISTORY_PARTIAL, OUTPUT_ATTEMPT, OUTPUT_TRUNCATED}
 )
 
-OF_REFUSALS: Final[Mapping[str, frozenset[int]]] = {
+ERROR_HEADERS: Final[Mapping[str, frozenset[int]]] = {
     "Retry-After": frozenset({429, 503, 507}),
     "Accept-Encoding": frozenset({415}),
 }
@@ -104,31 +104,31 @@ def document() -> bytes:
 
 def build(routes: Sequence[Route]) -> Schema:
     """The document of these routes."""
-    types, components = schemas_of([shown for route in routes for shown in _types(route)])
+    types, components = schemas_of([body_type for route in routes for body_type in _types(route)])
     schemas = iter(types)
     responses: dict[str, Schema] = {}
     paths: dict[str, Schema] = {}
     for route in routes:
         paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schemas, responses)
     for path, item in paths.items():
-        _add_implied(path, item)
+        _add_implied_methods(path, item)
     return {
         "openapi": VERSION,
         "jsonSchemaDialect": DIALECT,
         "info": {
             "title": "slimjobs",
             "version": version("slimjobs"),
-            "description": ABOUT,
+            "description": DESCRIPTION,
             "license": {"name": "MIT", "identifier": "MIT"},
         },
-        "tags": [{"name": name, "description": said} for name, said in SUBJECTS.items()],
+        "tags": [{"name": name, "description": description} for name, description in TAGS.items()],
         "security": [{}, {"token": []}],
         "paths": paths,
         "components": {
             "securitySchemes": {"token": TOKEN},
             "schemas": {**components, **SCHEMAS},
             "responses": dict(sorted(responses.items())),
-            "headers": {name: {"required": name not in SOMETIMES, **header} for name, header in HEADERS.items()},
+            "headers": {name: {"required": name not in OPTIONAL_HEADERS, **header} for name, header in HEADERS.items()},
         },
     }
 
@@ -136,13 +136,13 @@ def build(routes: Sequence[Route]) -> Schema:
 def _types(route: Route) -> Iterator[Any]:
     """The types of a route's bodies, in the order in which `_operation` uses them."""
     if route.body is not None:
-        yield from (shown for shown, _ in route.body.media.values())
-    for answer in route.responses:
-        yield from (shown for shown, _ in answer.media.values())
+        yield from (body_type for body_type, _ in route.body.media.values())
+    for spec in route.responses:
+        yield from (body_type for body_type, _ in spec.media.values())
 
 
 def _operation(route: Route, schemas: Iterator[Schema], responses: dict[str, Schema]) -> Schema:
-    operation: Schema = {"operationId": route.name, "summary": route.summary, "tags": [route.subject]}
+    operation: Schema = {"operationId": route.name, "summary": route.summary, "tags": [route.tag]}
     if route.description:
         operation["description"] = route.description
     if route.parameters:
@@ -152,7 +152,7 @@ def _operation(route: Route, schemas: Iterator[Schema], responses: dict[str, Sch
             "required": route.body.required,
             "content": _content(route.body.media, schemas),
         }
-    operation["responses"] = {str(shown.status): _answer(shown, schemas) for shown in route.responses}
+    operation["responses"] = {str(spec.status): _response(spec, schemas) for spec in route.responses}
     for status, kinds in _by_status(route):
         name = name_of(kinds)
         responses.setdefault(name, _refusal(status, kinds))
@@ -177,13 +177,13 @@ def _content(media: Media, schemas: Iterator[Schema]) -> Schema:
     }
 
 
-def _answer(shown: ResponseSpec, schemas: Iterator[Schema]) -> Schema:
-    answer: Schema = {"description": shown.description, "headers": _headers(shown.headers)}
-    if shown.media:
-        answer["content"] = _content(shown.media, schemas)
-    if shown.links:
-        answer["links"] = {name: {"operationId": name, "parameters": MADE} for name in shown.links}
-    return answer
+def _response(spec: ResponseSpec, schemas: Iterator[Schema]) -> Schema:
+    response: Schema = {"description": spec.description, "headers": _headers(spec.headers)}
+    if spec.media:
+        response["content"] = _content(spec.media, schemas)
+    if spec.links:
+        response["links"] = {name: {"operationId": name, "parameters": LINK_PARAMETERS} for name in spec.links}
+    return response
 
 
 def _by_status(route: Route) -> Iterator[tuple[int, list[RefusalKind]]]:
@@ -201,7 +201,7 @@ def _by_status(route: Route) -> Iterator[tuple[int, list[RefusalKind]]]:
 
 
 def _refusal(status: int, kinds: Sequence[RefusalKind]) -> Schema:
-    headers = _headers([name for name, statuses in OF_REFUSALS.items() if status in statuses])
+    headers = _headers([name for name, statuses in ERROR_HEADERS.items() if status in statuses])
     if OutcomeUnknown in kinds:
         headers["Location"] = {**HEADERS["Location"], "required": False}  # only if a single run is in question
     return {**response_of(kinds), "headers": headers}
@@ -211,7 +211,7 @@ def _headers(names: Sequence[str]) -> Schema:
     return {name: {"$ref": f"#/components/headers/{name}"} for name in ("X-SlimFaas-Index", "X-Request-Id", *names)}
 
 
-def _add_implied(path: str, item: Schema) -> None:
+def _add_implied_methods(path: str, item: Schema) -> None:
     """Add the methods that every such path supports: HEAD if it has GET, and OPTIONS."""
     if "get" in item:
         item["head"] = _head_of(item["get"])
@@ -229,13 +229,13 @@ def _add_implied(path: str, item: Schema) -> None:
 def _head_of(get: Schema) -> Schema:
     """The HEAD operation of a GET: the same without content."""
     name = get["operationId"]
-    answers = {status: {"description": "As GET.", "headers": _headers([])} for status in get["responses"]}
-    told = {key: get[key] for key in ("parameters",) if key in get}
+    responses = {status: {"description": "As GET.", "headers": _headers([])} for status in get["responses"]}
+    parameters = {key: get[key] for key in ("parameters",) if key in get}
     summary = f"{get['summary']} (headers only)"
     return {
         "operationId": f"headOf{name[0].upper()}{name[1:]}",
         "summary": summary,
         "tags": ["methods"],
-        **told,
-        "responses": answers,
+        **parameters,
+        "responses": responses,
     }

@@ -111,34 +111,34 @@ def name_of(kinds: Sequence[RefusalKind]) -> str:
 
 def response_of(kinds: Sequence[RefusalKind]) -> Schema:
     """The response for these refusals, which share a status."""
-    shown = {name_of([kind]): {"value": _example(kind)} for kind in kinds}
-    types = sorted({each["value"]["type"] for each in shown.values()})
+    examples = {name_of([kind]): {"value": _example(kind)} for kind in kinds}
+    types = sorted({each["value"]["type"] for each in examples.values()})
     status = status_of(kinds[0])
     schema = {
         "allOf": [{"$ref": "#/components/schemas/Problem"}],
         "properties": {"type": {"enum": types}, "status": {"const": status}},
     }
     if OutcomeUnknown in kinds:
-        shown["outcome-unknown-of-batch"] = {"value": _example_of_batch()}
+        examples["outcome-unknown-of-batch"] = {"value": _batch_example()}
     return {
-        "description": "; ".join(dict.fromkeys(each["value"]["title"] for each in shown.values())) + ".",
-        "content": {PROBLEM_JSON.decode(): {"schema": schema, "examples": shown}},
+        "description": "; ".join(dict.fromkeys(each["value"]["title"] for each in examples.values())) + ".",
+        "content": {PROBLEM_JSON.decode(): {"schema": schema, "examples": examples}},
     }
 
 
 def _example(kind: RefusalKind) -> Schema:
     """A problem document, made by the same code as real answers."""
     if isinstance(kind, int):
-        answer = plain_problem(kind, DETAILS[kind], "/job/fibonacci")
+        response = plain_problem(kind, DETAILS[kind], "/job/fibonacci")
     elif kind is OutcomeUnknown:
-        answer = unknown_outcome(OutcomeUnknown().detail, "fibonacci", RUN, "/job/fibonacci")
+        response = unknown_outcome(OutcomeUnknown().detail, "fibonacci", RUN, "/job/fibonacci")
     else:
-        answer = refusal_response(EXAMPLES[kind], "/job/fibonacci")
-    document: Schema = msgspec.json.decode(answer.body)
+        response = refusal_response(EXAMPLES[kind], "/job/fibonacci")
+    document: Schema = msgspec.json.decode(response.body)
     return document
 
 
-def _example_of_batch() -> Schema:
-    answer = unknown_outcomes(OutcomeUnknown().detail, [("fibonacci", RUN)], "/jobs")
-    document: Schema = msgspec.json.decode(answer.body)
+def _batch_example() -> Schema:
+    response = unknown_outcomes(OutcomeUnknown().detail, [("fibonacci", RUN)], "/jobs")
+    document: Schema = msgspec.json.decode(response.body)
     return document

@@ -47,9 +47,11 @@ def _complete(schema: Schema) -> Schema:
     msgspec treats a field with a default as optional. That is true only in requests, and for fields that are left out
     if they have their default (so `null` is never sent). All other fields are marked as required.
     """
-    told = {key: value for key, value in schema.items() if key != "title"}
-    if "description" in told:
-        told["description"] = " ".join(told["description"].split("\n\n")[0].split())
-    if told.get("type") == "object" and told.get("additionalProperties") is not False:
-        told["required"] = [key for key, each in told["properties"].items() if each.get("default", "") is not None]
-    return told
+    component = {key: value for key, value in schema.items() if key != "title"}
+    if "description" in component:
+        component["description"] = " ".join(component["description"].split("\n\n")[0].split())
+    if component.get("type") == "object" and component.get("additionalProperties") is not False:
+        component["required"] = [
+            key for key, each in component["properties"].items() if each.get("default", "") is not None
+        ]
+    return component

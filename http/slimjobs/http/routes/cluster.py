@@ -54,10 +54,10 @@ group: Final = RouteGroup("cluster", external_error="Only internal callers may s
     refusals=READ,
     parameters=(STALE,),
 )
-async def show_cluster(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    reply = surface.observe(await surface.service.query(ShowCluster(), arguments[STALE]))
+async def show_cluster(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    reply = api.observe(await api.service.query(ShowCluster(), arguments[STALE]))
     if not isinstance(reply.value, ClusterView):
-        return surface.refusal(reply, asked)
+        return api.refusal(reply, context)
     return json_response(200, cluster_json(reply.value), reply.index)
 
 
@@ -69,15 +69,15 @@ async def show_cluster(surface: ApiContext, asked: RequestContext, arguments: Ro
     refusals=(*WRITE, NotPossible),
     body=BodySpec({JSON_TYPE: (TransferRequest, {"To": "b"})}),
 )
-async def transfer(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def transfer(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     try:
         to = read_transfer(arguments.request.body)
     except BadBody as error:
         raise BadRequest(Invalid(error.problems)) from None
-    reply = await surface.command(TransferLeadership(to), asked)
+    reply = await api.command(TransferLeadership(to), context)
     if isinstance(reply.value, Transferred):
         return json_response(202, TransferJson(reply.value.to), reply.index)
-    return _not_done(surface, reply, asked)
+    return _failure(api, reply, context)
 
 
 @group.add(
@@ -88,14 +88,14 @@ async def transfer(surface: ApiContext, asked: RequestContext, arguments: RouteA
     refusals=(*WRITE, NotPossible),
     parameters=(NODE,),
 )
-async def remove(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def remove(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     name = arguments[NODE]
     if (error := node_name_error(name)) is not None:
         raise bad_request(error)
-    reply = await surface.command(RemoveMember(name), asked)
+    reply = await api.command(RemoveMember(name), context)
     if isinstance(reply.value, Removed):
         return json_response(200, MemberRemovedJson(reply.value.name), reply.index)
-    return _not_done(surface, reply, asked)
+    return _failure(api, reply, context)
 
 
 @group.add(
@@ -107,16 +107,16 @@ async def remove(surface: ApiContext, asked: RequestContext, arguments: RouteArg
     body=BodySpec({JSON_TYPE: (BackupHead, examples.BACKUP)}, required=True, is_batch=True),
     description="The body is a backup as written by `slimjobs backup`.",
 )
-async def restore(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def restore(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     """Adds the missing schedules in one record. Repeating the request adds nothing more."""
     try:
         backup = await trio.to_thread.run_sync(_read_backup, arguments.request.body)
     except UnusableBackup as error:
         raise bad_request(f"the body is not a valid backup: {error}") from None
-    reply = await surface.command(RestoreBackup(backup), asked)
+    reply = await api.command(RestoreBackup(backup), context)
     if isinstance(reply.value, Restored):
         return json_response(200, RestoredJson(reply.value.schedules, reply.value.known), reply.index)
-    return _not_done(surface, reply, asked)
+    return _failure(api, reply, context)
 
 
 @group.add(
@@ -127,27 +127,27 @@ async def restore(surface: ApiContext, asked: RequestContext, arguments: RouteAr
     refusals=(*WRITE, NotPossible),
     description="For a log that a wrong clock has put more than a minute ahead. Otherwise nothing changes.",
 )
-async def reset_clock(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def reset_clock(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     if b"".join(arguments.request.body.split()) not in (b"", b"{}"):
         raise bad_request("the body must be empty or {}: the log's time is always set to the leader's clock")
-    reply = await surface.command(ResetClock(), asked)
+    reply = await api.command(ResetClock(), context)
     if isinstance(result := reply.value, ClockResetResult):
         return json_response(200, ClockResetJson(result.changed, result.from_ms, result.to_ms), reply.index)
-    return _not_done(surface, reply, asked, "It is safe to repeat it.")
+    return _failure(api, reply, context, "It is safe to repeat it.")
 
 
 def _read_backup(body: bytes) -> Backup:
     return read(read_head(body))
 
 
-def _not_done(
-    surface: ApiContext,
+def _failure(
+    api: ApiContext,
     reply: Reply,
-    asked: RequestContext,
+    context: RequestContext,
     advice: str = "GET /cluster shows the result once there is a leader again.",
 ) -> HttpResponse:
     """The answer to a command that was refused, or whose outcome is unknown."""
     if not isinstance(reply.value, OutcomeUnknown):
-        return surface.refusal(reply, asked)
+        return api.refusal(reply, context)
     detail = f"The request may or may not have been carried out. {advice}"
-    return msgspec.structs.replace(problem(PROBLEM_TYPES[OutcomeUnknown], detail, asked.path, {}), index=reply.index)
+    return msgspec.structs.replace(problem(PROBLEM_TYPES[OutcomeUnknown], detail, context.path, {}), index=reply.index)

@@ -77,7 +77,7 @@ class Route(msgspec.Struct, frozen=True):
     path: str
     name: str
     summary: str
-    subject: str
+    tag: str
     responses: tuple[ResponseSpec, ...]
     media: tuple[str, ...]
     refusals: tuple[RefusalKind, ...]
@@ -92,37 +92,37 @@ class Route(msgspec.Struct, frozen=True):
         return settings.max_batch_bytes if self.body is not None and self.body.is_batch else settings.max_body_bytes
 
     async def respond(
-        self, surface: ApiContext, asked: RequestContext, request: RawRequest
+        self, api: ApiContext, context: RequestContext, request: RawRequest
     ) -> HttpResponse | StreamingResponse:
         """Check a request against this declaration, and call the handler."""
-        if (unwanted := not_acceptable(request.headers.get(b"accept"), self.media, asked.path)) is not None:
-            return unwanted
-        if self.external_error and not asked.caller.internal:
-            return refusal_response(Forbidden(self.external_error), asked.path)
+        if (rejection := not_acceptable(request.headers.get(b"accept"), self.media, context.path)) is not None:
+            return rejection
+        if self.external_error and not context.caller.internal:
+            return refusal_response(Forbidden(self.external_error), context.path)
         try:
-            return await self.handler(surface, asked, RouteArguments(self.parameters, request, self.ignores_query))
+            return await self.handler(api, context, RouteArguments(self.parameters, request, self.ignores_query))
         except BadRequest as error:
             # An external caller gets the same 403 for every request about a private job, valid or not.
             job = job_name(request.path_values["name"]) if JOB in self.parameters else None
-            hidden = await surface.forbidden(job, asked) if job and isinstance(error.refusal, Invalid) else None
-            return hidden or refusal_response(error.refusal, asked.path)
+            hidden = await api.forbidden(job, context) if job and isinstance(error.refusal, Invalid) else None
+            return hidden or refusal_response(error.refusal, context.path)
         except HistoryError as error:
-            return history_problem(error, asked.path)
+            return history_problem(error, context.path)
 
 
 class RouteGroup:
-    """The routes of one module. `subject` is their tag in the OpenAPI document; for the other options see `Route`."""
+    """The routes of one module. `tag` is their tag in the OpenAPI document; for the other options see `Route`."""
 
-    def __init__(self, subject: str, *, ignores_query: bool = False, external_error: str = "") -> None:
+    def __init__(self, tag: str, *, ignores_query: bool = False, external_error: str = "") -> None:
         self.routes: list[Route] = []
-        self._subject, self._ignores_query, self._external_error = subject, ignores_query, external_error
+        self._tag, self._ignores_query, self._external_error = tag, ignores_query, external_error
 
     def add(
         self,
         operation: str,
         name: str,
         summary: str,
-        *answers: ResponseSpec,
+        *responses: ResponseSpec,
         refusals: tuple[RefusalKind, ...] = (),
         parameters: tuple[Parameter[object], ...] = (),
         body: BodySpec | None = None,
@@ -131,11 +131,11 @@ class RouteGroup:
     ) -> Callable[[Handler], Handler]:
         """Declare the decorated function as the handler of an operation such as `GET /job/{name}`."""
         method, path = operation.split()
-        media = tuple(dict.fromkeys(media for answer in answers for media in answer.media))
+        media = tuple(dict.fromkeys(media for spec in responses for media in spec.media))
 
         def declare(handler: Handler) -> Handler:
             route = Route(
-                handler, method, path, name, summary, self._subject, answers, media, refusals, parameters, body,
+                handler, method, path, name, summary, self._tag, responses, media, refusals, parameters, body,
                 description, ignores_query or self._ignores_query, self._external_error,
             )  # fmt: skip
             self.routes.append(route)

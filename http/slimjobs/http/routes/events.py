@@ -108,18 +108,18 @@ LAST_EVENT: Final[Parameter[str | None]] = Parameter(
 group: Final = RouteGroup("events")
 
 
-class EventStream:
-    """A streamed answer: events from `place` on, up to the `index` that the log had then, or `live` without end.
+class EventStreamer:
+    """A streamed answer: events from `cursor` on, up to the `index` that the log had then, or `live` without end.
 
-    `first` is the page at `place`, if it was read already.
+    `first` is the page at `cursor`, if it was read already.
     """
 
     def __init__(
         self,
-        surface: ApiContext,
-        asked: RequestContext,
-        wanted: EventQuery,
-        place: Cursor,
+        api: ApiContext,
+        context: RequestContext,
+        query: EventQuery,
+        cursor: Cursor,
         index: Index,
         limit: int,
         first: EventPage | None,
@@ -127,33 +127,33 @@ class EventStream:
         live: bool,
     ) -> None:
         self._first = first
-        self._surface, self._asked, self._wanted = surface, asked, wanted
-        self._place, self._left, self._live = place, limit, live
+        self._api, self._context, self._query = api, context, query
+        self._cursor, self._remaining, self._live = cursor, limit, live
         self.index = index
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
         """All events, in pieces. If too many streams began at the same moment, only a refusal."""
-        streams, internal = self._surface.streams, self._wanted.internal
+        streams, internal = self._api.streams, self._query.internal
         if streams[internal] >= MAX_STREAMS:
-            told = _too_many(self._asked).body
-            yield b"event: refused\ndata: %b\n\n" % told if self._live else told + b"\n"
+            problem = _too_many(self._context).body
+            yield b"event: refused\ndata: %b\n\n" % problem if self._live else problem + b"\n"
             return
         streams[internal] += 1
         try:
-            if self._live and self._left:
-                yield b"retry: %d\nid: %b\n\n" % (RETRY_MILLISECONDS, id_before(self._place).encode())
-            while piece := await (self._next_frames() if self._live else self._next_lines()):
-                yield piece
+            if self._live and self._remaining:
+                yield b"retry: %d\nid: %b\n\n" % (RETRY_MILLISECONDS, id_before(self._cursor).encode())
+            while chunk := await (self._next_frames() if self._live else self._next_lines()):
+                yield chunk
         finally:
             streams[internal] -= 1
 
     async def _next_lines(self) -> bytes:
         """The next lines of NDJSON; empty at the end."""
-        while self._left and self.index and self._place.index <= self.index:
+        while self._remaining and self.index and self._cursor.index <= self.index:
             page = await self._next_page()
             if isinstance(page, EventsGone):
                 return self._end(page) + b"\n"
-            events = [event for event in self._taken(page) if event.cursor.index <= self.index]
+            events = [event for event in self._consume(page) if event.cursor.index <= self.index]
             if events:
                 return b"".join([event.json + b"\n" for event in events])
         return b""
@@ -161,36 +161,36 @@ class EventStream:
     async def _next_frames(self) -> bytes:
         """The next server-sent events, or a heartbeat; empty at the end."""
         heartbeat_at = trio.current_time() + HEARTBEAT_SECONDS
-        while self._left:
+        while self._remaining:
             page = None
             with trio.move_on_at(heartbeat_at):
-                page = await self._surface.unless_stopped(self._next_page)
-            if self._surface.is_stopping:
+                page = await self._api.unless_stopped(self._next_page)
+            if self._api.is_stopping:
                 return b""
             if isinstance(page, EventsGone):
                 return b"event: gone\ndata: %b\n\n" % self._end(page)
-            if page is not None and (events := self._taken(page)):
+            if page is not None and (events := self._consume(page)):
                 return b"".join([b"id: %b\ndata: %b\n\n" % (str(each.cursor).encode(), each.json) for each in events])
             if trio.current_time() >= heartbeat_at:
                 # An id without data is no event, but the client resumes from it (HTML, "server-sent events").
-                return b"id: %b\n\n" % id_before(self._place).encode()
+                return b"id: %b\n\n" % id_before(self._cursor).encode()
         return b""
 
     async def _next_page(self) -> EventPage | EventsGone:
         first, self._first = self._first, None
-        return first or await self._surface.service.events(self._place, self._wanted)
+        return first or await self._api.service.events(self._cursor, self._query)
 
-    def _taken(self, page: EventPage) -> tuple[RenderedEvent, ...]:
+    def _consume(self, page: EventPage) -> tuple[RenderedEvent, ...]:
         """Advance behind this page, and return its events up to the limit."""
-        self._place = page.next
-        events = page.events[: self._left]
-        self._left -= len(events)
+        self._cursor = page.next
+        events = page.events[: self._remaining]
+        self._remaining -= len(events)
         return events
 
     def _end(self, gone: EventsGone) -> bytes:
         """End the stream with the problem document that a new request would get now: the log is gone from here on."""
-        self._left = 0
-        return refusal_response(gone, self._asked.path).body
+        self._remaining = 0
+        return refusal_response(gone, self._context.path).body
 
 
 @group.add(
@@ -212,7 +212,7 @@ class EventStream:
     description="External callers see only events of public jobs, without values of variables and without actors.",
 )
 async def read_events(
-    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HttpResponse | StreamingResponse:
     begin, job, stale = arguments[FROM], arguments[JOB_FILTER], arguments[STALE]
     limit = 0 if arguments.request.method == "HEAD" else arguments[LIMIT] or MAX_EVENTS
@@ -224,57 +224,57 @@ async def read_events(
         raise bad_request("the parameter 'since' must not be after 'until'")
     if live and until is not None:
         raise bad_request("the parameter 'until' cannot be used with a live stream, which has no end")
-    wanted = EventQuery(job, asked.caller.internal, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until)
-    reply = await _look(surface, wanted, stale or live)
+    query = EventQuery(job, context.caller.internal, arguments[TYPE_FILTER], arguments[RUN_FILTER], since, until)
+    reply = await _read_index(api, query, stale or live)
     if not isinstance(reply.value, RunPage):
-        return surface.refusal(reply, asked)
+        return api.refusal(reply, context)
     # Committed entries may not be on this node's disk yet, and a stale read must not wait for them.
-    end = min(reply.index, surface.service.settled) if stale or live else reply.index
-    if surface.streams[wanted.internal] >= MAX_STREAMS:
-        return _too_many(asked)
+    end = min(reply.index, api.service.settled) if stale or live else reply.index
+    if api.streams[query.internal] >= MAX_STREAMS:
+        return _too_many(context)
     if begin is None:
         begin = Cursor(Index(reply.index + 1)) if live and since is None else OLDEST
     first = None
     if max(begin.index, 1) <= end:
         # Only a read shows whether these events still exist, and the status and the headers depend on it.
-        page = await surface.service.events(begin, wanted)
+        page = await api.service.events(begin, query)
         if isinstance(page, EventsGone):
-            return msgspec.structs.replace(refusal_response(page, asked.path), index=reply.index)
+            return msgspec.structs.replace(refusal_response(page, context.path), index=reply.index)
         first = page
     elif live and begin.index > reply.index + 1:
-        await _refuse_if_never(surface, begin, wanted)
+        await _reject_future_cursor(api, begin, query)
     # X-Accel-Buffering is for proxies, some of which would buffer the stream.
     headers: tuple[Header, ...] = ((b"cache-control", b"no-store"), (b"x-accel-buffering", b"no"))
     if first is not None and first.complete_from is not None:
         headers += ((COMPLETE_FROM.encode(), b"%d" % first.complete_from),)
-    stream = EventStream(surface, asked, wanted, begin, end, limit, first, live=live)
+    stream = EventStreamer(api, context, query, begin, end, limit, first, live=live)
     return StreamingResponse(stream.chunks(), EVENT_STREAM if live else NDJSON, headers, end)
 
 
-def _too_many(asked: RequestContext) -> HttpResponse:
+def _too_many(context: RequestContext) -> HttpResponse:
     detail = f"{MAX_STREAMS} callers are already reading events, which is the limit. Try again."
-    return plain_problem(503, detail, asked.path, ((b"retry-after", b"5"),))
+    return plain_problem(503, detail, context.path, ((b"retry-after", b"5"),))
 
 
 # A live stream needs no leader and may begin on a node that is behind: it starts with what this node has.
-async def _look(surface: ApiContext, wanted: EventQuery, stale: bool) -> Reply:
+async def _read_index(api: ApiContext, events: EventQuery, stale: bool) -> Reply:
     """The log's present index, or a refusal if the caller may not see the job. Uses the cheapest query there is."""
-    query = ListRuns(wanted.job or DEFAULT_DEFINITION, wanted.internal or wanted.job is None, limit=1)
-    return surface.observe(await surface.service.query(query, stale))
+    query = ListRuns(events.job or DEFAULT_DEFINITION, events.internal or events.job is None, limit=1)
+    return api.observe(await api.service.query(query, stale))
 
 
-async def _refuse_if_never(surface: ApiContext, begin: Cursor, wanted: EventQuery) -> None:
+async def _reject_future_cursor(api: ApiContext, begin: Cursor, query: EventQuery) -> None:
     """Raises BadRequest if not even the leader's log is long enough for this place.
 
     If only this node is behind, the events will come. If not, the id is from another log, and they never would.
     """
-    reply = await _look(surface, wanted, stale=False)
+    reply = await _read_index(api, query, stale=False)
     if isinstance(reply.value, RunPage) and begin.index > reply.index + 1:
         raise bad_request(f"The log ends at index {reply.index}, before {begin}.")
 
 
 def _after(last_id: str) -> Cursor:
     """The place behind the event with this id. Raises BadRequest."""
-    if (place := cursor_after(last_id)) is None:
+    if (cursor := cursor_after(last_id)) is None:
         raise bad_request(f"'{printable(last_id)}' is not an event id: expected INDEX.POSITION.")
-    return place
+    return cursor

@@ -173,9 +173,9 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
     "runs of public jobs, without `Caller`.",
 )
 async def search_runs(
-    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    if (refusal := await _check_filters(surface, asked, arguments, arguments[CALLER])) is not None:
+    if (refusal := await _check_filters(api, context, arguments, arguments[CALLER])) is not None:
         return refusal
     where = RunFilter(
         job=arguments[JOB_FILTER],
@@ -191,10 +191,10 @@ async def search_runs(
     return await HistoryList(
         "runs",
         lambda history, limit, before: history.runs(where, limit, before),
-        lambda run: history_run_json(run, _position(surface, run)),
+        lambda run: history_run_json(run, _position(api, run)),
         run_csv,
         max(where.from_ms or 0, where.active_at or 0),
-    ).respond(surface, asked, arguments)
+    ).respond(api, context, arguments)
 
 
 @group.add(
@@ -211,11 +211,11 @@ async def search_runs(
     parameters=(RUN, STALE),
     description="For an external caller, a run of a private job does not exist.",
 )
-async def show_run(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    found = await _find_run(surface, asked, arguments)
+async def show_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    found = await _find_run(api, context, arguments)
     if isinstance(found, HttpResponse):
         return found
-    detail = history_detail_json(found.value, asked.caller.internal, _position(surface, found.value.run))
+    detail = history_detail_json(found.value, context.caller.internal, _position(api, found.value.run))
     return json_response(200, detail, found.index, start_headers(found.start))
 
 
@@ -233,22 +233,22 @@ async def show_run(surface: ApiContext, asked: RequestContext, arguments: RouteA
     parameters=(RUN, FOLLOW, TAIL, ATTEMPT, STALE),
 )
 async def show_output(
-    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    found, internal = await _find_run(surface, asked, arguments), asked.caller.internal
+    found, internal = await _find_run(api, context, arguments), context.caller.internal
     if isinstance(found, HttpResponse):
         return found
     run, uid, attempt, headers = found.value.run, found.value.uid, arguments[ATTEMPT], start_headers(found.start)
     missing = None
     if run.listed and uid:
         try:
-            pieces = await live_output(surface, arguments, job_object_name(run.job, run.id), uid)
+            chunks = await live_output(api, arguments, job_object_name(run.job, run.id), uid)
             return StreamingResponse(
-                pieces, PLAIN_TEXT, (*headers, NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"live")), found.index
+                chunks, PLAIN_TEXT, (*headers, NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"live")), found.index
             )
         except OutputMissing as error:
             missing = error
-    result = await surface.service.history.read(
+    result = await api.service.history.read(
         lambda history: history.output(run.id, attempt), internal=internal, stale=True
     )
     kept = result.value
@@ -262,10 +262,10 @@ async def show_output(
             headers += ((OUTPUT_TRUNCATED.encode(), b"true"),)
         return HttpResponse(200, last_lines(kept.output, arguments[TAIL]), PLAIN_TEXT, headers, result.index)
     if missing is not None:
-        answer = output_problem(missing, asked)
+        response = output_problem(missing, context)
     else:
-        answer = plain_problem(404, why_no_output(found.value, attempt, kept, internal), asked.path)
-    return msgspec.structs.replace(answer, headers=(*answer.headers, *headers), index=result.index)
+        response = plain_problem(404, why_no_output(found.value, attempt, kept, internal), context.path)
+    return msgspec.structs.replace(response, headers=(*response.headers, *headers), index=result.index)
 
 
 @group.add(
@@ -283,8 +283,8 @@ async def show_output(
     description="By default, the period begins 24 hours before `to` or now. It is widened to whole steps, which are "
     "counted from 1970 in UTC.",
 )
-async def show_stats(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    if (refusal := await _check_filters(surface, asked, arguments, None)) is not None:
+async def show_stats(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    if (refusal := await _check_filters(api, context, arguments, None)) is not None:
         return refusal
     first, last = arguments[FROM], arguments[TO]
     if first is None:
@@ -296,7 +296,7 @@ async def show_stats(surface: ApiContext, asked: RequestContext, arguments: Rout
         steps = b",".join(msgspec.json.encode(stats_json(step)) for step in result.value)
         return HttpResponse(200, b"[%b]" % steps, JSON, start_headers(result.start), result.index)
 
-    return await surface.service.history.read(encoded, internal=asked.caller.internal, stale=arguments[STALE])
+    return await api.service.history.read(encoded, internal=context.caller.internal, stale=arguments[STALE])
 
 
 @group.add(
@@ -311,9 +311,9 @@ async def show_stats(surface: ApiContext, asked: RequestContext, arguments: Rout
     description="External callers see only changes of public jobs, without `Caller` and without values of variables.",
 )
 async def list_changes(
-    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    if (refusal := await _check_filters(surface, asked, arguments, arguments[CALLER])) is not None:
+    if (refusal := await _check_filters(api, context, arguments, arguments[CALLER])) is not None:
         return refusal
     where = ChangeFilter(arguments[JOB_FILTER], arguments[KIND], arguments[FROM], arguments[TO], arguments[CALLER])
     return await HistoryList(
@@ -322,37 +322,37 @@ async def list_changes(
         change_json,
         change_csv,
         where.from_ms or 0,
-    ).respond(surface, asked, arguments)
+    ).respond(api, context, arguments)
 
 
 async def _check_filters(
-    surface: ApiContext, asked: RequestContext, arguments: RouteArguments, caller: str | None
+    api: ApiContext, context: RequestContext, arguments: RouteArguments, caller: str | None
 ) -> HttpResponse | None:
     """The 403 for a filter that this caller may not use, else None. Raises BadRequest for a reversed period."""
     first, last, job = arguments[FROM], arguments[TO], arguments[JOB_FILTER]
     if first is not None and last is not None and first > last:
         raise bad_request(f"the parameter 'from' must not be after 'to'; each is {TIME_FORMS}")
-    if caller is not None and not asked.caller.internal:
-        return refusal_response(Forbidden("Only internal callers may filter by caller."), asked.path)
-    return None if job is None else await surface.forbidden(job, asked, arguments[STALE])
+    if caller is not None and not context.caller.internal:
+        return refusal_response(Forbidden("Only internal callers may filter by caller."), context.path)
+    return None if job is None else await api.forbidden(job, context, arguments[STALE])
 
 
-def _position(surface: ApiContext, run: HistoryRun) -> int:
-    return surface.service.queue_position(run.id) if run.status is HistoryStatus.QUEUED else -1
+def _position(api: ApiContext, run: HistoryRun) -> int:
+    return api.service.queue_position(run.id) if run.status is HistoryStatus.QUEUED else -1
 
 
 async def _find_run(
-    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HistoryResult[HistoryRunDetail] | HttpResponse:
     """The run in the path, or the 404."""
     if (run := parse_run_id(arguments[RUN])) is None:
         detail = f"No run '{printable(arguments[RUN])}' exists: an id has 16 characters of a-z and 2-7."
-        return problem(PROBLEM_TYPES[UnknownRun], detail, asked.path, {})
-    internal, stale = asked.caller.internal, arguments[STALE]
-    found = await surface.service.history.read(lambda history: history.run(run), internal=internal, stale=stale)
+        return problem(PROBLEM_TYPES[UnknownRun], detail, context.path, {})
+    internal, stale = context.caller.internal, arguments[STALE]
+    found = await api.service.history.read(lambda history: history.run(run), internal=internal, stale=stale)
     if found.value is not None:
         return HistoryResult(found.value, found.start, found.index)
-    answer = problem(
-        PROBLEM_TYPES[UnknownRun], why_no_run(run, found.start), asked.path, {}, start_headers(found.start)
+    response = problem(
+        PROBLEM_TYPES[UnknownRun], why_no_run(run, found.start), context.path, {}, start_headers(found.start)
     )
-    return msgspec.structs.replace(answer, index=found.index)
+    return msgspec.structs.replace(response, index=found.index)

@@ -28,7 +28,7 @@ from slimjobs.projections.history.views import HistoryResult, HistoryStart
 DEFAULT_ROWS: Final = 100
 MAX_EXPORTED: Final = 1_000_000_000
 EXPORT_PAGE_ROWS: Final = 250
-EXPORTS_AT_ONCE: Final = 4
+MAX_CONCURRENT_EXPORTS: Final = 4
 """How many internal callers may export at once, and as many external ones. Each export holds a page in memory."""
 
 CSV_TYPE: Final = "text/csv"
@@ -66,7 +66,7 @@ class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
     from_ms: int
 
     async def respond(
-        self, surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+        self, api: ApiContext, context: RequestContext, arguments: RouteArguments
     ) -> HttpResponse | StreamingResponse:
         """The list in the requested format. Raises BadRequest and HistoryError."""
         cursor, limit, stale = arguments[CONTINUE], arguments[LIMIT], arguments[STALE]
@@ -80,49 +80,51 @@ class HistoryList(msgspec.Struct, Generic[_Row, _Item], frozen=True):
                 raise bad_request(
                     f"the parameter 'limit' must be from 1 to {MAX_ROWS} for JSON; CSV and NDJSON take more"
                 )
-            page = await self._page(surface, asked, limit or DEFAULT_ROWS, before, stale)
+            page = await self._page(api, context, limit or DEFAULT_ROWS, before, stale)
             link = next_link(f"/{self.name}", arguments, None if page.next is None else str(page.next))
             items = [self.to_json(row) for row in page.value]
             return json_response(200, items, page.index, (*headers, *start_headers(page.start), *link))
         # The first page decides the status and the headers.
         limit = 1 if arguments.request.method == "HEAD" else limit or MAX_EXPORTED
-        first = await self._page(surface, asked, min(limit, EXPORT_PAGE_ROWS), before, stale)
-        if surface.exports[asked.caller.internal] >= EXPORTS_AT_ONCE:
-            raise HistoryUnavailable(f"{EXPORTS_AT_ONCE} exports are already running, which is the limit. Try again.")
+        first = await self._page(api, context, min(limit, EXPORT_PAGE_ROWS), before, stale)
+        if api.exports[context.caller.internal] >= MAX_CONCURRENT_EXPORTS:
+            raise HistoryUnavailable(
+                f"{MAX_CONCURRENT_EXPORTS} exports are already running, which is the limit. Try again."
+            )
         headers += (*start_headers(first.start), NO_SNIFFING)
         if form == "csv":
             headers += ((b"content-disposition", b'attachment; filename="%b.csv"' % self.name.encode()),)
-        pieces = self._export(surface, asked, first, limit, as_csv=form == "csv")
-        return StreamingResponse(pieces, b"text/csv; charset=utf-8" if form == "csv" else NDJSON, headers, first.index)
+        chunks = self._export(api, context, first, limit, as_csv=form == "csv")
+        return StreamingResponse(chunks, b"text/csv; charset=utf-8" if form == "csv" else NDJSON, headers, first.index)
 
     async def _page(
-        self, surface: ApiContext, asked: RequestContext, limit: int, before: int | None, stale: bool
+        self, api: ApiContext, context: RequestContext, limit: int, before: int | None, stale: bool
     ) -> HistoryResult[list[_Row]]:
-        return await surface.service.history.read(
-            lambda history: self.query(history, limit, before), internal=asked.caller.internal, stale=stale
+        return await api.service.history.read(
+            lambda history: self.query(history, limit, before), internal=context.caller.internal, stale=stale
         )
 
     async def _export(
-        self, surface: ApiContext, asked: RequestContext, page: HistoryResult[list[_Row]], left: int, *, as_csv: bool
+        self, api: ApiContext, context: RequestContext, page: HistoryResult[list[_Row]], remaining: int, *, as_csv: bool
     ) -> AsyncGenerator[bytes, None]:
-        """This page and all further ones, with at most `left` rows together."""
+        """This page and all further ones, with at most `remaining` rows together."""
         encoder, is_first, complete_from = msgspec.json.Encoder(), True, max(page.start.at, self.from_ms)
-        surface.exports[asked.caller.internal] += 1  # counted here: a generator that never starts has no `finally`
+        api.exports[context.caller.internal] += 1  # counted here: a generator that never starts has no `finally`
         try:
             while True:
                 items = [self.to_json(row) for row in page.value]
                 yield self.to_csv(items, is_first) if as_csv else encoder.encode_lines(items)
-                left, is_first = left - len(items), False
+                remaining, is_first = remaining - len(items), False
                 if page.next is None and page.start.at > complete_from:
                     raise HistoryUnavailable("Its oldest part was dropped meanwhile. Repeat it with a later 'from'.")
-                if page.next is None or not left:
+                if page.next is None or not remaining:
                     return
                 # A stale read suffices, since all further rows are older than the first page.
-                page = await self._page(surface, asked, min(left, EXPORT_PAGE_ROWS), page.next, stale=True)
+                page = await self._page(api, context, min(remaining, EXPORT_PAGE_ROWS), page.next, stale=True)
         except HistoryError as error:
             # The last line marks a saved file as incomplete. The exception makes the server omit the last chunk.
             detail = f"This export is incomplete. {error}"
-            yield csv_rows([[f"ERROR: {detail}"]]) if as_csv else plain_problem(503, detail, asked.path).body + b"\n"
+            yield csv_rows([[f"ERROR: {detail}"]]) if as_csv else plain_problem(503, detail, context.path).body + b"\n"
             raise OutputUnavailable(detail) from None
         finally:
-            surface.exports[asked.caller.internal] -= 1
+            api.exports[context.caller.internal] -= 1

@@ -26,12 +26,12 @@ def key_problems(key: bytes | None) -> list[FieldError]:
     return [FieldError("", "an Idempotency-Key must be one header of 1 to 255 visible ASCII characters")]
 
 
-def idempotency_key(key: bytes | None, path: str, asked: RequestContext, said: object) -> IdempotencyKey | None:
+def idempotency_key(key: bytes | None, path: str, context: RequestContext, request: object) -> IdempotencyKey | None:
     """The digests of a key in its scope (method, path, internal or external) and of the normalised request."""
     if key is None:
         return None
-    scope = _NORMALISED.encode(("POST", path, asked.caller.internal, key))
-    return IdempotencyKey(_digest(scope), _digest(_NORMALISED.encode(canonical(said))))
+    scope = _NORMALISED.encode(("POST", path, context.caller.internal, key))
+    return IdempotencyKey(_digest(scope), _digest(_NORMALISED.encode(canonical(request))))
 
 
 def replayed(is_replayed: bool) -> tuple[Header, ...]:
@@ -39,5 +39,5 @@ def replayed(is_replayed: bool) -> tuple[Header, ...]:
     return (_REPLAYED,) if is_replayed else ()
 
 
-def _digest(of: bytes) -> bytes:
-    return blake2b(of, digest_size=DIGEST_BYTES).digest()
+def _digest(data: bytes) -> bytes:
+    return blake2b(data, digest_size=DIGEST_BYTES).digest()

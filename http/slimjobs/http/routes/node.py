@@ -19,8 +19,8 @@ group: Final = RouteGroup("node", ignores_query=True)
 @group.add(
     "GET /health", "isAlive", "Check that the process is alive", json_spec(200, "It is alive.", HealthJson("alive"))
 )
-async def health(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    return json_response(200, HealthJson("alive"), surface.newest_index)
+async def health(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    return json_response(200, HealthJson("alive"), api.newest_index)
 
 
 @group.add(
@@ -30,10 +30,10 @@ async def health(surface: ApiContext, asked: RequestContext, arguments: RouteArg
     json_spec(200, "It is ready.", HealthJson("ready")),
     refusals=(503,),
 )
-async def ready(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    if why := surface.service.not_ready:
-        return plain_problem(503, f"This node is not ready: {why}.", asked.path, ((b"retry-after", b"1"),))
-    return json_response(200, HealthJson("ready"), surface.newest_index)
+async def ready(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    if why := api.service.not_ready:
+        return plain_problem(503, f"This node is not ready: {why}.", context.path, ((b"retry-after", b"1"),))
+    return json_response(200, HealthJson("ready"), api.newest_index)
 
 
 @group.add(
@@ -46,8 +46,8 @@ async def ready(surface: ApiContext, asked: RequestContext, arguments: RouteArgu
     refusals=(429,),
     description="Each node reports only its own metrics. External callers see all private definitions as one.",
 )
-async def show_metrics(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    return await page.show_metrics(surface, asked)
+async def show_metrics(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    return await page.show_metrics(api, context)
 
 
 @group.add(
@@ -57,7 +57,7 @@ async def show_metrics(surface: ApiContext, asked: RequestContext, arguments: Ro
     ResponseSpec(200, "A web page that uses the other routes.", {"text/html": ({"type": "string"}, "<!doctype html>")}),
     refusals=(429,),
 )
-async def show_dashboard(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def show_dashboard(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return dashboard()
 
 
@@ -68,7 +68,7 @@ async def show_dashboard(surface: ApiContext, asked: RequestContext, arguments: 
     ResponseSpec(200, "OpenAPI 3.1.", {JSON_TYPE: ({"type": "object"}, {"openapi": "3.1.1"})}),
     refusals=(429,),
 )
-async def show_openapi(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def show_openapi(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     from slimjobs.http.openapi.document import document  # it imports all routes, and few nodes ever need it
 
     return HttpResponse(200, document())

@@ -13,7 +13,7 @@ from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.history.filters import TIME_FORMS, parse_time
 from slimjobs.eventlog.events.names import job_name
-from slimjobs.http.context import BadRequest, checked_name
+from slimjobs.http.context import BadRequest, parse_job_name
 from slimjobs.http.openapi.examples import ID as EXAMPLE_ID
 from slimjobs.http.openapi.wire import ID, JOB_NAME
 
@@ -23,7 +23,7 @@ MAX_CURSOR_CHARACTERS: Final = 1000
 Schema = dict[str, Any]  # a JSON Schema 2020-12, which Python's types cannot describe
 
 _SWITCH: Final = {"true": True, "1": True, "": True, "false": False, "0": False}
-_WHOLE: Final = re.compile(r"[0-9]{1,15}")
+_INTEGER: Final = re.compile(r"[0-9]{1,15}")
 
 _T = TypeVar("_T")
 _T_co = TypeVar("_T_co", covariant=True)
@@ -103,16 +103,18 @@ def in_path(name: str, pattern: str, example: str, description: str, **schema: o
 
 
 def integer(
-    name: str, least: int, most: int, default: _Default, example: int, description: str
+    name: str, minimum: int, maximum: int, default: _Default, example: int, description: str
 ) -> Parameter[int | _Default]:
     """A whole number within bounds."""
 
     def parse(text: str) -> int | None:
-        return int(text) if _WHOLE.fullmatch(text) and least <= int(text) <= most else None
+        return int(text) if _INTEGER.fullmatch(text) and minimum <= int(text) <= maximum else None
 
-    schema = {"type": "integer", "minimum": least, "maximum": most} | ({} if default is None else {"default": default})
+    schema = {"type": "integer", "minimum": minimum, "maximum": maximum} | (
+        {} if default is None else {"default": default}
+    )
     return Parameter(
-        name, "query", schema, example, description, parse, default, f"a whole number from {least} to {most}"
+        name, "query", schema, example, description, parse, default, f"a whole number from {minimum} to {maximum}"
     )
 
 
@@ -153,7 +155,7 @@ JOB: Final = msgspec.structs.replace(
         "fibonacci",
         "A job's name: 3 to 30 letters, digits and '-'; upper case is converted to lower case.",
     ),
-    parse=checked_name,
+    parse=parse_job_name,
 )
 RUN: Final = in_path("id", ID, EXAMPLE_ID, "The id of a run.")
 KEY: Final[Parameter[bytes | None]] = Parameter(

@@ -91,12 +91,12 @@ group: Final = RouteGroup("runs")
     refusals=READ,
     parameters=(JOB, STATUS, LIMIT, CONTINUE, STALE),
 )
-async def list_runs(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def list_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job = arguments[JOB]
-    query = ListRuns(job, asked.caller.internal, arguments[STATUS], arguments[LIMIT], arguments[CONTINUE] or None)
-    reply = await surface.view(query, arguments[STALE])
+    query = ListRuns(job, context.caller.internal, arguments[STATUS], arguments[LIMIT], arguments[CONTINUE] or None)
+    reply = await api.view(query, arguments[STALE])
     if not isinstance(reply.value, RunPage):
-        return surface.refusal(reply, asked)
+        return api.refusal(reply, context)
     return json_response(
         200, reply.value.rows, reply.index, next_link(f"/job/{job}", arguments, reply.value.next_cursor)
     )
@@ -111,16 +111,14 @@ async def list_runs(surface: ApiContext, asked: RequestContext, arguments: Route
     parameters=(JOB, RUN, WAIT, STALE),
     description="External callers see only the names of variables.",
 )
-async def show_run(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def show_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, run, stale = arguments[JOB], parse_run_id(arguments[RUN]), arguments[STALE]
     if run is None:
-        return await _no_id(surface, asked, job, arguments[RUN], stale)
-    reply = surface.observe(
-        await surface.wait_for_change(ShowRun(job, run, asked.caller.internal, arguments[WAIT]), stale)
-    )
+        return await _invalid_id(api, context, job, arguments[RUN], stale)
+    reply = api.observe(await api.wait_for_change(ShowRun(job, run, context.caller.internal, arguments[WAIT]), stale))
     if not isinstance(reply.value, RunDetail):
-        return await _refusal(surface, reply, asked)
-    return json_response(200, run_json(reply.value, asked.caller.internal), reply.index)
+        return await _refusal(api, reply, context)
+    return json_response(200, run_json(reply.value, context.caller.internal), reply.index)
 
 
 @group.add(
@@ -132,17 +130,17 @@ async def show_run(surface: ApiContext, asked: RequestContext, arguments: RouteA
     refusals=(*WRITE, UnknownRun),
     parameters=(JOB, RUN),
 )
-async def delete_run(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def delete_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, run = arguments[JOB], parse_run_id(arguments[RUN])
     if run is None:
-        return await _no_id(surface, asked, job, arguments[RUN])
-    reply = await surface.command(DeleteRun(job, run, asked.caller.internal), asked)
+        return await _invalid_id(api, context, job, arguments[RUN])
+    reply = await api.command(DeleteRun(job, run, context.caller.internal), context)
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, {"Id": run_id_text(run)}, reply.index)
     if isinstance(reply.value, OutcomeUnknown):
         detail = "The run may or may not have been deleted. Delete it again: if it was, the answer is 404 and says so."
-        return msgspec.structs.replace(unknown_outcome(detail, job, run, asked.path), index=reply.index)
-    return await _refusal(surface, reply, asked)
+        return msgspec.structs.replace(unknown_outcome(detail, job, run, context.path), index=reply.index)
+    return await _refusal(api, reply, context)
 
 
 @group.add(
@@ -156,63 +154,61 @@ async def delete_run(surface: ApiContext, asked: RequestContext, arguments: Rout
     "source of the output is unavailable.",
 )
 async def run_output(
-    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HttpResponse | StreamingResponse:
     job, run, stale = arguments[JOB], parse_run_id(arguments[RUN]), arguments[STALE]
     if run is None:
-        return await _no_id(surface, asked, job, arguments[RUN], stale)
-    reply = await surface.view(ShowRun(job, run, asked.caller.internal), stale)
+        return await _invalid_id(api, context, job, arguments[RUN], stale)
+    reply = await api.view(ShowRun(job, run, context.caller.internal), stale)
     if not isinstance(reply.value, RunDetail):
-        return await _refusal(surface, reply, asked)
+        return await _refusal(api, reply, context)
     if not reply.value.uid:
-        detail = _why_nothing_was_written(reply.value, asked.caller.internal)
-        return msgspec.structs.replace(plain_problem(404, detail, asked.path), index=reply.index)
+        detail = _no_output_reason(reply.value, context.caller.internal)
+        return msgspec.structs.replace(plain_problem(404, detail, context.path), index=reply.index)
     try:
-        pieces = await live_output(surface, arguments, reply.value.row.name, reply.value.uid)
+        chunks = await live_output(api, arguments, reply.value.row.name, reply.value.uid)
     except OutputMissing as missing:
-        kept = await _from_history(surface, asked, lambda history: history.output(run, arguments[ATTEMPT]).value)
+        kept = await _from_history(api, context, lambda history: history.output(run, arguments[ATTEMPT]).value)
         advice = (
             f" The end of attempt {kept.attempt} is kept at /runs/{arguments[RUN]}/logs."
             if kept and not kept.error
             else ""
         )
-        return msgspec.structs.replace(output_problem(missing, asked, advice), index=reply.index)
-    return StreamingResponse(pieces, PLAIN_TEXT, (NO_SNIFFING,), reply.index)
+        return msgspec.structs.replace(output_problem(missing, context, advice), index=reply.index)
+    return StreamingResponse(chunks, PLAIN_TEXT, (NO_SNIFFING,), reply.index)
 
 
-async def live_output(
-    surface: ApiContext, arguments: RouteArguments, name: str, uid: str
-) -> AsyncGenerator[bytes, None]:
+async def live_output(api: ApiContext, arguments: RouteArguments, name: str, uid: str) -> AsyncGenerator[bytes, None]:
     """The output of a run's object, as `FOLLOW`, `TAIL` and `ATTEMPT` select it. Raises OutputMissing."""
     first, follow = b"", arguments[FOLLOW] and arguments.request.method != "HEAD"
-    pieces = surface.service.output(name, uid, arguments[ATTEMPT], arguments[TAIL], follow)
+    chunks = api.service.output(name, uid, arguments[ATTEMPT], arguments[TAIL], follow)
     with trio.move_on_after(IDLE_SECONDS if follow else math.inf):
-        first = await anext(pieces, b"")
-    return _chain(first, pieces)
+        first = await anext(chunks, b"")
+    return _chain(first, chunks)
 
 
-def output_problem(missing: OutputMissing, asked: RequestContext, advice: str = "") -> HttpResponse:
+def output_problem(missing: OutputMissing, context: RequestContext, advice: str = "") -> HttpResponse:
     """The 404 for an output that does not exist, or the 503 for one that cannot be reached."""
-    cause = redacted(str(missing), asked.caller.internal)
+    cause = redacted(str(missing), context.caller.internal)
     if isinstance(missing, OutputUnavailable):
         return plain_problem(
-            503, f"The output cannot be read now: {cause}.{advice}", asked.path, ((b"retry-after", b"1"),)
+            503, f"The output cannot be read now: {cause}.{advice}", context.path, ((b"retry-after", b"1"),)
         )
-    return plain_problem(404, f"{cause.removesuffix('.')}.{advice}" if advice else cause, asked.path)
+    return plain_problem(404, f"{cause.removesuffix('.')}.{advice}" if advice else cause, context.path)
 
 
 async def _chain(first: bytes, rest: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
     """All pieces of an output. However this ends, its source is closed."""
     try:
         yield first
-        async for piece in rest:
-            yield piece
+        async for chunk in rest:
+            yield chunk
     finally:
         if isinstance(rest, AsyncGenerator):
             await rest.aclose()
 
 
-def _why_nothing_was_written(detail: RunDetail, internal: bool) -> str:
+def _no_output_reason(detail: RunDetail, internal: bool) -> str:
     if detail.row.finish_timestamp < 0:
         return f"The run is {detail.row.status} and has not written anything yet."
     return f"The run never started, so it has written nothing: {redacted(detail.events[-1].detail, internal)}"
@@ -226,15 +222,15 @@ def _why_nothing_was_written(detail: RunDetail, internal: bool) -> str:
     refusals=READ,
     parameters=(STALE,),
 )
-async def show_status(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    reply = await surface.view(ShowStatus(asked.caller.internal), arguments[STALE])
+async def show_status(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    reply = await api.view(ShowStatus(context.caller.internal), arguments[STALE])
     if not isinstance(reply.value, Status):
-        return surface.refusal(reply, asked)
+        return api.refusal(reply, context)
     # The state forgets a run at the end of its TTL, the history does not.
-    last_ended = await _from_history(surface, asked, lambda history: history.last_ended().value) or {}
+    last_ended = await _from_history(api, context, lambda history: history.last_ended().value) or {}
     definitions = tuple(_with_last_ended(each, last_ended.get(each.name)) for each in reply.value.definitions)
     status = msgspec.structs.replace(reply.value, definitions=definitions)
-    return json_response(200, status_json(status, asked.caller.internal), reply.index)
+    return json_response(200, status_json(status, context.caller.internal), reply.index)
 
 
 def _with_last_ended(status: DefinitionStatus, run: HistoryRun | None) -> DefinitionStatus:
@@ -253,31 +249,36 @@ def next_link(path: str, arguments: RouteArguments, cursor: str | None) -> tuple
     return ((b"link", f'<{path}?{query}>; rel="next"'.encode()),)
 
 
-async def _no_id(surface: ApiContext, asked: RequestContext, job: str, text: str, stale: bool = False) -> HttpResponse:
+async def _invalid_id(
+    api: ApiContext, context: RequestContext, job: str, text: str, stale: bool = False
+) -> HttpResponse:
     """The 404 for an invalid id, as for an unknown one; a caller that may not see the job gets its 403."""
     detail = f"No run '{printable(text)}' of job '{job}' exists: an id has 16 characters of a-z and 2-7."
-    return await surface.forbidden(job, asked, stale) or problem(PROBLEM_TYPES[UnknownRun], detail, asked.path, {})
+    return await api.forbidden(job, context, stale) or problem(PROBLEM_TYPES[UnknownRun], detail, context.path, {})
 
 
-async def _refusal(surface: ApiContext, reply: Reply, asked: RequestContext) -> HttpResponse:
+async def _refusal(api: ApiContext, reply: Reply, context: RequestContext) -> HttpResponse:
     """The answer to a refused request about a run. The 404 for a run that has left the lists points to its history."""
     if isinstance(unknown := reply.value, UnknownRun):
         past = (
             None
             if unknown.history
-            else await _from_history(surface, asked, lambda history: history.run(unknown.run).value)
+            else await _from_history(api, context, lambda history: history.run(unknown.run).value)
         )
         if unknown.history or (past is not None and past.run.job == unknown.job):
             path = f"/runs/{run_id_text(unknown.run)}"
-            answer = problem(
-                PROBLEM_TYPES[UnknownRun], f"{unknown.detail} Its history is at {path}.", asked.path, {"History": path}
+            response = problem(
+                PROBLEM_TYPES[UnknownRun],
+                f"{unknown.detail} Its history is at {path}.",
+                context.path,
+                {"History": path},
             )
-            return msgspec.structs.replace(answer, index=reply.index)
-    return surface.refusal(reply, asked)
+            return msgspec.structs.replace(response, index=reply.index)
+    return api.refusal(reply, context)
 
 
-async def _from_history(surface: ApiContext, asked: RequestContext, query: Callable[[HistoryQueries], _T]) -> _T | None:
+async def _from_history(api: ApiContext, context: RequestContext, query: Callable[[HistoryQueries], _T]) -> _T | None:
     """The result of a query on what this node has; None if that cannot be had at once."""
     with trio.move_on_after(HISTORY_SECONDS), suppress(HistoryError):
-        return await surface.service.history.read(query, internal=asked.caller.internal, stale=True, wait=False)
+        return await api.service.history.read(query, internal=context.caller.internal, stale=True, wait=False)
     return None

@@ -34,7 +34,7 @@ from slimjobs.http.context import ApiContext, RequestContext, new_run_ids
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import ID, CreatedJson, FiresJson, PausedJson, ScheduleRequest
 from slimjobs.http.problems import PROBLEM_TYPES, Member, problem, refusal_response, run_location
-from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_array_answer, json_response
+from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_array_response, json_response
 from slimjobs.http.routes.declaration import (
     ENQUEUE,
     JSON_TYPE,
@@ -48,7 +48,7 @@ from slimjobs.http.routes.declaration import (
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import JOB, KEY, STALE, RouteArguments, in_path, integer
 from slimjobs.http.routes.triggers import ENQUEUED, REPLAYABLE
-from slimjobs.http.schemas.requests import BadBody, ParsedSchedule, problems_of_unexpected_body, read_plan
+from slimjobs.http.schemas.requests import BadBody, ParsedSchedule, problems_of_unexpected_body, read_schedule
 from slimjobs.http.schemas.responses import ScheduleJson, schedule_json
 from slimjobs.projections.views import FireList, ScheduleList
 
@@ -79,29 +79,29 @@ group: Final = RouteGroup("schedules")
     body=BodySpec({JSON_TYPE: (ScheduleRequest, {"Schedule": "0 0 * * *", "Args": ["42"]})}, required=True),
     ignores_query=True,
 )
-async def add(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def add(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, key, body = arguments[JOB], arguments[KEY], arguments.request.body
     problems = key_problems(key)
-    planned: ParsedSchedule | None
+    parsed: ParsedSchedule | None
     try:
-        planned = read_plan(body, surface.settings.default_time_zone)
+        parsed = read_schedule(body, api.settings.default_time_zone)
     except BadBody as error:
         problems += error.problems
-        planned = next((each for each in error.partial if isinstance(each, ParsedSchedule)), None)
-    if planned is None:
-        return await surface.forbidden(job, asked) or refusal_response(Invalid(tuple(problems)), asked.path)
-    [minted] = new_run_ids(1)
-    digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", asked, planned)
-    internal = asked.caller.internal
-    command = AddSchedule(ScheduleId(minted), job, planned.plan, internal, digests, tuple(problems), planned.paused)
-    reply = await surface.command(command, asked)
+        parsed = next((each for each in error.partial if isinstance(each, ParsedSchedule)), None)
+    if parsed is None:
+        return await api.forbidden(job, context) or refusal_response(Invalid(tuple(problems)), context.path)
+    [new_id] = new_run_ids(1)
+    digests = None if problems else idempotency_key(key, f"/job-schedules/{job}", context, parsed)
+    internal = context.caller.internal
+    command = AddSchedule(ScheduleId(new_id), job, parsed.plan, internal, digests, tuple(problems), parsed.paused)
+    reply = await api.command(command, context)
     if isinstance(reply.value, OutcomeUnknown):
-        return _unknown(reply, f"/job-schedules/{job}", minted, asked)
+        return _unknown(reply, f"/job-schedules/{job}", new_id, context)
     if not isinstance(reply.value, ScheduleCreated):
-        return surface.refusal(reply, asked)
-    made = schedule_id_text(reply.value.schedule)
-    headers = ((b"location", f"/job-schedules/{job}/{made}".encode()), *replayed(reply.value.replayed))
-    return HttpResponse(201, b'{"Id":"%s"}' % made.encode(), JSON, headers, reply.index)
+        return api.refusal(reply, context)
+    created = schedule_id_text(reply.value.schedule)
+    headers = ((b"location", f"/job-schedules/{job}/{created}".encode()), *replayed(reply.value.replayed))
+    return HttpResponse(201, b'{"Id":"%s"}' % created.encode(), JSON, headers, reply.index)
 
 
 @group.add(
@@ -113,12 +113,12 @@ async def add(surface: ApiContext, asked: RequestContext, arguments: RouteArgume
     parameters=(JOB, STALE),
 )
 async def list_schedules(
-    surface: ApiContext, asked: RequestContext, arguments: RouteArguments
+    api: ApiContext, context: RequestContext, arguments: RouteArguments
 ) -> HttpResponse | StreamingResponse:
-    reply = await surface.view(ListSchedules(arguments[JOB], asked.caller.internal), arguments[STALE])
+    reply = await api.view(ListSchedules(arguments[JOB], context.caller.internal), arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
-        return surface.refusal(reply, asked)
-    return json_array_answer((schedule_json(row, asked.caller.internal) for row in reply.value.rows), reply.index)
+        return api.refusal(reply, context)
+    return json_array_response((schedule_json(row, context.caller.internal) for row in reply.value.rows), reply.index)
 
 
 @group.add(
@@ -129,18 +129,18 @@ async def list_schedules(
     refusals=(*READ, UnknownSchedule),
     parameters=(JOB, SCHEDULE, STALE),
 )
-async def show(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def show(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
     schedule = _schedule_id(text)
     if schedule is None:
-        return await _no_id(surface, asked, job, text)
-    reply = await surface.view(ListSchedules(job, asked.caller.internal), arguments[STALE])
+        return await _invalid_id(api, context, job, text)
+    reply = await api.view(ListSchedules(job, context.caller.internal), arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
-        return surface.refusal(reply, asked)
+        return api.refusal(reply, context)
     row = next((row for row in reply.value.rows if row.id == text), None)
     if row is None:
-        return surface.refusal(Reply(reply.index, UnknownSchedule(job, schedule)), asked)
-    return json_response(200, schedule_json(row, asked.caller.internal), reply.index)
+        return api.refusal(Reply(reply.index, UnknownSchedule(job, schedule)), context)
+    return json_response(200, schedule_json(row, context.caller.internal), reply.index)
 
 
 @group.add(
@@ -151,15 +151,15 @@ async def show(surface: ApiContext, asked: RequestContext, arguments: RouteArgum
     refusals=(*READ, UnknownSchedule),
     parameters=(JOB, SCHEDULE, FROM, TO, LIMIT, STALE),
 )
-async def list_fires(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
     schedule = _schedule_id(text)
     if schedule is None:
-        return await _no_id(surface, asked, job, text)
-    query = ListFires(job, schedule, asked.caller.internal, arguments[FROM], arguments[TO], arguments[LIMIT])
-    reply = await surface.view(query, arguments[STALE])
+        return await _invalid_id(api, context, job, text)
+    query = ListFires(job, schedule, context.caller.internal, arguments[FROM], arguments[TO], arguments[LIMIT])
+    reply = await api.view(query, arguments[STALE])
     if not isinstance(reply.value, FireList):
-        return surface.refusal(reply, asked)
+        return api.refusal(reply, context)
     return json_response(200, FiresJson(reply.value.fires, reply.value.kept_from), reply.index)
 
 
@@ -171,14 +171,14 @@ async def list_fires(surface: ApiContext, asked: RequestContext, arguments: Rout
     refusals=(*WRITE, UnknownSchedule, DeclaredElsewhere),
     parameters=(JOB, SCHEDULE),
 )
-async def remove(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def remove(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
     schedule = _schedule_id(text)
     if schedule is None:
-        return await _no_id(surface, asked, job, text)
-    reply = await surface.command(RemoveSchedule(job, schedule, asked.caller.internal), asked)
+        return await _invalid_id(api, context, job, text)
+    reply = await api.command(RemoveSchedule(job, schedule, context.caller.internal), context)
     if not isinstance(reply.value, ScheduleUpdated):
-        return surface.refusal(reply, asked)
+        return api.refusal(reply, context)
     return HttpResponse(204, b"", index=reply.index)
 
 
@@ -190,8 +190,8 @@ async def remove(surface: ApiContext, asked: RequestContext, arguments: RouteArg
     refusals=(*WRITE, UnknownSchedule),
     parameters=(JOB, SCHEDULE),
 )
-async def pause(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    return await _set_paused(surface, asked, arguments, paused=True)
+async def pause(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    return await _set_paused(api, context, arguments, paused=True)
 
 
 @group.add(
@@ -202,22 +202,22 @@ async def pause(surface: ApiContext, asked: RequestContext, arguments: RouteArgu
     refusals=(*WRITE, UnknownSchedule),
     parameters=(JOB, SCHEDULE),
 )
-async def resume(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    return await _set_paused(surface, asked, arguments, paused=False)
+async def resume(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    return await _set_paused(api, context, arguments, paused=False)
 
 
 async def _set_paused(
-    surface: ApiContext, asked: RequestContext, arguments: RouteArguments, *, paused: bool
+    api: ApiContext, context: RequestContext, arguments: RouteArguments, *, paused: bool
 ) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
     schedule, problems = _schedule_id(text), problems_of_unexpected_body(arguments.request.body)
     if schedule is None:
-        return await _no_id(surface, asked, job, text)
+        return await _invalid_id(api, context, job, text)
     if problems:
-        return await surface.forbidden(job, asked) or refusal_response(Invalid(problems), asked.path)
-    reply = await surface.command(PauseSchedule(job, schedule, paused, asked.caller.internal), asked)
+        return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
+    reply = await api.command(PauseSchedule(job, schedule, paused, context.caller.internal), context)
     if not isinstance(reply.value, ScheduleUpdated):
-        return surface.refusal(reply, asked)
+        return api.refusal(reply, context)
     return json_response(200, PausedJson(text, paused), reply.index)
 
 
@@ -229,20 +229,20 @@ async def _set_paused(
     refusals=(*ENQUEUE, UnknownSchedule),
     parameters=(JOB, SCHEDULE, KEY),
 )
-async def run_now(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text, key = arguments[JOB], arguments[SCHEDULE], arguments[KEY]
     schedule, problems = _schedule_id(text), (*key_problems(key), *problems_of_unexpected_body(arguments.request.body))
     if schedule is None:
-        return await _no_id(surface, asked, job, text)
+        return await _invalid_id(api, context, job, text)
     if problems:
-        return await surface.forbidden(job, asked) or refusal_response(Invalid(problems), asked.path)
+        return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
     [run] = new_run_ids(1)
-    digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", asked, ())
-    reply = await surface.command(RunSchedule(job, schedule, run, asked.caller.internal, digests), asked)
+    digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", context, ())
+    reply = await api.command(RunSchedule(job, schedule, run, context.caller.internal, digests), context)
     if isinstance(reply.value, OutcomeUnknown):
-        return _unknown(reply, f"/job/{job}", run, asked)
+        return _unknown(reply, f"/job/{job}", run, context)
     if not isinstance(reply.value, RunsAccepted):
-        return surface.refusal(reply, asked)
+        return api.refusal(reply, context)
     [accepted] = reply.value.runs
     headers = ((b"location", run_location(job, accepted).encode()), *replayed(reply.value.replayed))
     return HttpResponse(202, b'{"Id":"%s"}' % run_id_text(accepted).encode(), JSON, headers, reply.index)
@@ -253,18 +253,18 @@ def _schedule_id(text: str) -> ScheduleId | None:
     return None if run is None else ScheduleId(run)
 
 
-def _unknown(reply: Reply, under: str, minted: RunId, asked: RequestContext) -> HttpResponse:
+def _unknown(reply: Reply, parent_path: str, new_id: RunId, context: RequestContext) -> HttpResponse:
     """The answer to a request that may have been carried out: where to look it up."""
     assert isinstance(reply.value, OutcomeUnknown)
-    [maybe] = reply.value.runs or (minted,)
-    place = f"{under}/{run_id_text(maybe)}"
-    members: dict[str, Member] = {"Id": run_id_text(maybe), "Location": place}
-    told = problem(
-        PROBLEM_TYPES[OutcomeUnknown], reply.value.detail, asked.path, members, [(b"location", place.encode())]
+    [possible] = reply.value.runs or (new_id,)
+    location = f"{parent_path}/{run_id_text(possible)}"
+    members: dict[str, Member] = {"Id": run_id_text(possible), "Location": location}
+    response = problem(
+        PROBLEM_TYPES[OutcomeUnknown], reply.value.detail, context.path, members, [(b"location", location.encode())]
     )
-    return msgspec.structs.replace(told, index=reply.index)
+    return msgspec.structs.replace(response, index=reply.index)
 
 
-async def _no_id(surface: ApiContext, asked: RequestContext, job: str, text: str) -> HttpResponse:
+async def _invalid_id(api: ApiContext, context: RequestContext, job: str, text: str) -> HttpResponse:
     detail = f"No schedule '{printable(text)}' of job '{job}' exists: an id has 16 characters of a-z and 2-7."
-    return await surface.forbidden(job, asked) or problem(PROBLEM_TYPES[UnknownSchedule], detail, asked.path, {})
+    return await api.forbidden(job, context) or problem(PROBLEM_TYPES[UnknownSchedule], detail, context.path, {})

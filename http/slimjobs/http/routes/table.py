@@ -12,7 +12,7 @@ ROUTES: Final = tuple(
     route for module in (triggers, runs, schedules, history, events, cluster, node) for route in module.group.routes
 )
 
-SUBJECTS: Final[Mapping[str, str]] = {
+TAGS: Final[Mapping[str, str]] = {
     "runs": "Each trigger of a job creates a run.",
     "schedules": "Schedules trigger jobs automatically.",
     "history": "Past and present runs and changes, for as long as the log is kept.",

@@ -19,7 +19,7 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext, acquire_slot, new_run_ids
-from slimjobs.http.middleware.tracing import affordable, traced
+from slimjobs.http.middleware.tracing import with_trace, within_size_limit
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import BatchItemJson, BatchItemRequest, CreatedJson, TriggerRequest
 from slimjobs.http.problems import refusal_response, run_location, unknown_outcome, unknown_outcomes
@@ -34,7 +34,7 @@ from slimjobs.http.routes.parameters import (
     in_path,
 )
 from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, Batch, NamedTrigger, ParsedBody, read_batch, read_trigger
-from slimjobs.http.server.budgets import MAX_CONCURRENT_PARSES
+from slimjobs.http.server.budgets import PARSE_SLICE_BYTES
 
 QUEUE_TIMEOUT_SECONDS: Final = 30.0
 """How long a long batch waits for earlier ones."""
@@ -61,9 +61,9 @@ OVERRIDES: Final = BodySpec(
 )
 
 
-def _rest_of_path(most: int) -> Parameter[str]:
+def _rest_of_path(max_length: int) -> Parameter[str]:
     description = "Passed to the run as `SLIMFAAS_JOB_PATH`. May have further segments, which OpenAPI cannot express."
-    return in_path("id", "^[^\\u0000/]+$", "reports", description, maxLength=most)
+    return in_path("id", "^[^\\u0000/]+$", "reports", description, maxLength=max_length)
 
 
 REST_OF_PATH: Final = _rest_of_path(MAX_PATH_CHARACTERS)
@@ -108,7 +108,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     description="Names without a definition use the definition `Default`. The answer is sent once a majority of the "
     "nodes has the run on disk.",
 )
-async def trigger(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, path, key, body = arguments[JOB], arguments[REST_OF_PATH], arguments[KEY], arguments.request.body
     problems = [*_path_problems(path), *key_problems(key)]
     overrides: ParsedBody | None
@@ -118,20 +118,20 @@ async def trigger(surface: ApiContext, asked: RequestContext, arguments: RouteAr
         [overrides] = error.partial or [None]
         problems += error.problems
     if not isinstance(overrides, Overrides):
-        return await surface.forbidden(job, asked) or refusal_response(Invalid(tuple(problems)), asked.path)
+        return await api.forbidden(job, context) or refusal_response(Invalid(tuple(problems)), context.path)
     [run] = new_run_ids(1)
-    digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", asked, [NamedTrigger(job, overrides)])
-    requested = RunRequest(run, job, traced(overrides, asked.trace.variables), path)
-    reply = await _ask(surface, (requested,), asked, digests, problems)
+    digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", context, [NamedTrigger(job, overrides)])
+    requested = RunRequest(run, job, with_trace(overrides, context.trace.variables), path)
+    reply = await _submit(api, (requested,), context, digests, problems)
     if isinstance(reply.value, RunsAccepted):
         [accepted] = reply.value.runs
         headers = ((b"location", run_location(job, accepted).encode()), *replayed(reply.value.replayed))
         return HttpResponse(202, b'{"Id":"%s"}' % run_id_text(accepted).encode(), JSON, headers, reply.index)
     if isinstance(reply.value, OutcomeUnknown):
-        [maybe] = reply.value.runs or (run,)
-        unknown = unknown_outcome(reply.value.detail, job, maybe, asked.path)
+        [possible] = reply.value.runs or (run,)
+        unknown = unknown_outcome(reply.value.detail, job, possible, context.path)
         return msgspec.structs.replace(unknown, index=reply.index)
-    return surface.refusal(reply, asked)
+    return api.refusal(reply, context)
 
 
 # A batch of ten thousand runs costs each node some 100 ms, and the one that reads it twice that. A dozen of them at
@@ -163,75 +163,73 @@ async def trigger(surface: ApiContext, asked: RequestContext, arguments: RouteAr
         is_batch=True,
     ),
 )
-async def trigger_batch(surface: ApiContext, asked: RequestContext, arguments: RouteArguments) -> HttpResponse:
+async def trigger_batch(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     """Long batches are accepted one after the other."""
     key, body = arguments[KEY], arguments.request.body
     # While nobody leads, each is refused after its own patience, so none may wait for the others.
-    if len(body) > MAX_CONCURRENT_PARSES and _is_served(surface):
-        async with acquire_slot(surface.long_batches[asked.caller.internal], QUEUE_TIMEOUT_SECONDS) as has_turn:
-            if not has_turn:
-                reply = Reply(Index(surface.newest_index), NoLeader("other long batches are before it"))
-                return surface.refusal(reply, asked)
-            if _is_served(surface):
-                return await _trigger_batch(surface, asked, key, body)
-    return await _trigger_batch(surface, asked, key, body)
+    if len(body) > PARSE_SLICE_BYTES and _can_decide(api):
+        async with acquire_slot(api.long_batches[context.caller.internal], QUEUE_TIMEOUT_SECONDS) as acquired:
+            if not acquired:
+                reply = Reply(Index(api.newest_index), NoLeader("other long batches are before it"))
+                return api.refusal(reply, context)
+            if _can_decide(api):
+                return await _trigger_batch(api, context, key, body)
+    return await _trigger_batch(api, context, key, body)
 
 
 _ROUTE_OF: Final = {route.path: route for route in group.routes}
 
 
-def _is_served(surface: ApiContext) -> bool:
+def _can_decide(api: ApiContext) -> bool:
     """Whether a command can expect a decision. A follower forwards it even while it catches up."""
-    standing = surface.service.raft_status
-    return not surface.service.not_ready if standing.is_leader else standing.knows_leader
+    raft = api.service.raft_status
+    return not api.service.not_ready if raft.is_leader else raft.knows_leader
 
 
-async def _trigger_batch(surface: ApiContext, asked: RequestContext, key: bytes | None, body: bytes) -> HttpResponse:
+async def _trigger_batch(api: ApiContext, context: RequestContext, key: bytes | None, body: bytes) -> HttpResponse:
     problems = key_problems(key)
     try:
         # In a thread, since a leader must send its heartbeats meanwhile.
-        batch = (
-            await trio.to_thread.run_sync(read_batch, body) if len(body) > MAX_CONCURRENT_PARSES else read_batch(body)
-        )
+        batch = await trio.to_thread.run_sync(read_batch, body) if len(body) > PARSE_SLICE_BYTES else read_batch(body)
     except BadBody as error:
         problems += error.problems
         readable = [(at, line) for at, line in enumerate(error.partial) if isinstance(line, NamedTrigger)]
-        reply = await _ask(surface, _requested(readable, asked), asked, None, problems)
-        return surface.refusal(reply, asked, error.lines)
-    requested = _requested(enumerate(batch.triggers), asked)
-    digests = None if problems else idempotency_key(key, "/jobs", asked, batch.triggers)
-    reply = await _ask(surface, requested, asked, digests, problems)
+        reply = await _submit(api, _run_requests(readable, context), context, None, problems)
+        return api.refusal(reply, context, error.lines)
+    requested = _run_requests(enumerate(batch.triggers), context)
+    digests = None if problems else idempotency_key(key, "/jobs", context, batch.triggers)
+    reply = await _submit(api, requested, context, digests, problems)
     if isinstance(reply.value, RunsAccepted):
         return _accepted_batch(batch, reply.value, reply.index)
     if isinstance(reply.value, OutcomeUnknown):
-        maybes = reply.value.runs or [each.run for each in requested]
-        named = [(line.job, maybe) for line, maybe in zip(batch.triggers, maybes, strict=True)]
-        unknown = unknown_outcomes(reply.value.detail, named, asked.path)
+        possible_ids = reply.value.runs or [each.run for each in requested]
+        named = [(line.job, possible) for line, possible in zip(batch.triggers, possible_ids, strict=True)]
+        unknown = unknown_outcomes(reply.value.detail, named, context.path)
         return msgspec.structs.replace(unknown, index=reply.index)
-    return surface.refusal(reply, asked, batch.lines)
+    return api.refusal(reply, context, batch.lines)
 
 
-def _requested(lines: Iterable[tuple[int, NamedTrigger]], asked: RequestContext) -> tuple[RunRequest, ...]:
+def _run_requests(lines: Iterable[tuple[int, NamedTrigger]], context: RequestContext) -> tuple[RunRequest, ...]:
     """The runs that the lines of a batch ask for, each with its position."""
-    placed = list(lines)
-    runs, variables = new_run_ids(len(placed)), affordable(asked.trace.variables, len(placed))
+    numbered = list(lines)
+    runs, variables = new_run_ids(len(numbered)), within_size_limit(context.trace.variables, len(numbered))
     return tuple(
-        RunRequest(run, line.job, traced(line.overrides, variables), "", f"/{at}")
-        for run, (at, line) in zip(runs, placed, strict=True)
+        RunRequest(run, line.job, with_trace(line.overrides, variables), "", f"/{at}")
+        for run, (at, line) in zip(runs, numbered, strict=True)
     )
 
 
 # The service reports all problems of a request together: only it knows whether the caller may see the job at all, and
 # what the job's definition rejects.
-async def _ask(
-    surface: ApiContext,
+async def _submit(
+    api: ApiContext,
     requested: tuple[RunRequest, ...],
-    asked: RequestContext,
+    context: RequestContext,
     key: IdempotencyKey | None,
     problems: Sequence[FieldError],
 ) -> Reply:
-    command = Trigger(requested, asked.caller.internal, key, tuple(problems))
-    return await surface.command(command, asked)
+    command = Trigger(requested, context.caller.internal, key, tuple(problems))
+    return await api.command(command, context)
 
 
 def _accepted_batch(batch: Batch, accepted: RunsAccepted, index: int) -> HttpResponse:

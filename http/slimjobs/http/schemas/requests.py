@@ -82,7 +82,7 @@ def read_trigger(body: bytes) -> Overrides:
     return overrides
 
 
-def read_plan(body: bytes, default_time_zone: str) -> ParsedSchedule:
+def read_schedule(body: bytes, default_time_zone: str) -> ParsedSchedule:
     """Read a schedule: when it fires, and the overrides of its runs. Raises BadBody."""
     document = BodyDocument()
     fields = JsonObject(_root_object(document, body), SCHEDULE_KEYS)

@@ -2,7 +2,7 @@
 
 Hypercorn's own `TCPServer` writes under a shield without a time limit, and drops a request when its client half-closes.
 So its protocol classes are driven from here. They are not public API: pyproject.toml pins the version, and
-tests/http/test_hypercorn_internals.py lists what is relied on.
+tests/http/server/test_hypercorn_internals.py lists what is relied on.
 
 An idle HTTP/1 connection has no Hypercorn objects. Each request gets a new `H11Protocol`, and runs in the connection's
 task: the body is read from the socket only when the application asks for it.
@@ -111,7 +111,7 @@ class AsgiRequest(TaskGroup, ABC):
         except* Exception:
             log.exception("a request failed", path=self._scope["path"])
         finally:
-            self._context.responses.release(self._cut_off)
+            self._context.responses.release(self._abort)
             del self._send  # breaks a reference cycle
 
     async def receive(self) -> ASGIReceiveEvent:
@@ -137,14 +137,14 @@ class AsgiRequest(TaskGroup, ABC):
             body, responses = event["body"], self._context.responses
             for start in range(0, len(body) or 1, WRITE_BYTES):
                 if len(body) > WRITE_BYTES:
-                    responses.hold(self._cut_off, len(body) - start, trio.current_time())
+                    responses.hold(self._abort, len(body) - start, trio.current_time())
                 self._is_last_part = not event["more_body"] and start + WRITE_BYTES >= len(body)
                 part = body[start : start + WRITE_BYTES]
                 await self._send_part({"type": "http.response.body", "body": part, "more_body": not self._is_last_part})
                 if not self._is_last_part:
                     await trio.lowlevel.checkpoint()  # for HEAD nothing is written, so nothing else would yield
             await trio.lowlevel.checkpoint_if_cancelled()  # as it is after a failed write
-            responses.release(self._cut_off)
+            responses.release(self._abort)
             self.is_complete = self._is_last_part
 
     # Hypercorn also reports a disconnect after the last part. Quart would then cancel the task that writes it.
@@ -155,7 +155,7 @@ class AsgiRequest(TaskGroup, ABC):
         elif not self._is_last_part:
             self._is_disconnected = True
 
-    def _cut_off(self) -> None:
+    def _abort(self) -> None:
         log.info("cut off a response that its client does not read, to free memory", address=self._client.peer[0])
         self.cancel_scope.cancel()
 
@@ -263,10 +263,10 @@ class _Http1Request(AsgiRequest):
 
     # Hypercorn gets only this request's bytes. From an empty buffer it gets b"", which means the end of the input.
     async def _parse_body(self) -> None:
-        left = self._parser.body_length
-        data = self._client.take(CHUNKED_BYTES if left is None else left)
-        if left is not None:
-            self._parser.body_length = left - len(data)
+        remaining = self._parser.body_length
+        data = self._client.take(CHUNKED_BYTES if remaining is None else remaining)
+        if remaining is not None:
+            self._parser.body_length = remaining - len(data)
         await self._protocol.handle(RawData(data))
         self._is_disconnected |= self._parser.their_state is h11.ERROR  # `error_status` is unset once a response began
 

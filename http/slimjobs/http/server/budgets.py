@@ -16,14 +16,14 @@ from slimjobs.http.metrics.process import LONG_BODIES, LONG_RESPONSES, MEMORY
 
 SHORT_BYTES: Final = 4 * 1024  # bodies up to this size are never refused: all connections together hold little of them
 BODY_BUDGET_BYTES: Final = 4 * 1024 * 1024  # for internal callers, and as much again for external ones
-MAX_CONCURRENT_PARSES: Final = 64 * 1024  # parsing this much in short values blocks the event loop for 40 ms
-UNSENT_BYTES: Final = 8 * 1024 * 1024
+PARSE_SLICE_BYTES: Final = 64 * 1024  # parsing this much in short values blocks the event loop for 40 ms
+RESPONSE_BUDGET_BYTES: Final = 8 * 1024 * 1024
 STALLED_SECONDS: Final = 5.0  # a client that takes 64 KiB within this time is still reading
 
 # What is allowed however short memory is.
 MINIMUM_CONNECTIONS: Final = 32
 MINIMUM_BODY_BYTES: Final = 256 * 1024
-MINIMUM_UNSENT_BYTES: Final = 1024 * 1024
+MINIMUM_RESPONSE_BYTES: Final = 1024 * 1024
 
 REQUEST_BYTES: Final = 64 * 1024  # the memory that a new connection or request may come to need
 BODY_COPIES: Final = 8  # a complete body becomes JSON values, a command, a record, and a message for each peer
@@ -35,25 +35,25 @@ class BodyBudget:
     Complete bodies are parsed in turn.
     """
 
-    def __init__(self, room: int, memory: MemoryBudget | None = None) -> None:
-        self.size = room
+    def __init__(self, budget: int, memory: MemoryBudget | None = None) -> None:
+        self.size = budget
         self._memory = memory or MemoryBudget()
-        self._room = room
-        self._read = self._complete = 0
-        self._turn = trio.Lock()
+        self._free = budget
+        self._parsed = self._complete = 0
+        self._parse_lock = trio.Lock()
 
     @property
     def taken(self) -> int:
         """The bytes in use."""
-        return self.size - self._room
+        return self.size - self._free
 
     def take(self, size: int) -> str:
         """Take room for this many more bytes. Returns the name of the limit that forbids it; empty if none does."""
-        if size > self._room:
+        if size > self._free:
             return LONG_BODIES
         if self.taken + size > MINIMUM_BODY_BYTES and not self._memory.allows(size):
             return MEMORY
-        self._room -= size
+        self._free -= size
         return ""
 
     def complete(self, size: int) -> str:
@@ -69,27 +69,27 @@ class BodyBudget:
 
         A leader that parses very many in one go, as external callers could arrange, sends no heartbeats.
         """
-        self._read += size
-        if self._read > MAX_CONCURRENT_PARSES:
-            async with self._turn:  # a checkpoint: other tasks run, even if the lock is free
-                self._read = size
+        self._parsed += size
+        if self._parsed > PARSE_SLICE_BYTES:
+            async with self._parse_lock:  # a checkpoint: other tasks run, even if the lock is free
+                self._parsed = size
 
     def release(self, size: int, complete: int = 0) -> None:
         """Give back room that `take` took, and what `complete` admitted."""
         self._complete -= complete
-        self._room += size
+        self._free += size
 
 
 class BufferedBody:
     """The body of one request as it arrives.
 
-    When there is no room for more of it, `receive` reports a disconnect and `exceeded` names the limit. If `room` is
+    When there is no room for more of it, `receive` reports a disconnect and `exceeded` names the limit. If `budget` is
     None, nobody reads the body, and it is dropped.
     """
 
-    def __init__(self, receive: ASGIReceiveCallable, room: BodyBudget | None) -> None:
+    def __init__(self, receive: ASGIReceiveCallable, budget: BodyBudget | None) -> None:
         self._receive = receive
-        self._room = room
+        self._budget = budget
         self._size = 0
         self._taken = self._complete = 0
         self.exceeded = ""
@@ -99,55 +99,55 @@ class BufferedBody:
         event = await self._receive()
         if event["type"] != "http.request":
             return event
-        if self._room is None:
+        if self._budget is None:
             return {**event, "body": b""}
         self._size += len(event["body"])
         if self._size > SHORT_BYTES:
-            self.exceeded = self._room.take(self._size - self._taken)
+            self.exceeded = self._budget.take(self._size - self._taken)
             if not self.exceeded:
                 self._taken = self._size
-                self.exceeded = "" if event["more_body"] else self._room.complete(self._size)
+                self.exceeded = "" if event["more_body"] else self._budget.complete(self._size)
             if self.exceeded:
                 return {"type": "http.disconnect"}
             self._complete = 0 if event["more_body"] else self._size
         if not event["more_body"]:
-            await self._room.parse_slot(self._size)
+            await self._budget.parse_slot(self._size)
         return event
 
     def release(self) -> None:
         """Give back all room that the body took."""
-        if self._room is not None:
-            self._room.release(self._taken, self._complete)
+        if self._budget is not None:
+            self._budget.release(self._taken, self._complete)
 
 
 class ResponseBudget:
     """Long answers being sent. `taken` is how many of their bytes clients have not read yet.
 
     Above `size`, the client that has read nothing for longest is cut off if it has stalled; above twice `size`, in any
-    case, and so while memory is short. `cut` is called each time, with the name of the limit.
+    case, and so while memory is short. `on_abort` is called each time, with the name of the limit.
     """
 
-    def __init__(self, size: int, cut: Callable[[str], None], memory: MemoryBudget | None = None) -> None:
+    def __init__(self, size: int, on_abort: Callable[[str], None], memory: MemoryBudget | None = None) -> None:
         self._memory = memory or MemoryBudget()
         self.size, self.taken = size, 0
-        self._cut = cut
-        self._left: dict[Callable[[], None], tuple[int, float]] = {}  # ordered by the last time that the client read
+        self._on_abort = on_abort
+        self._unsent: dict[Callable[[], None], tuple[int, float]] = {}  # ordered by the last time that the client read
 
-    def hold(self, give_way: Callable[[], None], left: int, now: float) -> None:
-        """Note that `left` bytes of an answer remain: at its start, and before each part. `give_way` cuts it off."""
-        self.release(give_way)
-        self._left[give_way] = left, now
-        self.taken += left
-        is_short = self.taken > MINIMUM_UNSENT_BYTES and not self._memory.allows(left)
-        while self.taken > (MINIMUM_UNSENT_BYTES if is_short else self.size):
-            slowest, (_, since) = next(iter(self._left.items()))
+    def hold(self, abort: Callable[[], None], remaining: int, now: float) -> None:
+        """Note that `remaining` bytes of an answer remain: at its start, and before each part. `abort` cuts it off."""
+        self.release(abort)
+        self._unsent[abort] = remaining, now
+        self.taken += remaining
+        is_short = self.taken > MINIMUM_RESPONSE_BYTES and not self._memory.allows(remaining)
+        while self.taken > (MINIMUM_RESPONSE_BYTES if is_short else self.size):
+            slowest, (_, since) = next(iter(self._unsent.items()))
             is_spared = not is_short and now - since < STALLED_SECONDS and self.taken <= 2 * self.size
-            if slowest == give_way or is_spared:
+            if slowest == abort or is_spared:
                 return
             self.release(slowest)
-            self._cut(MEMORY if is_short else LONG_RESPONSES)
+            self._on_abort(MEMORY if is_short else LONG_RESPONSES)
             slowest()
 
-    def release(self, give_way: Callable[[], None]) -> None:
+    def release(self, abort: Callable[[], None]) -> None:
         """Forget an answer that has ended."""
-        self.taken -= self._left.pop(give_way, (0, 0.0))[0]
+        self.taken -= self._unsent.pop(abort, (0, 0.0))[0]

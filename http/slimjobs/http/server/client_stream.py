@@ -123,10 +123,10 @@ class ClientStream:
         await trio.lowlevel.checkpoint_if_cancelled()  # if it was evicted meanwhile, act on nothing that arrived
         return bool(received)
 
-    def take(self, most: int) -> bytes:
+    def take(self, max_bytes: int) -> bytes:
         """Remove up to this many bytes from `buffer`."""
-        taken = bytes(self.buffer[:most])
-        del self.buffer[:most]
+        taken = bytes(self.buffer[:max_bytes])
+        del self.buffer[:max_bytes]
         return taken
 
     async def wait_disconnected(self) -> None:

@@ -20,7 +20,7 @@ from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.eventlog.transport import sockets
 from slimjobs.http.metrics.process import CONNECTIONS, CONNECTIONS_PER_ADDRESS, MEMORY, ProcessMetrics
 from slimjobs.http.server.adapter import ServerContext, serve_http1
-from slimjobs.http.server.budgets import MINIMUM_CONNECTIONS, REQUEST_BYTES, UNSENT_BYTES, ResponseBudget
+from slimjobs.http.server.budgets import MINIMUM_CONNECTIONS, REQUEST_BYTES, RESPONSE_BUDGET_BYTES, ResponseBudget
 from slimjobs.http.server.client_stream import ClientStream
 from slimjobs.http.server.strict_h11 import closing_response
 from slimjobs.http.server.tls import ServerCertificate
@@ -28,7 +28,7 @@ from slimjobs.http.server.tls import ServerCertificate
 BACKLOG: Final = 1024
 GRACE_SECONDS: Final = 2.0  # the whole node has five, and its jobs need two of them
 MAX_CONCURRENT_REFUSALS: Final = 64  # connections above a limit that get a 503; others are closed without a response
-SPARED_SECONDS: Final = 1.0  # a connection that was active this recently is not evicted for another of its host
+EVICTION_GRACE_SECONDS: Final = 1.0  # a connection that was active this recently is not evicted for another of its host
 TLS_HANDSHAKE: Final = b"\x16"  # the first byte of every TLS connection
 OUT_OF_FILES_SECONDS: Final = 0.1
 OUT_OF_FILES: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS})
@@ -75,14 +75,14 @@ async def serve(
     listeners: Sequence[trio.SocketListener],
     limits: ConnectionLimits,
     stop: trio.Event,
-    meters: ProcessMetrics | None = None,
+    metrics: ProcessMetrics | None = None,
     certificate: ServerCertificate | None = None,
 ) -> None:
     """Serve until `stop` is set. Then accept nothing more, finish what is in flight, and end within GRACE_SECONDS.
 
-    `meters` count the open connections and those refused. With a `certificate` it serves HTTPS only.
+    `metrics` count the open connections and those refused. With a `certificate` it serves HTTPS only.
     """
-    server = Server(app, limits, meters or ProcessMetrics(), certificate)
+    server = Server(app, limits, metrics or ProcessMetrics(), certificate)
     async with trio.open_nursery() as connections:
         async with trio.open_nursery() as acceptors:
             for listener in listeners:
@@ -99,20 +99,22 @@ class Server:
         self,
         app: ASGIFramework,
         limits: ConnectionLimits,
-        meters: ProcessMetrics,
+        metrics: ProcessMetrics,
         certificate: ServerCertificate | None,
     ) -> None:
-        meters.unsent = ResponseBudget(UNSENT_BYTES, lambda limit: meters.refusals.update([limit]), meters.memory)
-        self._context = ServerContext(app, meters.unsent, trio.Semaphore(limits.total), self._refuse_for_memory)
+        metrics.responses = ResponseBudget(
+            RESPONSE_BUDGET_BYTES, lambda limit: metrics.refusals.update([limit]), metrics.memory
+        )
+        self._context = ServerContext(app, metrics.responses, trio.Semaphore(limits.total), self._refuse_for_memory)
         self._limits = limits
         self._certificate = certificate
         self._connections: set[ClientStream] = set()
-        self._by_host = meters.connections
-        self._refusals = meters.refusals
-        self._memory = meters.memory
+        self._by_host = metrics.connections
+        self._refusals = metrics.refusals
+        self._memory = metrics.memory
         self._memory.connections, self._memory.shed = self._connections.__len__, self._shed
         self._refusing = 0
-        self._none_left = trio.Event()
+        self._all_closed = trio.Event()
 
     async def accept(self, listener: trio.SocketListener, nursery: trio.Nursery) -> None:
         """Accept connections into the nursery until cancelled. If file descriptors run out, wait and try again."""
@@ -132,10 +134,10 @@ class Server:
         """End every connection: idle ones at once, others after their responses, and all after the grace period."""
         for connection in self._connections:
             connection.close_when_idle()
-        self._none_left = trio.Event()
+        self._all_closed = trio.Event()
         with trio.move_on_after(GRACE_SECONDS):
             if self._connections:
-                await self._none_left.wait()
+                await self._all_closed.wait()
         for connection in self._connections:
             connection.abort()
 
@@ -163,20 +165,20 @@ class Server:
     # health probes: behind a NAT, those may have the same address.
     def _admit(self, host: str) -> str:
         """The limit that refuses a new connection from this host. Empty if none does, or another one was evicted."""
-        long_ago, own = trio.current_time() - SPARED_SECONDS, self._by_host.get(host, 0)
+        cutoff, own = trio.current_time() - EVICTION_GRACE_SECONDS, self._by_host.get(host, 0)
         if own >= self._limits.per_address:
             # Recently active ones stay, or the clients behind one proxy would keep cutting off each other.
             limit = CONNECTIONS_PER_ADDRESS
             evicted = self._evict(
-                lambda each: each.host == host and each.unchanged_since <= long_ago and not each.is_responding
+                lambda each: each.host == host and each.unchanged_since <= cutoff and not each.is_responding
             )
         elif len(self._connections) >= self._limits.total or self._lacks_memory():
             limit = CONNECTIONS if len(self._connections) >= self._limits.total else MEMORY
             evicted = self._evict(
-                lambda each: (each.is_idle and each.unchanged_since <= long_ago) or self._by_host[each.host] > own + 1
+                lambda each: (each.is_idle and each.unchanged_since <= cutoff) or self._by_host[each.host] > own + 1
             )
             if not evicted and limit == MEMORY:  # this limit is low enough for a few event streams to fill it
-                evicted = self._evict(lambda each: each.unchanged_since <= long_ago)
+                evicted = self._evict(lambda each: each.unchanged_since <= cutoff)
         else:
             return ""
         if not evicted or limit == MEMORY:
@@ -234,7 +236,7 @@ class Server:
             if not self._by_host[client.host]:
                 del self._by_host[client.host]
             if not self._connections:
-                self._none_left.set()
+                self._all_closed.set()
 
     async def _serve_https(self, client: ClientStream, certificate: ServerCertificate) -> None:
         try:

@@ -19,7 +19,7 @@ HEAD_BYTES: Final = 12 * 1024  # a thousand connections with unfinished heads ta
 HEAD_LINES: Final = 128  # each costs time before the caller is known
 
 _END: Final = b"\r\n\r\n"
-_SITE: Final = re.compile(rb"https?://[^/?]*/?", re.IGNORECASE)
+_ORIGIN: Final = re.compile(rb"https?://[^/?]*/?", re.IGNORECASE)
 
 
 def head_length(buffer: bytearray) -> int:
@@ -58,8 +58,8 @@ class StrictParser(h11.Connection):
         if is_chunked and (b"content-length" in headers or request.http_version == b"1.0"):
             raise h11.RemoteProtocolError("ambiguous length")
         self.body_length = None if is_chunked else int(headers.get(b"content-length", 0))
-        if site := _SITE.match(target):  # an absolute URL, as sent to proxies, is valid too (RFC 9112 §3.2.2)
-            target = b"/" + target[site.end() :]
+        if origin := _ORIGIN.match(target):  # an absolute URL, as sent to proxies, is valid too (RFC 9112 §3.2.2)
+            target = b"/" + target[origin.end() :]
         elif not target.startswith((b"/", b"*")):
             raise h11.RemoteProtocolError("no path")
         elif b"upgrade" not in headers:

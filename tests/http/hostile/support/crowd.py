@@ -30,14 +30,14 @@ BEHAVIOURS: Final = {
 """What each kind of client sends at once. None of it is a whole trigger."""
 
 
-def connect_hostile(port: int, number: int, said: bytes) -> socket.socket:
+def connect_hostile(port: int, number: int, data: bytes) -> socket.socket:
     """A client from one of 250 addresses that sends this and waits."""
     client = socket.socket()
     client.bind((f"127.0.1.{number % 250 + 1}", 0))
     client.connect(("127.0.0.1", port))
     client.setblocking(False)
     with suppress(OSError):  # the server may have closed the connection already
-        client.send(said)
+        client.send(data)
     return client
 
 
@@ -51,6 +51,6 @@ def leave(client: socket.socket) -> None:
 def crowd(port: int, count: int) -> Iterator[None]:
     """This many clients, of every kind, until the block ends."""
     with ExitStack() as stack:
-        for number, said in enumerate(islice(cycle(BEHAVIOURS.values()), count)):
-            stack.callback(leave, connect_hostile(port, number, said))
+        for number, data in enumerate(islice(cycle(BEHAVIOURS.values()), count)):
+            stack.callback(leave, connect_hostile(port, number, data))
         yield

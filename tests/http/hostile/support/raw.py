@@ -27,8 +27,8 @@ async def send_raw(client: Client, sent: bytes) -> bytes:
             try:
                 await stream.send_all(sent)
                 await stream.send_eof()
-                while piece := await stream.receive_some():
-                    received += piece
+                while chunk := await stream.receive_some():
+                    received += chunk
             except trio.BrokenResourceError:
                 pass  # the server has closed it, after an answer if it could
     return received

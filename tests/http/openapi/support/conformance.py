@@ -18,7 +18,7 @@ from slimjobs.http.openapi.document import document
 DOCUMENT: Final[Mapping[str, Any]] = json.loads(document())
 COMPONENTS: Final[Mapping[str, Any]] = DOCUMENT["components"]
 PROBLEM: Final = {"$ref": "#/components/schemas/Problem"}
-NOWHERE: Final = (404, 405)
+UNROUTED_STATUSES: Final = (404, 405)
 
 Schema = Mapping[str, Any]
 
@@ -27,7 +27,7 @@ def check_response(method: str, target: str, status: int, headers: Mapping[str, 
     """Fail if the document does not allow this answer to this request. Header names are lower case."""
     path = path_of(method, target.partition("?")[0])
     if path is None or method.lower() not in DOCUMENT["paths"][path]:
-        assert status in NOWHERE, f"{method} {target} is not in the document, and answered {status}"
+        assert status in UNROUTED_STATUSES, f"{method} {target} is not in the document, and answered {status}"
         if method != "HEAD":
             check(PROBLEM, json.loads(body))
         return
@@ -43,8 +43,8 @@ def path_of(method: str, path: str) -> str | None:
     if method == "POST" and re.fullmatch("/job/[^/]+/.+", path):
         return "/job/{name}/{id}"
     path = path if path.count("/") == 1 else path.rstrip("/")
-    fitting = [each for each in DOCUMENT["paths"] if re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", each), path)]
-    return min(fitting, key=lambda each: each.count("{"), default=None)
+    matching = [each for each in DOCUMENT["paths"] if re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", each), path)]
+    return min(matching, key=lambda each: each.count("{"), default=None)
 
 
 def resolved(node: Schema) -> Schema:
@@ -89,8 +89,8 @@ def _check_headers(response: Schema, headers: Mapping[str, str]) -> None:
         if value is not None:
             check(header["schema"], int(value) if header["schema"].get("type") == "integer" else value)
     named = {name.lower() for name in response["headers"]}
-    told = {"location", "retry-after", "link", "idempotent-replayed", "allow"} & headers.keys()
-    assert told <= named, f"the document has not told of {told - named}"
+    present = {"location", "retry-after", "link", "idempotent-replayed", "allow"} & headers.keys()
+    assert present <= named, f"the document has not told of {present - named}"
 
 
 def _check_body(response: Schema, headers: Mapping[str, str], body: bytes) -> None:

@@ -16,7 +16,7 @@ What jobs depend on, and who else declares jobs: `cron_jobs.py` and `workloads.p
 port `Discovery`).
 
 Which callers are internal, on every node: `namespace_pods.py` (pods by address, without I/O), `tokens.py` and
-`authenticator.py` (the port `Insiders`).
+`authenticator.py` (the port `FakeAuthenticator`).
 
 At the start of a node: `stateful_sets.py` (finds the StatefulSet of this pod).
 """

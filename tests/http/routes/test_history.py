@@ -55,21 +55,21 @@ async def client(node):
 
 async def until(client, target, holds):
     with trio.fail_after(10):
-        while not holds(answer := await client.get(target)):  # noqa: ASYNC110 - polls as a client does
+        while not holds(response := await client.get(target)):  # noqa: ASYNC110 - polls as a client does
             await trio.sleep(0.01)
-    return answer
+    return response
 
 
 async def running_run(client, job, *args):
     run = (await client.post(f"/job/{job}", {"Args": args})).json["Id"]
-    await until(client, f"/job/{job}/{run}", lambda answer: answer.json["Status"] == "Running")
+    await until(client, f"/job/{job}/{run}", lambda response: response.json["Status"] == "Running")
     return run
 
 
 async def expired_run(client, objects, exit_code, *args):
     run = await running_run(client, "brief", *args)
     objects.end(parse_run_id(run), exit_code)
-    await until(client, f"/job/brief/{run}", lambda answer: answer.status == 404)
+    await until(client, f"/job/brief/{run}", lambda response: response.status == 404)
     return run
 
 
@@ -80,13 +80,13 @@ async def queue(client, count):
 
 
 async def ids(client, query):
-    answer = await client.get(f"/runs?{query}")
-    assert answer.status == 200, answer.body
-    return [each["Id"] for each in answer.json]
+    response = await client.get(f"/runs?{query}")
+    assert response.status == 200, response.body
+    return [each["Id"] for each in response.json]
 
 
-def csv_of(answer):
-    return list(csv.DictReader(io.StringIO(answer.body.decode(), newline="")))
+def csv_of(response):
+    return list(csv.DictReader(io.StringIO(response.body.decode(), newline="")))
 
 
 class FaultyHistory:
@@ -130,9 +130,9 @@ async def test_live_runs_have_the_values_of_the_job_list(client):
 async def test_old_routes_point_to_history(client, objects):
     run = await expired_run(client, objects, 1)
     path = f"/job/brief/{run}"
-    for answer in (await client.get(path), await client.get(f"{path}/logs"), await client.delete(path)):
-        assert (answer.status, answer.json["History"]) == (404, f"/runs/{run}")
-        assert f"/runs/{run}" in answer.json["detail"]
+    for response in (await client.get(path), await client.get(f"{path}/logs"), await client.delete(path)):
+        assert (response.status, response.json["History"]) == (404, f"/runs/{run}")
+        assert f"/runs/{run}" in response.json["detail"]
     for target in (f"/job/slow/{run}", f"/job/brief/{'a' * 16}"):
         assert "History" not in (await client.get(target)).json
 
@@ -175,9 +175,9 @@ async def test_pages_keep_filters_and_skip_newer_runs(client, objects):
     await expired_run(client, objects, 0)
     expected, found, target = await queue(client, 7), [], "/runs?job=slow&limit=3"
     while target:
-        answer = await client.get(target)
-        found += [each["Id"] for each in answer.json]
-        target = answer.headers.get("link", "<>")[1:].partition(">")[0]
+        response = await client.get(target)
+        found += [each["Id"] for each in response.json]
+        target = response.headers.get("link", "<>")[1:].partition(">")[0]
         await queue(client, 1)
     assert found == expected
 
@@ -187,9 +187,9 @@ async def test_exports_have_all_rows(client):
     as_csv, as_lines = await client.get("/runs", CSV), await client.get("/runs", NDJSON)
     assert [row["Id"] for row in csv_of(as_csv)] == expected
     assert [json.loads(line)["Id"] for line in as_lines.body.splitlines()] == expected
-    for answer in (as_csv, as_lines):
-        assert answer.headers["x-slimfaas-history-from"] == "0"
-        assert "link" not in answer.headers
+    for response in (as_csv, as_lines):
+        assert response.headers["x-slimfaas-history-from"] == "0"
+        assert "link" not in response.headers
     assert [row["Id"] for row in csv_of(await client.get("/runs?format=csv&limit=300"))] == expected[:300]
     assert (await client.get("/runs?job=brief", CSV)).body.count(b"\n") == 1
     assert (await client.request("HEAD", "/runs", headers=CSV)).status == 200
@@ -241,14 +241,14 @@ async def test_exports_are_limited_and_end_with_their_client(client, node):
     await queue(client, history_lists.EXPORT_PAGE_ROWS + 1)
     node.history = FaultyHistory(node.history, stall)
     async with AsyncExitStack() as streams:
-        for _ in range(history_lists.EXPORTS_AT_ONCE):
+        for _ in range(history_lists.MAX_CONCURRENT_EXPORTS):
             stream = await streams.enter_async_context(await client.connect())
             await stream.send_all(b"GET /runs?format=csv HTTP/1.1\r\nhost: x\r\n\r\n")
             assert (await stream.receive_some()).startswith(b"HTTP/1.1 200 ")
         assert "exports are already running" in (await client.get("/runs", CSV)).json["detail"]
         assert (await client.get("/runs?limit=1")).status == 200
         assert (await client.post("/job/slow")).status == 202
-    await until(client, "/runs?format=csv&limit=1", lambda answer: answer.status == 200)
+    await until(client, "/runs?format=csv&limit=1", lambda response: response.status == 200)
 
 
 @pytest.mark.slow
@@ -261,8 +261,8 @@ async def test_slow_query_is_cancelled_while_others_are_served(client, monkeypat
         return real(reader, *arguments)
 
     async def get_slow():
-        answer = await Client(client.port, client.stop, judged=True, address="127.0.0.9").get("/changes")
-        details.append((answer.status, answer.json["detail"]))
+        response = await Client(client.port, client.stop, validated=True, address="127.0.0.9").get("/changes")
+        details.append((response.status, response.json["detail"]))
 
     details = []
     monkeypatch.setattr(HistoryReader, "changes", slow)
@@ -293,8 +293,8 @@ async def test_store_errors_are_503(client, node):
             "/stats",
             "/changes",
         ):
-            answer = await client.get(target)
-            assert (answer.status, answer.json["detail"]) == (503, str(error))
+            response = await client.get(target)
+            assert (response.status, response.json["detail"]) == (503, str(error))
         node.history = real
 
 
@@ -321,9 +321,9 @@ async def test_bad_input_names_the_accepted_forms(client):
         "/stats?caller=x": "unknown parameter",
         "/changes?kind=Run": "Definition, Schedule",
     }.items():
-        answer = await client.get(target)
-        assert answer.status == 400, target
-        assert text in answer.json["errors"][0]["detail"], target
+        response = await client.get(target)
+        assert response.status == 400, target
+        assert text in response.json["errors"][0]["detail"], target
 
 
 async def test_unknown_run_says_where_history_begins(client, node):
@@ -331,10 +331,10 @@ async def test_unknown_run_says_where_history_begins(client, node):
         return msgspec.structs.replace(result, start=HistoryStart(9, 1_772_330_400_000, partial=True))
 
     node.history = FaultyHistory(node.history, begin_later)
-    answer = await client.get(f"/runs/{'a' * 16}")
-    assert answer.status == 404
-    assert "begins at 2026-03-01T02:00:00.000Z" in answer.json["detail"]
-    for each in (answer, await client.get("/runs"), await client.get("/changes", CSV)):
+    response = await client.get(f"/runs/{'a' * 16}")
+    assert response.status == 404
+    assert "begins at 2026-03-01T02:00:00.000Z" in response.json["detail"]
+    for each in (response, await client.get("/runs"), await client.get("/changes", CSV)):
         assert each.headers["x-slimfaas-history-from"] == "1772330400000"
         assert each.headers["x-slimfaas-history-partial"] == "true"
     assert "16 characters" in (await client.get("/runs/none")).json["detail"]
@@ -346,7 +346,9 @@ async def test_output_is_live_then_kept(client, objects):
     assert (live.headers["x-slimfaas-output"], live.body.split()[1:]) == ("live", [b"1", b"5", b"False"])
     objects.written = b"x" * 5000 + b"\nwhy\n"
     objects.end(parse_run_id(run), 1)
-    kept = await until(client, f"/runs/{run}/logs", lambda answer: answer.headers.get("x-slimfaas-output") == "kept")
+    kept = await until(
+        client, f"/runs/{run}/logs", lambda response: response.headers.get("x-slimfaas-output") == "kept"
+    )
     assert objects.written.endswith(kept.body)
     assert (kept.headers["x-slimfaas-attempt"], kept.headers["x-slimfaas-truncated"]) == ("1", "true")
     assert (await client.get(f"/runs/{run}/logs?tail=1")).body == b"why\n"
@@ -357,7 +359,7 @@ async def test_kept_output_replaces_unreachable_output(client, objects, monkeypa
     failed = await running_run(client, "slow")
     objects.written = b"why\n"
     objects.end(parse_run_id(failed), 1)
-    await until(client, f"/runs/{failed}", lambda answer: answer.json["AttemptList"][0]["OutputKept"])
+    await until(client, f"/runs/{failed}", lambda response: response.json["AttemptList"][0]["OutputKept"])
     active = await running_run(client, "slow")
 
     def unreachable(*_):
@@ -374,9 +376,9 @@ async def test_missing_output_says_why(client, objects):
     deleted, queued, _ = await queue(client, 3)
     await client.delete(f"/job/slow/{deleted}")
     for run, text in {succeeded: "KeepFailedOutputBytes", queued: "is Queued", deleted: "never started"}.items():
-        answer = await client.get(f"/runs/{run}/logs")
-        assert answer.status == 404
-        assert text in answer.json["detail"]
+        response = await client.get(f"/runs/{run}/logs")
+        assert response.status == 404
+        assert text in response.json["detail"]
 
 
 async def test_stats(client, objects):
@@ -409,9 +411,9 @@ async def test_changes(client):
 async def test_external_caller_sees_no_actor_and_no_secret(client, objects):
     run = await running_run(client, "brief")
     objects.end(parse_run_id(run), 1, detail='secret "db-password" not found')
-    await until(client, f"/job/brief/{run}", lambda answer: answer.status == 404)
+    await until(client, f"/job/brief/{run}", lambda response: response.status == 404)
     await client.post("/job-schedules/brief", {"Schedule": "0 0 1 1 *"})
-    external = Client(client.port, client.stop, judged=True, address="127.0.0.9")
+    external = Client(client.port, client.stop, validated=True, address="127.0.0.9")
     assert b"db-password" in (await client.get(f"/runs/{run}")).body
     for target in (
         "/runs",
@@ -421,11 +423,11 @@ async def test_external_caller_sees_no_actor_and_no_secret(client, objects):
         "/changes",
         "/changes?format=csv",
     ):
-        answer = await external.get(target)
-        assert b"brief" in answer.body
+        response = await external.get(target)
+        assert b"brief" in response.body
         assert b"127.0.0.1" in (await client.get(target)).body
         assert not [
-            text for text in (b"127.0.0.1", b"Internal", b'"internal"', b"db-password") if text in answer.body
+            text for text in (b"127.0.0.1", b"Internal", b'"internal"', b"db-password") if text in response.body
         ], target
     for target in ("/runs?caller=127.0.0.1", "/changes?caller=nobody"):
         assert (await external.get(target)).status == 403

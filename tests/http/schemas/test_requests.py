@@ -20,7 +20,7 @@ from slimjobs.core.configuration.strict_json import MAX_VALUES
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.definitions import EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, ScheduleId
-from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, NamedTrigger, read_batch, read_plan, read_trigger
+from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, NamedTrigger, read_batch, read_schedule, read_trigger
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule
 
 
@@ -33,11 +33,11 @@ def problems_of(body: bytes | Any) -> dict[str, str]:
 
 
 @pytest.mark.parametrize("body", [b"", b" \r\n\t", b"{}", b'{"Args": null}'])
-def test_an_empty_body_overrides_nothing(body: bytes) -> None:
+def test_empty_body_has_no_overrides(body: bytes) -> None:
     assert read_trigger(body) == Overrides()
 
 
-def test_every_key_that_slimfaas_documents_is_read() -> None:
+def test_documented_keys_are_read() -> None:
     body = {
         "Image": "axaguildev/fibonacci-batch:1.0.1",
         "Args": ["42", "43"],
@@ -70,16 +70,16 @@ def test_every_key_that_slimfaas_documents_is_read() -> None:
     )
 
 
-def test_an_empty_list_clears_where_an_absent_one_leaves() -> None:
+def test_empty_list_differs_from_absent_key() -> None:
     assert read_trigger(b'{"DependsOn": [], "Args": []}') == Overrides(args=(), depends_on=())
 
 
-def test_an_empty_image_means_that_of_the_definition() -> None:
+def test_empty_image_means_default() -> None:
     assert read_trigger(b'{"Image": ""}') == Overrides()
 
 
 @given(st.lists(st.sampled_from(sorted(OVERRIDE_KEYS.values())), unique=True), st.randoms(use_true_random=False))
-def test_keys_match_in_any_case_and_order(keys: list[str], chance: Any) -> None:
+def test_keys_ignore_case_and_order(keys: list[str], chance: Any) -> None:
     values: dict[str, Any] = {
         "Args": ["x"],
         "Image": "i",
@@ -165,18 +165,18 @@ def test_keys_match_in_any_case_and_order(keys: list[str], chance: Any) -> None:
     ],
     ids=lambda value: ascii(value)[:60],
 )
-def test_what_cannot_be_taken_is_refused_with_its_place(body: bytes, pointer: str, detail: str) -> None:
+def test_invalid_value_has_pointer(body: bytes, pointer: str, detail: str) -> None:
     assert detail in problems_of(body)[pointer]
 
 
-def test_an_amount_that_cannot_be_read_is_left_out_for_nobody_else_can_read_it_either() -> None:
+def test_invalid_quantity_is_omitted_from_partial() -> None:
     with pytest.raises(BadBody) as bad:
         read_trigger(b'{"Resources": {"Requests": {"cpu": "much", "memory": "1Gi"}}}')
     [read] = bad.value.partial
     assert read == Overrides(resources=Resources({"memory": "1Gi"}))
 
 
-def test_everything_that_is_wrong_is_told_at_once() -> None:
+def test_all_errors_are_reported_together() -> None:
     wrong = {"Imge": 1, "Args": [1, "ok", 2], "BackoffLimit": -1, "Resources": {"Limits": {"cpu": "?"}}}
     assert set(problems_of(wrong)) == {"/Imge", "/Args/0", "/Args/2", "/BackoffLimit", "/Resources/Limits/cpu"}
 
@@ -185,24 +185,24 @@ def test_pointer_counts_invalid_items():
     assert set(problems_of({"DependsOn": [1, "ok", "Not_A_Name"]})) == {"/DependsOn/0", "/DependsOn/2"}
 
 
-def test_a_body_of_nothing_but_mistakes_gets_an_answer_in_proportion() -> None:
+def test_error_list_is_bounded() -> None:
     problems = problems_of({f"Argz{at}": 1 for at in range(20_000)})
     assert len(problems) == 101
     assert problems[""] == "19900 further problems are not listed"
 
 
-def test_a_string_may_be_as_long_as_linux_takes_it_and_no_longer() -> None:
+def test_string_length_limit() -> None:
     longest = "é" * (MAX_TEXT_BYTES // 2)
     assert read_trigger(json.dumps({"Args": [longest]}).encode()).args == (longest,)
     assert "at most 131071 bytes" in problems_of({"Args": [longest + "éé"]})["/Args/0"]
 
 
-def test_more_strings_or_variables_than_make_sense_are_refused() -> None:
+def test_item_count_limit() -> None:
     assert "at most 1000 strings" in problems_of({"Args": [""] * 1001})["/Args"]
     assert "at most 1000 variables" in problems_of({"Environments": [{}] * 1001})["/Environments"]
 
 
-def test_a_batch_is_an_array_or_an_object_a_line() -> None:
+def test_batch_is_array_or_ndjson() -> None:
     lines = (NamedTrigger("fibonacci", Overrides(args=("42",))), NamedTrigger("other", Overrides()))
     array = read_batch(b' [{"Name": "Fibonacci", "Args": ["42"]},\n {"name": "other"}]')
     assert (array.triggers, array.lines) == (lines, None)
@@ -210,13 +210,13 @@ def test_a_batch_is_an_array_or_an_object_a_line() -> None:
     assert (ndjson.triggers, ndjson.lines) == (lines, (1, 3))
 
 
-def test_a_body_may_begin_as_files_of_windows_do() -> None:
+def test_body_may_have_a_bom() -> None:
     assert read_trigger(b'\xef\xbb\xbf{"Args": ["x"]}') == read_trigger(b'{"Args": ["x"]}')
     for batch in (b'[{"Name": "one"}, {"Name": "two"}]', b'{"Name": "one"}\r\n{"Name": "two"}\r\n'):
         assert read_batch(b"\xef\xbb\xbf" + batch) == read_batch(batch)
 
 
-def test_every_bad_line_of_a_batch_is_listed_with_the_line_it_stands_on() -> None:
+def test_batch_errors_have_line_numbers() -> None:
     with pytest.raises(BadBody) as refused:
         read_batch(b'{"Name": "fibonacci"}\n\n{"Name": "x"}\n{oops\n[]\n{"Args": [1]}')
     assert refused.value.lines == (1, 3, 4, 5, 6)
@@ -224,13 +224,13 @@ def test_every_bad_line_of_a_batch_is_listed_with_the_line_it_stands_on() -> Non
 
 
 @pytest.mark.parametrize("body", [b"", b"\n\n", b"[]", b"[" + b"{}," * MAX_BATCH + b"{}]"])
-def test_a_batch_of_none_or_of_too_many_is_refused(body: bytes) -> None:
+def test_empty_or_oversized_batch_is_rejected(body: bytes) -> None:
     with pytest.raises(BadBody, match=f"a batch must have 1 to {MAX_BATCH} jobs"):
         read_batch(body)
 
 
 @pytest.mark.parametrize("value", [b"0", b"{}", b"[]", b'""'])
-def test_many_short_values_are_refused_before_they_take_a_hundred_times_their_bytes(value: bytes) -> None:
+def test_many_short_values_are_rejected_early(value: bytes) -> None:
     body = b'{"Args": [' + value + (b"," + value) * MAX_VALUES + b"]}"
     tracemalloc.start()
     try:
@@ -240,7 +240,7 @@ def test_many_short_values_are_refused_before_they_take_a_hundred_times_their_by
         tracemalloc.stop()
 
 
-def test_a_string_may_hold_any_number_of_commas() -> None:
+def test_commas_in_strings_do_not_count() -> None:
     text = '\\",' * 20_000 + "," * 70_000
     assert read_trigger(json.dumps({"Args": [text, text]}).encode()) == Overrides(args=(text, text))
 
@@ -255,7 +255,7 @@ Json = st.recursive(
 @example(b'{"Name":"\\ud800"}')
 @example(b'{"Resources":{"Limits":{"\\ud800":"1"}}}')
 @example(b'{"Environments":[{"name":"A","valueFrom":{"secretKeyRef":{"\\ud800":"1"}}}]}')
-def test_any_body_is_read_or_refused_with_a_reason_that_can_be_encoded(body: bytes) -> None:
+def test_fuzzed_body_parses_or_gives_valid_error(body: bytes) -> None:
     for read in (read_trigger, read_batch):
         problems: Sequence[FieldError] | None = None
         try:
@@ -279,7 +279,7 @@ VALUES = st.fixed_dictionaries(
 
 
 @given(VALUES)
-def test_what_is_written_is_what_is_read(values: dict[str, Any]) -> None:
+def test_body_round_trip(values: dict[str, Any]) -> None:
     read = read_trigger(json.dumps(values).encode())
     assert read == Overrides(
         args=tuple(values["Args"]) if "Args" in values else None,
@@ -326,9 +326,9 @@ PLANS = st.fixed_dictionaries(
 @given(PLANS)
 @example({"Schedule": "@daily", "Environments": [{"name": "A", "valueFrom": {"fieldRef": {}}}]})
 @example({"Schedule": "@daily", "Environments": [{"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "spec"}}}]})
-def test_what_is_taken_as_a_schedule_comes_back_from_a_backup(plan: Mapping[str, object]) -> None:
+def test_accepted_schedule_survives_backup(plan: Mapping[str, object]) -> None:
     try:
-        planned = read_plan(json.dumps(plan).encode(), "UTC")
+        planned = read_schedule(json.dumps(plan).encode(), "UTC")
     except BadBody:
         return
     backup = Backup("c1", 1, 2, (BackupSchedule(ScheduleId(b"schedule-1"), "fib", planned.plan, next_due=3),))

@@ -27,38 +27,38 @@ from slimjobs.http.server import (
     serve,
 )
 from slimjobs.http.server.adapter import HEAD_SECONDS
-from slimjobs.http.server.budgets import STALLED_SECONDS, UNSENT_BYTES, ResponseBudget
+from slimjobs.http.server.budgets import RESPONSE_BUDGET_BYTES, STALLED_SECONDS, ResponseBudget
 from slimjobs.http.server.client_stream import HALF_CLOSED_SECONDS, READ_BYTES, WRITE_SECONDS, ClientStream
-from slimjobs.http.server.listener import GRACE_SECONDS, SPARED_SECONDS
+from slimjobs.http.server.listener import EVICTION_GRACE_SECONDS, GRACE_SECONDS
 from tests.http.support.client import Client, exchange, until_closed
 
 HELLO = b"hello"
-MANY = ConnectionLimits()
-IDLE_SECONDS = MANY.keep_alive_seconds
-PATIENCE_SECONDS = 300.0  # more than any limit that a test waits for; most tests take milliseconds
+DEFAULT_LIMITS = ConnectionLimits()
+IDLE_SECONDS = DEFAULT_LIMITS.keep_alive_seconds
+TIMEOUT_SECONDS = 300.0  # more than any limit that a test waits for; most tests take milliseconds
 
 
 async def hello(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
     """Read the whole request, then answer."""
     while (event := await receive())["type"] == "http.request" and event["more_body"]:
         pass
-    await answer(send, HELLO)
+    await respond(send, HELLO)
 
 
-async def answer(send: ASGISendCallable, body: bytes, *headers: tuple[bytes, bytes]) -> None:
+async def respond(send: ASGISendCallable, body: bytes, *headers: tuple[bytes, bytes]) -> None:
     length = (b"content-length", str(len(body)).encode())
     await send({"type": "http.response.start", "status": 200, "headers": [length, *headers]})
     await send({"type": "http.response.body", "body": body, "more_body": False})
 
 
 @asynccontextmanager
-async def serving(app: ASGIFramework, limits: ConnectionLimits = MANY) -> AsyncIterator[Client]:
+async def serving(app: ASGIFramework, limits: ConnectionLimits = DEFAULT_LIMITS) -> AsyncIterator[Client]:
     stop = trio.Event()
     listeners = await listen("127.0.0.1", 0)
     async with trio.open_nursery() as nursery:
         nursery.start_soon(serve, app, listeners, limits, stop)
         try:
-            with trio.fail_after(PATIENCE_SECONDS):
+            with trio.fail_after(TIMEOUT_SECONDS):
                 yield Client(port_of(listeners), stop)
         finally:
             stop.set()
@@ -70,7 +70,7 @@ def reset(stream: trio.SocketStream) -> None:
     stream.socket.close()
 
 
-async def test_a_byte_after_a_websocket_upgrade_ends_nothing() -> None:
+async def test_websocket_upgrade_is_ignored() -> None:
     async with serving(hello) as client:
         async with await client.connect() as stream:
             await stream.send_all(
@@ -81,7 +81,7 @@ async def test_a_byte_after_a_websocket_upgrade_ends_nothing() -> None:
         assert (await client.get("/")).body == HELLO
 
 
-async def test_an_offer_of_http_2_is_answered_as_http_1_1() -> None:
+async def test_h2c_upgrade_is_ignored() -> None:
     async with serving(hello) as client:
         offer = {"connection": "Upgrade, HTTP2-Settings", "upgrade": "h2c", "http2-settings": "AAMAAABkAAQAAP__"}
         assert (await client.get("/", headers=offer)).body == HELLO
@@ -92,9 +92,9 @@ async def test_an_offer_of_http_2_is_answered_as_http_1_1() -> None:
 
 
 @pytest.mark.parametrize("offer", [b"h2c", b"websocket"])
-async def test_a_body_that_comes_with_an_upgrade_and_is_answered_unread_ends_nothing(offer: bytes) -> None:
+async def test_upgrade_with_unread_body_is_harmless(offer: bytes) -> None:
     async def early(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
-        await answer(send, HELLO)
+        await respond(send, HELLO)
 
     async with serving(early) as client:
         async with await client.connect() as stream:
@@ -106,7 +106,7 @@ async def test_a_body_that_comes_with_an_upgrade_and_is_answered_unread_ends_not
         assert (await client.get("/")).body == HELLO
 
 
-async def test_an_answer_that_http_does_not_allow_ends_its_own_connection_only() -> None:
+async def test_invalid_response_closes_only_its_connection() -> None:
     async def broken(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
         if scope["type"] == "http" and scope["path"] == "/broken":
             await send({"type": "http.response.start", "status": 101, "headers": []})
@@ -122,7 +122,7 @@ async def test_an_answer_that_http_does_not_allow_ends_its_own_connection_only()
     assert [(line["event"], line["exc_info"]) for line in logged] == [("a request failed", True)]
 
 
-async def test_a_request_that_is_no_http_gets_a_problem() -> None:
+async def test_malformed_request_gets_a_problem() -> None:
     async with serving(hello) as client:
         async with await client.connect() as stream:
             await stream.send_all(b"\x16\x03\x01 what is this\r\n\r\n")
@@ -135,9 +135,9 @@ async def test_a_request_that_is_no_http_gets_a_problem() -> None:
         assert (await client.get("/")).body == HELLO
 
 
-async def test_an_answer_before_the_body_was_read_reaches_a_client_that_is_still_sending() -> None:
+async def test_early_response_reaches_uploading_client() -> None:
     async def early(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
-        await answer(send, HELLO)
+        await respond(send, HELLO)
 
     async with serving(early, ConnectionLimits(total=1)) as client:
         for _ in range(3):  # if a connection were not released, there would be no room for the next
@@ -149,7 +149,7 @@ async def test_an_answer_before_the_body_was_read_reaches_a_client_that_is_still
             await trio.testing.wait_all_tasks_blocked()
 
 
-async def test_a_client_that_never_reads_does_not_keep_the_server_from_ending(clock: trio.abc.Clock) -> None:
+async def test_stalled_reader_does_not_block_shutdown(clock: trio.abc.Clock) -> None:
     parts, ended = 0, trio.Event()
 
     async def flood(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
@@ -167,7 +167,7 @@ async def test_a_client_that_never_reads_does_not_keep_the_server_from_ending(cl
     listeners = await listen("127.0.0.1", 0)
     client = Client(port_of(listeners), trio.Event())
     async with trio.open_nursery() as nursery, await client.connect() as stream:
-        nursery.start_soon(run_server, flood, listeners, MANY, client.stop)
+        nursery.start_soon(run_server, flood, listeners, DEFAULT_LIMITS, client.stop)
         await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
         assert await stream.socket.recv(12, socket.MSG_PEEK) == b"HTTP/1.1 200"
         stalled_at = -1
@@ -181,7 +181,7 @@ async def test_a_client_that_never_reads_does_not_keep_the_server_from_ending(cl
         assert ended.is_set()  # while the client is still connected: closing it would release any server
 
 
-async def test_a_client_that_never_reads_is_let_go_of_in_time(clock: trio.abc.Clock) -> None:
+async def test_stalled_reader_times_out(clock: trio.abc.Clock) -> None:
     async with serving(endless, ConnectionLimits(total=1)) as client:
         stream = await client.connect()
         await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
@@ -193,7 +193,7 @@ async def test_a_client_that_never_reads_is_let_go_of_in_time(clock: trio.abc.Cl
         await stream.aclose()
 
 
-async def test_a_client_that_says_nothing_is_let_go_of_in_time(clock: trio.abc.Clock) -> None:
+async def test_silent_client_times_out(clock: trio.abc.Clock) -> None:
     async with serving(hello) as client:
         for begun in (b"", b"GET / HT"):
             async with await client.connect() as stream:
@@ -204,7 +204,7 @@ async def test_a_client_that_says_nothing_is_let_go_of_in_time(clock: trio.abc.C
                 assert trio.current_time() - connected == pytest.approx(IDLE_SECONDS, abs=0.5)
 
 
-async def test_keep_alive_timeout_is_configurable_but_does_not_extend_a_head(clock: trio.abc.Clock) -> None:
+async def test_keep_alive_does_not_extend_head_timeout(clock: trio.abc.Clock) -> None:
     listeners, stop = await listen("127.0.0.1", 0), trio.Event()
     async with trio.open_nursery() as nursery:
         nursery.start_soon(serve, hello, listeners, ConnectionLimits(keep_alive_seconds=620), stop)
@@ -246,7 +246,7 @@ async def test_failed_stream_resets_an_http_1_0_connection() -> None:
             await fetch(b"/")
 
 
-async def test_pipelined_input_is_not_buffered_without_bound(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_pipelined_input_is_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     sizes = []
     take = ClientStream.take
 
@@ -259,7 +259,7 @@ async def test_pipelined_input_is_not_buffered_without_bound(monkeypatch: pytest
         async with trio.open_nursery() as nursery:
             nursery.start_soon(receive)  # as Quart does, to notice a disconnect
             await trio.testing.wait_all_tasks_blocked()
-            await answer(send, HELLO)
+            await respond(send, HELLO)
             nursery.cancel_scope.cancel()
 
     monkeypatch.setattr(ClientStream, "take", measured)
@@ -271,7 +271,7 @@ async def test_pipelined_input_is_not_buffered_without_bound(monkeypatch: pytest
     assert max(sizes) <= READ_BYTES
 
 
-async def test_a_head_that_comes_in_drops_has_no_more_time_than_another(clock: trio.abc.Clock) -> None:
+async def test_slow_head_times_out(clock: trio.abc.Clock) -> None:
     async with serving(hello) as client, await client.connect() as stream:
         connected = trio.current_time()
         with pytest.raises(trio.BrokenResourceError):
@@ -286,17 +286,17 @@ async def drip(stream: trio.SocketStream) -> None:
         await trio.sleep(1)
 
 
-async def test_a_connection_that_was_used_is_let_go_of_in_time_too(clock: trio.abc.Clock) -> None:
+async def test_idle_connection_times_out(clock: trio.abc.Clock) -> None:
     async with serving(hello) as client, await client.connect() as stream:
         for _ in range(2):
             await exchange(stream, "GET", "/")
             await trio.sleep(IDLE_SECONDS / 2)
-        answered = trio.current_time() - IDLE_SECONDS / 2
+        responded = trio.current_time() - IDLE_SECONDS / 2
         assert await until_closed(stream) == b""
-        assert trio.current_time() - answered == pytest.approx(IDLE_SECONDS, abs=0.5)
+        assert trio.current_time() - responded == pytest.approx(IDLE_SECONDS, abs=0.5)
 
 
-async def test_who_has_said_all_there_is_to_say_is_answered(clock: trio.abc.Clock) -> None:
+async def test_half_closed_client_gets_response(clock: trio.abc.Clock) -> None:
     async def slow(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
         async def leave_with_client(nursery: trio.Nursery) -> None:
             while (await receive())["type"] != "http.disconnect":
@@ -306,7 +306,7 @@ async def test_who_has_said_all_there_is_to_say_is_answered(clock: trio.abc.Cloc
         async with trio.open_nursery() as nursery:
             nursery.start_soon(leave_with_client, nursery)
             await trio.sleep(5 if scope["type"] == "http" and scope["path"] == "/soon" else math.inf)
-            await answer(send, HELLO)
+            await respond(send, HELLO)
             nursery.cancel_scope.cancel()
 
     async with serving(slow) as client:
@@ -318,7 +318,7 @@ async def test_who_has_said_all_there_is_to_say_is_answered(clock: trio.abc.Cloc
         assert trio.current_time() < 5 + HALF_CLOSED_SECONDS + 1
 
 
-async def test_who_leaves_a_stream_is_missed_whatever_it_sent_ahead() -> None:
+async def test_disconnect_is_noticed_behind_pipelined_input() -> None:
     left = trio.Event()
 
     async def follow(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
@@ -337,24 +337,24 @@ async def test_who_leaves_a_stream_is_missed_whatever_it_sent_ahead() -> None:
             await left.wait()
 
 
-async def test_head_and_body_leave_together(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_head_and_body_are_one_write(monkeypatch: pytest.MonkeyPatch) -> None:
     written: list[bytes] = []
     send_all = trio.SocketStream.send_all
 
-    async def noted(stream: trio.SocketStream, piece: bytes) -> None:
-        written.append(bytes(piece))
-        await send_all(stream, piece)
+    async def recorded(stream: trio.SocketStream, chunk: bytes) -> None:
+        written.append(bytes(chunk))
+        await send_all(stream, chunk)
 
-    monkeypatch.setattr(trio.SocketStream, "send_all", noted)
+    monkeypatch.setattr(trio.SocketStream, "send_all", recorded)
     async with serving(hello) as client, await client.connect() as stream:
         await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
         await stream.receive_some()
-    _, answered = written
-    assert answered.startswith(b"HTTP/1.1 200 ")
-    assert answered.endswith(HELLO)
+    _, responded = written
+    assert responded.startswith(b"HTTP/1.1 200 ")
+    assert responded.endswith(HELLO)
 
 
-async def test_who_asks_first_whether_to_send_a_body_is_told_to() -> None:
+async def test_expect_100_continue() -> None:
     async with serving(hello) as client, await client.connect() as stream:
         await stream.send_all(b"POST / HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: 1\r\n\r\n")
         assert (await stream.receive_some()).startswith(b"HTTP/1.1 100 ")
@@ -362,13 +362,13 @@ async def test_who_asks_first_whether_to_send_a_body_is_told_to() -> None:
         assert HELLO in await stream.receive_some()
 
 
-async def test_a_connection_serves_one_request_after_another() -> None:
+async def test_keep_alive_serves_several_requests() -> None:
     async with serving(hello) as client, await client.connect() as stream:
         for _ in range(3):
             assert (await exchange(stream, "POST", "/", b"body")).body == HELLO
 
 
-async def test_requests_that_are_sent_ahead_are_answered_in_order() -> None:
+async def test_pipelined_requests_are_served() -> None:
     async with serving(hello) as client, await client.connect() as stream:
         await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n" * 3)
         received = b""
@@ -376,23 +376,23 @@ async def test_requests_that_are_sent_ahead_are_answered_in_order() -> None:
             received += await stream.receive_some()
 
 
-async def test_a_connection_above_the_limit_gets_503_and_is_closed() -> None:
-    asked, may_answer = trio.Event(), trio.Event()
+async def test_connection_above_limit_gets_503() -> None:
+    started, may_respond = trio.Event(), trio.Event()
 
     async def slow(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
-        asked.set()
-        await may_answer.wait()
-        await answer(send, HELLO)
+        started.set()
+        await may_respond.wait()
+        await respond(send, HELLO)
 
     async with serving(slow, ConnectionLimits(total=1)) as client, await client.connect() as first:
         await first.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
-        await asked.wait()
+        await started.wait()
         assert await refusal(client)
-        may_answer.set()
+        may_respond.set()
         assert HELLO in await first.receive_some()
 
 
-async def test_who_says_nothing_makes_room_for_who_asks(clock: trio.abc.Clock) -> None:
+async def test_idle_connection_is_evicted(clock: trio.abc.Clock) -> None:
     async with (
         serving(hello, ConnectionLimits(total=3)) as client,
         await trio.open_tcp_stream("127.0.0.1", client.port, local_address="127.0.0.2") as elsewhere,
@@ -400,7 +400,7 @@ async def test_who_says_nothing_makes_room_for_who_asks(clock: trio.abc.Clock) -
         await client.connect() as used,
     ):
         assert await refusal(client)  # all connections are too new to be closed
-        await trio.sleep(SPARED_SECONDS)
+        await trio.sleep(EVICTION_GRACE_SECONDS)
         assert (await exchange(used, "GET", "/")).body == HELLO
         assert (await client.get("/")).body == HELLO
         assert await until_closed(silent) == b""
@@ -408,21 +408,21 @@ async def test_who_says_nothing_makes_room_for_who_asks(clock: trio.abc.Clock) -
             assert (await exchange(spared, "GET", "/")).body == HELLO
 
 
-async def test_a_crowd_of_one_address_that_never_falls_silent_makes_room_too() -> None:
+async def test_busiest_host_is_evicted() -> None:
     async with serving(hello, ConnectionLimits(total=3)) as client:
-        crowd = [await client.connect() for _ in range(3)]
-        for stream in crowd:
+        clients = [await client.connect() for _ in range(3)]
+        for stream in clients:
             await exchange(stream, "GET", "/")
         async with await trio.open_tcp_stream("127.0.0.1", client.port, local_address="127.0.0.2") as other:
             assert (await exchange(other, "GET", "/")).body == HELLO
-        assert await until_closed(crowd[0]) == b""
-        for stream in crowd:
+        assert await until_closed(clients[0]) == b""
+        for stream in clients:
             await stream.aclose()
 
 
-async def test_who_never_ends_a_body_makes_room_for_who_has_fewer_connections() -> None:
+async def test_stalled_upload_is_evicted() -> None:
     async with serving(hello, ConnectionLimits(total=4, per_address=2)) as client:
-        held = [await begun(client, address) for address in ("127.0.0.2", "127.0.0.3") for _ in range(2)]
+        held = [await start_request(client, address) for address in ("127.0.0.2", "127.0.0.3") for _ in range(2)]
         assert (await client.get("/")).body == HELLO
         assert await until_closed(held[0]) == b""
         for stream in held[1:]:
@@ -432,7 +432,7 @@ async def test_who_never_ends_a_body_makes_room_for_who_has_fewer_connections() 
             await stream.aclose()
 
 
-async def begun(client: Client, address: str, method: bytes = b"POST", length: int = 2) -> trio.SocketStream:
+async def start_request(client: Client, address: str, method: bytes = b"POST", length: int = 2) -> trio.SocketStream:
     """A connection from this address, with a request of whose body only one byte has arrived."""
     stream = await trio.open_tcp_stream("127.0.0.1", client.port, local_address=address)
     await stream.send_all(b"%s / HTTP/1.1\r\nhost: x\r\ncontent-length: %d\r\n\r\nx" % (method, length))
@@ -441,97 +441,97 @@ async def begun(client: Client, address: str, method: bytes = b"POST", length: i
 
 
 @pytest.mark.parametrize(("method", "length"), [(b"POST", 1), (b"DELETE", 2)])
-async def test_a_request_that_was_passed_on_is_answered_whoever_needs_room(method: bytes, length: int) -> None:
-    may_answer = trio.Event()
+async def test_mutating_request_is_never_evicted(method: bytes, length: int) -> None:
+    may_respond = trio.Event()
 
     async def slow(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(until_it_leaves, receive)
-            await may_answer.wait()
-            await answer(send, HELLO)
+            nursery.start_soon(until_disconnect, receive)
+            await may_respond.wait()
+            await respond(send, HELLO)
             nursery.cancel_scope.cancel()
 
-    async def until_it_leaves(receive: ASGIReceiveCallable) -> None:
+    async def until_disconnect(receive: ASGIReceiveCallable) -> None:
         while (await receive())["type"] != "http.disconnect":
             pass
 
     async with serving(slow, ConnectionLimits(total=2)) as client:
-        served = [await begun(client, "127.0.0.2", method, length) for _ in range(2)]
+        served = [await start_request(client, "127.0.0.2", method, length) for _ in range(2)]
         assert await refusal(client)
-        may_answer.set()
+        may_respond.set()
         for stream in served:
             assert HELLO in await stream.receive_some()
             await stream.aclose()
 
 
 @pytest.mark.slow
-async def test_who_waits_for_what_is_long_in_coming_makes_room_for_who_has_fewer_connections() -> None:
+async def test_long_poll_is_evicted() -> None:
     async def never(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
         if scope["type"] == "http" and scope["path"] == "/now":
-            await answer(send, HELLO)
+            await respond(send, HELLO)
         await trio.sleep_forever()
 
     async with serving(never, ConnectionLimits(total=2)) as client:
-        held = [await begun(client, "127.0.0.2", b"GET", 1) for _ in range(2)]
+        held = [await start_request(client, "127.0.0.2", b"GET", 1) for _ in range(2)]
         assert (await client.get("/now")).body == HELLO
         assert await until_closed(held[0]) == b""
         for stream in held:
             await stream.aclose()
 
 
-async def test_a_body_that_ends_just_when_room_is_needed_is_answered_or_was_not_passed_on() -> None:
-    was_forwarded = answered = 0
+async def test_eviction_never_drops_a_submitted_request() -> None:
+    was_forwarded = responded = 0
 
-    async def note(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
+    async def record(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
         nonlocal was_forwarded
         while (event := await receive())["type"] == "http.request" and event["more_body"]:
             pass
         was_forwarded += event["type"] == "http.request"
-        await answer(send, HELLO)
+        await respond(send, HELLO)
 
-    async with serving(note, ConnectionLimits(total=2)) as client:
+    async with serving(record, ConnectionLimits(total=2)) as client:
         for _ in range(10):
-            held = [await begun(client, "127.0.0.2") for _ in range(2)]
+            held = [await start_request(client, "127.0.0.2") for _ in range(2)]
             with socket.create_connection(("127.0.0.1", client.port)):
                 await held[0].send_all(b"x")  # no wait before this, so the server sees both at once
                 with suppress(trio.BrokenResourceError):
-                    answered += HELLO in await held[0].receive_some()
+                    responded += HELLO in await held[0].receive_some()
             for stream in held:
                 await stream.aclose()
             await trio.testing.wait_all_tasks_blocked(0.01)
-            assert was_forwarded == answered
+            assert was_forwarded == responded
 
 
-async def test_of_long_answers_the_one_that_nobody_takes_gives_way(clock: trio.abc.Clock) -> None:
-    long = UNSENT_BYTES * 2 // 3
+async def test_stalled_large_response_is_aborted(clock: trio.abc.Clock) -> None:
+    long = RESPONSE_BUDGET_BYTES * 2 // 3
 
-    async def say_much(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
-        await answer(send, bytes(long))
+    async def large_response(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
+        await respond(send, bytes(long))
 
-    async with serving(say_much) as client, await client.connect() as first, await client.connect() as second:
+    async with serving(large_response) as client, await client.connect() as first, await client.connect() as second:
         for stream in (first, second):
             await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
             await trio.sleep(STALLED_SECONDS)
         assert len(await until_closed(first)) < long < len(await until_closed(second))
 
 
-def test_who_goes_on_taking_its_answer_gets_all_of_it() -> None:
+def test_response_budget_spares_active_readers() -> None:
     cut: list[str] = []
-    unsent = ResponseBudget(100, lambda _: cut.append("somebody"))
+    budget = ResponseBudget(100, lambda _: cut.append("somebody"))
     slow, stalled, late = (partial(cut.append, name) for name in ("slow", "stalled", "late"))
-    unsent.hold(slow, 90, 0.0)
-    unsent.hold(stalled, 60, 0.1)
+    budget.hold(slow, 90, 0.0)
+    budget.hold(stalled, 60, 0.1)
     assert cut == []  # above the limit, but all have only just begun
-    unsent.hold(slow, 80, STALLED_SECONDS)
-    unsent.hold(late, 10, STALLED_SECONDS + 0.2)
+    budget.hold(slow, 80, STALLED_SECONDS)
+    budget.hold(late, 10, STALLED_SECONDS + 0.2)
     assert cut == ["somebody", "stalled"]
-    unsent.hold(late, 150, STALLED_SECONDS + 0.3)
+    budget.hold(late, 150, STALLED_SECONDS + 0.3)
     assert cut == ["somebody", "stalled", "somebody", "slow"]  # above twice the limit nobody is spared
-    unsent.release(late)
-    assert unsent.taken == 0
+    budget.release(late)
+    assert budget.taken == 0
 
 
-async def test_one_address_cannot_take_all_connections() -> None:
+async def test_per_address_limit() -> None:
     limits = ConnectionLimits(total=200, per_address=1)
     async with serving(hello, limits) as client, await client.connect() as first:
         await exchange(first, "GET", "/")
@@ -541,40 +541,43 @@ async def test_one_address_cannot_take_all_connections() -> None:
 
 
 @pytest.mark.slow
-async def test_who_holds_all_of_an_address_does_not_shut_out_who_shares_it(clock: trio.testing.MockClock) -> None:
+async def test_per_address_limit_evicts_for_newcomer(clock: trio.testing.MockClock) -> None:
     clock.autojump_threshold = math.inf
 
     async def never(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
         await receive()
         if scope["type"] == "http" and scope["path"] == "/health":
-            await answer(send, HELLO)
+            await respond(send, HELLO)
         elif scope["type"] == "http" and scope["path"] == "/events":
             await send({"type": "http.response.start", "status": 200, "headers": [(b"content-length", b"9")]})
             await send({"type": "http.response.body", "body": HELLO, "more_body": True})
         await trio.sleep_forever()
 
-    async with serving(never, ConnectionLimits(total=10, per_address=4)) as client, await client.connect() as told:
-        await told.send_all(b"GET /events HTTP/1.1\r\nhost: x\r\n\r\n")
-        while not (await told.receive_some()).endswith(HELLO):
+    async with (
+        serving(never, ConnectionLimits(total=10, per_address=4)) as client,
+        await client.connect() as subscriber,
+    ):
+        await subscriber.send_all(b"GET /events HTTP/1.1\r\nhost: x\r\n\r\n")
+        while not (await subscriber.receive_some()).endswith(HELLO):
             pass
-        waiting = await begun(client, "127.0.0.1", b"GET", 1)
+        waiting = await start_request(client, "127.0.0.1", b"GET", 1)
         clock.jump(0.1)
-        held = [await client.connect(), waiting, await begun(client, "127.0.0.1")]
+        held = [await client.connect(), waiting, await start_request(client, "127.0.0.1")]
         assert await refusal(client)  # all connections are too new to be closed
-        clock.jump(SPARED_SECONDS)
+        clock.jump(EVICTION_GRACE_SECONDS)
         clock.rate = 1.0
-        for makes_room in tuple(held):
+        for evicted in tuple(held):
             held.append(await client.connect())
             assert (await exchange(held[-1], "GET", "/health")).body == HELLO
-            assert await until_closed(makes_room) == b""
-        with trio.move_on_after(0.1) as still_told:
-            await told.receive_some()
-        assert still_told.cancelled_caught
+            assert await until_closed(evicted) == b""
+        with trio.move_on_after(0.1) as still_open:
+            await subscriber.receive_some()
+        assert still_open.cancelled_caught
         for stream in held:
             await stream.aclose()
 
 
-async def test_a_place_is_free_again_when_its_connection_ends() -> None:
+async def test_closed_connection_frees_its_slot() -> None:
     async with serving(hello, ConnectionLimits(total=1)) as client:
         for end in (trio.SocketStream.aclose, reset):
             stream = await client.connect()
@@ -586,30 +589,30 @@ async def test_a_place_is_free_again_when_its_connection_ends() -> None:
         assert (await client.get("/")).body == HELLO
 
 
-async def test_what_is_in_flight_is_finished_before_the_server_ends() -> None:
-    asked, may_answer = trio.Event(), trio.Event()
+async def test_shutdown_finishes_requests_in_flight() -> None:
+    started, may_respond = trio.Event(), trio.Event()
 
     async def slow(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
-        asked.set()
-        await may_answer.wait()
-        await answer(send, HELLO)
+        started.set()
+        await may_respond.wait()
+        await respond(send, HELLO)
 
     async with serving(slow) as client:
         idle = await client.connect()
         busy = await client.connect()
         await busy.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
-        await asked.wait()
+        await started.wait()
         client.stop.set()
         assert await until_closed(idle) == b""
         with pytest.raises(OSError, match="all attempts to connect"):
             await client.connect()
-        may_answer.set()
+        may_respond.set()
         assert (await until_closed(busy)).endswith(HELLO)
         await idle.aclose()
         await busy.aclose()
 
 
-async def test_a_request_that_takes_too_long_does_not_keep_the_server(clock: trio.abc.Clock) -> None:
+async def test_shutdown_aborts_after_grace_period(clock: trio.abc.Clock) -> None:
     async def never(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
         await trio.sleep_forever()
 
@@ -617,30 +620,30 @@ async def test_a_request_that_takes_too_long_does_not_keep_the_server(clock: tri
         stream = await client.connect()
         await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
         await trio.testing.wait_all_tasks_blocked(0.05)
-        told = trio.current_time()
+        stopped_at = trio.current_time()
         client.stop.set()
-    assert trio.current_time() - told == pytest.approx(GRACE_SECONDS, abs=0.1)
+    assert trio.current_time() - stopped_at == pytest.approx(GRACE_SECONDS, abs=0.1)
     assert await until_closed(stream) == b""
     await stream.aclose()
 
 
-async def test_a_taken_port_is_a_refusal_in_one_line() -> None:
+async def test_port_in_use_is_reported() -> None:
     [listener] = await listen("127.0.0.1", 0)
     async with listener:
         with pytest.raises(AddressUnavailable, match=f"cannot listen on 127.0.0.1 port {port_of([listener])}: "):
             await listen("127.0.0.1", port_of([listener]))
 
 
-async def test_a_host_that_is_not_of_this_machine_is_a_refusal() -> None:
+async def test_foreign_host_is_reported() -> None:
     with pytest.raises(AddressUnavailable, match=r"cannot listen on 192\.0\.2\.1 port 0: "):
         await listen("192.0.2.1", 0)
 
 
-async def test_ipv6_is_served_too() -> None:
+async def test_ipv6_is_served() -> None:
     listeners = await listen("::1", 0)
     stop = trio.Event()
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(serve, hello, listeners, MANY, stop)
+        nursery.start_soon(serve, hello, listeners, DEFAULT_LIMITS, stop)
         async with await trio.open_tcp_stream("::1", port_of(listeners)) as stream:
             assert (await exchange(stream, "GET", "/")).body == HELLO
         stop.set()

@@ -15,10 +15,10 @@ from slimjobs.http.middleware.request_log import ADDRESS_LINES_BURST, LINES_BURS
 from slimjobs.http.middleware.tracing import Trace
 from slimjobs.http.middleware.trust import Caller, TrustPolicy
 from tests.http.conftest import LOOPBACK
+from tests.http.routes.test_events import client, events_of, external, node
 from tests.http.support.client import running
-from tests.http.test_events import client, events_of, node, stranger
 
-__all__ = ["client", "node", "stranger"]
+__all__ = ["client", "external", "node"]
 
 PROXIED = ApiSettings(trusted_proxies=LOOPBACK, user_header="X-Forwarded-User")
 ADA = {"X-Forwarded-For": "203.0.113.9", "X-Forwarded-User": "ada"}
@@ -48,12 +48,12 @@ async def test_every_command_records_its_request(client):
     assert found == expected
 
 
-async def test_external_callers_see_no_actors(node, client, stranger):
+async def test_external_callers_see_no_actors(node, client, external):
     async with running(node, PROXIED) as proxy:
         run = (await proxy.post("/job/fib", headers=ADA | named("r1"))).json["Id"]
     expected = {"Kind": "External", "Address": "203.0.113.9", "RequestId": "r1", "User": "ada"}
     assert await actors(client, "RunEnqueued") == [expected]
-    seen = (await stranger.get("/events")).body
+    seen = (await external.get("/events")).body
     assert run.encode() in seen
     assert b"Actor" not in seen
 
@@ -87,19 +87,19 @@ class Pods(NullAuthenticator):
     ],
 )
 async def test_actor_has_pod_account_and_proxy_user(peer, headers, expected):
-    judge = TrustPolicy((), [ip_network("10.1.0.0/16")], Pods(), user_header="X-User")
-    actor = (await judge.classify(peer, headers)).actor("r")
+    policy = TrustPolicy((), [ip_network("10.1.0.0/16")], Pods(), user_header="X-User")
+    actor = (await policy.classify(peer, headers)).actor("r")
     assert (actor.pod, actor.service_account, actor.user) == expected
 
 
 async def test_refusal_is_logged_with_caller_and_reason(node):
     async with running(node, PROXIED) as proxy:
         with structlog.testing.capture_logs() as logged:
-            answers = [await proxy.post("/job/secret", headers=ADA), await proxy.get("/job/secret", headers=ADA)]
+            responses = [await proxy.post("/job/secret", headers=ADA), await proxy.get("/job/secret", headers=ADA)]
             await trio.testing.wait_all_tasks_blocked()
     lines = [line for line in logged if line["event"] == "request"]
     assert [(line["log_level"], line["address"], line["user"], line["reason"]) for line in lines] == [
-        ("info", "203.0.113.9", "ada", answer.json["detail"]) for answer in answers
+        ("info", "203.0.113.9", "ada", response.json["detail"]) for response in responses
     ]
 
 

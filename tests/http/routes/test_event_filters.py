@@ -7,10 +7,10 @@ import trio
 
 from slimjobs.core.event_feed import feed
 from slimjobs.eventlog.storage.pages import PageReader
+from tests.http.routes.test_events import client, events_of, external, node, trigger, types
 from tests.http.support.event_client import open_event_stream
-from tests.http.test_events import client, events_of, node, stranger, trigger, types
 
-__all__ = ["client", "node", "stranger"]
+__all__ = ["client", "external", "node"]
 
 
 async def ask(client, query):
@@ -22,14 +22,14 @@ async def test_type_filter_takes_a_list_in_any_case(client):
     assert types(await ask(client, "type=runenqueued,ClusterFounded")) == ["ClusterFounded", "RunEnqueued"]
 
 
-async def test_run_filter_respects_visibility(client, stranger):
+async def test_run_filter_respects_visibility(client, external):
     public, private = await trigger(client), await trigger(client, "secret")
     for run in (public, private):
         events = await ask(client, f"run={run}")
         assert events[0]["Type"] == "RunEnqueued"
         assert {event["Id"] for event in events} == {run}
-    assert types(await ask(stranger, f"run={public}&type=RunEnqueued")) == ["RunEnqueued"]
-    assert await ask(stranger, f"run={private}") == []
+    assert types(await ask(external, f"run={public}&type=RunEnqueued")) == ["RunEnqueued"]
+    assert await ask(external, f"run={private}") == []
 
 
 async def test_time_filters_equal_a_scan_and_read_less(client, monkeypatch):
@@ -70,11 +70,11 @@ async def test_live_stream_begins_at_since(client):
     ],
 )
 async def test_wrong_filter_is_400(client, query, hint):
-    answer = await client.get(f"/events?{query}")
-    assert answer.status == 400
-    assert hint in answer.json["errors"][0]["detail"]
+    response = await client.get(f"/events?{query}")
+    assert response.status == 400
+    assert hint in response.json["errors"][0]["detail"]
 
 
 async def test_live_stream_refuses_until(client):
-    answer = await client.get("/events?until=2026-03-01", headers={"Accept": "text/event-stream"})
-    assert answer.status == 400
+    response = await client.get("/events?until=2026-03-01", headers={"Accept": "text/event-stream"})
+    assert response.status == 400

@@ -52,14 +52,14 @@ async def client(node: Node) -> AsyncIterator[Client]:
 
 
 @pytest.fixture
-async def stranger(node: Node) -> AsyncIterator[Client]:
+async def external(node: Node) -> AsyncIterator[Client]:
     async with running(node, ApiSettings()) as client:
         yield client
 
 
-def events_of(answer: Response) -> list[Event]:
-    assert (answer.status, answer.headers["content-type"]) == (200, "application/x-ndjson")
-    return [json.loads(line) for line in answer.body.splitlines()]
+def events_of(response: Response) -> list[Event]:
+    assert (response.status, response.headers["content-type"]) == (200, "application/x-ndjson")
+    return [json.loads(line) for line in response.body.splitlines()]
 
 
 def on_disk(directory: Path) -> Iterator[tuple[str, str]]:
@@ -70,8 +70,8 @@ def on_disk(directory: Path) -> Iterator[tuple[str, str]]:
                 yield f"{entry.index}.{position}", type(event).__name__
 
 
-def types(told: list[Event]) -> list[str]:
-    return [event["Type"] for event in told]
+def types(received: list[Event]) -> list[str]:
+    return [event["Type"] for event in received]
 
 
 async def trigger(client: Client, job: str = "fib", **overrides: object) -> str:
@@ -82,16 +82,16 @@ async def trigger(client: Client, job: str = "fib", **overrides: object) -> str:
 # Past events ----------------------------------------------------------------------------------------------------------
 
 
-async def test_an_answer_has_every_event_up_to_its_index(client: Client, tmp_path: Path) -> None:
+async def test_response_has_all_events_up_to_its_index(client: Client, tmp_path: Path) -> None:
     run = await trigger(client, Args=["7"])
-    answer = await client.get("/events")
-    told = events_of(answer)
-    assert [(event["Index"], event["Type"]) for event in told] == [
+    response = await client.get("/events")
+    received = events_of(response)
+    assert [(event["Index"], event["Type"]) for event in received] == [
         (index, kind)
         for index, kind in on_disk(tmp_path)
-        if int(index.partition(".")[0]) <= int(answer.headers["x-slimfaas-index"])
+        if int(index.partition(".")[0]) <= int(response.headers["x-slimfaas-index"])
     ]
-    [enqueued] = [event for event in told if event["Type"] == "RunEnqueued"]
+    [enqueued] = [event for event in received if event["Type"] == "RunEnqueued"]
     assert enqueued == {
         "Index": enqueued["Index"],
         "At": (await client.get(f"/job/fib/{run}")).json["InQueueTimestamp"],
@@ -105,7 +105,7 @@ async def test_an_answer_has_every_event_up_to_its_index(client: Client, tmp_pat
     }
 
 
-async def test_a_reader_goes_on_where_it_was_and_takes_as_many_as_it_wants(client: Client) -> None:
+async def test_from_and_limit_page_through_events(client: Client) -> None:
     for _ in range(3):
         await trigger(client)
     everything = events_of(await client.get("/events"))
@@ -121,13 +121,13 @@ async def test_a_reader_goes_on_where_it_was_and_takes_as_many_as_it_wants(clien
     assert first["Index"] == f"{entry}.0"
 
 
-async def test_a_record_that_is_longer_than_a_page_is_told_whole(client: Client) -> None:
+async def test_record_larger_than_a_page_is_complete(client: Client) -> None:
     runs = [each["Id"] for each in (await client.post("/jobs", [{"Name": "fib"}] * 1200)).json]
-    told = [event["Id"] for event in events_of(await client.get("/events")) if event["Type"] == "RunEnqueued"]
-    assert told == runs
+    received = [event["Id"] for event in events_of(await client.get("/events")) if event["Type"] == "RunEnqueued"]
+    assert received == runs
 
 
-async def test_behind_the_end_there_is_nothing_yet_and_what_is_no_place_is_refused(client: Client) -> None:
+async def test_future_cursor_is_empty_and_invalid_is_400(client: Client) -> None:
     assert events_of(await client.get("/events?from=1000000")) == []
     for target, headers in (
         ("/events?from=x", {}),
@@ -139,19 +139,19 @@ async def test_behind_the_end_there_is_nothing_yet_and_what_is_no_place_is_refus
         ("/events", {"Last-Event-ID": "yesterday"}),
         ("/events?from=1000000", {"Accept": "text/event-stream"}),
     ):
-        answer = await client.get(target, headers)
-        assert answer.status == 400, target
+        response = await client.get(target, headers)
+        assert response.status == 400, target
 
 
-async def test_the_events_of_a_job_are_those_of_its_runs_schedules_and_definitions(client: Client) -> None:
+async def test_job_filter_covers_all_event_kinds(client: Client) -> None:
     await trigger(client, "secret")
     run = await trigger(client)
     schedule = (await client.post("/job-schedules/fib", {"Schedule": "@yearly"})).json["Id"]
     await client.delete(f"/job-schedules/fib/{schedule}")
     await client.delete(f"/job/fib/{run}")
-    told = events_of(await client.get("/events?job=fib"))
-    assert {event["Job"] for event in told} == {"fib"}
-    seen = [event for event in types(told) if event not in ("RunBound", "AttemptStarted", "RunGone")]
+    received = events_of(await client.get("/events?job=fib"))
+    assert {event["Job"] for event in received} == {"fib"}
+    seen = [event for event in types(received) if event not in ("RunBound", "AttemptStarted", "RunGone")]
     assert seen == [
         "DefinitionDeclared",
         "RunEnqueued",
@@ -160,58 +160,54 @@ async def test_the_events_of_a_job_are_those_of_its_runs_schedules_and_definitio
         "ScheduleRemoved",
         "RunDeleted",
     ]
-    assert {event["Id"] for event in told if "Id" in event} == {run}
+    assert {event["Id"] for event in received if "Id" in event} == {run}
 
 
 # External callers -----------------------------------------------------------------------------------------------------
 
 
-async def test_outsiders_are_told_of_public_jobs_only_and_no_values_of_variables(
-    client: Client, stranger: Client
-) -> None:
+async def test_external_caller_sees_redacted_public_events(client: Client, external: Client) -> None:
     hidden = await trigger(client, "secret", Args=["hush"])
     await client.delete(f"/job/secret/{hidden}")
     await trigger(client, Environments=[{"name": "KEY", "value": "hush"}])
-    await trigger(stranger)
-    answer = await stranger.get("/events")
-    told = events_of(answer)
-    assert {event["Job"] for event in told} == {"fib"}
-    assert types(told)[:2] == ["DefinitionDeclared", "RunEnqueued"]
+    await trigger(external)
+    response = await external.get("/events")
+    received = events_of(response)
+    assert {event["Job"] for event in received} == {"fib"}
+    assert types(received)[:2] == ["DefinitionDeclared", "RunEnqueued"]
     for word in (b"hush", b"secret", hidden.encode(), b"internal", b"orchestrator", b"membership"):
-        assert word not in answer.body, word
-    assert [event.get("Cause") for event in told if event["Type"] == "RunEnqueued"] == [None, "external"]
+        assert word not in response.body, word
+    assert [event.get("Cause") for event in received if event["Type"] == "RunEnqueued"] == [None, "external"]
     for target in ("/events?job=secret", "/events?job=nobody-defined-this"):
-        assert (await stranger.get(target)).status == 403
-        assert (await stranger.get(target, {"Accept": "text/event-stream"})).status == 403
+        assert (await external.get(target)).status == 403
+        assert (await external.get(target, {"Accept": "text/event-stream"})).status == 403
 
 
 # Following ------------------------------------------------------------------------------------------------------------
 
 
-async def test_who_follows_is_told_what_happens_from_then_on(client: Client) -> None:
+async def test_live_stream_has_new_events(client: Client) -> None:
     await trigger(client)
     async with open_event_stream(client) as followed:
         run = await trigger(client, "secret")
-        told = await followed.event()
-        while told.get("Job") != "secret":
-            told = await followed.event()
-        assert (told["Type"], told["Id"], followed.last_id) == ("RunEnqueued", run, told["Index"])
+        received = await followed.event()
+        while received.get("Job") != "secret":
+            received = await followed.event()
+        assert (received["Type"], received["Id"], followed.last_id) == ("RunEnqueued", run, received["Index"])
 
 
-async def test_a_stream_that_breaks_goes_on_with_the_next_event_each_time(client: Client) -> None:
-    told: list[Event] = []
+async def test_live_stream_resumes_after_last_event_id(client: Client) -> None:
+    received: list[Event] = []
     headers: dict[str, str] = {}
     for round_ in range(8):
         await trigger(client)
         async with open_event_stream(client, "/events?from=1", headers) as followed:
-            told += [await followed.event() for _ in range(1 + round_ % 3)]
+            received += [await followed.event() for _ in range(1 + round_ % 3)]
             headers["Last-Event-ID"] = followed.last_id
-    assert told == events_of(await client.get("/events"))[: len(told)]
+    assert received == events_of(await client.get("/events"))[: len(received)]
 
 
-async def test_a_silent_stream_shows_that_it_lives_and_where_to_go_on(
-    client: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_idle_stream_sends_heartbeat_with_id(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(events, "HEARTBEAT_SECONDS", 0.02)
     async with open_event_stream(client, "/events?job=secret") as followed:
         begun = await followed.frame()
@@ -228,7 +224,7 @@ async def test_a_silent_stream_shows_that_it_lives_and_where_to_go_on(
         assert (await followed.event())["Type"] == "RunEnqueued"
 
 
-async def test_streams_end_well_when_the_node_stops(client: Client) -> None:
+async def test_streams_end_cleanly_on_shutdown(client: Client) -> None:
     async with open_event_stream(client) as followed, open_event_stream(client, "/events?job=fib") as other:
         await followed.frame()
         await other.frame()
@@ -239,45 +235,43 @@ async def test_streams_end_well_when_the_node_stops(client: Client) -> None:
             pass
 
 
-async def test_there_are_so_many_streams_at_once_inside_and_outside(
-    client: Client, stranger: Client, monkeypatch: pytest.MonkeyPatch
+async def test_stream_limit_is_per_caller_kind(
+    client: Client, external: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(events, "MAX_STREAMS", 2)
     async with open_event_stream(client), open_event_stream(client):
         refused = await client.get("/events")
         assert (refused.status, "retry-after" in refused.headers) == (503, True)
-        async with open_event_stream(stranger):
-            assert (await stranger.get("/events")).status == 200
+        async with open_event_stream(external):
+            assert (await external.get("/events")).status == 200
     with trio.fail_after(10):
         while (await client.get("/events")).status == 503:
             pass
 
 
-async def test_head_tells_the_headers_and_ends(client: Client) -> None:
+async def test_head_returns_headers_only(client: Client) -> None:
     for accept, media in (("*/*", "application/x-ndjson"), ("text/event-stream", "text/event-stream")):
         with trio.fail_after(10):
-            answer = await client.request("HEAD", "/events", headers={"Accept": accept})
-        assert (answer.status, answer.headers["content-type"], answer.body) == (200, media, b"")
+            response = await client.request("HEAD", "/events", headers={"Accept": accept})
+        assert (response.status, response.headers["content-type"], response.body) == (200, media, b"")
 
 
 # Slow readers, and a log that is gone ---------------------------------------------------------------------------------
 
 
-async def test_for_a_client_that_never_reads_nothing_piles_up(service: MemoryService, outside: Client) -> None:
+async def test_stalled_client_buffers_nothing(service: MemoryService, external_client: Client) -> None:
     service.event = b'"%s"' % (b"x" * 100_000)
-    async with await outside.connect() as stream:
+    async with await external_client.connect() as stream:
         await stream.send_all(b"GET /events HTTP/1.1\r\nhost: test\r\naccept: text/event-stream\r\n\r\n")
-        told = -1
-        while told < service.pages_sent:
-            told = service.pages_sent
+        received = -1
+        while received < service.pages_sent:
+            received = service.pages_sent
             await trio.sleep(0.2)
-        assert 0 < told < 200
-        outside.stop.set()
+        assert 0 < received < 200
+        external_client.stop.set()
 
 
-async def test_the_events_of_a_job_go_back_as_far_as_its_runs_are_remembered(
-    client: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_job_filter_covers_remembered_runs(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(tables, "DEPARTURES_KEPT", 5)
     for _ in range(10):
         await client.delete(f"/job/fib/{await trigger(client)}")
@@ -292,25 +286,25 @@ async def test_the_events_of_a_job_go_back_as_far_as_its_runs_are_remembered(
 
 
 @pytest.mark.parametrize("query", ["job=fib", "job=fib&from=0", "job=rare"])
-async def test_answer_without_the_older_events_says_so(client, monkeypatch, query):
+async def test_incomplete_response_has_header(client, monkeypatch, query):
     monkeypatch.setattr(tables, "DEPARTURES_KEPT", 5)
     await trigger(client)
     assert "x-slimfaas-complete-from" not in (await client.get("/events?job=other")).headers
     for _ in range(10):
         await client.delete(f"/job/fib/{await trigger(client)}")
     oldest = (await client.get("/events?job=fib&from=1")).json["Oldest"]
-    answer = await client.get(f"/events?{query}")
-    assert (answer.status, answer.headers["x-slimfaas-complete-from"]) == (200, str(oldest))
+    response = await client.get(f"/events?{query}")
+    assert (response.status, response.headers["x-slimfaas-complete-from"]) == (200, str(oldest))
     assert "x-slimfaas-complete-from" not in (await client.get("/events")).headers
     assert "x-slimfaas-complete-from" not in (await client.get(f"/events?job=fib&from={oldest}")).headers
 
 
-async def test_a_node_whose_disk_is_behind_tells_what_it_has_and_ends(service: MemoryService, outside: Client) -> None:
+async def test_lagging_disk_ends_at_written_index(service: MemoryService, external_client: Client) -> None:
     service.index, service.unwritten = 9, 4
-    assert len(events_of(await outside.get("/events?consistency=stale&from=1"))) == 5
+    assert len(events_of(await external_client.get("/events?consistency=stale&from=1"))) == 5
 
 
-async def test_from_under_whom_the_log_is_removed_is_told_so_and_where_it_begins(tmp_path: Path) -> None:
+async def test_compacted_cursor_reports_oldest_index(tmp_path: Path) -> None:
     settings = MachineSettings(snapshot_interval_entries=20)
     options = StorageOptions(Retention(bytes=0), segment_bytes=1_500_000)
     async with (
@@ -325,19 +319,19 @@ async def test_from_under_whom_the_log_is_removed_is_told_so_and_where_it_begins
                     await trigger(client, "secret", Args=["x" * 50_000])
                 first = read_log(tmp_path).stat().first_index
         shown: list[Event] = []
-        while "Index" in (told := await slow.event()):
-            shown.append(told)
+        while "Index" in (received := await slow.event()):
+            shown.append(received)
         assert 0 < int(shown[-1]["Index"].partition(".")[0]) < first
-        assert (told["status"], told["type"]) == (410, "urn:slimjobs:problem:events-gone")
+        assert (received["status"], received["type"]) == (410, "urn:slimjobs:problem:events-gone")
         assert await slow.frame() is None
 
-        answer = await client.get("/events?from=1")
-        assert (answer.status, answer.json["Oldest"]) == (410, read_log(tmp_path).stat().first_index)
-        assert events_of(await client.get("/events"))[0]["Index"] == f"{answer.json['Oldest']}.0"
+        response = await client.get("/events?from=1")
+        assert (response.status, response.json["Oldest"]) == (410, read_log(tmp_path).stat().first_index)
+        assert events_of(await client.get("/events"))[0]["Index"] == f"{response.json['Oldest']}.0"
 
 
 @pytest.mark.slow
-async def test_command_says_that_older_events_are_missing(client, monkeypatch):
+async def test_cli_reports_missing_events(client, monkeypatch):
     monkeypatch.setattr(tables, "DEPARTURES_KEPT", 5)
     for _ in range(10):
         await client.delete(f"/job/fib/{await trigger(client)}")

@@ -5,19 +5,19 @@ from __future__ import annotations
 import trio
 from hypercorn.typing import ASGIReceiveEvent
 
-from slimjobs.http.server.budgets import MAX_CONCURRENT_PARSES, BodyBudget, BufferedBody
+from slimjobs.http.server.budgets import PARSE_SLICE_BYTES, BodyBudget, BufferedBody
 
 
 # Two dozen batches that were complete at the same time once kept a leader from sending heartbeats for so long that it
 # was deposed.
-async def test_of_long_bodies_that_are_whole_at_once_one_is_read_and_then_all_others_have_their_turn() -> None:
-    room, happened = BodyBudget(10 * MAX_CONCURRENT_PARSES), list[str]()
+async def test_large_bodies_yield_between_parses() -> None:
+    budget, happened = BodyBudget(10 * PARSE_SLICE_BYTES), list[str]()
 
     async def rest() -> ASGIReceiveEvent:
-        return {"type": "http.request", "body": b" " * MAX_CONCURRENT_PARSES, "more_body": False}
+        return {"type": "http.request", "body": b" " * PARSE_SLICE_BYTES, "more_body": False}
 
     async def read() -> None:
-        await BufferedBody(rest, room).receive()
+        await BufferedBody(rest, budget).receive()
         happened.append("read")
 
     async with trio.open_nursery() as nursery:

@@ -17,7 +17,7 @@ from tests.http.support.memory_service import MemoryService
 
 TRACE, SPAN = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 PARENT = f"00-{TRACE}-{SPAN}-01"
-GOES_ON = EnvironmentVariable("TRACEPARENT", PARENT)
+TRACE_VARIABLES = EnvironmentVariable("TRACEPARENT", PARENT)
 
 
 @pytest.mark.parametrize(
@@ -35,18 +35,18 @@ GOES_ON = EnvironmentVariable("TRACEPARENT", PARENT)
         f"{PARENT}\n",
     ],
 )
-def test_what_is_no_trace_is_as_good_as_none(parent: str) -> None:
+def test_invalid_traceparent_is_ignored(parent: str) -> None:
     assert trace_of({b"traceparent": parent.encode(), b"tracestate": b"a=1"}).variables == ()
 
 
-def test_a_later_version_is_read_as_the_known_one() -> None:
-    assert trace_of({b"traceparent": f"cc-{TRACE}-{SPAN}-01-what-is-new".encode()}) == Trace(TRACE, (GOES_ON,))
+def test_future_version_is_read_as_00() -> None:
+    assert trace_of({b"traceparent": f"cc-{TRACE}-{SPAN}-01-what-is-new".encode()}) == Trace(TRACE, (TRACE_VARIABLES,))
 
 
 @pytest.mark.parametrize(
     ("state", "kept"), [(b"a=1, b=2", True), (b"", False), (b"a" * 513, False), (b"a=\xff", False), (b"a=\0", False)]
 )
-def test_the_state_of_a_trace_goes_with_it_if_it_is_one(state: bytes, kept: bool) -> None:
+def test_valid_tracestate_is_propagated(state: bytes, kept: bool) -> None:
     names = [each.name for each in trace_of({b"traceparent": PARENT.encode(), b"tracestate": state}).variables]
     assert names == ["TRACEPARENT", "TRACESTATE"][: 1 + kept]
 
@@ -60,28 +60,31 @@ def test_the_state_of_a_trace_goes_with_it_if_it_is_one(state: bytes, kept: bool
     ],
 )
 @pytest.mark.parametrize("chunked", [False, True])
-async def test_a_request_is_called_as_its_caller_calls_it(
-    inside: Client, headers: Mapping[str, str], named: str, chunked: bool
+async def test_request_id_comes_from_caller(
+    internal_client: Client, headers: Mapping[str, str], named: str, chunked: bool
 ) -> None:
     with structlog.testing.capture_logs() as logged:
-        answered = await inside.post("/job/fibonacci", headers=headers, chunked=chunked)
+        responded = await internal_client.post("/job/fibonacci", headers=headers, chunked=chunked)
         await trio.testing.wait_all_tasks_blocked()
     [line] = [line for line in logged if line["event"] == "request"]
-    assert answered.headers["x-request-id"] == line["request"] == named
+    assert responded.headers["x-request-id"] == line["request"] == named
     assert line["traceparent"] == PARENT
 
 
-async def test_each_request_that_nobody_named_has_a_name_of_its_own(inside: Client) -> None:
-    answers = [await ask("/job/fibonacci") for ask in (inside.get, inside.post, inside.get, inside.post)]
-    assert len({answer.headers["x-request-id"] for answer in answers}) == len(answers)
+async def test_generated_request_ids_are_unique(internal_client: Client) -> None:
+    responses = [
+        await ask("/job/fibonacci")
+        for ask in (internal_client.get, internal_client.post, internal_client.get, internal_client.post)
+    ]
+    assert len({response.headers["x-request-id"] for response in responses}) == len(responses)
 
 
-async def test_the_line_of_a_request_says_who_asked_for_what_and_what_came_of_it(outside: Client) -> None:
+async def test_request_log_has_caller_route_and_status(external_client: Client) -> None:
     with structlog.testing.capture_logs() as logged:
         for target in ("/job/fibonacci", "/job/fibonacci/a/b", "/jobs"):
-            await outside.post(target, [{"Name": "fibonacci"}] if target == "/jobs" else {})
-        await outside.get("/job/private")
-        await outside.get("/nowhere")
+            await external_client.post(target, [{"Name": "fibonacci"}] if target == "/jobs" else {})
+        await external_client.get("/job/private")
+        await external_client.get("/nowhere")
         await trio.testing.wait_all_tasks_blocked()
     lines = [line for line in logged if line["event"] == "request"]
     assert [(line["route"], line["status"], line["index"], line["log_level"]) for line in lines] == [
@@ -96,42 +99,38 @@ async def test_the_line_of_a_request_says_who_asked_for_what_and_what_came_of_it
 
 
 @pytest.mark.parametrize("chunked", [False, True])
-async def test_runs_go_on_with_the_trace_of_their_trigger(
-    outside: Client, service: MemoryService, chunked: bool
-) -> None:
+async def test_runs_inherit_the_trace(external_client: Client, service: MemoryService, chunked: bool) -> None:
     headers = {"traceparent": PARENT}
     own = [{"name": "TRACEPARENT", "value": "mine"}]
     other = [{"name": "A", "value": "1"}]
     lines = [{"Name": "fibonacci"}, {"Name": "fibonacci", "Environments": own}]
-    await outside.post("/job/fibonacci", headers=headers, chunked=chunked)
-    await outside.post("/job/fibonacci", {"Environments": other}, headers=headers, chunked=chunked)
-    await outside.post("/jobs", lines, headers=headers, chunked=chunked)
-    await outside.post("/job/fibonacci", chunked=chunked)
+    await external_client.post("/job/fibonacci", headers=headers, chunked=chunked)
+    await external_client.post("/job/fibonacci", {"Environments": other}, headers=headers, chunked=chunked)
+    await external_client.post("/jobs", lines, headers=headers, chunked=chunked)
+    await external_client.post("/job/fibonacci", chunked=chunked)
     assert [run.overrides.environments for run in triggered(service)] == [
-        (GOES_ON,),
-        (EnvironmentVariable("A", "1"), GOES_ON),
-        (GOES_ON,),
+        (TRACE_VARIABLES,),
+        (EnvironmentVariable("A", "1"), TRACE_VARIABLES),
+        (TRACE_VARIABLES,),
         (EnvironmentVariable("TRACEPARENT", "mine"),),
         None,
     ]
     assert triggered(service)[-1].overrides == Overrides()
 
 
-async def test_a_batch_does_not_grow_by_much_for_its_trace(inside: Client, service: MemoryService) -> None:
+async def test_trace_size_in_batch_is_bounded(internal_client: Client, service: MemoryService) -> None:
     headers = {"traceparent": PARENT, "tracestate": "a=" + "1" * 500}
     for runs in (100, 1000):
-        assert (await inside.post("/jobs", [{"Name": "fibonacci"}] * runs, headers=headers)).status == 202
+        assert (await internal_client.post("/jobs", [{"Name": "fibonacci"}] * runs, headers=headers)).status == 202
     lengths = [len(run.overrides.environments or ()) for run in triggered(service)]
     assert lengths == [2] * 100 + [0] * 1000
 
 
 @pytest.mark.parametrize("target", ["/job/fibonacci", "/jobs"])
-async def test_a_request_that_is_repeated_in_another_trace_is_the_same(
-    inside: Client, service: MemoryService, target: str
-) -> None:
+async def test_idempotency_key_ignores_trace(internal_client: Client, service: MemoryService, target: str) -> None:
     body = [{"Name": "fibonacci"}] if target == "/jobs" else {}
     for parent in (PARENT, PARENT.replace("b7", "b8"), ""):
-        await inside.post(target, body, headers={"idempotency-key": "k", "traceparent": parent})
+        await internal_client.post(target, body, headers={"idempotency-key": "k", "traceparent": parent})
     assert len({command.key for command in service.commands if isinstance(command, Trigger)}) == 1
 
 

@@ -41,10 +41,10 @@ def parsed(body: bytes) -> Values:
     }
 
 
-async def told(client: Client) -> Values:
-    answer = await client.get("/metrics")
-    assert (answer.status, answer.headers["content-type"]) == (200, "text/plain; version=0.0.4; charset=utf-8")
-    return parsed(answer.body)
+async def scrape(client: Client) -> Values:
+    response = await client.get("/metrics")
+    assert (response.status, response.headers["content-type"]) == (200, "text/plain; version=0.0.4; charset=utf-8")
+    return parsed(response.body)
 
 
 def value(values: Values, metric: str, **labels: str) -> float:
@@ -62,10 +62,10 @@ async def live() -> AsyncIterator[LiveNode]:
         yield node
 
 
-async def test_runs_are_told_by_definition_from_their_trigger_on(live: LiveNode) -> None:
+async def test_run_metrics_by_definition(live: LiveNode) -> None:
     async with running(live.node, INSIDE, ProcessMetrics(LIMITED)) as client:
         assert [(await client.post("/job/fibonacci")).status for _ in range(6)] == [202] * 5 + [429]
-        values = await told(client)
+        values = await scrape(client)
         of_fibonacci = {"definition": "fibonacci"}
         assert value(values, "accepted_total", **of_fibonacci) == 5
         assert value(values, "queued_runs", **of_fibonacci) == 3
@@ -81,34 +81,34 @@ async def test_runs_are_told_by_definition_from_their_trigger_on(live: LiveNode)
         assert value(values, "applied_index") == value(values, "log_index") > 0
 
 
-async def test_a_stranger_sees_what_is_private_as_one_and_no_name_of_it(live: LiveNode) -> None:
-    async with running(live.node, INSIDE) as client, running(live.node, ApiSettings()) as stranger:
+async def test_external_caller_sees_private_jobs_merged(live: LiveNode) -> None:
+    async with running(live.node, INSIDE) as client, running(live.node, ApiSettings()) as external:
         for name in ("secret", "secret", "unheard-of", "fibonacci"):
             await client.post(f"/job/{name}")
         assert b"secret" in (await client.get("/metrics")).body
-        answer = await stranger.get("/metrics")
-        assert b"secret" not in answer.body
-        values = parsed(answer.body)
+        response = await external.get("/metrics")
+        assert b"secret" not in response.body
+        values = parsed(response.body)
         assert value(values, "accepted_total", definition=HIDDEN) == 3
         assert value(values, "accepted_total", definition="fibonacci") == 1
         assert {dict(labels).get("definition") for _, labels in values} == {None, HIDDEN, "fibonacci"}
 
 
-async def test_every_limit_is_there_from_the_beginning_with_how_often_it_refused(live: LiveNode) -> None:
+async def test_all_limits_are_present_from_the_start(live: LiveNode) -> None:
     async with running(live.node, INSIDE) as client:
-        values = await told(client)
+        values = await scrape(client)
     refusals = {dict(labels)["limit"] for name, labels in values if name == "limit_refusals_total"}
     assert refusals == set(LIMITS) - {"finished_jobs"}
     limits = {dict(labels)["limit"] for name, labels in values if name == "limit"}
     assert limits == set(LIMITS) - {"definition_queued_jobs", "external_requests", "disk", "memory_bytes"}
 
 
-async def test_nothing_is_told_that_is_not_in_the_table(service: MemoryService, tmp_path: Path) -> None:
+async def test_all_metrics_are_in_the_table(service: MemoryService, tmp_path: Path) -> None:
     calls = {("get", "2xx"): histogram((1,))}
-    meters = ProcessMetrics(syncs=histogram((1,)), calls=calls, directory=tmp_path)
-    async with running(service, INSIDE, meters) as client:
-        await told(client)
-        values = await told(client)
+    metrics = ProcessMetrics(syncs=histogram((1,)), calls=calls, directory=tmp_path)
+    async with running(service, INSIDE, metrics) as client:
+        await scrape(client)
+        values = await scrape(client)
     known = {metric.name for metric in METRICS}
     suffixes = ("_bucket", "_count", "_sum")
     assert {name for name in names(values) if not name.startswith("process_")} <= known | {
@@ -118,33 +118,33 @@ async def test_nothing_is_told_that_is_not_in_the_table(service: MemoryService, 
     assert {"process_resident_memory_bytes", "process_cpu_seconds_total", "process_open_fds"} <= names(values)
 
 
-async def test_counters_of_the_log_are_told_by_who_has_caught_up_and_never_go_back(service: MemoryService) -> None:
+async def test_log_counters_never_decrease(service: MemoryService) -> None:
     async with running(service, INSIDE) as client:
         service.index, service.not_ready = 5, "this node is catching up"
-        assert "problems" not in names(await told(client))
+        assert "problems" not in names(await scrape(client))
         assert not any(isinstance(query, ShowGauges) for query in service.queries)
         service.not_ready = ""
-        assert "problems" in names(await told(client))
+        assert "problems" in names(await scrape(client))
         service.not_ready = "no leader is known"  # it still has its state
-        assert "problems" in names(await told(client))
+        assert "problems" in names(await scrape(client))
         service.index = 4  # its state is being rebuilt
-        assert "problems" not in names(await told(client))
+        assert "problems" not in names(await scrape(client))
         assert all(service.stale)
 
 
-async def test_a_node_that_cannot_answer_for_the_log_answers_for_itself(service: MemoryService) -> None:
+async def test_node_metrics_survive_log_query_failure(service: MemoryService) -> None:
     service.gauges = NoLeader()
     async with running(service, INSIDE) as client:
-        values = await told(client)
+        values = await scrape(client)
     assert "problems" not in names(values)
     assert value(values, "raft_term") == 3
 
 
-async def test_whatever_is_asked_for_there_are_as_many_routes_as_there_are(service: MemoryService) -> None:
+async def test_route_labels_are_bounded(service: MemoryService) -> None:
     async with running(service, INSIDE) as client:
         for path in ("/nowhere", "/%00", "/metrics/1", "/job//"):
             await client.get(path)
-        values = await told(client)
+        values = await scrape(client)
     assert value(values, "http_requests_total", route=UNMATCHED, method="GET", status="404") == 4
 
 
@@ -160,19 +160,19 @@ async def test_whatever_is_asked_for_there_are_as_many_routes_as_there_are(servi
         ("GET", "/job/a/b/c", UNMATCHED),
     ],
 )
-def test_a_path_is_of_a_route(method: str, path: str, route: str) -> None:
+def test_route_of_path(method: str, path: str, route: str) -> None:
     assert route_of(method, path) == route
 
 
-async def test_connections_are_told_by_their_number_and_by_who_was_one_too_many(service: MemoryService) -> None:
+async def test_connection_count_and_refusals(service: MemoryService) -> None:
     limits = ConnectionLimits(total=3, per_address=2)
     async with running(service, ApiSettings(connections=limits)) as client, await client.connect() as first:
         await exchange(first, "GET", "/health")
         async with await client.connect() as second, await client.connect() as third:
             await exchange(second, "GET", "/health")
             assert b" 503 " in await third.receive_some()
-            answer = await exchange(first, "GET", "/metrics")
-    values = parsed(answer.body)
+            response = await exchange(first, "GET", "/metrics")
+    values = parsed(response.body)
     assert value(values, "limit_used", limit="connections") == 2
     assert value(values, "limit_used", limit="connections_per_address") == 2
     assert value(values, "limit_refusals_total", limit="connections_per_address") == 1
@@ -180,14 +180,14 @@ async def test_connections_are_told_by_their_number_and_by_who_was_one_too_many(
 
 
 # Nine hundred at once took 36 MiB, where the whole node has 76.
-async def test_for_all_who_scrape_in_the_same_moment_one_page_is_written(service: MemoryService) -> None:
+async def test_concurrent_scrapes_share_one_page(service: MemoryService) -> None:
     async with running(service, INSIDE) as client, trio.open_nursery() as nursery:
         for _ in range(30):
-            nursery.start_soon(told, client)
+            nursery.start_soon(scrape, client)
     assert len(service.queries) < 10  # who comes while it is written gets the next one
 
 
-async def test_who_scrapes_may_not_ask_for_another_format_and_may_add_parameters(service: MemoryService) -> None:
+async def test_scrape_checks_accept_and_ignores_query(service: MemoryService) -> None:
     async with running(service, INSIDE) as client:
         prometheus = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.3,*/*;q=0.1"
         assert (await client.get("/metrics?format=text", headers={"accept": prometheus})).status == 200

@@ -43,7 +43,7 @@ async def client(live: LiveNode) -> AsyncIterator[Client]:
 
 
 @pytest.fixture
-async def stranger(live: LiveNode) -> AsyncIterator[Client]:
+async def external(live: LiveNode) -> AsyncIterator[Client]:
     async with running(live.node, ApiSettings()) as client:
         yield client
 
@@ -63,24 +63,24 @@ async def until_status(client: Client, location: str, status: str) -> Any:
     return shown
 
 
-async def test_what_is_wrong_with_a_body_and_with_what_it_asks_for_is_told_at_once(client: Client) -> None:
+async def test_syntax_and_limit_errors_come_together(client: Client) -> None:
     body = {"Argz": ["1"], "Image": "evil:1", "BackoffLimit": -1}
-    answer = await client.post("/job/fibonacci", body)
-    assert answer.status == 400
-    assert {error["pointer"] for error in answer.json["errors"]} == {"/Argz", "/Image", "/BackoffLimit"}
+    response = await client.post("/job/fibonacci", body)
+    assert response.status == 400
+    assert {error["pointer"] for error in response.json["errors"]} == {"/Argz", "/Image", "/BackoffLimit"}
     lines = [{"Name": "fibonacci", "Image": "evil:1"}, {"Name": "fibonacci", "Argz": []}, {"Name": "fibonacci"}]
-    answer = await client.post("/jobs", lines)
-    assert answer.status == 400
-    assert [error["pointer"] for error in answer.json["errors"]] == ["/0/Image", "/1/Argz"]
+    response = await client.post("/jobs", lines)
+    assert response.status == 400
+    assert [error["pointer"] for error in response.json["errors"]] == ["/0/Image", "/1/Argz"]
     assert (await client.get("/job/fibonacci")).json == []
 
 
-async def test_an_outsider_learns_nothing_of_a_private_job_from_a_bad_body(stranger: Client) -> None:
-    assert (await stranger.post("/job/secret", {"Argz": ["1"]})).status == 403
-    assert (await stranger.post("/jobs", [{"Name": "secret", "Argz": ["1"]}])).status == 403
+async def test_invalid_body_reveals_nothing_of_private_job(external: Client) -> None:
+    assert (await external.post("/job/secret", {"Argz": ["1"]})).status == 403
+    assert (await external.post("/jobs", [{"Name": "secret", "Argz": ["1"]}])).status == 403
 
 
-async def test_runs_go_from_the_queue_through_their_slots_to_their_end(client: Client, live: LiveNode) -> None:
+async def test_run_lifecycle(client: Client, live: LiveNode) -> None:
     ids = [(await client.post("/job/fibonacci", {"Args": [str(at)]})).json["Id"] for at in range(4)]
     for id in ids[:2]:
         await until_status(client, f"/job/fibonacci/{id}", "Running")
@@ -96,24 +96,24 @@ async def test_runs_go_from_the_queue_through_their_slots_to_their_end(client: C
     waiting = (await client.get(f"/job/fibonacci/{ids[2]}")).json
     assert [why["Kind"] for why in waiting["Why"]] == ["Cap"]
     assert waiting["Definition"]["Args"] == ["2"]
-    live.objects.move(run_of(ids[0]), Phase.SUCCEEDED, ObservedAttempt(1, 1, 2, 0))
+    live.orchestrator.move(run_of(ids[0]), Phase.SUCCEEDED, ObservedAttempt(1, 1, 2, 0))
     ended = await until_status(client, f"/job/fibonacci/{ids[0]}", "Succeeded")
     assert ended["FinishTimestamp"] >= ended["StartTimestamp"] >= ended["InQueueTimestamp"] > 0
     await until_status(client, f"/job/fibonacci/{ids[2]}", "Running")
 
 
-async def test_a_rule_of_the_definition_is_refused_with_its_pointer(client: Client) -> None:
+async def test_definition_violation_has_pointer(client: Client) -> None:
     body = {"Image": "other:1", "Resources": {"Limits": {"cpu": "1"}}}
-    answer = await client.post("/job/fibonacci", body)
-    assert answer.status == 400
-    assert {error["pointer"] for error in answer.json["errors"]} >= {"/Image", "/Resources/Limits/cpu"}
+    response = await client.post("/job/fibonacci", body)
+    assert response.status == 400
+    assert {error["pointer"] for error in response.json["errors"]} >= {"/Image", "/Resources/Limits/cpu"}
     assert (await client.get("/job/fibonacci")).json == []
     batch = await client.post("/jobs", [{"Name": "fibonacci"}, {"Name": "fibonacci", **body}])
     assert {error["pointer"] for error in batch.json["errors"]} >= {"/1/Image", "/1/Resources/Limits/cpu"}
     assert (await client.get("/job/fibonacci")).json == []
 
 
-async def test_a_key_enqueues_once_however_often_and_however_it_comes(client: Client) -> None:
+async def test_idempotency_key_enqueues_once(client: Client) -> None:
     key = {"idempotency-key": "once"}
     first = await client.post("/job/fibonacci", {"Args": ["1"]}, headers=key)
     again = await client.post("/job/fibonacci", {"args": ["1"]}, headers=key, chunked=True)
@@ -127,7 +127,7 @@ async def test_a_key_enqueues_once_however_often_and_however_it_comes(client: Cl
     assert len((await client.get("/job/fibonacci")).json) == 3
 
 
-async def test_the_index_of_an_answer_never_goes_back_and_covers_what_was_acknowledged(client: Client) -> None:
+async def test_response_index_is_monotonic(client: Client) -> None:
     indexes = []
     for _ in range(3):
         indexes.append(int((await client.post("/job/fibonacci")).headers["x-slimfaas-index"]))
@@ -137,7 +137,7 @@ async def test_the_index_of_an_answer_never_goes_back_and_covers_what_was_acknow
     assert indexes[0] > 0
 
 
-async def test_a_deleted_run_leaves_the_list_and_says_when_it_did(client: Client) -> None:
+async def test_deleted_run_leaves_the_list(client: Client) -> None:
     ids = [(await client.post("/job/fibonacci")).json["Id"] for _ in range(3)]
     await until_status(client, f"/job/fibonacci/{ids[0]}", "Running")
     for id in (ids[0], ids[2]):  # a running one and a queued one
@@ -150,7 +150,7 @@ async def test_a_deleted_run_leaves_the_list_and_says_when_it_did(client: Client
     assert [row["Id"] for row in (await client.get("/job/fibonacci")).json] == [ids[1]]
 
 
-async def test_pages_lead_on_through_the_whole_list(client: Client) -> None:
+async def test_pagination_covers_all_runs(client: Client) -> None:
     ids = [line["Id"] for line in (await client.post("/jobs", [{"Name": "fibonacci"}] * 7)).json]
     target, seen = "/job/fibonacci?limit=3", list[str]()
     while target:
@@ -165,7 +165,7 @@ async def test_pages_lead_on_through_the_whole_list(client: Client) -> None:
     assert (await client.get("/job/fibonacci?continue=nonsense")).status == 400
 
 
-async def test_waiting_ends_with_the_next_change_or_with_patience(client: Client, live: LiveNode) -> None:
+async def test_wait_ends_on_change_or_timeout(client: Client, live: LiveNode) -> None:
     id = (await client.post("/job/fibonacci")).json["Id"]
     location = f"/job/fibonacci/{id}"
     await until_status(client, location, "Running")
@@ -180,50 +180,48 @@ async def test_waiting_ends_with_the_next_change_or_with_patience(client: Client
         with trio.fail_after(10):
             nursery.start_soon(wait)
             await trio.testing.wait_all_tasks_blocked(0.01)
-            live.objects.move(run_of(id), Phase.FAILED, ObservedAttempt(1, 1, 2, 3, "Error"))
+            live.orchestrator.move(run_of(id), Phase.FAILED, ObservedAttempt(1, 1, 2, 3, "Error"))
 
 
-async def test_output_is_that_of_the_object_of_the_run(client: Client) -> None:
+async def test_output_comes_from_the_run_object(client: Client) -> None:
     id = (await client.post("/job/fibonacci")).json["Id"]
     location = f"/job/fibonacci/{id}"
     await until_status(client, location, "Running")
-    answer = await client.get(location + "/logs?attempt=1&tail=5")
-    assert answer.body == f"fibonacci-slimfaas-job-{id} 1 5 False\n".encode()
+    response = await client.get(location + "/logs?attempt=1&tail=5")
+    assert response.body == f"fibonacci-slimfaas-job-{id} 1 5 False\n".encode()
 
 
-async def test_output_of_an_attempt_that_was_never_made_is_404_with_the_reason(client: Client) -> None:
+async def test_unknown_attempt_is_404(client: Client) -> None:
     id = (await client.post("/job/fibonacci")).json["Id"]
     await until_status(client, f"/job/fibonacci/{id}", "Running")
     for query in ("attempt=2", "attempt=2&follow=true"):
-        answer = await client.get(f"/job/fibonacci/{id}/logs?{query}")
-        assert answer.status == 404
-        assert "There is no attempt 2." in answer.json["detail"]
+        response = await client.get(f"/job/fibonacci/{id}/logs?{query}")
+        assert response.status == 404
+        assert "There is no attempt 2." in response.json["detail"]
 
 
-async def test_a_stranger_gets_403_of_what_is_private_and_does_not_see_its_name(
-    client: Client, stranger: Client
-) -> None:
+async def test_private_job_is_hidden_from_external_caller(client: Client, external: Client) -> None:
     location = (await client.post("/job/secret")).headers["location"]
-    for answer in (
-        await stranger.post("/job/secret"),
-        await stranger.post("/jobs", [{"Name": "fibonacci"}, {"Name": "secret"}]),
-        await stranger.get("/job/secret"),
-        await stranger.get(location),
-        await stranger.get(location + "/logs"),
-        await stranger.delete(location),
-        await stranger.get("/job/secret/none"),
-        await stranger.post("/job/secret", b"{"),
-        await stranger.post("/job/nobody-defined-this"),
+    for response in (
+        await external.post("/job/secret"),
+        await external.post("/jobs", [{"Name": "fibonacci"}, {"Name": "secret"}]),
+        await external.get("/job/secret"),
+        await external.get(location),
+        await external.get(location + "/logs"),
+        await external.delete(location),
+        await external.get("/job/secret/none"),
+        await external.post("/job/secret", b"{"),
+        await external.post("/job/nobody-defined-this"),
     ):
-        assert answer.status == 403
+        assert response.status == 403
     assert (await client.get("/job/fibonacci")).json == []
-    assert b"secret" not in (await stranger.get("/jobs/status")).body
-    assert (await stranger.post("/job/fibonacci")).status == 202
+    assert b"secret" not in (await external.get("/jobs/status")).body
+    assert (await external.post("/job/fibonacci")).status == 202
     names = [each["Name"] for each in (await client.get("/jobs/status")).json["Definitions"]]
     assert {"fibonacci", "secret"} <= set(names)
 
 
-async def test_a_full_queue_is_429_and_a_full_disk_507_and_reads_go_on() -> None:
+async def test_full_queue_is_429_and_full_disk_507() -> None:
     async with (
         live_node([("fibonacci", FIBONACCI)], Limits(queued_jobs=2)) as live,
         running(live.node, ApiSettings(trusted_networks=LOOPBACK)) as client,

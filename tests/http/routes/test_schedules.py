@@ -27,7 +27,7 @@ MIDNIGHT: Final = int(datetime(2026, 3, 1, tzinfo=UTC).timestamp() * 1000)
 MINUTE: Final = 60_000
 
 
-class Wall:
+class WallClock:
     """A clock whose wall time stands still just before midnight, until a test changes it.
 
     Its monotonic time runs by itself.
@@ -39,20 +39,20 @@ class Wall:
     def now(self) -> Now:
         return Now(self._at_ms, int(trio.current_time() * 1e9))
 
-    def put_forward(self, milliseconds: int) -> None:
+    def advance(self, milliseconds: int) -> None:
         self._at_ms += milliseconds
 
-    def strike_midnight(self) -> None:
+    def advance_to_midnight(self) -> None:
         self._at_ms = MIDNIGHT
 
 
 @pytest.fixture
-def wall() -> Wall:
-    return Wall()
+def wall() -> WallClock:
+    return WallClock()
 
 
 @pytest.fixture
-async def live(wall: Wall) -> AsyncIterator[LiveNode]:
+async def live(wall: WallClock) -> AsyncIterator[LiveNode]:
     async with live_node([("default", Definition()), ("fibonacci", FIBONACCI), ("secret", SECRET)], clock=wall) as node:
         yield node
 
@@ -64,30 +64,30 @@ async def client(live: LiveNode) -> AsyncIterator[Client]:
 
 
 @pytest.fixture
-async def stranger(live: LiveNode) -> AsyncIterator[Client]:
+async def external(live: LiveNode) -> AsyncIterator[Client]:
     async with running(live.node, ApiSettings()) as client:
         yield client
 
 
-async def made(client: Client, body: Any, job: str = "fibonacci") -> str:
+async def add_schedule(client: Client, body: Any, job: str = "fibonacci") -> str:
     """Create a schedule. Returns its path."""
-    answer = await client.post(f"/job-schedules/{job}", body)
-    assert answer.status == 201, answer.body
-    assert answer.headers["location"] == f"/job-schedules/{job}/{answer.json['Id']}"
-    return answer.headers["location"]
+    response = await client.post(f"/job-schedules/{job}", body)
+    assert response.status == 201, response.body
+    assert response.headers["location"] == f"/job-schedules/{job}/{response.json['Id']}"
+    return response.headers["location"]
 
 
-async def shown(client: Client, place: str) -> Any:
+async def shown(client: Client, location: str) -> Any:
     """A schedule as the list of its job shows it."""
-    name, schedule = place.split("/")[2:]
+    name, schedule = location.split("/")[2:]
     [row] = [row for row in (await client.get(f"/job-schedules/{name}")).json if row["Id"] == schedule]
     return row
 
 
-async def fires(client: Client, place: str, count: int) -> list[Any]:
+async def fires(client: Client, location: str, count: int) -> list[Any]:
     """The outcomes of its instants, as soon as there are this many rows."""
     with trio.fail_after(10):
-        while len(rows := (await client.get(f"{place}/fires")).json["Fires"]) < count:
+        while len(rows := (await client.get(f"{location}/fires")).json["Fires"]) < count:
             pass
     return list(rows)
 
@@ -104,15 +104,15 @@ def run_of(text: str) -> RunId:
     return run
 
 
-def pointers(answer: Response) -> set[str]:
-    assert answer.status == 400, answer.body
-    return {error["pointer"] for error in answer.json["errors"]}
+def pointers(response: Response) -> set[str]:
+    assert response.status == 400, response.body
+    return {error["pointer"] for error in response.json["errors"]}
 
 
 # Examples from SlimFaas' documentation --------------------------------------------------------------------------------
 
 
-async def test_the_lines_that_slimfaas_documents(client: Client) -> None:
+async def test_documented_slimfaas_requests(client: Client) -> None:
     daily = await client.post("/job-schedules/fibonacci", b'{"Schedule":"0 0 * * *","Args":["42"]}')
     weekly = await client.post("/job-schedules/fibonacci", b'{"Schedule":"0 0 * * 0","Args":["42"]}')
     assert (daily.status, weekly.status) == (201, 201)
@@ -128,7 +128,7 @@ async def test_the_lines_that_slimfaas_documents(client: Client) -> None:
     assert (await client.delete(f"/job-schedules/fibonacci/{daily.json['Id']}")).status == 404
 
 
-async def test_a_list_shows_what_was_given_and_when_it_fires(client: Client) -> None:
+async def test_list_shows_settings_and_next_time(client: Client) -> None:
     body = {
         "schedule": "@daily",
         "timeZone": "Europe/Paris",
@@ -139,9 +139,9 @@ async def test_a_list_shows_what_was_given_and_when_it_fires(client: Client) -> 
         "environments": [{"name": "LEVEL", "value": "debug"}],
         "backoffLimit": 3,
     }
-    place = await made(client, body)
-    assert await shown(client, place) == {
-        "Id": place.rpartition("/")[2],
+    location = await add_schedule(client, body)
+    assert await shown(client, location) == {
+        "Id": location.rpartition("/")[2],
         "Name": "fibonacci",
         "Schedule": "@daily",
         "NextExecutionTimestamp": MIDNIGHT + 23 * 60 * MINUTE,
@@ -158,26 +158,26 @@ async def test_a_list_shows_what_was_given_and_when_it_fires(client: Client) -> 
         "BackoffLimit": 3,
     }
     [row] = [row for row in (await client.get("/jobs/status")).json["Definitions"] if row["Name"] == "fibonacci"]
-    assert row["Schedules"] == [await shown(client, place)]
+    assert row["Schedules"] == [await shown(client, location)]
     assert (await client.get("/job-schedules/nobody")).json == []
 
 
-async def test_where_a_new_schedule_is_said_to_be_it_is_shown_as_in_the_list(client: Client) -> None:
-    await made(client, {"Schedule": "@hourly"})
-    place = await made(client, {"Schedule": "@daily", "Args": ["42"]})
-    answer = await client.get(place)
-    assert (answer.status, answer.json) == (200, await shown(client, place))
-    head = await client.request("HEAD", place)
-    assert (head.status, head.body, head.headers["content-length"]) == (200, b"", str(len(answer.body)))
-    await client.delete(place)
-    gone = await client.get(place)
+async def test_location_shows_the_new_schedule(client: Client) -> None:
+    await add_schedule(client, {"Schedule": "@hourly"})
+    location = await add_schedule(client, {"Schedule": "@daily", "Args": ["42"]})
+    response = await client.get(location)
+    assert (response.status, response.json) == (200, await shown(client, location))
+    head = await client.request("HEAD", location)
+    assert (head.status, head.body, head.headers["content-length"]) == (200, b"", str(len(response.body)))
+    await client.delete(location)
+    gone = await client.get(location)
     assert (gone.status, gone.json["type"]) == (404, "urn:slimjobs:problem:unknown-schedule")
 
 
 # Refusals -------------------------------------------------------------------------------------------------------------
 
 
-async def test_everything_that_is_wrong_is_told_at_once(client: Client) -> None:
+async def test_all_errors_are_reported_together(client: Client) -> None:
     body = {
         "Schedule": "0 0 31 2 *",
         "TimeZone": "Europe/Pariss",
@@ -192,7 +192,7 @@ async def test_everything_that_is_wrong_is_told_at_once(client: Client) -> None:
     assert (await client.get("/job-schedules/fibonacci")).json == []
 
 
-async def test_overrides_are_judged_as_those_of_a_trigger(client: Client) -> None:
+async def test_overrides_are_validated_like_a_trigger(client: Client) -> None:
     body = {"Schedule": "* * * * *", "Image": "evil:1", "Argz": []}
     assert pointers(await client.post("/job-schedules/fibonacci", body)) == {"/Image", "/Argz"}
 
@@ -200,62 +200,60 @@ async def test_overrides_are_judged_as_those_of_a_trigger(client: Client) -> Non
 @pytest.mark.parametrize(
     ("expression", "column"), [("* * * *", 8), ("60 * * * *", 1), ("0 0 * * L", 9), ("@every 5m", 1), ("0 0 1-", 7)]
 )
-async def test_an_expression_is_refused_with_its_column(client: Client, expression: str, column: int) -> None:
-    answer = await client.post("/job-schedules/fibonacci", {"Schedule": expression})
-    [error] = answer.json["errors"]
+async def test_invalid_expression_reports_column(client: Client, expression: str, column: int) -> None:
+    response = await client.post("/job-schedules/fibonacci", {"Schedule": expression})
+    [error] = response.json["errors"]
     assert f"(column {column} of the expression)" in error["detail"]
 
 
 async def test_unknown_ids_and_methods(client: Client) -> None:
-    place = await made(client, {"Schedule": "* * * * *"})
+    location = await add_schedule(client, {"Schedule": "* * * * *"})
     for method, target, status in (
         ("DELETE", "/job-schedules/fibonacci/0", 404),
-        ("DELETE", place.replace("fibonacci", "web"), 404),
+        ("DELETE", location.replace("fibonacci", "web"), 404),
         ("GET", "/job-schedules/fibonacci/0", 404),
-        ("GET", place.replace("fibonacci", "web"), 404),
-        ("GET", f"{place}?form=1", 400),
+        ("GET", location.replace("fibonacci", "web"), 404),
+        ("GET", f"{location}?form=1", 400),
         ("POST", "/job-schedules/fibonacci/aaaaaaaaaaaaaaaa/pause", 404),
         ("GET", "/job-schedules/fibonacci/aaaaaaaaaaaaaaaa/fires", 404),
         ("POST", "/job-schedules/a_b", 400),
-        ("GET", f"{place}/fires?limit=0", 400),
-        ("GET", f"{place}/fires?form=1", 400),
-        ("PUT", place, 405),
-        ("PATCH", place, 405),
+        ("GET", f"{location}/fires?limit=0", 400),
+        ("GET", f"{location}/fires?form=1", 400),
+        ("PUT", location, 405),
+        ("PATCH", location, 405),
     ):
-        answer = await client.request(method, target)
-        assert answer.status == status, (method, target, answer.body)
-        assert answer.headers["content-type"] == "application/problem+json"
+        response = await client.request(method, target)
+        assert response.status == status, (method, target, response.body)
+        assert response.headers["content-type"] == "application/problem+json"
 
 
-async def test_a_stranger_neither_sees_nor_touches_the_schedules_of_a_private_job(
-    client: Client, stranger: Client
-) -> None:
-    place = await made(client, {"Schedule": "* * * * *"}, "secret")
+async def test_private_schedules_are_403_for_external_caller(client: Client, external: Client) -> None:
+    location = await add_schedule(client, {"Schedule": "* * * * *"}, "secret")
     for method, target in (
         ("POST", "/job-schedules/secret"),
         ("GET", "/job-schedules/secret"),
-        ("GET", place),
+        ("GET", location),
         ("GET", "/job-schedules/secret/0"),
-        ("DELETE", place),
+        ("DELETE", location),
         ("DELETE", "/job-schedules/secret/0"),
-        ("POST", f"{place}/pause"),
-        ("POST", f"{place}/resume"),
-        ("POST", f"{place}/run"),
-        ("GET", f"{place}/fires"),
+        ("POST", f"{location}/pause"),
+        ("POST", f"{location}/resume"),
+        ("POST", f"{location}/run"),
+        ("GET", f"{location}/fires"),
         ("GET", "/job-schedules/secret/0/fires"),
     ):
-        answer = await stranger.request(method, target, b'{"Schedule": "x"}' if method == "POST" else b"")
-        assert answer.status == 403, (method, target, answer.body)
-    assert (await shown(client, place))["Paused"] is False
+        response = await external.request(method, target, b'{"Schedule": "x"}' if method == "POST" else b"")
+        assert response.status == 403, (method, target, response.body)
+    assert (await shown(client, location))["Paused"] is False
 
 
-async def test_a_stranger_sees_no_values_of_variables(client: Client, stranger: Client) -> None:
+async def test_external_caller_sees_no_variable_values(client: Client, external: Client) -> None:
     variables = [{"name": "TOKEN", "value": "hidden"}]
-    place = await made(client, {"Schedule": "* * * * *", "Environments": variables})
-    assert (await shown(stranger, place))["Environments"] == [{"name": "TOKEN"}]
+    location = await add_schedule(client, {"Schedule": "* * * * *", "Environments": variables})
+    assert (await shown(external, location))["Environments"] == [{"name": "TOKEN"}]
 
 
-async def test_a_key_makes_one_schedule(client: Client) -> None:
+async def test_idempotency_key_creates_one_schedule(client: Client) -> None:
     headers = {"idempotency-key": "k"}
     first = await client.post("/job-schedules/fibonacci", {"Schedule": "@daily"}, headers=headers)
     again = await client.post("/job-schedules/fibonacci", {"Schedule": "@daily"}, headers=headers)
@@ -269,112 +267,110 @@ async def test_a_key_makes_one_schedule(client: Client) -> None:
 # Firing ---------------------------------------------------------------------------------------------------------------
 
 
-async def test_it_fires_at_its_instant_and_tells(client: Client, live: LiveNode, wall: Wall) -> None:
-    place = await made(client, {"Schedule": "* * * * *", "Args": ["42"]})
-    wall.strike_midnight()
-    [fire] = await fires(client, place, 1)
+async def test_schedule_fires_and_lists_the_outcome(client: Client, live: LiveNode, wall: WallClock) -> None:
+    location = await add_schedule(client, {"Schedule": "* * * * *", "Args": ["42"]})
+    wall.advance_to_midnight()
+    [fire] = await fires(client, location, 1)
     assert (fire["Instant"], fire["Until"], fire["Count"], fire["Outcome"]) == (MIDNIGHT, MIDNIGHT, 1, "Fired")
     assert 0 <= fire["LateMilliseconds"] < 1000
     run = (await client.get(f"/job/fibonacci/{fire['Id']}")).json
     assert run["Definition"]["Args"] == ["42"]
-    row = await shown(client, place)
+    row = await shown(client, location)
     assert (row["LastExecutionTimestamp"], row["NextExecutionTimestamp"]) == (MIDNIGHT, MIDNIGHT + MINUTE)
 
 
-async def test_a_wall_clock_that_was_put_forward_obeys_the_deadline(client: Client, wall: Wall) -> None:
-    place = await made(client, {"Schedule": "0 * * * *", "StartingDeadlineSeconds": 60})
-    wall.strike_midnight()
-    await fires(client, place, 1)
-    wall.put_forward(150 * MINUTE)
-    skipped, _ = await fires(client, place, 2)
+async def test_clock_jump_respects_starting_deadline(client: Client, wall: WallClock) -> None:
+    location = await add_schedule(client, {"Schedule": "0 * * * *", "StartingDeadlineSeconds": 60})
+    wall.advance_to_midnight()
+    await fires(client, location, 1)
+    wall.advance(150 * MINUTE)
+    skipped, _ = await fires(client, location, 2)
     assert (skipped["Outcome"], skipped["Reason"], skipped["Count"]) == ("Skipped", "Deadline", 2)
     assert skipped["Until"] == MIDNIGHT + 120 * MINUTE
 
 
-async def test_forbid_waits_for_no_two_at_once_and_goes_on_when_the_first_has_ended(
-    client: Client, live: LiveNode, wall: Wall
-) -> None:
-    place = await made(client, {"Schedule": "* * * * *", "ConcurrencyPolicy": "Forbid"})
-    wall.strike_midnight()
-    [first] = await fires(client, place, 1)
-    wall.put_forward(MINUTE)
-    skipped, _ = await fires(client, place, 2)
+async def test_forbid_policy_prevents_overlap(client: Client, live: LiveNode, wall: WallClock) -> None:
+    location = await add_schedule(client, {"Schedule": "* * * * *", "ConcurrencyPolicy": "Forbid"})
+    wall.advance_to_midnight()
+    [first] = await fires(client, location, 1)
+    wall.advance(MINUTE)
+    skipped, _ = await fires(client, location, 2)
     assert (skipped["Outcome"], skipped["Reason"]) == ("Skipped", "Overlap")
     await until_status(client, first["Id"], "Running")
-    live.objects.move(run_of(first["Id"]), Phase.SUCCEEDED, ObservedAttempt(1, 1, 2, 0))
+    live.orchestrator.move(run_of(first["Id"]), Phase.SUCCEEDED, ObservedAttempt(1, 1, 2, 0))
     await until_status(client, first["Id"], "Succeeded")
-    wall.put_forward(MINUTE)
-    assert (await fires(client, place, 3))[0]["Outcome"] == "Fired"
+    wall.advance(MINUTE)
+    assert (await fires(client, location, 3))[0]["Outcome"] == "Fired"
 
 
-async def test_replace_deletes_the_run_before(client: Client, wall: Wall) -> None:
-    place = await made(client, {"Schedule": "* * * * *", "ConcurrencyPolicy": "Replace"})
-    wall.strike_midnight()
-    [first] = await fires(client, place, 1)
-    wall.put_forward(MINUTE)
-    second, before = await fires(client, place, 2)
+async def test_replace_policy_deletes_previous_run(client: Client, wall: WallClock) -> None:
+    location = await add_schedule(client, {"Schedule": "* * * * *", "ConcurrencyPolicy": "Replace"})
+    wall.advance_to_midnight()
+    [first] = await fires(client, location, 1)
+    wall.advance(MINUTE)
+    second, before = await fires(client, location, 2)
     assert (second["Outcome"], before["Outcome"], before["Id"]) == ("Fired", "Replaced", first["Id"])
     assert (await client.get(f"/job/fibonacci/{first['Id']}")).status == 404
 
 
-async def test_a_paused_one_skips_and_a_resumed_one_fires(client: Client, wall: Wall) -> None:
-    place = await made(client, {"Schedule": "* * * * *", "Paused": True})
-    assert (await shown(client, place))["Paused"] is True
-    wall.put_forward(5 * MINUTE)
-    resumed = await client.post(f"{place}/resume")
-    assert (resumed.status, resumed.json) == (200, {"Id": place.rpartition("/")[2], "Paused": False})
-    [skipped] = await fires(client, place, 1)
+async def test_pause_skips_and_resume_fires(client: Client, wall: WallClock) -> None:
+    location = await add_schedule(client, {"Schedule": "* * * * *", "Paused": True})
+    assert (await shown(client, location))["Paused"] is True
+    wall.advance(5 * MINUTE)
+    resumed = await client.post(f"{location}/resume")
+    assert (resumed.status, resumed.json) == (200, {"Id": location.rpartition("/")[2], "Paused": False})
+    [skipped] = await fires(client, location, 1)
     assert (skipped["Outcome"], skipped["Reason"], skipped["Instant"]) == ("Skipped", "Paused", MIDNIGHT)
-    assert (await client.post(f"{place}/pause")).json["Paused"] is True
-    assert (await shown(client, place))["Paused"] is True
+    assert (await client.post(f"{location}/pause")).json["Paused"] is True
+    assert (await shown(client, location))["Paused"] is True
 
 
-async def test_run_now_triggers_beside_the_instants(client: Client) -> None:
-    place = await made(client, {"Schedule": "@yearly", "Args": ["7"]})
-    answer = await client.post(f"{place}/run")
-    assert answer.status == 202
-    assert answer.headers["location"] == f"/job/fibonacci/{answer.json['Id']}"
-    assert (await client.get(answer.headers["location"])).json["Definition"]["Args"] == ["7"]
-    assert (await client.get(f"{place}/fires")).json == {"Fires": [], "KeptFrom": -1}
-    keyed = [await client.post(f"{place}/run", headers={"idempotency-key": "once"}) for _ in range(2)]
+async def test_run_now_adds_an_extra_run(client: Client) -> None:
+    location = await add_schedule(client, {"Schedule": "@yearly", "Args": ["7"]})
+    response = await client.post(f"{location}/run")
+    assert response.status == 202
+    assert response.headers["location"] == f"/job/fibonacci/{response.json['Id']}"
+    assert (await client.get(response.headers["location"])).json["Definition"]["Args"] == ["7"]
+    assert (await client.get(f"{location}/fires")).json == {"Fires": [], "KeptFrom": -1}
+    keyed = [await client.post(f"{location}/run", headers={"idempotency-key": "once"}) for _ in range(2)]
     assert keyed[0].json == keyed[1].json
 
 
 @pytest.mark.parametrize("what", ["run", "pause", "resume"])
-async def test_who_says_more_than_is_heard_is_told_so(client: Client, what: str) -> None:
-    place = await made(client, {"Schedule": "@yearly"})
-    assert (await client.post(f"{place}/{what}", b"{}")).status in (200, 202)
-    answer = await client.post(f"{place}/{what}", {"Args": ["99"]})
-    unheard = {"pointer": "/Args", "detail": "unknown key 'Args': no keys are allowed here"}
-    assert (answer.status, answer.json["errors"]) == (400, [unheard])
-    assert (await client.post(f"{place}/{what}", b"nonsense")).status == 400
+async def test_unexpected_body_is_400(client: Client, what: str) -> None:
+    location = await add_schedule(client, {"Schedule": "@yearly"})
+    assert (await client.post(f"{location}/{what}", b"{}")).status in (200, 202)
+    response = await client.post(f"{location}/{what}", {"Args": ["99"]})
+    unexpected = {"pointer": "/Args", "detail": "unknown key 'Args': no keys are allowed here"}
+    assert (response.status, response.json["errors"]) == (400, [unexpected])
+    assert (await client.post(f"{location}/{what}", b"nonsense")).status == 400
 
 
-async def test_fires_can_be_asked_for_by_time(client: Client, wall: Wall) -> None:
-    place = await made(client, {"Schedule": "* * * * *"})
-    wall.strike_midnight()
-    await fires(client, place, 1)
-    wall.put_forward(MINUTE)
-    await fires(client, place, 2)
+async def test_fires_filter_by_time(client: Client, wall: WallClock) -> None:
+    location = await add_schedule(client, {"Schedule": "* * * * *"})
+    wall.advance_to_midnight()
+    await fires(client, location, 1)
+    wall.advance(MINUTE)
+    await fires(client, location, 2)
 
     async def between(query: str) -> list[int]:
-        return [row["Instant"] for row in (await client.get(f"{place}/fires?{query}")).json["Fires"]]
+        return [row["Instant"] for row in (await client.get(f"{location}/fires?{query}")).json["Fires"]]
 
     assert await between(f"from={MIDNIGHT + 1}") == [MIDNIGHT + MINUTE]
     assert await between(f"to={MIDNIGHT}") == [MIDNIGHT]
     assert await between("limit=1") == [MIDNIGHT + MINUTE]
 
 
-async def test_a_reference_that_the_definition_does_not_have_is_forbidden(client: Client) -> None:
+async def test_undeclared_reference_is_403(client: Client) -> None:
     reference = {"name": "A", "valueFrom": {"secretKeyRef": {"name": "s", "key": "k"}}}
-    answer = await client.post("/job-schedules/fibonacci", {"Schedule": "* * * * *", "Environments": [reference]})
-    assert answer.status == 403
+    response = await client.post("/job-schedules/fibonacci", {"Schedule": "* * * * *", "Environments": [reference]})
+    assert response.status == 403
 
 
-async def test_a_schedule_is_not_run_before_all_of_the_request_is_there(client: Client) -> None:
-    place = await made(client, {"Schedule": "0 0 * * *"})
+async def test_run_now_waits_for_the_whole_request(client: Client) -> None:
+    location = await add_schedule(client, {"Schedule": "0 0 * * *"})
     async with await client.connect() as stream:
-        await stream.send_all(b"POST %s/run HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{" % place.encode())
+        await stream.send_all(b"POST %s/run HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{" % location.encode())
         await trio.testing.wait_all_tasks_blocked(0.02)
         assert (await client.get("/job/fibonacci")).json == []
         await stream.send_all(b"}")

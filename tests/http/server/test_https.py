@@ -25,15 +25,15 @@ from slimjobs.http.server.listener import GRACE_SECONDS
 from slimjobs.http.server.strict_h11 import HEAD_BYTES
 from tests.eventlog.transport.support.certificates import Authority, openssl
 from tests.http.conftest import LOOPBACK
+from tests.http.server.test_http1 import DEFAULT_LIMITS, HELLO, endless, fails_midway, hello, respond, serving
 from tests.http.support.client import Client, exchange, until_closed
 from tests.http.support.http2_client import Http2Client
-from tests.http.test_server import HELLO, MANY, answer, endless, fails_midway, hello, serving
 
 
 @pytest.fixture(scope="module")
 def authority():
-    with Authority.temporary() as made:
-        yield made
+    with Authority.temporary() as created:
+        yield created
 
 
 @pytest.fixture(scope="module")
@@ -65,7 +65,7 @@ def https(files):
     """Serves an application. No connection may fail with an exception."""
 
     @asynccontextmanager
-    async def serve_https(app, limits=MANY, certificate=None):
+    async def serve_https(app, limits=DEFAULT_LIMITS, certificate=None):
         listeners, stop = await listen("127.0.0.1", 0), trio.Event()
         certificate = certificate or ServerCertificate(files.certificate, files.key)
         with structlog.testing.capture_logs() as logged:
@@ -97,7 +97,7 @@ async def echo(scope, receive, send):
     while (event := await receive())["type"] == "http.request":
         body += event["body"]
         if not event["more_body"]:
-            await answer(send, body)
+            await respond(send, body)
             break
 
 
@@ -211,7 +211,7 @@ async def test_http2_failed_stream_is_reset(https):
 async def test_http2_body_after_an_early_response_is_dropped(https):
     async def early(scope, receive, send):
         await trio.testing.wait_all_tasks_blocked()
-        await answer(send, HELLO)
+        await respond(send, HELLO)
 
     async with https(early) as client, client.http2() as http2:
         for _ in range(2):
@@ -258,7 +258,7 @@ async def test_http2_shutdown_finishes_requests_and_refuses_new_ones(https):
     async def slow(scope, receive, send):
         started.set()
         await may_respond.wait()
-        await answer(send, bytes(100_000))
+        await respond(send, bytes(100_000))
 
     async with https(slow) as client, client.http2() as http2:
         first = http2.start()
@@ -277,10 +277,10 @@ async def test_http2_shutdown_finishes_requests_and_refuses_new_ones(https):
 async def test_http2_pings_do_not_extend_the_keep_alive_timeout(https, clock):
     async with https(hello) as client, client.http2() as http2:
         await http2.request()
-        await trio.sleep(MANY.keep_alive_seconds / 2)
+        await trio.sleep(DEFAULT_LIMITS.keep_alive_seconds / 2)
         http2.h2.ping(bytes(8))
         assert await http2.until_goaway() == ErrorCodes.NO_ERROR
-        assert trio.current_time() == pytest.approx(MANY.keep_alive_seconds, abs=0.5)
+        assert trio.current_time() == pytest.approx(DEFAULT_LIMITS.keep_alive_seconds, abs=0.5)
 
 
 async def test_http2_streams_are_bounded_over_all_connections(https):
@@ -414,7 +414,7 @@ async def test_http1_body_after_the_response_is_not_buffered(framing):
     buffered, disconnected = [], trio.Event()
 
     async def early(scope, receive, send):
-        await answer(send, HELLO)
+        await respond(send, HELLO)
         await until_disconnect(scope, receive, send)  # as Quart does while the last part is being written
         buffered.append(len(receive.__self__._parser.trailing_data[0]))
         disconnected.set()
@@ -441,7 +441,7 @@ async def test_http2_reset_ends_a_blocked_last_part(https):
 
     async def app(scope, receive, send):
         try:
-            await answer(send, HELLO)
+            await respond(send, HELLO)
         finally:
             ended.set()
 
@@ -462,7 +462,7 @@ async def test_http2_reset_ends_a_blocked_last_part(https):
 async def test_http2_unread_body_does_not_block_window_updates(https):
     async def early(scope, receive, send):
         await trio.testing.wait_all_tasks_blocked()
-        await answer(send, HELLO)
+        await respond(send, HELLO)
 
     async with https(early) as client, client.http2() as http2:
         http2.h2.update_settings({SettingCodes.INITIAL_WINDOW_SIZE: 0})

@@ -41,13 +41,13 @@ START_SECONDS: Final = 30.0
 class Baseline:
     """A contender for a single caller."""
 
-    name = "the way alone"
+    name = "I/O only"
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
 
     def puts(self, callers: int) -> Puts:
-        """Requests that go all the way, one after the other."""
+        """Send requests through the three processes, one after the other."""
         assert callers == 1
         with _baseline_processes(self._directory) as caller:
             _call(caller, WARM_UP_SECONDS)
@@ -80,7 +80,7 @@ def _call(caller: socket.socket, seconds: float) -> Sequence[float]:
     while (started := time.perf_counter()) < end:
         caller.sendall(REQUEST)
         if not caller.recv(READ_BYTES):
-            raise RuntimeError("the leader of the bare way has ended")
+            raise RuntimeError("the leader of the baseline has ended")
         taken.append(time.perf_counter() - started)
     return taken
 
@@ -147,7 +147,7 @@ async def follow(port: int, path: Path) -> None:
 
 
 async def lead(port: int, path: Path, ports: Sequence[int]) -> None:
-    """Answer a request once a majority has made it durable, this process included."""
+    """Respond to a request once a majority has made it durable, this process included."""
     followers = [_connected(each) for each in ports]
     caller = _accepted(port)
     votes = 0

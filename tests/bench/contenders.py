@@ -23,7 +23,7 @@ PAYLOAD_BYTES: Final = 128
 KILLS: Final = 20
 FAILOVER_CALLERS: Final = 64
 # A request that was lost with the leader is given up after this time, so that callers soon begin new ones. An etcd put
-# would be answered only after 7 s. With a timeout of a second, every caller would wait for a lost put, and all outages
+# would time out only after 7 s. With a timeout of a second, every caller would wait for a lost put, and all outages
 # would be whole seconds.
 REQUEST_TIMEOUT_SECONDS: Final = 0.1
 

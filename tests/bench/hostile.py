@@ -33,7 +33,7 @@ def main() -> list[Row]:
         grown = node.peak_mib() - before
     alone, beside = statistics.median(quiet), statistics.median(with_hostile)
     return [
-        Row("a trigger, p99, nobody else", f"{alone:.2f} ms", ""),
+        Row("a trigger, p99, no other clients", f"{alone:.2f} ms", ""),
         Row(
             f"the same among {IDLE_CLIENTS} hostile clients and {NEW_EACH_SECOND} new ones a second",
             f"{beside:.2f} ms = {beside / alone:.1f} times",
@@ -47,7 +47,7 @@ def _triggers_during_connects(node: Served) -> list[float]:
     process = multiprocessing.get_context("spawn").Process(target=_connect_forever, args=(node.port,), daemon=True)
     process.start()
     try:
-        time.sleep(1.5)  # until the newcomers come, and the server has handled those that sit there
+        time.sleep(1.5)  # until new clients connect, and the server has accepted the idle ones
         return _triggers(node)
     finally:
         process.kill()

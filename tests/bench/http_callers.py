@@ -3,10 +3,10 @@
     python tests/bench/http_callers.py --ports=PORT,... --callers=N --seconds=S [--warm-up=S] [--timeout=S]
         [--marks] [--pids=PID,...]
 
-This process is the counterpart of etcd's `puts`. It prints what its callers saw as one line of JSON. It answers each
+This process is the counterpart of etcd's `puts`. It prints what its callers saw as one line of JSON. It replies to each
 mark on stdin with the Unix time, in nanoseconds, of the first acknowledgement of a trigger that was begun after it.
 
-Each caller has one trigger at a time. If a node refuses it or does not answer in time, the caller begins another at the
+Each caller has one trigger at a time. If a node refuses it or does not respond in time, the caller begins another at the
 next node. The output includes the processor time per trigger, for this process and the given ones.
 """
 
@@ -37,7 +37,7 @@ from tests.bench.cpu_time import processor_seconds
 from tests.bench.three_nodes import HOST, JOB
 
 PAUSE_NS: Final = 5_000_000
-"""How often to look for callers that must go on. It is as long as the pause of etcd's callers after a failure."""
+"""How often failed callers retry. It equals the pause of etcd's callers after a failure."""
 
 
 def _record(argument: str) -> bytes:

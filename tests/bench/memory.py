@@ -32,7 +32,7 @@ def main() -> list[Row]:
             restarted, restarted_peak = again.rss_mib(), again.peak_mib()
     return [
         Row("resident, idle", f"{idle:.1f} MiB (and its guard {children:.1f})", "at most 54"),
-        Row("more, once somebody reads /metrics", f"{watched:.1f} MiB", "at most 1.5"),
+        Row("more, once /metrics is read", f"{watched:.1f} MiB", "at most 1.5"),
         Row(f"resident, {QUEUED:,} queued", f"{full:.1f} MiB", "at most 68"),
         Row("most ever, snapshots written meanwhile", f"{peak:.1f} MiB", "at most 68"),
         Row("after a restart from a snapshot", f"{restarted:.1f} MiB, most {restarted_peak:.1f}", "at most 68"),

@@ -1,7 +1,7 @@
 """The length of an outage, as callers in another process see it.
 
-They read marks from stdin, and answer each with the Unix time, in nanoseconds, of the first acknowledgement of a
-request that was begun after it. So a late answer of a leader that is already dead never counts.
+They read marks from stdin, and reply to each with the Unix time, in nanoseconds, of the first acknowledgement of a
+request that was begun after it. So a late response from a leader that is already dead never counts.
 """
 
 from __future__ import annotations

@@ -48,7 +48,7 @@ class AcceptingService(MemoryService):
 
 
 def bare(ready: Connection) -> None:
-    """The smallest handler that reads a body and answers 202, with unmodified hypercorn."""
+    """The smallest handler that reads a body and responds with 202, with unmodified hypercorn."""
     app = QuartTrio("bare")
 
     @app.post("/job/<name>")
@@ -82,7 +82,7 @@ def api_only(ready: Connection) -> None:
 
 
 def measure(server: Callable[[Connection], None], path: str, body: bytes) -> float:
-    """Answered requests per second of this server, under load from this process."""
+    """Completed requests per second of this server, under load from this process."""
     context = multiprocessing.get_context("spawn")
     here, there = context.Pipe()
     process = context.Process(target=server, args=(there,), daemon=True)

@@ -38,7 +38,7 @@ class Queue:
         self.turn([CommandRequest(Token(0), Configure(declared), "bench")])
 
     def turn(self, inputs: Sequence[Input]) -> None:
-        """Call the machine with these inputs, and again with the answers of its disk."""
+        """Call the machine with these inputs, and again with the responses of its disk."""
         waiting = list(inputs)
         while waiting:
             outputs = self._machine.handle(waiting, Now(1_000_000, 1))

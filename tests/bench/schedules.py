@@ -1,6 +1,6 @@
 """Schedules on one node with the real disk: how late one fires, how long ten thousand take, and the cost of a check.
 
-Nobody waits for minutes: the node's clock is set to just before the next minute, again and again.
+To avoid waiting for minutes, the node's clock is repeatedly set to just before the next one.
 """
 
 from __future__ import annotations

@@ -65,7 +65,7 @@ class Member:
             self._process = None
 
     def get(self, path: str) -> tuple[int, Any]:
-        """Status and body of an answer. The status is 0 if there is none."""
+        """Status and body of a response. The status is 0 if there is none."""
         connection = http.client.HTTPConnection(HOST, self.http_port, timeout=2)
         try:
             connection.request("GET", path)
@@ -101,7 +101,7 @@ class Nodes:
         while not holds():
             if time.monotonic() > deadline:
                 text = self.all[0].directory.with_suffix(".log").read_text(errors="replace")[-2000:]
-                raise RuntimeError(f"three nodes: not {what} within {START_SECONDS:.0f} s; the first said:\n{text}")
+                raise RuntimeError(f"three nodes: not {what} within {START_SECONDS:.0f} s; log of the first:\n{text}")
             time.sleep(0.02)
 
 

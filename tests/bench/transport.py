@@ -2,7 +2,7 @@
 
     python tests/bench/transport.py      this table alone
 
-The other process runs this file too, and answers the messages that ask for it.
+The other process runs this file too, and replies to the messages that need a reply.
 """
 
 from __future__ import annotations
@@ -36,11 +36,11 @@ ROUND_TRIPS: Final = 20_000
 BURST: Final = 64
 BURSTS: Final = 4_000
 IN_FLIGHT: Final = 16
-"""The most unanswered bursts at a time."""
+"""The most bursts in flight at a time."""
 
 
 class Packet(msgspec.Struct, frozen=True, array_like=True):
-    """A message. The last one of a burst asks for an answer."""
+    """A message. The last one of a burst needs a reply."""
 
     to: NodeId
     payload: bytes
@@ -63,7 +63,7 @@ Delivery = Sequence[Packet | PeerConnected | PeerDisconnected]
 
 
 class Endpoint:
-    """One of the two processes. It answers messages that ask for it, and counts the answers that it gets."""
+    """One of the two processes. It replies where needed, and counts the replies that it gets."""
 
     def __init__(self, name: str, node: NodeId, other: NodeId, peer: PeerAddress, tls: TlsFiles | None) -> None:
         hello = Hello(PROTOCOL, "bench", name, node, False, False, 1, "1")
@@ -83,8 +83,8 @@ class Endpoint:
             elif isinstance(each, PeerDisconnected):
                 continue
             elif each.needs_reply:
-                self.transport.send([Packet(self._other, b"answer")])
-            elif each.payload == b"answer":
+                self.transport.send([Packet(self._other, b"reply")])
+            elif each.payload == b"reply":
                 self._count()
 
     def _count(self) -> None:
@@ -98,7 +98,7 @@ class Endpoint:
     async def exchange(self, messages: list[Packet], turns: int, in_flight: int) -> float:
         """Send these messages `turns` times, `in_flight` times at once. Returns how many seconds that took.
 
-        The last message asks for an answer.
+        The last message needs a reply.
         """
         self._replies, self._wanted, self._unsent = 0, turns, turns - in_flight
         self._messages, self._done = messages, trio.Event()

@@ -21,7 +21,7 @@ Exchange = Callable[[str, str, str | None, dict[str, str]], tuple[int, str, byte
 
 
 class ApiResponse(NamedTuple):
-    """A status and a body: an object, or text if the API answers with text."""
+    """A status and a body: an object, or text if the API responds with text."""
 
     status: int
     body: Any
@@ -40,14 +40,14 @@ class Api:
         return self.request("POST", path, given)
 
     def request(self, method: str, path: str, given: Mapping[str, object] | None = None) -> ApiResponse:
-        """The answer. A PATCH is a merge patch (RFC 7386)."""
+        """Send a request. A PATCH is a merge patch (RFC 7386)."""
         headers = {"Content-Type": MERGE_PATCH if method == "PATCH" else JSON}
         status, kind, body = self._exchange(method, path, None if given is None else json.dumps(given), headers)
         return ApiResponse(status, json.loads(body) if kind.startswith(JSON) else body.decode())
 
 
 def on_loopback(port: int, certificate: Path, user: str) -> Api:
-    """The server with this certificate, as this user. Calls raise OSError or HTTPException if there is no answer."""
+    """The server with this certificate, as this user. Calls raise OSError or HTTPException if there is no response."""
 
     def exchange(method: str, path: str, body: str | None, headers: dict[str, str]) -> tuple[int, str, bytes]:
         trust = ssl.create_default_context(cafile=certificate)

@@ -1,6 +1,6 @@
 """Compiles two programs for the tests, and caches them by the content of their sources.
 
-One is the control plane, with all foreign parts in a single binary (go/). The other is Helm's engine (helm/).
+One is the control plane, with all components in a single binary (go/). The other is Helm's engine (helm/).
 
     python -m tests.cluster.binary      compile what is missing (6 minutes on 2 cores), and print the paths
 

@@ -1,6 +1,6 @@
-"""A part of the control plane as a process that tests can kill and restart, on ports of its own.
+"""A component of the control plane as a process that tests can kill and restart, on ports of its own.
 
-Every part ends when its stdin closes. This process holds the other end, so the part ends with the test in any case.
+Every component ends when its stdin closes. This process holds the other end, so it ends with the test in any case.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ PORTS: Final = range(20_000, 32_000)
 
 
 class Component:
-    """A part, not started yet. Its output is appended to its log."""
+    """A component, not started yet. Its output is appended to its log."""
 
     def __init__(self, arguments: Sequence[str], log: Path) -> None:
         self.log = log
@@ -70,17 +70,17 @@ class Component:
         self._process = None
 
     def until(self, holds: Callable[[], bool], what: str) -> None:
-        """Return as soon as this holds. Raises RuntimeError if the part ends before, or if it takes too long."""
+        """Return as soon as this holds. Raises RuntimeError if the process ends before, or if it takes too long."""
         deadline = time.monotonic() + START_SECONDS
         while not holds():
             if not self.is_running or time.monotonic() > deadline:
                 text = self.log.read_text(errors="replace")[-2000:]
-                raise RuntimeError(f"{self.log.stem}: not {what} within {START_SECONDS:.0f} s; it said:\n{text}")
+                raise RuntimeError(f"{self.log.stem}: not {what} within {START_SECONDS:.0f} s; its log:\n{text}")
             time.sleep(0.05)
 
 
 def free_ports(count: int) -> list[int]:
-    """Loopback ports on which nobody listens."""
+    """Unused loopback ports."""
     return list(itertools.islice(filter(_is_free, random.sample(PORTS, len(PORTS))), count))
 
 

@@ -3,11 +3,11 @@
     with control_plane(directory) as plane:
         plane.api("admin").get("/api/v1/nodes")    "admin" may do everything, "outsider" nothing
         plane.kubeconfig("admin")                  the same as a kubeconfig file
-        plane.parts["kube-apiserver"].kill()       a fault
+        plane.components["kube-apiserver"].kill()  a fault
         plane.start("kube-apiserver")              repaired, with the same data
-    plane.audit()                                  what service accounts asked the API server for
+    plane.audit()                              the requests of service accounts
 
-It is ready after 4 s and takes 750 MB of memory. The log of a part is DIRECTORY/PART.log; the output of containers is
+It is ready after 4 s and takes 750 MB of memory. The log of a component is DIRECTORY/NAME.log; the output of containers is
 in DIRECTORY/pods-N/NAMESPACE/POD/CONTAINER.log. go/node.go describes how a node runs containers, and what an image is
 to it.
 """
@@ -63,7 +63,7 @@ class Layout(NamedTuple):
 
 
 class ControlPlane:
-    """The parts of a control plane by name, in the order in which they start."""
+    """The components of a control plane by name, in the order in which they start."""
 
     def __init__(self, layout: Layout) -> None:
         self.layout = layout
@@ -79,11 +79,11 @@ class ControlPlane:
         return on_loopback(self.layout.api_port, self.layout.certificate, user)
 
     def audit(self) -> list[Mapping[str, Any]]:
-        """The requests of service accounts with their answers, oldest first (audit.k8s.io/v1, Event)."""
+        """The requests of service accounts with their responses, oldest first (audit.k8s.io/v1, Event)."""
         return [json.loads(line) for line in self.layout.audit_log.read_text().splitlines()]
 
     def start(self, name: str) -> None:
-        """Start a part, and wait until it works.
+        """Start a component, and wait until it works.
 
         After the API server, the controllers are restarted too. By themselves they would retry ever less often, up to a
         minute apart (client-go's reflectors), and do nothing in the meantime.
@@ -103,12 +103,12 @@ class ControlPlane:
             component.until(lambda: self._responds(f"/api/v1/nodes/{name}", _is_ready), "registered")
 
     def end(self) -> None:
-        """End every part. The nodes come first, since they end their containers."""
+        """End every component. The nodes come first, since they end their containers."""
         for component in reversed(self.components.values()):
             component.end()
 
     def _responds(self, path: str, is_expected: Callable[[Any], bool]) -> bool:
-        """Whether the API server answers this request, and the answer is as it should be."""
+        """Whether the API server responds to this request with 200 and the expected body."""
         try:
             response = self.api("admin").get(path)
         except (OSError, http.client.HTTPException):
@@ -160,7 +160,7 @@ def kubeconfig(layout: Layout, user: str) -> Mapping[str, object]:
 
 
 def commands(layout: Layout) -> Mapping[str, list[str]]:
-    """The arguments of every part, by name."""
+    """The arguments of every component, by name."""
     administrator = ["--kubeconfig", str(layout.kubeconfig("admin"))]
     key = str(layout.directory / "sa.key")
     unlimited = ["--leader-elect=false", "--secure-port=0", "--kube-api-qps=500", "--kube-api-burst=1000"]

@@ -23,7 +23,7 @@ class Member(NamedTuple):
     endpoint: str
 
     def status(self) -> Mapping[str, Any] | None:
-        """Its status: header.member_id, leader, raftIndex, raftAppliedIndex. None if it does not answer."""
+        """Its status: header.member_id, leader, raftIndex, raftAppliedIndex. None if it does not respond."""
         request = urllib.request.Request(f"{self.endpoint}/v3/maintenance/status", data=b"{}", method="POST")
         try:
             with urllib.request.urlopen(request, timeout=2) as response:

@@ -1,4 +1,4 @@
-"""Ports, and the arguments of a control plane's parts. Nothing is started here."""
+"""Ports, and the arguments of a control plane's components. Nothing is started here."""
 
 from __future__ import annotations
 

@@ -177,7 +177,7 @@ def test_replaced_job_keeps_slot_until_gone(namespace: Namespace, tmp_path: Path
         running.signal(signal.SIGSTOP)  # or it may delete the new Job before that has a pod
         assert namespace.api.request("DELETE", f"{path}?propagationPolicy=Background").status == 200
         until(lambda: name not in namespace.jobs(), "it is gone")
-        # As `kubectl replace --force` makes it anew.
+        # As `kubectl replace --force` recreates it.
         metadata = {"name": name, "labels": written["metadata"]["labels"]}
         pod = written["spec"]["template"]
         for labels in (metadata["labels"], pod["metadata"]["labels"]):
@@ -223,11 +223,11 @@ def test_run_scales_up_its_dependency(namespace: Namespace, tmp_path: Path) -> N
     deployment = {"metadata": {"name": "db"}, "spec": {"replicas": 0, "selector": selector, "template": template}}
     with serving(namespace, tmp_path / "data", {"fibonacci": {**BATCH, "DependsOn": ["db"]}}) as running:
         run = running.trigger("fibonacci", "10")
-        until(lambda: why(running, "fibonacci", run) == ["'db' is not ready: it does not exist"], "it is told why")
+        until(lambda: why(running, "fibonacci", run) == ["'db' is not ready: it does not exist"], "the reason is shown")
         namespace.post("apps", "deployments", deployment)
         running.until_status("fibonacci", run, "Succeeded")
         path = namespace.path("apps", "deployments", "db")
-        until(lambda: namespace.api.get(path).body["spec"]["replicas"] == 0, "it is put to sleep again")
+        until(lambda: namespace.api.get(path).body["spec"]["replicas"] == 0, "it is scaled down again")
 
 
 def test_image_pull_failure_is_reported(namespace: Namespace, tmp_path: Path) -> None:
@@ -255,7 +255,7 @@ def test_backoff_reports_last_attempt_and_delay(namespace: Namespace, tmp_path: 
     with serving(namespace, tmp_path / "data", {"broken": broken}) as running:
         run = running.trigger("broken")
         text = "attempt 1: Error with exit code 3; retrying in 10 s"
-        until(lambda: why(running, "broken", run) == [text], "it is told", SECONDS)
+        until(lambda: why(running, "broken", run) == [text], "the reason is shown", SECONDS)
         running.until_status("broken", run, "Failed")
         pods = namespace.api.get(namespace.path("", "pods")).body["items"]
     [first, second] = sorted(pods, key=lambda pod: str(pod["metadata"]["creationTimestamp"]))

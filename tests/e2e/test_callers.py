@@ -1,4 +1,4 @@
-"""Who counts as internal, with real pods and tokens: callers from the addresses of pods ask a node with our rights."""
+"""Which callers are internal, with real pods and tokens. The node has the permissions of our manifests."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ for _ in range(200):
     time.sleep(0.05)
 print(status)
 """
-"""A pod that calls as soon as it starts may not be known yet, so it asks again."""
+"""A pod that calls as soon as it starts may not be known yet, so it retries."""
 
 
 class Cluster:
@@ -101,7 +101,7 @@ class Cluster:
         return str(response.body["status"]["token"])
 
     def until_status_from(self, address: str, status: int) -> None:
-        until(lambda: self.status_from(address) == status, f"{address} is answered {status}")
+        until(lambda: self.status_from(address) == status, f"{address} gets {status}")
 
 
 @pytest.fixture
@@ -181,7 +181,7 @@ def test_missing_review_permission_affects_only_tokens(cluster: Cluster) -> None
     assert cluster.status_with_token(first) == ALLOWED
     assert cluster.admin.request("DELETE", f"{path_of(binding)}/{TOKENS}").status == 200
     until(lambda: cluster.status_with_token(cluster.token()) == FORBIDDEN, "the right is gone")
-    until(lambda: cluster.status_with_token(first) == FORBIDDEN, "what was said before is forgotten")
+    until(lambda: cluster.status_with_token(first) == FORBIDDEN, "the cached review has expired")
     cluster.until_status_from(cluster.start("caller"), ALLOWED)
     assert cluster.status_from("127.0.0.1") == ALLOWED
     [message] = cluster.node.logged("cannot review tokens of callers")

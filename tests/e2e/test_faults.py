@@ -110,7 +110,7 @@ def test_restart_creates_job_of_committed_run(one: World) -> None:
 
 
 def _kill_between_create_and_record(service: World) -> tuple[str, str]:
-    """Kill the leader when a Job exists, but neither its answer nor a watch has told so. Returns the run and uid."""
+    """Kill the leader when a Job exists, but neither the response nor a watch has reported it. Returns the run and uid."""
     service.until_status("Succeeded", service.trigger("quick"))  # so it watches
     leader = service.leader()
     service.proxy.silence_watches()
@@ -182,7 +182,7 @@ def test_short_ttl_loses_no_outcome_in_outage(one: World) -> None:
     until(has_ended, "its Job has ended", SECONDS)
     after(3)
     one.start("node-0")
-    until(lambda: one.is_cleaned_up(run), "it lives no longer than it may, once its outcome is known", SECONDS)
+    until(lambda: one.is_cleaned_up(run), "the Job expires once its outcome is known", SECONDS)
     assert ("RunSucceeded", run) in one.log()
 
 
@@ -206,7 +206,7 @@ def test_next_leader_adopts_created_job(three: World) -> None:
 
 def test_late_release_after_delete_starts_nothing(three: World) -> None:
     run, held = _trigger_and_hold(three, "long", "PATCH", RELEASE)
-    # Nobody else may release it before it is deleted.
+    # The next leader must not release it before it is deleted.
     three.proxy.rule(Refuse(500, 1 << 30), "PATCH", "/jobs", RELEASE)
     three.kill(three.leader())
     three.leader()
@@ -344,7 +344,7 @@ def test_externally_suspended_job_stays_suspended(one: World) -> None:
     run = one.trigger("long")
     one.until_status("Running", run)
     assert one.admin.request("PATCH", one.job_path(run), {"spec": {"suspend": True}}).status == 200
-    until(lambda: "suspended from outside" in one.why(run), "it says why it waits", SECONDS)
+    until(lambda: "suspended from outside" in one.why(run), "the wait reason is shown", SECONDS)
     one.kill("node-0")
     one.start("node-0")
     other = one.trigger("quick")
@@ -365,7 +365,7 @@ def test_modified_job_is_still_released(one: World) -> None:
 def test_job_suspended_by_policy_is_reported(one: World) -> None:
     with _policy(one, "suspend", True):
         run = one.trigger("quick")
-        until(lambda: "suspended from outside" in one.why(run), "it says why it waits", SECONDS)
+        until(lambda: "suspended from outside" in one.why(run), "the wait reason is shown", SECONDS)
 
 
 def test_suspension_during_downtime_is_noticed(one: World) -> None:
@@ -422,7 +422,7 @@ def test_job_quota_delays_run(one: World) -> None:
     until(lambda: "used" in one.admin.get(f"{quotas}/none").body.get("status", {}), "it is counted")
     creations = one.proxy.rule(Rule(times=3), "POST", "/jobs")
     run = one.trigger("quick")
-    until(lambda: "exceeded quota" in one.why(run), "it says why it waits", SECONDS)
+    until(lambda: "exceeded quota" in one.why(run), "the wait reason is shown", SECONDS)
     until(lambda: len(creations.matched_at) == 3, "it is tried again", SECONDS)
     first, second, third = creations.matched_at
     assert second - first >= 1
@@ -437,7 +437,7 @@ def test_pod_quota_is_reported(one: World) -> None:
     assert one.admin.post(quotas, quota).status == 201
     until(lambda: "used" in one.admin.get(f"{quotas}/no-pods").body.get("status", {}), "it is counted")
     run = one.trigger("quick")
-    until(lambda: "exceeded quota: no-pods" in one.why(run), "it says why it waits", SECONDS)
+    until(lambda: "exceeded quota: no-pods" in one.why(run), "the wait reason is shown", SECONDS)
     assert one.status(run) == "Pending"
     assert one.admin.request("DELETE", f"{quotas}/no-pods").status == 200
     one.until_status("Succeeded", run)
@@ -453,7 +453,7 @@ def test_namespace_deletion_fails_active_runs_only(one: World) -> None:
     assert one.admin.request("DELETE", path).status == 200
     one.until_status("Failed", run)
     waiting = one.trigger("quick")
-    until(lambda: "being terminated" in one.why(waiting), "it says why it waits", SECONDS)
+    until(lambda: "being terminated" in one.why(waiting), "the wait reason is shown", SECONDS)
     assert one.admin.request("PATCH", f"{path}/configmaps/kept", {"metadata": {"finalizers": []}}).status == 200
     until(lambda: one.admin.get(path).status == 404, "the namespace is gone", SECONDS)
     assert one.admin.post("/api/v1/namespaces", {"metadata": {"name": one.namespace}}).status == 201

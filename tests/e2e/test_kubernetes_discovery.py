@@ -1,4 +1,4 @@
-"""The surroundings on a real API server: CronJobs are created, changed, broken and deleted, and services scale."""
+"""Discovery on a real API server: CronJobs are created, changed, broken and deleted, and services scale."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ SECONDS: Final = 60.0
 
 
 class World:
-    """A namespace, an observer of its surroundings, and an administrator."""
+    """A namespace, a discovery watch on it, and an administrator."""
 
     def __init__(self, admin: Api, name: str, discovery: KubernetesDiscovery) -> None:
         self.admin = admin
@@ -52,7 +52,7 @@ class World:
             async for event in self._events:
                 if holds(event):
                     return event
-        raise AssertionError("sights have no end")
+        raise AssertionError("the watch must not end")
 
     async def definition(self, holds: Callable[[FoundDefinition], bool]) -> FoundDefinition:
         """The next definition for which this holds."""

@@ -281,7 +281,7 @@ async def test_repeated_crashes_fail_job(world: World) -> None:
 
 
 async def test_mount_failure_is_reported(world: World) -> None:
-    template = {"spec": {"schedulerName": "nobody"}}  # what a node says of it is said here
+    template = {"spec": {"schedulerName": "nobody"}}  # the test reports the pod's status in place of a kubelet
     job = await world.start(shell("true", pod_template=msgspec.json.encode(template)))
     pods, api = f"/api/v1/namespaces/{world.namespace}/pods", world.plane.api("admin")
     await trio.to_thread.run_sync(until, lambda: api.get(pods).body["items"] != [], "it has a pod")
@@ -296,7 +296,7 @@ async def test_mount_failure_is_reported(world: World) -> None:
 
 
 async def test_blocking_containers_are_named(world: World) -> None:
-    template = {"spec": {"schedulerName": "nobody"}}  # what a node says of it is said here
+    template = {"spec": {"schedulerName": "nobody"}}  # the test reports the pod's status in place of a kubelet
     job = await world.start(shell("true", pod_template=msgspec.json.encode(template)))
     pods, api = f"/api/v1/namespaces/{world.namespace}/pods", world.plane.api("admin")
     await trio.to_thread.run_sync(until, lambda: api.get(pods).body["items"] != [], "it has a pod")

@@ -137,7 +137,7 @@ def test_lost_write_permission_is_reported_and_recovers(
         until(lambda: not may(admin, verb), "the right is gone")
         runs = [node.client.request("POST", "/job/fibonacci", {"DependsOn": []}).body["Id"] for _ in range(3)]
         text = f'cannot {verb} resource "jobs"'
-        until(lambda: any(text in each for each in problems(node)), "the service says what may not be done")
+        until(lambda: any(text in each for each in problems(node)), "the missing permission is listed")
         assert any(text in each["Detail"] for each in node.row("fibonacci", runs[0])["Why"])
         assert admin.request("PATCH", path, {"rules": role["rules"]}).status == 200
         for run in runs:
@@ -161,7 +161,7 @@ def test_lost_watch_permission_is_reported_and_recovers(
         assert admin.request("PATCH", path, {"rules": []}).status == 200
         plane.components["kube-apiserver"].kill()  # watches that were allowed would continue otherwise
         plane.start("kube-apiserver")
-        until(lambda: "cannot list resource" in str(problems(node)), "it is told why")
+        until(lambda: "cannot list resource" in str(problems(node)), "the missing permission is listed")
         may_end.touch()
         jobs = f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs"
         until(lambda: all(job["status"].get("succeeded") for job in admin.get(jobs).body["items"]), "they end unseen")
@@ -210,7 +210,7 @@ def may(admin: Api, verb: str) -> bool:
 
 
 def leader_of(nodes: list[Node]) -> Node:
-    """The leader, as the nodes say."""
+    """The leader, according to the first node."""
     name = nodes[0].client.request("GET", "/cluster").body["Leader"]
     return nodes[int(name.removeprefix("slimfaas-"))]
 
@@ -221,7 +221,7 @@ def claimed(*names: str) -> list[Mapping[str, Any]]:
 
 
 def add_a_dependency_of_the_other_kind(admin: Api) -> None:
-    """Create a StatefulSet that is asleep."""
+    """Create a StatefulSet with no replicas."""
     template = {
         "metadata": {"labels": {"app": "database"}, "annotations": {"SlimFaas/Function": "true"}},
         "spec": {"containers": [{"name": "main", "image": "axaguildev/fibonacci:latest"}]},

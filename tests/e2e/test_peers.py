@@ -1,4 +1,4 @@
-"""A pod learns its peers from a real API server, if its service account is allowed to ask."""
+"""A pod learns its peers from a real API server, if its service account may read the StatefulSet."""
 
 from __future__ import annotations
 
@@ -158,7 +158,7 @@ def test_startup_waits_for_api_server(plane: ControlPlane, namespace: Namespace,
     namespace.grant_role()
     plane.components["kube-apiserver"].kill()
     with pod("slimjobs-0", tmp_path / "data", namespace.files, namespace.environment) as node:
-        until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "it has asked")
+        until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "the first lookup has failed")
         plane.start("kube-apiserver")
         assert [row["Name"] for row in node.client.request("GET", "/cluster").body["Members"]] == ["slimjobs-0"]
         assert node.stop() == 0
@@ -167,7 +167,7 @@ def test_startup_waits_for_api_server(plane: ControlPlane, namespace: Namespace,
 def test_pod_without_permission_never_starts_alone(namespace: Namespace, tmp_path: Path) -> None:
     namespace.create(3)
     with pod("slimjobs-0", tmp_path / "data", namespace.files, namespace.environment) as node:
-        until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "it has asked")
+        until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "the first lookup has failed")
         node.signal(signal.SIGTERM)
         assert node.exit_code(20) == 0
     assert not (tmp_path / "data").exists()

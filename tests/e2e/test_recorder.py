@@ -1,4 +1,4 @@
-"""The recorder's checks find violations: each promise is broken in a history that is written by hand."""
+"""The recorder's checks find violations: each invariant is violated in a history that is written by hand."""
 
 from __future__ import annotations
 
@@ -57,13 +57,13 @@ def test_exceeded_cap_is_detected() -> None:
 def test_foreign_job_may_change_only_status() -> None:
     others = job(1, "a", "x", suspend=True, cluster="others")
     check(others, job(2, "a", "x", suspend=True, cluster="others", status={"conditions": []}))
-    with pytest.raises(AssertionError, match="somebody else was changed"):
+    with pytest.raises(AssertionError, match="foreign Job was changed"):
         check(others, job(2, "a", "x", suspend=False, cluster="others"))
 
 
 def test_deleted_foreign_job_is_detected() -> None:
     others = job(1, "a", "x", suspend=True, cluster="others")
-    with pytest.raises(AssertionError, match="somebody else was deleted"):
+    with pytest.raises(AssertionError, match="foreign Job was deleted"):
         check(others, others._replace(revision=2, change="DELETED"))
 
 

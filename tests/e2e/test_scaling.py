@@ -19,7 +19,7 @@ from tests.e2e.support.manifests import NAMESPACE, Manifest, one, path_of
 from tests.e2e.support.node_pods import as_mounted, container_environment, pod_by_name
 
 MAX_LATENCY_SECONDS: Final = 2.5
-"""An answer takes no longer than after the death of a leader."""
+"""A response takes no longer than after the death of a leader."""
 
 
 class Pods:
@@ -62,7 +62,7 @@ def pods(plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path) 
 
 @contextmanager
 def continuous_triggers(node: Node) -> Iterator[list[float]]:
-    """Trigger one run after the other during the block. Yields how many seconds each answer took."""
+    """Trigger one run after the other during the block. Yields how many seconds each response took."""
     taken: list[float] = []
     enough = Event()
 

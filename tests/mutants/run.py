@@ -98,7 +98,7 @@ def results(mutants: Sequence[Mutant], trees: Sequence[Tree], seeds: int) -> Ite
 
 
 def find_stale(mutants: Sequence[Mutant], source: Path) -> list[MutantResult]:
-    """A verdict for each mutant that no longer fits the code or the tests."""
+    """A result for each mutant that no longer fits the code or the tests."""
     tests = collect(source, (finder for mutant in mutants for finder in mutant.finders))
     return [
         MutantResult(mutant.name, "", 0.0, f"stale: {reason}")
@@ -160,7 +160,7 @@ def main(arguments: Sequence[str], table: Sequence[Mutant] = MUTANTS, source: Pa
     parser.add_argument(
         "--jobs", type=int, default=DEFAULT_JOBS, choices=range(1, DEFAULT_JOBS + 1), help="how many at once"
     )
-    parser.add_argument("--seeds", type=int, default=0, help="let so many seeds of the simulator look, and no tests")
+    parser.add_argument("--seeds", type=int, default=0, help="run this many seeds of the simulator instead of tests")
     options = parser.parse_args(arguments)
     mutants = chosen(options.names, table)
     began = time.monotonic()

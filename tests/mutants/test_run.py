@@ -96,7 +96,7 @@ def test_run_fails_for_a_survivor(project, capsys):
 @pytest.mark.slow
 def test_run_fails_for_a_stale_mutant_and_still_tries_the_others(project, capsys):
     assert main(["--json"], [FOUND, STALE], project) == 1
-    assert [(each["name"], each["found_by"], each["trouble"]) for each in json.loads(capsys.readouterr().out)] == [
+    assert [(each["name"], each["found_by"], each["error"]) for each in json.loads(capsys.readouterr().out)] == [
         ("stale", "", "stale: its text occurs 0 times in core/quorum.py, not once"),
         ("found", f"tests/{FINDER}[4]", ""),
     ]

@@ -26,7 +26,7 @@ def check_bounds(machine: Machine, checked: CheckCounter) -> None:
     limit = MAX_IDLE_SIZE + len(state.finished) + len(state.active) + len(state.queued) + len(state.deleted)
     for name, size in sizes(machine):
         checked.count(Invariant.BOUNDS)
-        assert size <= limit, f"{name} holds {size} at rest, more than {limit}"
+        assert size <= limit, f"{name} holds {size} when idle, more than {limit}"
 
 
 def sizes(machine: Machine) -> Iterator[tuple[str, int]]:

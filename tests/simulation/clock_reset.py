@@ -76,7 +76,7 @@ class ClockOperator:
             world.call(self._random.choice(world.live).name, ResetClock())
 
     def read(self, record: Record) -> None:
-        """Check a committed record, before it is applied to the chronicle's state."""
+        """Check a committed record, before it is applied to the checker's state."""
         consistency = self._simulation.world.consistency
         for event in record.events:
             if isinstance(event, ClockReset):

@@ -78,7 +78,7 @@ class CronJobs:
                 case DefinitionDeclared(_, name, Source.ANNOTATION, declared):
                     self._checked.count(Invariant.DECLARED)
                     ever = [each.definition for each in self._ever.get(name, ())]
-                    assert declared in ever, f"nobody has ever declared {declared} as {name}"
+                    assert declared in ever, f"no CronJob has declared {declared} as {name}"
                 case DefinitionRemoved(name):
                     self._checked.count(Invariant.DECLARED)
                     assert name in self._ever, f"{name} is removed, which no CronJob has ever declared"
@@ -94,5 +94,5 @@ class CronJobs:
         pending += [f"{name} is in force, and no CronJob declares it" for name in found.keys() - declared.keys()]
         expected_problems = {name: each.problems for name, each in declared.items() if each.problems}
         if dict(state.refused) != expected_problems:
-            pending.append(f"told of {sorted(state.refused)} instead of {sorted(expected_problems)}")
+            pending.append(f"problems are reported for {sorted(state.refused)} instead of {sorted(expected_problems)}")
         return pending

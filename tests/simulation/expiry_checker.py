@@ -1,4 +1,4 @@
-"""Ended runs as anybody may look them up: each for as long as its job says, unless newer ones need the room."""
+"""Checks that each ended run stays listed until its TTL ends, unless newer runs displace it."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from tests.core.machine.support.world import KEPT
 
 TIMES_TO_LIVE: Final = (KEPT, KEPT, 0, 20, 60)
 SHOWN_MS: Final = 10_000
-"""However short its time is, a run is shown for so long."""
+"""The minimum time for which an ended run is listed, whatever its TTL."""
 
 
 class ExpiryChecker:
-    """`limit` are kept of a job. The runs of each stand in the order in which they ended, with the time until when.
+    """At most `limit` ended runs are kept per job, in the order in which they ended, each with its expiry time.
 
     `is_space_short`: the volumes are small, so the oldest may also leave to free disk space.
     """
@@ -32,7 +32,7 @@ class ExpiryChecker:
         self._kept: dict[str, dict[RunId, int]] = {}
 
     def read(self, record: Record) -> None:
-        """Judge who leaves."""
+        """Track ended runs, and check each expiry in the record."""
         for event in record.events:
             match event:
                 case DefinitionDeclared(number, name, _, definition):
@@ -64,5 +64,5 @@ class ExpiryChecker:
         return self._kept.setdefault(self._versions[self._accepted[run]][0], {})
 
     def overdue(self, at: int) -> Iterator[RunId]:
-        """Those that should have left before this time."""
+        """The runs that should have expired before this time."""
         return (run for row in self._kept.values() for run, until in row.items() if until < at)

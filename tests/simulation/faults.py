@@ -1,7 +1,7 @@
 """All faults of the simulation, one row each: its name, its rate relative to the others, and its kind of disk.
 
 To add one, write a function that does it to a `Simulation` and lets it end with `simulation.later`, and add a row. A
-fault that finds nothing to harm says nothing, and is not counted.
+fault that has nothing to act on records no line, and is not counted.
 """
 
 from __future__ import annotations
@@ -56,14 +56,14 @@ class Fault(msgspec.Struct, frozen=True):
     prepare: Callable[[Simulation, Random], None] | None = None
 
 
-# Network ------------------------------------------------------------------------------------------------------------
+# Network --------------------------------------------------------------------------------------------------------------
 
 
 def degrade_network(simulation: Simulation, **conditions: object) -> None:
     """Change the network's `conditions` for a while."""
     network = simulation.world.network
     network.conditions = msgspec.structs.replace(network.conditions, **conditions)
-    simulation.world.record_line("weather:", network.conditions)
+    simulation.world.record_line("network conditions:", network.conditions)
     healthy = {name: getattr(HEALTHY, name) for name in conditions}
     simulation.later((500, 20_000), partial(restore_network, simulation, healthy))
 
@@ -110,7 +110,7 @@ def partition(simulation: Simulation) -> None:
         simulation.later((100, 20_000), simulation.world.network.heal)
 
 
-# Processes and clocks -----------------------------------------------------------------------------------------------
+# Processes and clocks -------------------------------------------------------------------------------------------------
 
 
 def crash_all(simulation: Simulation) -> None:
@@ -179,7 +179,7 @@ def put_clocks_ahead(simulation: Simulation) -> None:
     simulation.clock_operator.jump()
 
 
-# Disks --------------------------------------------------------------------------------------------------------------
+# Disks ----------------------------------------------------------------------------------------------------------------
 
 
 def roll_back(simulation: Simulation) -> None:
@@ -240,14 +240,14 @@ def misdirect(simulation: Simulation) -> None:
     simulation.later((10, 3000), partial(simulation.boot, host.name))
 
 
-# Requests to the orchestrator ---------------------------------------------------------------------------------------
+# Requests to the orchestrator -----------------------------------------------------------------------------------------
 
 
 def refuse(simulation: Simulation, *refusals: Outcome) -> None:
     """Give these outcomes to a share of the requests for a while."""
     world = simulation.world
     world.effects_refused, world.refusals = simulation.random.choice([0.1, 0.5, 1.0]), refusals
-    world.record_line("the orchestrator answers", *refusals, "to", world.effects_refused)
+    world.record_line("the orchestrator responds", *refusals, "to", world.effects_refused)
     simulation.later((1000, 30_000), partial(setattr, world, "effects_refused", 0.0))
 
 
@@ -269,7 +269,7 @@ def reject(simulation: Simulation) -> None:
 
 
 def api_down(simulation: Simulation) -> None:
-    """No request is answered, and no watch reports anything."""
+    """Every request fails, and no watch reports anything."""
     world = simulation.world
     refuse(simulation, Unavailable("nothing"))
     world.effects_refused = 1.0
@@ -294,9 +294,9 @@ def api_slow(simulation: Simulation) -> None:
 
 
 def lose_responses(simulation: Simulation) -> None:
-    """Requests are carried out, but their answers are lost."""
+    """Requests are carried out, but their responses are lost."""
     simulation.world.effects_lost = simulation.random.choice([0.2, 1.0])
-    simulation.world.record_line("answers of the orchestrator are lost:", simulation.world.effects_lost)
+    simulation.world.record_line("responses of the orchestrator are lost:", simulation.world.effects_lost)
     simulation.later((500, 20_000), partial(setattr, simulation.world, "effects_lost", 0.0))
 
 
@@ -307,7 +307,7 @@ def delay_requests(simulation: Simulation) -> None:
 
 
 def hold_requests(simulation: Simulation) -> None:
-    """Requests arrive minutes later and in any order, whoever leads by then and whatever was deleted meanwhile."""
+    """Requests arrive minutes later and in any order, possibly after a change of leader or a deletion."""
     world = simulation.world
     world.holds = simulation.random.choice([0.1, 0.5])
     world.record_line("requests are held back:", world.holds)
@@ -315,7 +315,7 @@ def hold_requests(simulation: Simulation) -> None:
     simulation.later((10_000, 200_000), world.release_held)
 
 
-# Watches and objects ------------------------------------------------------------------------------------------------
+# Watches and objects --------------------------------------------------------------------------------------------------
 
 
 def end_watch(simulation: Simulation) -> None:
@@ -415,7 +415,7 @@ def stop_failing_pods(simulation: Simulation) -> None:
     simulation.server.retries = simulation.server.lost_pods = simulation.server.image_failures = 0.0
 
 
-# Services, configuration and callers --------------------------------------------------------------------------------
+# Services, configuration and callers ----------------------------------------------------------------------------------
 
 
 def flap(simulation: Simulation) -> None:
@@ -441,7 +441,7 @@ def restore_service(simulation: Simulation, name: str) -> None:
 
 
 def remove_service(simulation: Simulation) -> None:
-    """Somebody removes a service that runs depend on, and creates it again later."""
+    """Remove a service that runs depend on, and create it again later."""
     services, name = simulation.world.discovery, simulation.random.choice(DEPENDENCIES)
     if name in services.services:
         simulation.world.record_line(name, "is removed")
@@ -451,7 +451,7 @@ def remove_service(simulation: Simulation) -> None:
 
 
 def scale_by_hand(simulation: Simulation) -> None:
-    """An autoscaler or a person scales the service that the cluster puts to sleep and wakes."""
+    """An autoscaler or a person scales the service that the cluster scales too."""
     services, name = simulation.world.discovery, DEPENDENCIES[1]
     if name in services.services:
         replicas = simulation.random.randint(0, 3)
@@ -461,7 +461,7 @@ def scale_by_hand(simulation: Simulation) -> None:
 
 
 def change_cron_job(simulation: Simulation) -> None:
-    """Somebody applies, changes, breaks or removes an annotated CronJob."""
+    """Apply, change, break or remove an annotated CronJob."""
     random, cron_jobs = simulation.random, simulation.cron_jobs
     name, roll = random.choice(CRON_JOBS), random.random()
     if roll < 0.2:
@@ -482,7 +482,7 @@ def fail_cron_job_watch(simulation: Simulation) -> None:
     """A node's watch on CronJobs fails, or it loses the right to see them for a moment."""
     name = simulation.random.choice(simulation.names)
     if name in simulation.world.discovery.events:
-        simulation.world.record_line(name, "loses sight of CronJobs")
+        simulation.world.record_line(name, "loses its watch on CronJobs")
         simulation.world.discovery.fail_cron_job_watch(name)
         simulation.world.discovery_changed()
 
@@ -491,7 +491,7 @@ def fail_service_watch(simulation: Simulation) -> None:
     """A node's watch on services fails."""
     name = simulation.random.choice(simulation.names)
     if name in simulation.world.discovery.events:
-        simulation.world.record_line(name, "loses sight of services")
+        simulation.world.record_line(name, "loses its watch on services")
         simulation.world.discovery.fail_watches(name)
         simulation.world.discovery_changed()
 
@@ -556,7 +556,7 @@ TABLE: Final = (
     Fault("clock-drift", drift, 1),
     Fault("clock-ahead", put_clocks_ahead, 1),
     Fault("lose-messages", lose_messages, 2),
-    Fault("double-messages", duplicate_messages, 1),
+    Fault("duplicate-messages", duplicate_messages, 1),
     Fault("delay-messages", delay_messages, 2),
     Fault("reorder-messages", reorder_messages, 1),
     Fault("cut", chaos.cut, 2),
@@ -572,7 +572,7 @@ TABLE: Final = (
     Fault("no-space", disk_chaos.full_disk, 2, Disks.STORED),
     Fault("small-disk", small_disk, 4, Disks.STORED),
     Fault("old-copy", roll_back, 1),
-    Fault("rot", disk_chaos.corrupt_byte, 2, Disks.STORED),
+    Fault("corrupt-byte", disk_chaos.corrupt_byte, 2, Disks.STORED),
     Fault("misdirected-write", misdirect, 2, Disks.STORED),
     Fault("api-down", api_down, 2),
     Fault("api-slow", api_slow, 2),
@@ -580,7 +580,7 @@ TABLE: Final = (
     Fault("api-429", throttle, 1),
     Fault("api-500", server_errors, 1),
     Fault("api-422", reject, 0.5),
-    Fault("lost-answers", lose_responses, 2),
+    Fault("lost-responses", lose_responses, 2),
     Fault("late-requests", delay_requests, 2),
     Fault("held-requests", hold_requests, 3),
     Fault("watch-ends", end_watch, 2),
@@ -595,11 +595,11 @@ TABLE: Final = (
     Fault("dependency-flaps", flap, 2),
     Fault("dependency-removed", remove_service, 0.5),
     Fault("dependency-scaled-by-hand", scale_by_hand, 1),
-    Fault("sight-of-services-lost", fail_service_watch, 1),
+    Fault("service-watch-fails", fail_service_watch, 1),
     Fault("cron-jobs-change", change_cron_job, 2),
-    Fault("sight-of-cron-jobs-lost", fail_cron_job_watch, 1),
+    Fault("cron-job-watch-fails", fail_cron_job_watch, 1),
     Fault("reload", reload, 1),
-    Fault("configuration-spoiled", break_configuration, 0.5),
+    Fault("configuration-broken", break_configuration, 0.5),
     Fault("repeated-calls", repeat_calls, 3),
     Fault("abandoned-calls", abandon_calls, 2),
     Fault("storm", storm, 1),

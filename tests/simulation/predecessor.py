@@ -56,7 +56,7 @@ def _now_ms(simulation: Simulation) -> int:
 
 
 def unsettled_foreign_jobs(simulation: Simulation) -> list[str]:
-    """What is still missing at rest: TTLs of long-finished Jobs, and a true report in the log."""
+    """What is still missing after the faults: TTLs of long-finished Jobs, and a true report in the log."""
     server, state = simulation.server, simulation.world.consistency.state
     server.checked.count(Invariant.PREDECESSOR)
     jobs = [job for job in server.objects.values() if job.uid in server.foreign]

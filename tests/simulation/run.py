@@ -1,4 +1,4 @@
-"""`make sim`: runs seeds until one fails, reduces that one and prints its story, then a table of what was run.
+"""`make sim`: runs seeds until one fails, reduces that one and prints its timeline, then a table of what was run.
 
     python -m tests.simulation.run --seeds 100 --first 1 [--seconds 600] [--faults crash,cut] [--calls 40] [--json]
 
@@ -75,10 +75,10 @@ def parser(tier: Tier) -> argparse.ArgumentParser:
     known.add_argument("--seeds", type=int, default=100, help="how many (default: %(default)s)")
     known.add_argument("--first", type=int, default=0, help="the first seed (default: %(default)s)")
     known.add_argument("--seconds", type=int, default=tier.seconds, help="simulated seconds with faults")
-    known.add_argument("--faults", type=fault_names, help="only these of what the seed draws, with commas between them")
-    known.add_argument("--calls", type=int, help="how many callers come (default: they do not end)")
+    known.add_argument("--faults", type=fault_names, help="inject only these faults (comma-separated)")
+    known.add_argument("--calls", type=int, help="number of requests (default: unlimited)")
     known.add_argument("--processes", type=int, default=PROCESSES, help="run so many at once (default: %(default)s)")
-    known.add_argument("--minimise-seconds", type=float, default=60.0, help="how long a failure is made smaller")
+    known.add_argument("--minimise-seconds", type=float, default=60.0, help="time limit for minimising a failure")
     known.add_argument("--json", action="store_true", help="the summary as JSON, with every seed's trace")
     return known
 
@@ -124,7 +124,7 @@ class Summary:
         self._began = monotonic()
         self._next_progress_at = 0.0
         self._simulated_seconds = self._cpu_seconds = 0.0
-        self._counts: dict[str, Counter[str]] = {"world": Counter(), "fault": Counter(), "harm": Counter()}
+        self._counts: dict[str, Counter[str]] = {"world": Counter(), "fault": Counter(), "effect": Counter()}
         self._counts["invariant"] = Counter()
 
     def add(self, result: ScenarioResult) -> None:
@@ -135,7 +135,7 @@ class Summary:
             {f"{result.nodes} nodes": 1, "log entries": result.entries, "callers": result.calls}
         )
         self._counts["fault"].update(result.faults)
-        self._counts["harm"].update(result.fault_counts)
+        self._counts["effect"].update(result.fault_counts)
         self._counts["invariant"].update(result.checks)
         if result.failure:
             self.failed.append(result.scenario.command)
@@ -167,7 +167,7 @@ class Summary:
     def _lines(self) -> Iterator[str]:
         yield f"{'seeds':<12}{len(self.traces)}, {len(self.failed)} failed"
         yield f"{'simulated':<12}{self._simulated_seconds / 3600:.1f} hours"
-        yield f"{'took':<12}{monotonic() - self._began:.0f} s, {self._cpu_seconds:.0f} s of a processor"
+        yield f"{'took':<12}{monotonic() - self._began:.0f} s, {self._cpu_seconds:.0f} s of CPU time"
         for kind, counts in self._counts.items():
             for name, count in sorted(counts.items()):
                 yield f"{kind:<12}{count:>12,}  {name}"
@@ -180,13 +180,13 @@ def print_progress(text: str, end: str = "\n") -> None:
 
 
 def report_failure(result: ScenarioResult, minimise_seconds: float, play: Callable[[Scenario], ScenarioResult]) -> None:
-    """Report a failure, reduce it while there is time, and print its story and the commands that repeat it."""
+    """Report a failure, reduce it while there is time, and print its timeline and the commands that repeat it."""
     print_progress(f"\nseed {result.scenario.seed} fails: {result.failure}")
     print_progress(f"to repeat it: {result.scenario.command}")
     smaller = minimised(result, minimise_seconds, play)
-    print_progress(f"\nthe story ({smaller.failure}):")
+    print_progress(f"\ntimeline ({smaller.failure}):")
     print_progress("\n".join(smaller.event_lines[-REPORTED_LINES:]))
-    print_progress(f"\nmade smaller, to repeat it: {smaller.scenario.command}")
+    print_progress(f"\nminimised, to repeat it: {smaller.scenario.command}")
 
 
 def command(tier: Tier = MACHINES) -> NoReturn:

@@ -1,4 +1,4 @@
-"""The orchestrator of the simulation, with the trouble that a real one makes.
+"""The orchestrator of the simulation, with the faults of a real one.
 
 It keeps the rules of `SharedOrchestrator`. But other clusters take names, pods fail, hang and are lost, and a watch may
 skip versions of an object.
@@ -57,7 +57,7 @@ class FaultyOrchestrator(SharedOrchestrator):
         self.left_behind: dict[str, str] = {}
         self._random = random
 
-    # Objects from before a lost log ---------------------------------------------------------------------------------
+    # Objects from before a lost log -----------------------------------------------------------------------------------
 
     def perform(self, effect: Effect) -> Outcome:
         """Of these objects, only a long-finished one of the predecessor may be changed, and only its TTL."""
@@ -85,7 +85,7 @@ class FaultyOrchestrator(SharedOrchestrator):
         """Let an object of another cluster succeed."""
         self._change(msgspec.structs.replace(self.objects[name], phase=Phase.SUCCEEDED, ended_at_ms=at_ms))
 
-    # Progress of objects --------------------------------------------------------------------------------------------
+    # Progress of objects ----------------------------------------------------------------------------------------------
 
     def moving(self) -> list[str]:
         """The names of the objects that will change by themselves."""
@@ -110,7 +110,7 @@ class FaultyOrchestrator(SharedOrchestrator):
             self._change(msgspec.structs.replace(job, phase=phase, attempts=attempts, reason=reason))
 
     def end_faults(self) -> None:
-        """End all trouble with pods and watches."""
+        """End all faults of pods and watches."""
         self.hanging.clear()
         self.silent.clear()
         self.retries = self.lost_pods = self.image_failures = 0.0
@@ -120,15 +120,15 @@ class FaultyOrchestrator(SharedOrchestrator):
         for job in self.objects.values():
             if is_active(job) and job.name not in self.left_behind:
                 self.checked.count(Invariant.CAP)
-                assert self.holds_slot(job.run), f"{job.name} is under way, and the log gives it no slot"
+                assert self.holds_slot(job.run), f"{job.name} is active, but the log gives it no slot"
 
     def _queue_of(self, requested: Job) -> str:
         return self.queue_of(requested.run)
 
-    # Interventions --------------------------------------------------------------------------------------------------
+    # Interventions ----------------------------------------------------------------------------------------------------
 
     def delete_by_hand(self, name: str) -> None:
-        """Somebody deletes an object. It disappears once what runs for it has ended."""
+        """Delete an object from outside. It disappears once its pods have ended."""
         self._change(msgspec.structs.replace(self.objects[name], ending=True))
 
     def take_name(self, name: str, run: RunId) -> bool:
@@ -149,11 +149,11 @@ class FaultyOrchestrator(SharedOrchestrator):
         return self.objects[name].uid in self.foreign
 
     def vanish(self, name: str) -> None:
-        """An object disappears: at the end of its deletion, when its TTL is over, or by somebody's hand."""
+        """An object disappears: at the end of its deletion, when its TTL is over, or by hand."""
         self.hanging.discard(name)
         super().vanish(name)
 
-    # Watching -------------------------------------------------------------------------------------------------------
+    # Watching ---------------------------------------------------------------------------------------------------------
 
     def skip(self, node: str) -> int:
         """Let a node's watch skip to the latest version of each object. Returns how many changes it missed."""

@@ -151,7 +151,7 @@ class Simulation(Chaos):
             self._wait_until_settled()
         self._check()
 
-    # Callers --------------------------------------------------------------------------------------------------------
+    # Callers ----------------------------------------------------------------------------------------------------------
 
     def _call(self, name: str) -> None:
         if self.scenario.calls is None or self.calls < self.scenario.calls:
@@ -211,7 +211,7 @@ class Simulation(Chaos):
         foreign = self.server.foreign
         return [name for name, job in self.server.objects.items() if job.uid not in foreign and not job.ending]
 
-    # Faults ---------------------------------------------------------------------------------------------------------
+    # Faults -----------------------------------------------------------------------------------------------------------
 
     def expect_nodes(self, count: int) -> None:
         """Set how many nodes there should be. Each node learns of it at a time of its own.
@@ -228,7 +228,7 @@ class Simulation(Chaos):
             self.world.deliver(host.name, PeersExpected(peers))
 
     def stop(self, host: Host, generation: int) -> None:
-        """End the host's process, if it is still the one of that life."""
+        """End the host's process, if it is still of that generation."""
         if host.generation == generation and host.process is not None:
             self.world.crash(host.name, done=1000)
 
@@ -245,7 +245,7 @@ class Simulation(Chaos):
             self.injected[fault.name] += self.world.line_count > before
         self.random = callers
 
-    # After the faults -----------------------------------------------------------------------------------------------
+    # After the faults -------------------------------------------------------------------------------------------------
 
     def _end_faults(self) -> None:
         self.expect_nodes(len(self.names))
@@ -264,7 +264,7 @@ class Simulation(Chaos):
             self.world.timeline.after(SCHEDULES_KEPT_NS, self._end_schedules)
         super()._end_faults()
 
-    # Without faults every instant fires in time. Then all schedules are removed, so that everything can come to rest.
+    # Without faults every instant fires in time. Then all schedules are removed, so that everything can settle.
     def _end_schedules(self) -> None:
         if not self._all_fired():
             self.world.timeline.after(5 * SECOND, self._end_schedules)
@@ -288,13 +288,13 @@ class Simulation(Chaos):
         late = self.world.consistency.schedule_checker.overdue(leader.clock.now(now_ns).wall_ms - OVERDUE_MS)
         self._overdue = {schedule: self._overdue.get(schedule, now_ns) for schedule in late}
         stuck = [schedule.hex() for schedule, since in self._overdue.items() if now_ns - since > STUCK_NS]
-        assert not stuck, f"schedules are due and nothing comes of it: {stuck}"
+        assert not stuck, f"schedules are overdue: {stuck}"
         return not late
 
     def unsettled(self) -> list[str]:
         """What should have ended, but has not."""
         state = self.world.consistency.state
-        pending = [f"schedule {each.hex()} goes on" for each in state.schedules.by_id]
+        pending = [f"schedule {each.hex()} still exists" for each in state.schedules.by_id]
         if (leader := self.world.leader) is not None:
             at = leader.clock.now(self.world.timeline.now_ns).wall_ms - OVERDUE_MS
             pending += [f"{run.hex()} is kept beyond its time" for run in self.expiry_checker.overdue(at)]
@@ -321,7 +321,7 @@ class Simulation(Chaos):
         super()._check()
         if isinstance(self.world, StoredWorld):
             self.world.run_for(1)
-            self.world.judge_disks()
+            self.world.check_disks()
         for host in self.world.hosts.values():
             check_bounds(host.machine, self.world.consistency.checked)
         self.world.seal()

@@ -1,4 +1,4 @@
-"""How long ended runs are kept, by the judge that also the simulator asks."""
+"""How long a node keeps ended runs, according to the simulator's `ExpiryChecker`."""
 
 from __future__ import annotations
 

@@ -73,7 +73,7 @@ def test_clean_run_exits_0_and_prints_summary(capsys: pytest.CaptureFixture[str]
     assert run.main(["--seeds", "2", "--seconds", str(SHORT), "--processes", "1"]) == 0
     printed = capsys.readouterr().out
     assert "seeds       2, 0 failed" in printed
-    assert "reads show what was at their index" in printed
+    assert "reads show the state at their index" in printed
 
 
 @pytest.mark.slow

@@ -20,7 +20,7 @@ SCALING: Final = Scaling(1, 0, sleep_after_seconds=20)
 
 
 class SimulatedWorld(ClusterWorld):
-    """A world with a `FaultyOrchestrator` and two services. One sleeps when nobody needs it; the other is not ours to
+    """A world with a `FaultyOrchestrator` and two services. One is scaled to zero when idle; the other is not ours to
     scale.
     """
 

@@ -1,4 +1,4 @@
-"""schemathesis knows only the node's OpenAPI document, makes good and bad requests from it, and checks every answer.
+"""schemathesis knows only the node's OpenAPI document, makes good and bad requests from it, and checks every response.
 
 Two processors share the operations. That takes one or two minutes, nearly all of it to generate the requests; with
 `SLIMJOBS_SOAK=1` there are a hundred of each kind. HEAD and OPTIONS, which GET implies, have tests of their own.

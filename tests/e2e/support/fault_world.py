@@ -1,6 +1,6 @@
 """A service on Kubernetes under faults: one node or three, a proxy in front of the API server, and a recorder.
 
-At the end of every test the recorder's account is checked. And the service must report every outcome that the API
+At the end of every test the recorded history is checked. And the service must report every outcome that the API
 server ever reported.
 """
 
@@ -46,7 +46,7 @@ DEFINITIONS: Final[Mapping[str, Mapping[str, Any]]] = {
 }
 TEMPLATE: Final = {"spec": {"restartPolicy": "Never", "containers": [{"name": "main", "image": IMAGE}]}}
 SECONDS: Final = 60.0
-NAMESPACES: Final = (f"misfortune-{number}" for number in itertools.count())
+NAMESPACES: Final = (f"faults-{number}" for number in itertools.count())
 
 
 class World:
@@ -64,7 +64,7 @@ class World:
         self._directory = directory
         self._settings: dict[str, dict[str, str]] = {}
 
-    # The nodes ------------------------------------------------------------------------------------------------------
+    # The nodes --------------------------------------------------------------------------------------------------------
 
     def configure(self, names: list[str]) -> None:
         """Prepare the settings of these nodes."""
@@ -115,7 +115,7 @@ class World:
         until(is_known, "leader elected", SECONDS)
         return found[0]
 
-    # Its callers ----------------------------------------------------------------------------------------------------
+    # Its callers ------------------------------------------------------------------------------------------------------
 
     def trigger(self, job: str) -> str:
         run = self.node.trigger(job, *(["10"] if job == "quick" else []))
@@ -160,7 +160,7 @@ class World:
         row = self.row(run)
         return "" if row is None else " ".join(each["Detail"] for each in row["Why"])
 
-    # The API server -------------------------------------------------------------------------------------------------
+    # The API server ---------------------------------------------------------------------------------------------------
 
     @property
     def admin(self) -> Api:
@@ -186,7 +186,7 @@ class World:
         return self.job(run) is None and not self.pods(run)
 
     def check(self) -> None:
-        """Check the recorder's account, and that the log has every outcome that the API server reported."""
+        """Check the recorded history, and that the log has every outcome that the API server reported."""
         versions = self.recorder.until_current()
         cluster = str(self.node.client.request("GET", "/cluster").body["ClusterId"])
         if self.namespace_deleted:

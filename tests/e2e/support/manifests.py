@@ -86,7 +86,7 @@ def path_of(manifest: Manifest) -> str:
 
 
 def post(api: Api, manifest: Manifest, query: str = "") -> ApiResponse:
-    """Create an object. Returns the answer. Unknown fields are refused."""
+    """Create an object. Returns the response. Unknown fields are refused."""
     return api.post(f"{path_of(manifest)}?fieldValidation=Strict{query}", manifest)
 
 

@@ -18,7 +18,7 @@ def new_namespace(api: Api, name: str, labels: Mapping[str, str] | None = None) 
 
 @contextmanager
 def temporary_namespace(api: Api) -> Iterator[str]:
-    """A new namespace whose name nobody else has. It is deleted afterwards, without waiting for that."""
+    """A new namespace with a generated name. It is deleted afterwards, without waiting for that."""
     response = api.post("/api/v1/namespaces", {"metadata": {"generateName": "slimjobs-test-"}})
     assert response.status == 201, response
     name: str = response.body["metadata"]["name"]

@@ -2,10 +2,10 @@
 
     with api_proxy(plane) as proxy:
         held = proxy.rule(Hold(), "POST", "/jobs")       the next such request is held back ...
-        held.met.wait(SECONDS)
-        held.let_go()                                     ... and continues now, even if nobody waits for it any more
+        held.matched.wait(SECONDS)
+        held.release()                                    ... and continues now, even if its sender is gone
 
-A rule applies to one request; `Refuse` and `Silence` to as many as they say. Everything else passes unchanged.
+A rule applies to one request; `Refuse` and `Silence` to several. Everything else passes unchanged.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ _HOP_HEADERS: Final = frozenset({"host", "connection", "transfer-encoding", "con
 
 
 class Rule:
-    """What happens to a matching request. `matched`: one has come. `done`: the API server has answered it.
+    """What happens to a matching request. `matched`: one has come. `done`: the API server has responded to it.
 
     `matched_at`: when each has come, in monotonic seconds.
     """
@@ -55,19 +55,19 @@ class Rule:
 
 
 class Hold(Rule):
-    """Hold the request back. Once it is let go, the API server gets it, even if its sender is gone."""
+    """Hold the request back. Once it is released, the API server gets it, even if its sender is gone."""
 
 
 class HoldResponse(Rule):
-    """Pass the request on, but hold its answer back until it is let go."""
+    """Pass the request on, but hold its response back until it is released."""
 
 
 class DropResponse(Rule):
-    """Pass the request on, but close the connection instead of answering."""
+    """Pass the request on, but close the connection instead of responding."""
 
 
 class Refuse(Rule):
-    """Answer with this status. The API server does not get the request."""
+    """Respond with this status. The API server does not get the request."""
 
     def __init__(self, status: int, times: int) -> None:
         super().__init__(times)
@@ -75,7 +75,7 @@ class Refuse(Rule):
 
 
 class Silence(Rule):
-    """No watch reports anything, whether old or new. When it is let go, these watches are closed."""
+    """No watch reports anything, whether old or new. When it is released, these watches are closed."""
 
     def __init__(self) -> None:
         super().__init__(times=1 << 30)
@@ -160,12 +160,12 @@ class _Server(ThreadingHTTPServer):
         self._identity.load_cert_chain(certificate, certificate.with_suffix(".key"))
 
     def finish_request(self, request: Any, client_address: Any) -> None:
-        """Runs in the request's thread, so that a slow handshake blocks nobody else."""
+        """Runs in the request's thread, so that a slow handshake blocks no other client."""
         with suppress(*GONE), self._identity.wrap_socket(request, server_side=True) as connection:
             super().finish_request(connection, client_address)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """A client that disconnects during an answer is no error here."""
+        """A client that disconnects during a response is no error here."""
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -235,7 +235,7 @@ class _Handler(BaseHTTPRequestHandler):
             if (silence := self.server.proxy.silence) is not None:
                 silence.matched.set()
                 silence.wait()
-                raise ConnectionError("what was silent is never heard again")
+                raise ConnectionError("a silenced watch is closed")
             self.wfile.write(b"%x\r\n%s\r\n" % (len(chunk), chunk))
             if not chunk:
                 return

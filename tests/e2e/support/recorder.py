@@ -1,6 +1,6 @@
 """Records every version of every Job and pod of a namespace, in the order in which the API server made them.
 
-`check_history` checks what must always hold, whatever happened to the nodes. Nothing here asks a node.
+`check_history` checks what must always hold, whatever happened to the nodes. It uses only the API server.
 """
 
 from __future__ import annotations
@@ -98,7 +98,7 @@ class Recorder:
         listed = [each for kind in COLLECTIONS for each in self._plane.api("admin").get(self._path(kind)).body["items"]]
         return all(int(each["metadata"]["resourceVersion"]) in seen for each in listed)
 
-    # In the threads -------------------------------------------------------------------------------------------------
+    # In the threads ---------------------------------------------------------------------------------------------------
 
     def _watch(self, kind: str) -> None:
         since = "0"
@@ -203,13 +203,13 @@ def _check_caps(ours: list[Version], caps: Mapping[str, int]) -> None:
 
 
 def _check_foreign_jobs_untouched(foreign: list[Version]) -> None:
-    """Nobody else's Job may be changed, except for its status, which Kubernetes writes."""
+    """No foreign Job may be changed, except for its status, which Kubernetes writes."""
     first: dict[str, object] = {}
     for each in foreign:
         metadata = each.object["metadata"]
         meant = (each.object["spec"], metadata.get("labels"), metadata.get("annotations"), metadata.get("finalizers"))
-        assert first.setdefault(each.uid, meant) == meant, f"a Job of somebody else was changed: {each}"
-        assert each.change != "DELETED", f"a Job of somebody else was deleted: {each}"
+        assert first.setdefault(each.uid, meant) == meant, f"a foreign Job was changed: {each}"
+        assert each.change != "DELETED", f"a foreign Job was deleted: {each}"
 
 
 def outcomes(versions: list[Version], cluster: str) -> Mapping[str, str]:

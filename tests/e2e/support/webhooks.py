@@ -1,4 +1,4 @@
-"""An admission webhook that never answers. It holds up creations inside the API server, whoever asks for them."""
+"""An admission webhook that never responds. It delays creations inside the API server, for every client."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The production machine, with all its inputs, answers and commits checked in every turn.
+"""The production machine, with all its inputs, responses and commits checked in every turn.
 
 It also pauses with its process, and returns nothing after the process has died.
 """
@@ -91,9 +91,9 @@ class CheckedMachine(Machine):
     def _check_time(self, now: Now) -> None:
         self._turns = self._turns + 1 if now.monotonic_ns == self._turned_at else 0
         self._turned_at = now.monotonic_ns
-        assert self._turns < MAX_TURNS_PER_INSTANT, f"{self._process.name} turns and turns, and no time passes"
+        assert self._turns < MAX_TURNS_PER_INSTANT, f"{self._process.name} loops while no time passes"
 
-    # Inputs ---------------------------------------------------------------------------------------------------------
+    # Inputs -----------------------------------------------------------------------------------------------------------
 
     def _on_input(self, item: Input, now: Now) -> None:
         clients = self._process.cluster.clients
@@ -113,7 +113,7 @@ class CheckedMachine(Machine):
     def _until(self, wait_seconds: float, now: Now) -> int:
         return now.monotonic_ns + int((self._timeout_seconds + wait_seconds) * 1e9) + ROUND_TRIP_NS
 
-    # Outputs --------------------------------------------------------------------------------------------------------
+    # Outputs ----------------------------------------------------------------------------------------------------------
 
     def _check_output(self, output: Output) -> Output:
         """The output to carry out. Snapshot frames can be read only once, so the checks read them and return a copy."""
@@ -140,7 +140,7 @@ class CheckedMachine(Machine):
         for output in outputs:
             if isinstance(output, Response):
                 response = msgspec.structs.replace(output, token=self._known_as(output.token))
-                cluster.trace.record(process.name, "answers", response.token, response.index, response.value)
+                cluster.trace.record(process.name, "responds", response.token, response.index, response.value)
                 cluster.clients.on_response(process.name, response)
                 cluster.abandoned.discard(response.token)
         for token in cluster.abandoned:

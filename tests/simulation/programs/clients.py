@@ -1,4 +1,4 @@
-"""The callers of the nodes. Some repeat a request with an idempotency key, and some leave before the answer."""
+"""The callers of the nodes. Some repeat a request with an idempotency key, and some leave before the response."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def run_of(number: int) -> RunId:
 
 
 class Clients:
-    """`triggered`: all requested runs, answered or not. `keyed`: the runs that each key was answered with."""
+    """`triggered`: all requested runs, accepted or not. `keyed`: the runs that were returned for each key."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.calls = self.answered = 0
@@ -67,10 +67,10 @@ class Clients:
         self.waiting -= 1
         self.answered += reply is not None
         waited = trio.current_time() - began_at
-        assert waited < TIMEOUT_SECONDS, f"nobody answered {message} for {waited} s"
+        assert waited < TIMEOUT_SECONDS, f"no response to {message} for {waited} s"
         return reply
 
-    # Requests -------------------------------------------------------------------------------------------------------
+    # Requests ---------------------------------------------------------------------------------------------------------
 
     def _trigger(self) -> Trigger:
         job, overrides = self._random.choice(list(CAPS)), Overrides()
@@ -85,9 +85,9 @@ class Clients:
         self.triggered += [(job, run) for run in runs]
         return runs
 
-    # A repeated request has new run ids. The answer says which run was accepted.
+    # A repeated request has new run ids. The response says which run was accepted.
     async def _trigger_with_key(self) -> None:
-        """Repeat a trigger with the same key until it is answered, at any node."""
+        """Repeat a trigger with the same key until it is accepted, at any node."""
         key = f"key{self._random.randrange(KEYS)}"
         job = self._jobs_of_keys.setdefault(key, self._random.choice(list(CAPS)))
         named = IdempotencyKey(key.encode().ljust(16), bytes(16))
@@ -102,7 +102,7 @@ class Clients:
     def _compare(self, key: str, accepted: RunsAccepted) -> None:
         known_runs = self.keyed.setdefault(key, set(accepted.runs))
         assert known_runs == set(accepted.runs), (
-            f"of the key {key!r} somebody was told {known_runs}, another {accepted.runs}"
+            f"the key {key!r} returned {known_runs}, and then {accepted.runs}"
         )
 
     def _query(self) -> Query:

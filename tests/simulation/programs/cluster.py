@@ -98,11 +98,11 @@ class Cluster:
         election = self.random.choice([1000, 1000, 400])
         self.hosts = {name: Host(name, settings_of(name, interval, election)) for name in NAMES}
 
-    # Processes ------------------------------------------------------------------------------------------------------
+    # Processes --------------------------------------------------------------------------------------------------------
 
     def boot(self, host: Host) -> None:
         """Start a process on the host. It is started again when it ends."""
-        assert host.process is None, f"{host.name} lives"
+        assert host.process is None, f"{host.name} is already running"
         self._process_count += 1
         host.process = NodeProcess(self, host, self._process_count)
         self.network.blackholed.discard(host.name)
@@ -136,7 +136,7 @@ class Cluster:
     def kill(self, process: NodeProcess, steps: int = 0, *, power: bool = False) -> None:
         """Kill the process after this many more operations of its disk.
 
-        With `power`, part of what was not synced is lost, and the peers are not told that the process is gone.
+        With `power`, part of what was not synced is lost, and the peers are not notified that the process is gone.
         """
         self.trace.record(process.name, "loses its power" if power else "is killed", "after", steps, "operations")
         if power:
@@ -184,7 +184,7 @@ class Cluster:
 
     def suspend(self, process: NodeProcess) -> None:
         """Pause the process while time passes."""
-        self.trace.record(process.name, "stands still")
+        self.trace.record(process.name, "is suspended")
         process.suspended = True
         self.network.held.add(process.name)
 
@@ -193,11 +193,11 @@ class Cluster:
         self.network.held.discard(host.name)
         self.network.changed()
 
-    # Status ---------------------------------------------------------------------------------------------------------
+    # Status -----------------------------------------------------------------------------------------------------------
 
     @property
     def serving(self) -> list[NodeProcess]:
-        """The processes that can answer requests."""
+        """The processes that can serve requests."""
         return [host.process for host in self.hosts.values() if host.process is not None and host.process.serves]
 
     @property
@@ -206,7 +206,7 @@ class Cluster:
         leading = [process for process in self.serving if raft_of(process.checked_machine).role is Role.LEADER]
         return max(leading, key=lambda process: raft_of(process.checked_machine).term, default=None)
 
-    # Requests -------------------------------------------------------------------------------------------------------
+    # Requests ---------------------------------------------------------------------------------------------------------
 
     async def request(
         self, process: NodeProcess, message: Command | Query, seconds: float = 60.0, *, stale: bool = False
@@ -220,7 +220,7 @@ class Cluster:
 
         reply = await process.request(call, seconds)
         self.trace.record(
-            process.name, "is asked", type(message).__name__, "and", "says nothing" if reply is None else "answers"
+            process.name, "gets", type(message).__name__, "and", "does not respond" if reply is None else "responds"
         )
         return reply
 

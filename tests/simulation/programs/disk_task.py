@@ -1,6 +1,6 @@
 """Replaces the disk thread: a task that does the same work on the same storage, in simulated time.
 
-It answers, fails and stops as `DiskThread` does. Its files lose, tear, stall and fill up as the simulation decides.
+It responds, fails and stops as `DiskThread` does. Its files lose, tear, stall and fill up as the simulation decides.
 """
 
 from __future__ import annotations
@@ -80,14 +80,14 @@ class DiskTask:
         return True
 
     def work_on(self, steps: int) -> None:
-        """Do this many more operations for a process that was killed. Nobody gets the answers."""
+        """Do this many more operations for a process that was killed. The responses are dropped."""
         assert self._process.dead
         self._process.files.steps_to_power_loss = steps + 1
         with suppress(PowerLost, OSError, StorageError):
             self._work.serve(self._take(len(self._waiting)))
         self._process.files.steps_to_power_loss = None
 
-    # What the thread does -------------------------------------------------------------------------------------------
+    # What the thread does ---------------------------------------------------------------------------------------------
 
     async def _run(self) -> None:
         try:

@@ -1,4 +1,4 @@
-"""The faults of the second tier, each a task that causes harm and repairs it after a while.
+"""The faults of the second tier, each a task that injects a fault and repairs it after a while.
 
 A seed draws which of them occur, and how often. At most a minority of the disks is lost at a time.
 """
@@ -108,7 +108,7 @@ async def suspend(injector: FaultInjector) -> None:
 
 
 async def resume(cluster: Cluster, process: NodeProcess) -> None:
-    cluster.trace.record(process.name, "goes on")
+    cluster.trace.record(process.name, "resumes")
     cluster.resume(process.host)
     await process.resume()
 
@@ -132,7 +132,7 @@ async def degrade_network(injector: FaultInjector) -> None:
     network = injector.cluster.network
     network.latency = (0.00005, injector.random.choice([0.002, 0.02, 0.2]))
     network.late = injector.random.choice([0.0, 0.01, 0.1])
-    injector.cluster.trace.record("weather:", network.latency, network.late)
+    injector.cluster.trace.record("network conditions:", network.latency, network.late)
     await injector.pause(0.5, 8)
     network.latency, network.late = HEALTHY, 0.0
 
@@ -193,7 +193,7 @@ async def reload(injector: FaultInjector) -> None:
 
 
 async def disrupt_orchestrator(injector: FaultInjector) -> None:
-    """The orchestrator is down, or slow, or some requests are late and some answers lost."""
+    """The orchestrator is down, or slow, or some requests are late and some responses lost."""
     server = injector.cluster.server
     match injector.random.randrange(3):
         case 0:
@@ -215,20 +215,20 @@ async def lose_watches(injector: FaultInjector) -> None:
 
 
 async def vanish(injector: FaultInjector) -> None:
-    """Somebody removes an object by hand."""
+    """Remove an object by hand."""
     objects = injector.cluster.server.objects
     if objects.objects:
         objects.vanish(injector.random.choice(list(objects.objects)))
 
 
 def restore_orchestrator(cluster: Cluster) -> None:
-    """End all trouble with the orchestrator."""
+    """End all faults of the orchestrator."""
     server = cluster.server
     server.down, server.slowest_seconds, server.lost, server.late = False, 0.02, 0.0, 0.0
 
 
 async def end_faults(cluster: Cluster) -> None:
-    cluster.trace.record("the harm ends")
+    cluster.trace.record("the faults end")
     restore_orchestrator(cluster)
     cluster.network.cut.clear()
     cluster.network.latency, cluster.network.late = HEALTHY, 0.0

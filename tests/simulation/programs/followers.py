@@ -73,9 +73,9 @@ class EventFollower:
         self._read_committed()
         self._gone_by_node.clear()
         for event in page.events:
-            assert self.due, f"{process.name} tells {event.cursor}, which nobody has committed, or again"
+            assert self.due, f"{process.name} returns {event.cursor}, which is uncommitted or a duplicate"
             due = self.due.popleft()
-            assert (event.cursor.key, event.json.decode()) == due, f"{process.name} tells {event}, and {due} was next"
+            assert (event.cursor.key, event.json.decode()) == due, f"{process.name} returns {event}, and {due} was next"
             self._check_resume(event)
         assert not self.due or self.due[0][0] >= page.next.key, f"{process.name} leaves out {self.due[0]}"
         self._cursor = page.next
@@ -88,7 +88,7 @@ class EventFollower:
 
     def _miss(self, process: NodeProcess, gone: EventsGone) -> None:
         """Check that a node really lacks the events that it calls gone. If all nodes lack them, go on without them."""
-        assert gone.oldest > self._cursor.index, f"{process.name} has {gone.oldest}, and does not tell {self._cursor}"
+        assert gone.oldest > self._cursor.index, f"{process.name} has {gone.oldest}, and does not return {self._cursor}"
         self._gone_by_node[process.name] = gone
         if len(self._gone_by_node) == len(NAMES):
             self._read_committed()

@@ -1,6 +1,6 @@
-"""Log messages of the programs go to the tale, with the name of the node, and nowhere else.
+"""Log messages of the programs go to the trace's lines, with the name of the node, and nowhere else.
 
-They are not part of the trace, since some are logged at most once a minute of real time.
+They are not hashed, since some are logged at most once a minute of real time.
 """
 
 from __future__ import annotations
@@ -23,16 +23,16 @@ class _TraceHandler(logging.Handler):
         self._trace = trace
 
     def emit(self, record: logging.LogRecord) -> None:
-        self._trace.mention(current_host_name(), "says:", record.getMessage())
+        self._trace.mention(current_host_name(), "logs:", record.getMessage())
 
 
 @contextmanager
 def messages_into(trace: Trace) -> Iterator[None]:
-    """Within this context, log messages go to the tale."""
+    """Within this context, log messages go to the trace's lines."""
 
     def process(_: object, __: str, fields_of_event: structlog.typing.EventDict) -> structlog.typing.EventDict:
         fields = (f"{name}={fact}" for name, fact in fields_of_event.items() if name != "event")
-        trace.mention(current_host_name(), "says:", fields_of_event["event"], *fields)
+        trace.mention(current_host_name(), "logs:", fields_of_event["event"], *fields)
         raise structlog.DropEvent
 
     configured, propagated, level = structlog.get_config(), _LOGGER.propagate, _LOGGER.level

@@ -53,7 +53,7 @@ class SimulatedNetwork:
         self._changed.set()
         self._changed = trio.Event()
 
-    # Connecting -----------------------------------------------------------------------------------------------------
+    # Connecting -------------------------------------------------------------------------------------------------------
 
     def listen(self, name: str) -> trio.SocketListener:
         """Listen for connections to this host, until the listener is closed."""
@@ -96,7 +96,7 @@ class SimulatedNetwork:
         finally:
             del self.open_connections[number]
 
-    # Passing --------------------------------------------------------------------------------------------------------
+    # Passing ----------------------------------------------------------------------------------------------------------
 
     def _is_cut(self, near: str, far: str) -> bool:
         return bool(self.cut & {(near, far), (far, near)})
@@ -156,7 +156,7 @@ class Connection:
             self._close()
 
     def reset(self) -> None:
-        """End the connection. What is under way arrives in part."""
+        """End the connection. Data in flight arrives in part."""
         self._is_reset = True
         self._begin.socket.close()
 

@@ -35,7 +35,7 @@ CONFIGURATION_FILE = Path("jobs.json")
 TOKENS_PER_GENERATION = 1_000_000
 """Each process numbers its callers from 1. This offset tells the callers of different processes apart."""
 
-_current: ContextVar[NodeProcess] = ContextVar("life")
+_current: ContextVar[NodeProcess] = ContextVar("process")
 
 
 def current_process() -> NodeProcess:
@@ -49,9 +49,9 @@ def current_configuration(_: Path) -> bytes:
 
 
 def current_host_name() -> str:
-    """The name of the host that the current task runs on, or "somebody" outside all processes."""
+    """The name of the host that the current task runs on, or "test" outside all processes."""
     process = _current.get(None)
-    return "somebody" if process is None else process.name
+    return "test" if process is None else process.name
 
 
 class Call(Generic[T]):
@@ -102,7 +102,7 @@ class NodeProcess:
 
     @property
     def serves(self) -> bool:
-        """Whether it answers requests: it runs and is not paused."""
+        """Whether it serves requests: it runs and is not paused."""
         return self.node is not None and not self.dead and not self._closing and not self.suspended
 
     def now(self) -> Now:
@@ -113,7 +113,7 @@ class NodeProcess:
         seconds = trio.current_time()
         return Now(EPOCH_MS + int(seconds * 1000) + self.host.skew_ms, round(seconds * 1e9))
 
-    # Lifetime -------------------------------------------------------------------------------------------------------
+    # Lifetime ---------------------------------------------------------------------------------------------------------
 
     async def run(self) -> None:
         """Open the directory, run, and close. Raises what ended it, in groups."""
@@ -154,10 +154,10 @@ class NodeProcess:
             call.scope.cancel()
         self.scope.cancel()
 
-    # Callers --------------------------------------------------------------------------------------------------------
+    # Callers ----------------------------------------------------------------------------------------------------------
 
     async def request(self, action: Callable[[Node], Awaitable[T]], seconds: float) -> T | None:
-        """The node's answer. None if the process died, or if the caller gave up after so many seconds."""
+        """The node's response. None if the process died, or if the caller gave up after so many seconds."""
         call = Call(action)
         self.calls.append(call)
         self.nursery.start_soon(self._serve, call)
@@ -176,7 +176,7 @@ class NodeProcess:
             self.calls.remove(call)
             call.done.set()
 
-    # Pausing --------------------------------------------------------------------------------------------------------
+    # Pausing ----------------------------------------------------------------------------------------------------------
 
     async def until_awake(self) -> None:
         """Return when the process is not paused."""

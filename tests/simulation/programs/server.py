@@ -1,4 +1,4 @@
-"""The simulated orchestrator as nodes reach it: requests take time, answers get lost, watches break.
+"""The simulated orchestrator as nodes reach it: requests take time, responses get lost, watches break.
 
 A request that was sent arrives even if its sender has died. The objects, their rules and their checks are those of the
 other simulations.
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from tests.simulation.programs.process import NodeProcess
 
 TIMEOUT_SECONDS: Final = 4.0
-"""How long a node waits for the answer to a request."""
+"""How long a node waits for the response to a request."""
 
 
 class Objects(SharedOrchestrator):
@@ -48,7 +48,7 @@ class Objects(SharedOrchestrator):
 
 
 class Server:
-    """`down`: all requests get a 503. `lost`: the share of answers that get lost.
+    """`down`: all requests get a 503. `lost`: the share of responses that get lost.
 
     `late`: the share of requests that take up to 20 s. `in_flight`: how many requests have not arrived yet.
     """
@@ -65,7 +65,7 @@ class Server:
         """The orchestrator as this process reaches it."""
         return Client(self, process)
 
-    # Requests -------------------------------------------------------------------------------------------------------
+    # Requests ---------------------------------------------------------------------------------------------------------
 
     async def request(self, effect: Effect) -> Outcome:
         request = Request(effect)
@@ -89,13 +89,13 @@ class Server:
         await trio.sleep(self._random.uniform(0.001, 20 if late else self.slowest_seconds))
         self.in_flight -= 1
         outcome = Unavailable("503") if self.down else self.objects.perform(request.effect)
-        self._trace.record("the orchestrator is asked for", type(request.effect).__name__, type(outcome).__name__)
+        self._trace.record("the orchestrator receives", type(request.effect).__name__, type(outcome).__name__)
         if self._random.random() >= self.lost:
             await trio.sleep(self._random.uniform(0.001, self.slowest_seconds))
             request.outcome = outcome
             request.answered.set()
 
-    # Objects --------------------------------------------------------------------------------------------------------
+    # Objects ----------------------------------------------------------------------------------------------------------
 
     async def move_forever(self) -> None:
         """Let the objects make progress, one step at a time."""
@@ -106,7 +106,7 @@ class Server:
             self.objects.move(self._random.choice(moving), succeeds=self._random.random() < 0.9)
             await trio.sleep(self._random.uniform(0.001, 0.06))
 
-    # Watches --------------------------------------------------------------------------------------------------------
+    # Watches ----------------------------------------------------------------------------------------------------------
 
     async def pause(self) -> None:
         """Wait for as long as a watch takes to report something."""
@@ -114,11 +114,11 @@ class Server:
 
 
 class Request:
-    """A node's request. Its outcome is unknown until it is answered."""
+    """A node's request. Its outcome is unknown until the response."""
 
     def __init__(self, effect: Effect) -> None:
         self.effect = effect
-        self.outcome: Outcome = Unavailable("no answer")
+        self.outcome: Outcome = Unavailable("no response")
         self.answered = trio.Event()
 
 
@@ -129,8 +129,8 @@ class Client:
         self._server, self._process = server, process
 
     async def carry_out(self, effect: Effect) -> Outcome:
-        """Carry out an effect. If no answer comes in time, the outcome is unknown."""
-        self._process.cluster.trace.record(self._process.name, "asks for", type(effect).__name__)
+        """Carry out an effect. If no response comes in time, the outcome is unknown."""
+        self._process.cluster.trace.record(self._process.name, "requests", type(effect).__name__)
         return await self._server.request(effect)
 
     def observe(self) -> AsyncIterator[Observation]:
@@ -159,7 +159,7 @@ class Feed(AsyncIterator[Observation]):
             self._changed.set()
 
     def lose(self, error: str) -> None:
-        """Break the watch. The node is told, and then gets a new list."""
+        """Break the watch. The node is notified, and then gets a new list."""
         self._ahead.clear()
         self._error = error
         self._announced = self._listed = False

@@ -1,7 +1,7 @@
-"""The whole story of a seed: three programs start, clients call them, faults come and go, and all is checked.
+"""One seed from start to end: three programs start, clients call them, faults come and go, and all is checked.
 
 Every turn of every machine is checked while it happens. After the faults, everything must come to its end: one log on
-three disks, three voters, every run ended once, no object left over, every caller answered. Then all programs are
+three disks, three voters, every run ended once, no object left over, no request pending. Then all programs are
 stopped, and no task and no connection may be left.
 
 Read in this order: `process` (a process), `determinism` (how trio is simulated, and what replaces what), `disk_task`,
@@ -112,7 +112,7 @@ class _Runner:
             await trio.sleep(1)
             if not any(True for _ in _unsettled(cluster, clients, self._followers)):
                 return
-        raise AssertionError(f"no rest: {list(_unsettled(cluster, clients, self._followers))}")
+        raise AssertionError(f"the cluster does not settle: {list(_unsettled(cluster, clients, self._followers))}")
 
     async def _run_with_faults(self, cluster: Cluster, clients: Clients) -> None:
         faults = self._scenario.faults
@@ -127,7 +127,7 @@ class _Runner:
             nursery.cancel_scope.cancel()
 
 
-# After the faults ---------------------------------------------------------------------------------------------------
+# After the faults -----------------------------------------------------------------------------------------------------
 
 
 def _unsettled(cluster: Cluster, clients: Clients, followers: Sequence[EventFollower]) -> Iterator[str]:
@@ -135,18 +135,18 @@ def _unsettled(cluster: Cluster, clients: Clients, followers: Sequence[EventFoll
     consistency = cluster.consistency
     state, membership = consistency.state, consistency.membership
     if len(cluster.serving) < len(cluster.hosts):
-        yield "somebody does not serve"
+        yield "a node does not serve"
         return
-    yield from (f"{run.hex()} is under way" for run in (*state.queued, *state.active, *state.deleted))
+    yield from (f"{run.hex()} has not ended" for run in (*state.queued, *state.active, *state.deleted))
     yield from (
-        f"{job.name} is nobody's" for job in cluster.server.objects.objects.values() if not state.job_of(job.run)
+        f"{job.name} is an orphan" for job in cluster.server.objects.objects.values() if not state.job_of(job.run)
     )
     if clients.waiting or cluster.server.in_flight:
-        yield f"{clients.waiting} people wait, {cluster.server.in_flight} requests are under way"
+        yield f"{clients.waiting} clients wait, {cluster.server.in_flight} requests are in flight"
     yield from (
         f"{caller} waits" for token, caller in cluster.clients.waiting.items() if token not in cluster.abandoned
     )
-    yield from (f"{follower.due[0]} has not been told" for follower in followers if follower.is_behind)
+    yield from (f"{follower.due[0]} has not been delivered" for follower in followers if follower.is_behind)
     nodes = {process.checked_machine.id for process in cluster.serving}
     if set(membership.voters) != nodes or membership.learners:
         yield f"{membership} instead of {nodes}"
@@ -172,11 +172,11 @@ async def _check(cluster: Cluster) -> None:
             assert reply.value.row.status in EXPECTED_OUTCOMES
 
 
-# The end ------------------------------------------------------------------------------------------------------------
+# The end --------------------------------------------------------------------------------------------------------------
 
 
 async def _end(cluster: Cluster) -> None:
-    """Stop the nodes one after the other. The last has nobody to hand over to."""
+    """Stop the nodes one after the other. The last has no peer to hand over to."""
     cluster.stopping = True
     for process in cluster.serving:
         await cluster.stop(process)

@@ -1,7 +1,7 @@
-"""Random faults in a simulated cluster, drawn from a seed: first constant load with faults of every kind, then rest.
+"""Random faults in a simulated cluster, drawn from a seed: constant load with faults of every kind, then recovery.
 
 After the last fault everything must settle: one leader, all nodes voters, every run ended once, no object left over,
-every caller answered, and the same state on every node. During the faults, a majority of the voters' disks is always
+no request pending, and the same state on every node. During the faults, a majority of the voters' disks is always
 kept.
 """
 
@@ -103,7 +103,7 @@ class Chaos:
         self.world.boot_all()
         self.world.run_for(self.random.choice([0, 1, 5]))
 
-    # Callers --------------------------------------------------------------------------------------------------------
+    # Callers ----------------------------------------------------------------------------------------------------------
 
     def _call_next(self) -> None:
         if not self.faults_active:
@@ -139,7 +139,7 @@ class Chaos:
         named = IdempotencyKey(key.encode().ljust(16), bytes(16)) if key else None
         return Trigger(tuple(RunRequest(run, job) for run in runs), True, named)
 
-    # Faults ---------------------------------------------------------------------------------------------------------
+    # Faults -----------------------------------------------------------------------------------------------------------
 
     def _inject_next(self) -> None:
         if not self.faults_active:
@@ -178,7 +178,7 @@ class Chaos:
     def removed_hosts(self) -> list[Host]:
         """The hosts whose node was removed: neither the log nor any live member has it in the membership.
 
-        Before a founding is committed, nobody can tell a removed node from the founder.
+        Before a founding is committed, a removed node cannot be distinguished from the founder.
         """
         belong = {*all_members(self.world.consistency.membership)}
         if not belong:
@@ -188,7 +188,7 @@ class Chaos:
                 belong.update(all_members(host.raft.membership))
         return [host for host in self.world.live if host.disk.node not in belong and not host.disk.is_blank]
 
-    # After the faults -----------------------------------------------------------------------------------------------
+    # After the faults -------------------------------------------------------------------------------------------------
 
     def _end_faults(self) -> None:
         world = self.world
@@ -208,7 +208,7 @@ class Chaos:
         self._wait_until_settled()
 
     def heal_disk(self, host: Host) -> None:
-        """End all faults of a disk, and make room on it."""
+        """End all faults of a disk, and free its space."""
         restore_disk(host)
         if host.process is not None:
             self.world.deliver(host.name, host.disk.grow(1 << 30))
@@ -227,15 +227,15 @@ class Chaos:
             self.world.run_for(1)
             if not self.unsettled():
                 return
-        raise AssertionError(f"no rest: {self.unsettled()}")
+        raise AssertionError(f"the cluster does not settle: {self.unsettled()}")
 
     def unsettled(self) -> list[str]:
         """What has not settled yet."""
         self.world.consistency.checked.count(Invariant.LIVENESS)
         world, state = self.world, self.world.consistency.state
         membership, nodes = world.consistency.membership, {host.disk.node for host in world.hosts.values()}
-        pending = [f"{run.hex()} is under way" for run in (*state.queued, *state.active, *state.deleted)]
-        pending += [f"{name} is nobody's" for name in self.orphans()]
+        pending = [f"{run.hex()} has not ended" for run in (*state.queued, *state.active, *state.deleted)]
+        pending += [f"{name} is an orphan" for name in self.orphans()]
         ended = [job for job in world.orchestrator.objects.values() if job.run in state.finished]
         pending += [
             f"{job.name} never expires"
@@ -244,9 +244,9 @@ class Chaos:
         ]
         pending += [f"{caller} waits" for caller in world.clients.waiting.values()]
         if EFFECTS in state.conditions and state.conditions[EFFECTS].detail:
-            pending.append(f"effects are said to fail: {state.conditions[EFFECTS].detail}")
+            pending.append(f"effects are reported as failing: {state.conditions[EFFECTS].detail}")
         if world.in_flight:
-            pending.append(f"{world.in_flight} requests are under way")
+            pending.append(f"{world.in_flight} requests are in flight")
         if set(membership.voters) != nodes or membership.learners:
             pending.append(f"{membership} instead of {nodes}")
         for host in world.hosts.values():
@@ -290,7 +290,7 @@ def restore_disk(host: Host) -> None:
     host.disk.refuses_snapshots = False
 
 
-# Faults -------------------------------------------------------------------------------------------------------------
+# Faults ---------------------------------------------------------------------------------------------------------------
 
 
 def crash(chaos: Chaos) -> None:
@@ -344,8 +344,8 @@ def degrade_network(chaos: Chaos) -> None:
         late=random.choice([0.0, 0.01]),
         in_order=random.random() < 0.5,
     )
-    chaos.world.record_line("weather:", network.conditions)
-    chaos.later((500, 8000), partial(setattr, network, "weather", HEALTHY))
+    chaos.world.record_line("network conditions:", network.conditions)
+    chaos.later((500, 8000), partial(setattr, network, "conditions", HEALTHY))
 
 
 def clock(chaos: Chaos) -> None:
@@ -389,7 +389,7 @@ def transfer(chaos: Chaos) -> None:
 def restart_gracefully(chaos: Chaos) -> None:
     """SIGTERM: a leader hands over before it ends."""
     if (host := chaos.any_live()) is not None:
-        chaos.world.record_line(host.name, "is asked to stop")
+        chaos.world.record_line(host.name, "gets SIGTERM")
         chaos.world.deliver(host.name, HandOver())
         chaos.later((100, 3000), partial(end, chaos, host, host.generation))
 

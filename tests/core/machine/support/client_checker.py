@@ -1,9 +1,9 @@
-"""Checks what callers are told, at any node, against the log: then and for ever after.
+"""Checks every response of every node against the log, at once and whenever the log grows.
 
 - An acknowledged trigger is in the log, and one that was refused never is.
 - A read shows exactly the state at the index that it names. That index is not before anything that was acknowledged
   when the read began.
-- Nobody waits longer than its patience and an election, by the clock of its node while that node lives.
+- No caller waits longer than its timeout plus an election, measured by the clock of its node while that node runs.
 """
 
 from __future__ import annotations
@@ -61,9 +61,9 @@ NOT_APPLIED = (
 
 
 class Caller(msgspec.Struct):
-    """A caller that waits at a node. `until_ns`: when it must be answered, by the clock of that node.
+    """A caller that waits at a node. `until_ns`: the deadline for its response, by the clock of that node.
 
-    `floor`: the highest index that any caller had been told when this one asked.
+    `floor`: the highest index that any caller had received when this request began.
     """
 
     node: str
@@ -74,7 +74,7 @@ class Caller(msgspec.Struct):
 
 
 class ClientChecker:
-    """`waiting`: the callers without an answer yet. `responses`: those given, by token."""
+    """`waiting`: the callers without a response yet. `responses`: those given, by token."""
 
     def __init__(self, consistency: ConsistencyChecker, orchestrator: SharedOrchestrator) -> None:
         self.waiting: dict[Token, Caller] = {}
@@ -95,12 +95,12 @@ class ClientChecker:
         consistency.on_record = self._recorded
         orchestrator.on_removal = consistency.audit_checker.check_removal
 
-    # Asking ---------------------------------------------------------------------------------------------------------
+    # Requests ---------------------------------------------------------------------------------------------------------
 
     def on_request(
         self, token: Token, node: str, message: Command | Query, until_ns: int, *, stale: bool = False
     ) -> None:
-        """A caller asks at a node, and must be answered by `until_ns`."""
+        """A caller sends a request to a node, which must respond by `until_ns`."""
         self.waiting[token] = Caller(node, message, self._floor, until_ns, stale)
         match message:
             case Trigger(runs=runs, key=key) if key is not None:
@@ -110,12 +110,12 @@ class ClientChecker:
                 self._deletions[run] = self._deletions.get(run, 0) + 1
 
     def on_abandon(self, token: Token) -> None:
-        """The caller stops waiting. An answer may still come."""
+        """The caller stops waiting. A response may still come."""
         if self.waiting.pop(token, None) is not None:
             self._abandoned.add(token)
 
     def node_died(self, node: str) -> None:
-        """The callers of this node will never get an answer."""
+        """The callers of this node will never get a response."""
         for token in [token for token, caller in self.waiting.items() if caller.node == node]:
             del self.waiting[token]
 
@@ -131,25 +131,25 @@ class ClientChecker:
             late = caller.node == node and caller.until_ns < now_ns
             assert not late, f"caller {token} waits too long at {node} for {caller.message}"
 
-    # Being told -----------------------------------------------------------------------------------------------------
+    # Responses --------------------------------------------------------------------------------------------------------
 
     def on_response(self, node: str, response: Response) -> None:
         self._checked.count(Invariant.RESPONSES)
         if response.token in self._abandoned:
             return
-        assert response.token not in self.responses, f"caller {response.token} is answered twice"
+        assert response.token not in self.responses, f"caller {response.token} gets two responses"
         caller = self.waiting.pop(response.token, None)
-        assert caller is not None, f"nobody has asked for {response}"
+        assert caller is not None, f"no request matches {response}"
         assert caller.node == node, f"{response} is given at {node} instead of {caller.node}"
         self.responses[response.token] = response
-        assert response.index <= self._consistency.last_index, f"{response} is told before it is committed"
+        assert response.index <= self._consistency.last_index, f"{response} is sent before it is committed"
         if isinstance(caller.message, Trigger | DeleteRun | Configure | ScheduleCommand):
             self._check_outcome(caller, response)
         elif not isinstance(response.value, NoLeader | OutcomeUnknown):
             self._check_view(caller, response)
         may_be_stale = caller.stale or isinstance(caller.message, ShowCluster)
         if not may_be_stale and not isinstance(response.value, NoLeader | OutcomeUnknown):
-            assert response.index >= caller.floor, f"{response} is older than what was told before ({caller.floor})"
+            assert response.index >= caller.floor, f"{response} is older than an earlier response ({caller.floor})"
             self._floor = max(self._floor, response.index)
 
     def _check_outcome(self, caller: Caller, response: Response) -> None:
@@ -157,7 +157,7 @@ class ClientChecker:
             case Trigger(runs), RunsAccepted(accepted):
                 self._accepted([each.run for each in runs], accepted, runs[0].job)
             case Trigger(runs), OutcomeUnknown(unknown):
-                assert unknown == tuple(each.run for each in runs), "whose outcome is unknown can look it up by its id"
+                assert unknown == tuple(each.run for each in runs), "an unknown outcome must carry the run ids"
                 self.unknown.update(unknown)
             case Trigger(runs), refusal:
                 assert isinstance(refusal, NOT_APPLIED), response
@@ -165,7 +165,7 @@ class ClientChecker:
             case RunSchedule(run=run, job=job), RunsAccepted(accepted):
                 self._accepted([run], accepted, job)
             case RunSchedule(run=run), OutcomeUnknown(unknown):
-                assert unknown == (run,), "whose outcome is unknown can look it up by its id"
+                assert unknown == (run,), "an unknown outcome must carry the run ids"
                 self.unknown.add(run)
             case RunSchedule(run=run), refusal:
                 assert isinstance(refusal, NOT_APPLIED), response
@@ -178,7 +178,7 @@ class ClientChecker:
             case DeleteRun(run=run), UnknownRun():
                 self._deletions[run] -= 1
                 assert self._deletions[run] or run not in self._consistency.deleted, (
-                    "done, and told that there was none"
+                    "deleted, but reported as unknown"
                 )
                 assert self._consistency.status_at(run, response.index) is None, f"{response} about a run that is there"
 
@@ -190,7 +190,7 @@ class ClientChecker:
         self._refuse(run for run in requested if run not in accepted)
 
     def _refuse(self, runs: Iterable[RunId]) -> None:
-        """What was refused, or done under another id, must not be in the log, now or later."""
+        """A run that was rejected, or accepted under another id, must not be in the log, now or later."""
         for run in runs:
             assert run not in self._consistency.enqueued, f"{run.hex()} was refused and enqueued"
             self._refused.add(run)
@@ -198,19 +198,19 @@ class ClientChecker:
     def _check_view(self, caller: Caller, response: Response) -> None:
         match caller.message, response.value:
             case ShowRun(run=run), RunDetail(row):
-                assert row.status is self._consistency.status_at(run, response.index), f"{response} is not what was"
+                assert row.status is self._consistency.status_at(run, response.index), f"{response} differs from the state at its index"
             case ShowRun(run=run), UnknownRun():
                 assert self._consistency.status_at(run, response.index) is None, f"{response} about a run that is there"
             case ListRuns(job=job), RunPage(rows):
                 shown = {parse_run_id(row.id): row.status for row in rows}
                 at = [(run, self._consistency.status_at(run, response.index)) for run in self._runs_of(job)]
-                assert shown == {run: status for run, status in at if status is not None}, "the list is not what was"
+                assert shown == {run: status for run, status in at if status is not None}, "the list differs from the state at its index"
 
     def _runs_of(self, job: str) -> list[RunId]:
         enqueued = self._consistency.log_checker.enqueued
         return [run for run, event in enqueued.items() if event.job == job]
 
-    # The log --------------------------------------------------------------------------------------------------------
+    # The log ----------------------------------------------------------------------------------------------------------
 
     def _recorded(self, index: Index, record: Record) -> None:
         for event in record.events:
@@ -220,7 +220,7 @@ class ClientChecker:
                 self._enqueue_key(event.run)
             elif isinstance(event, RunDeleted):
                 replaced = event.run in self._fired and record.cause.startswith("schedule ")
-                assert replaced or self._deletions.get(event.run), f"{event.run.hex()} is deleted; nobody asked for it"
+                assert replaced or self._deletions.get(event.run), f"{event.run.hex()} is deleted without a request"
                 self.deletion_requested.add(event.run)
             elif isinstance(event, ScheduleFired):
                 self._fired.add(event.run)

@@ -91,7 +91,7 @@ class ClusterDisk:
         self.refused: set[Index] = set()
         self._fetched: tuple[Index, bytearray] | None = None
 
-    # Requests -------------------------------------------------------------------------------------------------------
+    # Requests ---------------------------------------------------------------------------------------------------------
 
     def take(self, request: DiskRequest) -> None:
         self.pending.append(request)
@@ -114,12 +114,12 @@ class ClusterDisk:
 
     @property
     def is_full(self) -> bool:
-        """Whether the next write does not fit, and has to wait for room."""
+        """Whether the next write does not fit, and has to wait for free space."""
         first = self.pending[0] if self.pending else None
         return isinstance(first, Persist) and size_of(first.entries) > self.writable_bytes
 
     def carry_out(self, limit: int = 1) -> list[DiskResponse]:
-        """Carry out up to `limit` pending requests. Consecutive writes are answered by one `Persisted`."""
+        """Carry out up to `limit` pending requests. Consecutive writes share one `Persisted`."""
         responses: list[DiskResponse] = []
         for _ in range(min(limit, len(self.pending))):
             if self.is_full:
@@ -182,7 +182,7 @@ class ClusterDisk:
             size += len(entry.payload)
         return entries
 
-    # Snapshots ------------------------------------------------------------------------------------------------------
+    # Snapshots --------------------------------------------------------------------------------------------------------
 
     @property
     def newest(self) -> Snapshot | None:
@@ -192,7 +192,7 @@ class ClusterDisk:
     def _publish(self, index: Index) -> SnapshotPublished | SnapshotRefused:
         snapshot = self._written.pop(index, None)
         if snapshot is None:
-            assert index in self.refused, "a snapshot is published that nobody has written"
+            assert index in self.refused, "an unwritten snapshot is published"
             return SnapshotRefused(index, "no snapshot was written for this index")
         assert max(self.log, default=0) >= index, "a snapshot is published of what is not in the log"
         return SnapshotPublished(index, self._enter(snapshot))
@@ -228,10 +228,10 @@ class ClusterDisk:
         self.published[index] = snapshot
         return SnapshotInstalled(snapshot.header)
 
-    # Life and death -------------------------------------------------------------------------------------------------
+    # Faults and startup -----------------------------------------------------------------------------------------------
 
     def grow(self, free_bytes: int) -> FreeSpace:
-        """Free some room, or take it if negative."""
+        """Add free space, or remove it if negative."""
         self.writable_bytes += free_bytes
         return FreeSpace(self.writable_bytes)
 
@@ -261,7 +261,7 @@ class ClusterDisk:
         self._persist(torn)
 
     def copied(self) -> Callable[[], None]:
-        """Copy what is durable now. Returns what restores the copy, to be called while no process lives here."""
+        """Copy what is durable now. Returns a function that restores the copy while no process runs here."""
         log, hard_state, published = dict(self.log), self.hard_state, dict(self.published)
 
         def restore_copy() -> None:
@@ -296,7 +296,7 @@ class ClusterDisk:
 
 
 def size_of(entries: Sequence[Entry]) -> int:
-    """The room that these entries take."""
+    """The disk space that these entries take."""
     return sum(footprint(len(entry.payload), 1) for entry in entries)
 
 

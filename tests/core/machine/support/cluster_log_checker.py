@@ -1,4 +1,4 @@
-"""An onlooker for several nodes. It does not know which dependencies a leader has seen, so it checks a weaker rule."""
+"""A `LogChecker` for clusters. It cannot know which dependencies a leader has seen, so its FIFO rule is weaker."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class ClusterLogChecker(LogChecker):
         assert self.could_start(run, self.ready), "a run is admitted before its dependencies are ready"
         needs = self.needs_of(run)
         ahead = [each for each in queue[: queue.index(run)] if self.needs_of(each) <= needs]
-        assert not ahead, f"{run.hex()} is admitted before {[each.hex() for each in ahead]}, who were there first"
+        assert not ahead, f"{run.hex()} is admitted before {[each.hex() for each in ahead]}, which were enqueued first"
         queue.remove(run)
         holders.add(run)
 
@@ -40,5 +40,5 @@ class ClusterLogChecker(LogChecker):
         return frozenset(self.versions[enqueued.definition][1].depends_on if names is None else names)
 
     def holds_slot(self, run: RunId) -> bool:
-        """Whether the run holds a slot by the log, so that it may be under way."""
+        """Whether the run holds a slot by the log, so that it may be running."""
         return run in self.enqueued and run in self.holders.get(self.queue_of(run), ())

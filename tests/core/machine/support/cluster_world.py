@@ -1,10 +1,10 @@
 """A simulated cluster of real node machines: disks, network, orchestrator, clocks and callers on one event queue.
 
 A host keeps its name, disk and clocks. The process on it is a machine, and loses its memory when it dies. Inputs for a
-node collect in its inbox, and its next turn takes all of them in one call. After every turn the chronicle checks the
-node's log and state, and the promises check its answers.
+node collect in its inbox, and its next turn takes all of them in one call. After every turn `ConsistencyChecker` checks the
+node's log and state, and `ClientChecker` its responses.
 
-Everything random comes from the seed, so a seed always gives the same story.
+Everything random comes from the seed, so a seed always gives the same trace.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ TOKENS_PER_GENERATION = 1_000_000
 MAX_LINE_LENGTH = 180
 
 ROUND_TRIP_NS = 5 * SECOND
-"""How much longer than its patience a caller may wait: for an election, and for slow messages both ways."""
+"""How much longer than its timeout a caller may wait: for an election, and for slow messages both ways."""
 
 
 class HostClock:
@@ -91,7 +91,7 @@ class HostClock:
         self.drift_ppm = ppm
 
     def correct(self, true_ns: int) -> None:
-        """Let the wall clock say what it really is."""
+        """Set the wall clock to the true time."""
         self.skew_ms += EPOCH_MS + true_ns // MILLISECOND - self.now(true_ns).wall_ms
 
     def now(self, true_ns: int) -> Now:
@@ -106,10 +106,10 @@ class HostClock:
 
 
 class Host:
-    """A host, with a process on it if one lives. `generation` counts its processes.
+    """A host, with a process on it if one runs. `generation` counts its processes.
 
     `suspended_since`: when the process was suspended, by its monotonic clock. `responds`: the last index that a
-    follower of the events was told here.
+    client of the event feed could read here.
     """
 
     def __init__(self, name: str, disk: ClusterDisk, clock: HostClock, settings: MachineSettings) -> None:
@@ -132,7 +132,7 @@ class Host:
 
     @property
     def machine(self) -> Machine:
-        assert self.process is not None, f"{self.name} does not live"
+        assert self.process is not None, f"{self.name} is not running"
         return self.process
 
     @property
@@ -141,7 +141,7 @@ class Host:
 
     @property
     def awake(self) -> bool:
-        """Whether a process lives here and is not suspended."""
+        """Whether a process runs here and is not suspended."""
         return self.process is not None and self.suspended_since is None
 
     @property
@@ -157,7 +157,7 @@ class ClusterWorld:
     turns.
 
     `effects_lost`, `effects_late`, `effects_refused` and `holds` are shares of the requests to the orchestrator: their
-    answer is lost, they arrive late, they get one of `refusals`, or they are held back until `release_held`.
+    response is lost, they arrive late, they get one of `refusals`, or they are held back until `release_held`.
     `fault_counts` counts them.
     """
 
@@ -219,7 +219,7 @@ class ClusterWorld:
         return self._trace.hexdigest()
 
     def record_line(self, *words: object) -> None:
-        """Add a line to the story, the transcript and the trace."""
+        """Add a line to the event lines, the transcript and the trace."""
         self.event_lines.append(self._trace_line(*words)[:MAX_LINE_LENGTH])
         self.line_count += 1
 
@@ -234,12 +234,12 @@ class ClusterWorld:
         for entry in self.consistency.entries:
             self._trace.update(entry.payload)
 
-    # Processes ------------------------------------------------------------------------------------------------------
+    # Processes --------------------------------------------------------------------------------------------------------
 
     def boot(self, name: str) -> None:
         """Start a process from what is durable, and propose its configuration, as after every start."""
         host = self.hosts[name]
-        assert host.process is None, f"{name} lives already"
+        assert host.process is None, f"{name} is already running"
         host.generation += 1
         self._process_count += 1
         host.first_token = self._process_count * TOKENS_PER_GENERATION
@@ -272,7 +272,7 @@ class ClusterWorld:
                 self.boot(name)
 
     def crash(self, name: str, done: int = 0, parts: int = 0) -> None:
-        """Kill the process. Its callers get no answer, but its requests to the orchestrator still arrive.
+        """Kill the process. Its callers get no response, but its requests to the orchestrator still arrive.
 
         Of its pending disk work, `done` requests and `parts` parts of the next one are carried out.
         """
@@ -289,9 +289,9 @@ class ClusterWorld:
         self.orchestrator.watch_for(host.name, None)
 
     def wipe(self, name: str) -> None:
-        """Replace the disk of a host by an empty one. No process may live there."""
+        """Replace the disk of a host by an empty one. No process may run there."""
         host = self.hosts[name]
-        assert host.process is None, f"{name} lives"
+        assert host.process is None, f"{name} is running"
         self.record_line(name, "is wiped")
         old, host.disk = host.disk, self.new_disk()
         host.disk.writable_bytes, host.disk.kept = old.writable_bytes, old.kept
@@ -299,7 +299,7 @@ class ClusterWorld:
     def suspend(self, name: str) -> None:
         """Suspend the process (SIGSTOP), while time passes."""
         host = self.hosts[name]
-        self.record_line(name, "stands still")
+        self.record_line(name, "is suspended")
         host.suspended_since = host.clock.now(self.timeline.now_ns).monotonic_ns
         self.network.suspend(name)
 
@@ -307,7 +307,7 @@ class ClusterWorld:
         """Resume the process (SIGCONT)."""
         host = self.hosts[name]
         assert host.suspended_since is not None
-        self.record_line(name, "goes on")
+        self.record_line(name, "resumes")
         slept_ns = host.clock.now(self.timeline.now_ns).monotonic_ns - host.suspended_since
         self.clients.node_suspended(name, slept_ns)
         host.suspended_since = None
@@ -315,7 +315,7 @@ class ClusterWorld:
         if host.inbox:
             self._turn_soon(host)
 
-    # Turns ----------------------------------------------------------------------------------------------------------
+    # Turns ------------------------------------------------------------------------------------------------------------
 
     def deliver(self, name: str, *inputs: Input) -> None:
         """Put inputs into a node's inbox."""
@@ -349,7 +349,7 @@ class ClusterWorld:
         self._check_settled_entries(host)
         for output in (each for each in outputs if isinstance(each, Response)):
             response = msgspec.structs.replace(output, token=Token(host.first_token + output.token))
-            self.record_line(host.name, "answers", response.token, response.index, response.value)
+            self.record_line(host.name, "responds", response.token, response.index, response.value)
             self.clients.on_response(host.name, response)
         self.clients.check_deadlines(host.name, now.monotonic_ns)
         if host.stopped is not None:
@@ -363,7 +363,7 @@ class ClusterWorld:
             self.consistency.checked.count(Invariant.EVENTS)
             found = host.disk.read_settled(first, settled)
             assert not found or found == self.consistency.entries[first - 1 : settled], (
-                f"{host.name} would tell {found}"
+                f"{host.name} would serve {found}"
             )
             host.served_index = settled
 
@@ -376,9 +376,9 @@ class ClusterWorld:
     def _carry_out(self, host: Host, output: Output) -> None:
         match output:
             case Response():
-                pass  # the promises check it after the chronicle has read the log
+                pass  # checked in `_turn`, after `ConsistencyChecker` has read the log
             case LogMessage(text, fields):
-                self.record_line(host.name, "tells:", text, dict(fields))
+                self.record_line(host.name, "logs:", text, dict(fields))
                 self.consistency.audit_checker.note_message(text)
             case Send(messages):
                 for message in messages:
@@ -408,7 +408,7 @@ class ClusterWorld:
         self._trace.update(content)
         self.messages.append(message)
 
-    # Time -----------------------------------------------------------------------------------------------------------
+    # Time -------------------------------------------------------------------------------------------------------------
 
     def _wake_at(self, host: Host, monotonic_ns: int | None) -> None:
         if monotonic_ns == host.wake_at:
@@ -423,7 +423,7 @@ class ClusterWorld:
             host.wake_at = None
             self._receive(host, generation, Tick())
 
-    # Disk -----------------------------------------------------------------------------------------------------------
+    # Disk -------------------------------------------------------------------------------------------------------------
 
     def _write_soon(self, host: Host) -> None:
         if not host.disk_busy:
@@ -451,11 +451,11 @@ class ClusterWorld:
         else:
             self.consistency.snapshot_written(host.disk.node, written)
 
-    # Orchestrator ---------------------------------------------------------------------------------------------------
+    # Orchestrator -----------------------------------------------------------------------------------------------------
 
     def _start_effect(self, host: Host, effect_id: int, effect: Effect) -> None:
         self.in_flight += 1
-        self.record_line(host.name, "asks for", type(effect).__name__, host.generation)
+        self.record_line(host.name, "requests", type(effect).__name__, host.generation)
         delay_ns = self.random.randint(*self.effect_delay_ns)
         if self.random.random() < self.effects_refused:
             self._refuse_effect(host, effect_id, delay_ns)
@@ -467,8 +467,8 @@ class ClusterWorld:
             self.fault_counts["requests late"] += 1
             delay_ns = self.random.randint(0, 20) * SECOND
         if lost := self.random.random() < self.effects_lost:
-            self.fault_counts["answers of requests lost"] += 1
-            outcome = Unavailable("no answer")
+            self.fault_counts["orchestrator responses lost"] += 1
+            outcome = Unavailable("no response")
             self.timeline.after(
                 self.random.randint(0, delay_ns), partial(self._reply, host, host.generation, effect_id, outcome)
             )
@@ -485,18 +485,18 @@ class ClusterWorld:
 
         def end() -> None:
             self.in_flight -= 1
-            failure = OutputRead(request, error="no answer", may_retry=True)
+            failure = OutputRead(request, error="no response", may_retry=True)
             self._receive(host, generation, failure if fails else self.orchestrator.read_output(request))
 
         self.in_flight += 1
         self.timeline.after(self.random.randint(*((0, 10 * SECOND) if fails else self.effect_delay_ns)), end)
 
     def _hold(self, host: Host, effect_id: int, effect: Effect) -> None:
-        """Hold a request back. Its sender gets no answer, and gives up on it."""
+        """Hold a request back. Its sender gets no response, and times out."""
         self.fault_counts["requests held back"] += 1
         self._held.append(partial(self._arrive, host, host.generation, effect_id, effect, responds=False))
         self.timeline.after(
-            10 * SECOND, partial(self._reply, host, host.generation, effect_id, Unavailable("no answer"))
+            10 * SECOND, partial(self._reply, host, host.generation, effect_id, Unavailable("no response"))
         )
 
     def release_held(self, within_seconds: int = 20) -> None:
@@ -508,9 +508,9 @@ class ClusterWorld:
     def _refuse_effect(self, host: Host, effect_id: int, delay_ns: int) -> None:
         outcome = self.random.choice(self.refusals)
         self.fault_counts[
-            f"requests answered {outcome.detail}"
+            f"requests failed with {outcome.detail}"
             if isinstance(outcome, Unavailable | Rejected)
-            else "requests answered 404"
+            else "requests failed with 404"
         ] += 1
         self.in_flight -= 1
         self.timeline.after(delay_ns, partial(self._reply, host, host.generation, effect_id, outcome))
@@ -556,7 +556,7 @@ class ClusterWorld:
             else:
                 self._observe_soon(host, generation)
 
-    # Surroundings ---------------------------------------------------------------------------------------------------
+    # Discovery --------------------------------------------------------------------------------------------------------
 
     def _watch_discovery(self, host: Host, watch: int | None) -> None:
         if watch is None:
@@ -566,7 +566,7 @@ class ClusterWorld:
             self._discover_soon(host, host.generation, watch)
 
     def discovery_changed(self) -> None:
-        """Let the nodes see what changed, and let woken services start."""
+        """Let the nodes see what changed, and let scaled-up services start."""
         for host in self.hosts.values():
             watch = self.orchestrator.watches.get(host.name)
             if host.process is not None and watch is not None:
@@ -598,13 +598,13 @@ class ClusterWorld:
         self.record_line(host.name, "scales", scale.name, "to", scale.replicas)
         if host is self.leader and (service := self.discovery.services.get(scale.name)) is not None:
             sleeps = scale.version == service.version and scale.replicas < service.replicas
-            assert not (sleeps and scale.name in self.consistency.state.needed), "put to sleep while a run needs it"
+            assert not (sleeps and scale.name in self.consistency.state.needed), "scaled down while a run needs it"
         delay_ns = self.random.randint(*self.effect_delay_ns)
         if self.random.random() < self.effects_late:
             delay_ns = self.random.randint(0, 20) * SECOND
         is_refused = self.random.random() < self.effects_refused
         if lost := is_refused or self.random.random() < self.effects_lost:
-            refused = Unavailable("429: too many requests" if is_refused else "no answer")
+            refused = Unavailable("429: too many requests" if is_refused else "no response")
             self.timeline.after(
                 self.random.randint(0, delay_ns), partial(self._scaled, host, host.generation, number, refused)
             )
@@ -629,7 +629,7 @@ class ClusterWorld:
         self.orchestrator.lose_watch_of(name)
         self._observe_soon(self.hosts[name], self.hosts[name].generation)
 
-    # Callers --------------------------------------------------------------------------------------------------------
+    # Callers ----------------------------------------------------------------------------------------------------------
 
     def call(self, name: str, command: Command) -> Token:
         """Send a command to a node. Returns the caller's token."""
@@ -647,7 +647,7 @@ class ClusterWorld:
         return token
 
     def abandon(self, token: Token) -> None:
-        """The caller stops waiting, and the node is told so."""
+        """The caller stops waiting, and the node is notified."""
         caller = self.clients.waiting.get(token)
         if caller is None:
             return
@@ -663,7 +663,7 @@ class ClusterWorld:
         timeout_ns = int((host.settings.request_timeout_seconds + wait_seconds) * SECOND) + ROUND_TRIP_NS
         until_ns = host.clock.now(self.timeline.now_ns).monotonic_ns + timeout_ns
         self.clients.on_request(token, host.name, message, until_ns, stale=stale)
-        self.record_line("caller", token, "at", host.name, "says", type(message).__name__)
+        self.record_line("caller", token, "at", host.name, "sends", type(message).__name__)
         return token
 
     def _configure(self, host: Host, generation: int, proposed: Token | None = None) -> None:
@@ -690,22 +690,22 @@ class ClusterWorld:
         return self.clients.responses[token].value
 
     def request(self, name: str, message: Command | Query) -> object:
-        """Send this to a node, let things happen until it answers, and return the answer."""
+        """Send a request to a node, and run the simulation until its response. Returns the result."""
         token = self.call(name, message) if isinstance(message, Command) else self.query(name, message)
         self.run_until(lambda: token in self.clients.responses)
         return self.value_of(token)
 
-    # Letting things happen ------------------------------------------------------------------------------------------
+    # Running the simulation -------------------------------------------------------------------------------------------
 
     def run_for(self, seconds: float) -> None:
         """Let this much time pass."""
         self.timeline.run_for(int(seconds * SECOND))
 
     def run_until(self, happens: Callable[[], bool], within_seconds: float = 30.0) -> None:
-        """Let things happen until the condition is true."""
+        """Run the simulation until the condition is true."""
         until_ns = self.timeline.now_ns + int(within_seconds * SECOND)
         while not happens():
-            assert self.timeline.now_ns <= until_ns, "it does not happen"
+            assert self.timeline.now_ns <= until_ns, "the condition was not reached in time"
             self.timeline.step()
 
     @property

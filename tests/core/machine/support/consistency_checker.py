@@ -1,7 +1,7 @@
 """Checks after every call of a node that all nodes of a cluster agree on one log and its state.
 
 What one node considers committed is committed for ever. Every other node must get the same entries and the same states,
-whether it read the log or a snapshot. The chronicle folds the log itself, and the onlooker judges each record.
+whether it read the log or a snapshot. This checker folds the log itself, and passes each record to the others.
 """
 
 from __future__ import annotations
@@ -136,7 +136,7 @@ class ConsistencyChecker:
         self.checked.count(Invariant.SAME_STATE)
         assert state.chain == self._chains.get(state.index), f"{raft.id} has another state at {state.index}"
 
-    # Snapshots ------------------------------------------------------------------------------------------------------
+    # Snapshots --------------------------------------------------------------------------------------------------------
 
     def snapshot_written(self, node: NodeId, snapshot: Snapshot) -> None:
         """Snapshots of the same entry must be identical on all nodes."""
@@ -156,7 +156,7 @@ class ConsistencyChecker:
         assert (entry.term, self._chains[header.index]) == (header.term, header.chain)
         assert self._written[header.index, header.term] == snapshot
 
-    # The end --------------------------------------------------------------------------------------------------------
+    # The end ----------------------------------------------------------------------------------------------------------
 
     def assert_matches(self, machine: Machine) -> None:
         """The node must have the whole log, and exactly its state."""

@@ -1,6 +1,6 @@
 """Simulated services and annotated CronJobs of a cluster. Each node sees their changes in order, but at its own pace.
 
-A woken service becomes ready after a while. `perform` checks that the nodes scale only what they may.
+A scaled-up service becomes ready after a while. `perform` checks that the nodes scale only what they may.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class SimulatedDiscovery:
         self.services: dict[str, ObservedService] = {}
         self.declared: dict[str, FoundDefinition] = {}
         self.events: dict[str, deque[DiscoveryEvent]] = {}
-        """What each looker has yet to see, in order."""
+        """What each watcher has yet to see, in order."""
         self._checked = checked
         self._versions = 0
 
@@ -53,7 +53,7 @@ class SimulatedDiscovery:
         self._publish(ServiceChanged(service))
 
     def change(self, name: str, **fields: object) -> None:
-        """Change a service, as it does itself or as somebody else does."""
+        """Change a service, as its controller or a user would."""
         self._versions += 1
         changed = msgspec.structs.replace(self.services[name], version=f"v{self._versions}", **fields)
         self.services[name] = changed
@@ -73,7 +73,7 @@ class SimulatedDiscovery:
         self._publish(self._declarations())
 
     def fail_cron_job_watch(self, watcher: str) -> None:
-        """Break the looker's watch on CronJobs. After what it has yet to see, it sees the error and a new list."""
+        """Break the watcher's watch on CronJobs. After what it has yet to see, it sees the error and a new list."""
         if watcher in self.events:
             self.events[watcher] += (DiscoveryUnavailable("definitions", "connection lost"), self._declarations())
 
@@ -91,7 +91,7 @@ class SimulatedDiscovery:
         self.events.pop(watcher, None)
 
     def next_for(self, watcher: str) -> DiscoveryEvent | None:
-        """What a looker sees next. A list is as of now, so the changes that wait behind it are dropped."""
+        """What a watcher sees next. A list is as of now, so the changes that wait behind it are dropped."""
         ahead = self.events.get(watcher)
         if not ahead:
             return None
@@ -104,14 +104,14 @@ class SimulatedDiscovery:
         return event
 
     def perform(self, scale: Scale) -> Outcome:
-        """Scale as the Kubernetes API would, and check that the node may ask for that."""
+        """Scale as the Kubernetes API would, and check that the node may request that."""
         service = self.services.get(scale.name)
         if service is None or service.version != scale.version:
             return Missing()
         self._checked.count(Invariant.SCALING)
         assert service.scaling is not None, f"{scale.name} is not ours to scale"
         if scale.replicas > service.replicas:
-            assert service.replicas == 0, f"{scale.name} is woken though it does not sleep"
+            assert service.replicas == 0, f"{scale.name} is scaled up though it has replicas"
             self.change(scale.name, replicas=scale.replicas, ready=False, reason=STARTS)
         else:
             assert scale.replicas == service.scaling.replicas_min, f"{scale.name} is scaled down to {scale.replicas}"

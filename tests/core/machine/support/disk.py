@@ -84,15 +84,15 @@ class SimulatedDisk:
                 self._written = None
                 return None
             case other:
-                raise AssertionError(f"a lone node asks for {other}")
+                raise AssertionError(f"a single node requests {other}")
 
     def grow(self, free_bytes: int) -> FreeSpace:
-        """Free some room, or take it if negative."""
+        """Add free space, or remove it if negative."""
         self.writable_bytes += free_bytes
         return FreeSpace(self.writable_bytes)
 
     def lose_power(self, kept: int = 0) -> None:
-        """Lose the pending requests, except that the first `kept` become durable without an answer."""
+        """Lose the pending requests, except that the first `kept` become durable without a response."""
         for _ in range(min(kept, len(self.pending))):
             self.carry_out()
         self.pending.clear()

@@ -1,6 +1,6 @@
 """Random disk faults in a simulated cluster, drawn from a seed, with the same load and checks as in `chaos`.
 
-At most a minority of the voters has a damaged disk at a time. A byte is only changed where the damage can be told from
+At most a minority of the voters has a damaged disk at a time. A byte is only changed where the damage differs from
 a torn write. In the last batches it cannot, as long as nothing proves that they were durable (see `recovery`).
 """
 
@@ -77,7 +77,7 @@ class DiskChaos(Chaos):
         self.stored.check_disks()
 
 
-# Faults -------------------------------------------------------------------------------------------------------------
+# Faults ---------------------------------------------------------------------------------------------------------------
 
 
 def power_loss(chaos: Chaos) -> None:
@@ -123,7 +123,7 @@ def stall(chaos: Chaos) -> None:
 
 
 def full_disk(chaos: Chaos) -> None:
-    """The disk is full at once or a little later: in the middle of a batch, a snapshot, or a piece of one."""
+    """The disk is full at once or a little later: in the middle of a batch, a snapshot, or a snapshot chunk."""
     if (host := chaos.any_live()) is not None:
         files = disk(chaos, host).files
         left = chaos.random.choice([0, 500, 20_000, 200_000, 2_000_000])
@@ -154,7 +154,7 @@ def corrupt_random_file(chaos: Chaos, files: SimulatedFiles, name: str) -> None:
         corrupted.flip(file, offset)
     if looks_like_torn_write(files.copy(), corrupted):
         return
-    chaos.world.record_line("of", name, "rots", *locations)
+    chaos.world.record_line("the disk of", name, "is corrupted at", *locations)
     for file, offset in locations:
         files.flip(file, offset)
 
@@ -169,7 +169,7 @@ def looks_like_torn_write(files: SimulatedFiles, corrupted: SimulatedFiles) -> b
     intact, found = found_in(files), found_in(corrupted)
     if intact is None or found is None:
         return False
-    assert found.hard_state == intact.hard_state, "rot gives back an old vote"
+    assert found.hard_state == intact.hard_state, "corruption restores an old vote"
     return found.last_index < intact.last_index
 
 

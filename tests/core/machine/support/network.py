@@ -1,7 +1,7 @@
 """A simulated network for messages between nodes. Each direction is a connection, as in the real transport.
 
-A connection from a to b lasts while both processes live and the direction is not cut. The machine of a is told when it
-begins and ends, but it notices a cut late. Messages of a direction arrive in order. In bad weather they are lost,
+A connection from a to b lasts while both processes live and the direction is not cut. The machine of a is notified when it
+begins and ends, but it notices a cut late. Messages of a direction arrive in order. Under bad conditions they are lost,
 duplicated or late, and may overtake each other. They travel as bytes.
 """
 
@@ -39,19 +39,19 @@ HEALTHY = NetworkConditions()
 
 
 class Endpoint(msgspec.Struct, frozen=True):
-    """How to reach a process: its greeting, its inbox, and its objection to another node's greeting, if any."""
+    """How to reach a process: its hello, its inbox, and its check of a peer's hello, which returns a rejection or ""."""
 
     hello: Callable[[], Hello]
     deliver: Callable[[Input], None]
     check_peer: Callable[[Hello], str] = lambda _: ""
 
     def accepts(self, other: Endpoint) -> bool:
-        """Whether neither process objects to the other."""
+        """Whether neither process rejects the other."""
         return not self.check_peer(other.hello()) and not other.check_peer(self.hello())
 
 
 class Link:
-    """One direction. `peer_hello`: the greeting from the far end; None without a connection. `endpoint`: the process
+    """One direction. `peer_hello`: the hello from the far end; None without a connection. `endpoint`: the process
     there.
 
     `refusal_owed`: a lost peer whose process is gone, if the near end has yet to learn that connections are refused.
@@ -71,7 +71,7 @@ Direction = tuple[str, str]
 class Network:
     """`on_message` is called with every message that is sent. Those for which `loses` is true do not arrive.
 
-    `fault_counts` counts what the weather did.
+    `fault_counts` counts the lost, duplicated and late messages.
     """
 
     def __init__(self, timeline: Timeline, random: Random) -> None:
@@ -86,7 +86,7 @@ class Network:
         self._suspended: set[str] = set()
         self._links: dict[Direction, Link] = {}
 
-    # Processes ------------------------------------------------------------------------------------------------------
+    # Processes --------------------------------------------------------------------------------------------------------
 
     def open(self, name: str, endpoint: Endpoint) -> None:
         """A process with this name has started."""
@@ -114,7 +114,7 @@ class Network:
     def resume(self, name: str) -> None:
         self._suspended.discard(name)
 
-    # Links ----------------------------------------------------------------------------------------------------------
+    # Links ------------------------------------------------------------------------------------------------------------
 
     def sever(self, near: str, far: str) -> None:
         """Cut this direction. The sender notices some time later."""
@@ -178,7 +178,7 @@ class Network:
         link.refusal_owed = None if refused else met
         self._dial_after(direction, self._random.randint(10, 500) * MILLISECOND)
 
-    # Messages --------------------------------------------------------------------------------------------------------
+    # Messages ---------------------------------------------------------------------------------------------------------
 
     def send(self, sender: str, message: PeerMessage) -> None:
         """Send a message. It is lost if there is no connection to its recipient."""
@@ -199,7 +199,7 @@ class Network:
             self.fault_counts["messages lost"] += 1
             return
         copies = 2 if may_double and random.random() < conditions.duplicated else 1
-        self.fault_counts["messages doubled"] += copies - 1
+        self.fault_counts["messages duplicated"] += copies - 1
         for _ in range(copies):
             arrival_ns = self._timeline.now_ns + random.randint(*conditions.latency_ns)
             if random.random() < conditions.late:

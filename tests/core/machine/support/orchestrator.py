@@ -1,7 +1,7 @@
 """A simulated orchestrator with the rules of the port: unique names, a uid for each object, suspended creation.
 
-The world around it makes requests late and loses answers. This class judges what is asked of it: at most one object of
-a run is ever released, none after its deletion was promised, and a job never has more objects under way than its cap.
+The world around it makes requests late and loses responses. This class checks the requests: at most one object of
+a run is ever released, none after its deletion was acknowledged, and a job never has more active objects than its cap.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class Watch:
         self._lists = 0
 
     def lose(self) -> None:
-        """Break the connection. The node is told so, and gets a new list."""
+        """Break the connection. The node is notified, and gets a new list."""
         self.ahead, self.listed = deque([Unobserved("connection lost")]), False
 
     def on_change(self, observation: Observation) -> None:
@@ -99,13 +99,13 @@ class SimulatedOrchestrator:
         self._uids = 0
 
     def allow(self, name: str, cap: int) -> None:
-        """Raise a cap. A lower one is ignored: it stops nothing that is under way, so the highest cap stays allowed."""
+        """Raise a cap. A lower one is ignored: it stops no active object, so the highest cap stays allowed."""
         self._caps[name] = max(cap, self._caps.get(name, 0))
 
-    # Requests -------------------------------------------------------------------------------------------------------
+    # Requests ---------------------------------------------------------------------------------------------------------
 
     def perform(self, effect: Effect) -> Outcome:
-        """Do what is asked, as the Kubernetes API would."""
+        """Perform an effect, as the Kubernetes API would."""
         if isinstance(effect, Create):
             return self._create(effect.job)
         self.checked.count(Invariant.FOREIGN_OBJECTS)
@@ -159,7 +159,7 @@ class SimulatedOrchestrator:
         if job.ending or job.phase is not Phase.SUSPENDED:
             return
         self.checked.count(Invariant.ONE_RELEASE)
-        assert job.run not in self.forbidden, "a run starts after its deletion was promised"
+        assert job.run not in self.forbidden, "a run starts after its deletion was acknowledged"
         uids = self.released.setdefault(job.run, set())
         uids.add(job.uid)
         assert len(uids) == 1, "two objects of one run were released"
@@ -170,7 +170,7 @@ class SimulatedOrchestrator:
         if job.phase not in {Phase.SUSPENDED, *FINAL}:
             self._change(msgspec.structs.replace(job, phase=Phase.FAILED, reason="DeadlineExceeded"))
 
-    # What happens by itself -----------------------------------------------------------------------------------------
+    # What happens by itself -------------------------------------------------------------------------------------------
 
     def moving(self) -> list[str]:
         """The objects that will change by themselves."""
@@ -214,14 +214,14 @@ class SimulatedOrchestrator:
         """The job whose cap counts for the run. Here every job has a definition of its own."""
         return requested.job
 
-    # Watching -------------------------------------------------------------------------------------------------------
+    # Watching ---------------------------------------------------------------------------------------------------------
 
     def begin_watch(self, number: int) -> None:
         """Start a new watch, which replaces the previous one."""
         self.watch = Watch(number)
 
     def lose_watch(self) -> None:
-        """Break the connection. The node is told so, and gets a new list."""
+        """Break the connection. The node is notified, and gets a new list."""
         if self.watch is not None:
             self.watch.lose()
 

@@ -1,6 +1,6 @@
 """Checks from the log that every instant of a schedule fires or is skipped exactly once, and in order.
 
-The almanac calculates the instants itself, and never asks the machine.
+The checker calculates the instants itself, independently of the machine.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class ScheduleChecker:
         self._checked = checked
 
     def read(self, record: Record) -> None:
-        """Check what a record says about schedules."""
+        """Check the schedule events of a record."""
         enqueued = {event.run for event in record.events if isinstance(event, RunEnqueued)}
         attempts = [event for event in record.events if _is_attempt(event)]
         restores = any(isinstance(event, BackupRestored) for event in record.events)
@@ -115,7 +115,7 @@ class ScheduleChecker:
 
     def _resumed(self, expected: Expected, next_due: int, at: int) -> None:
         assert expected.paused, "it was not paused"
-        assert next_due == _next(expected.timetable, at), "it goes on with the next instant"
+        assert next_due == _next(expected.timetable, at), "it must resume with the next instant"
         assert expected.due in (next_due, NEVER), "what was due while it was paused is not accounted for"
         expected.due, expected.paused = next_due, False
 

@@ -22,7 +22,7 @@ class SharedOrchestrator(SimulatedOrchestrator):
             self.watches[node] = Watch(number)
 
     def lose_watch_of(self, node: str) -> None:
-        """Break the node's connection. It is told so, and gets a new list."""
+        """Break the node's connection. It is notified, and gets a new list."""
         if (watch := self.watches.get(node)) is not None:
             watch.lose()
 

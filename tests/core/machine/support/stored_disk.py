@@ -1,6 +1,6 @@
 """The disk of a simulated cluster's node with the real storage, on simulated files.
 
-It is opened like in production, by `core.node.opening`. The work of the disk thread is done when the world says so. A
+It is opened like in production, by `core.node.startup`. The simulation decides when the disk thread works. A
 damaged directory is set aside and replaced, so one disk may be several nodes, one after the other.
 """
 
@@ -50,12 +50,12 @@ class StoredDisk(ClusterDisk):
         self._work: DiskWorker | None = None
         self._pages: PageReader | None = None
 
-    # Requests -------------------------------------------------------------------------------------------------------
+    # Requests ---------------------------------------------------------------------------------------------------------
 
     @property
     def storage(self) -> Storage:
         """The storage that the present process has opened."""
-        assert self._storage is not None, "nobody has opened it"
+        assert self._storage is not None, "the disk is not open"
         return self._storage
 
     def write(self, saved: SaveSnapshot) -> Snapshot | SnapshotRefused:
@@ -69,7 +69,7 @@ class StoredDisk(ClusterDisk):
 
         Raises `OSError` or `StorageError` if the disk fails. The process must end then.
         """
-        assert self._work is not None, "nobody has opened it"
+        assert self._work is not None, "the disk is not open"
         requests = [self.pending.popleft() for _ in range(min(limit, len(self.pending)))]
         self._work.serve(requests)
         self._work.run_background()
@@ -77,7 +77,7 @@ class StoredDisk(ClusterDisk):
         return responses
 
     def read_settled(self, low: Index, high: Index) -> list[Entry]:
-        assert self._pages is not None, "nobody has opened it"
+        assert self._pages is not None, "the disk is not open"
         found, near = list[Entry](), None
         while low <= high:
             page = self._pages.read(low, near, high, PAGE_BYTES)
@@ -88,7 +88,7 @@ class StoredDisk(ClusterDisk):
             low, near = Index(found[-1].index + 1), page.near
         return found
 
-    # A later request of the same batch may remove the snapshot that an answer names, so it is read now.
+    # A later request of the same batch may remove the snapshot that a response names, so it is read now.
     def _deliver(self, responses: Sequence[DiskResponse]) -> None:
         self._responses += responses
         for response in responses:
@@ -116,7 +116,7 @@ class StoredDisk(ClusterDisk):
     def is_blank(self) -> bool:
         return self.storage.is_blank
 
-    # Life and death -------------------------------------------------------------------------------------------------
+    # Faults and startup -----------------------------------------------------------------------------------------------
 
     def start(self, seed: int) -> StartupState:
         """What a node finds here when it starts. Raises the errors of opening a storage, and `PowerLost` if due."""
@@ -136,7 +136,7 @@ class StoredDisk(ClusterDisk):
         return StartupState(start_of(storage, seed), restore(storage.snapshot_frames()), storage.is_blank)
 
     def copied(self) -> Callable[[], None]:
-        """Copy the directory as it is now. Returns what restores the copy, to be called while no process lives here."""
+        """Copy the directory as it is now. Returns a function that restores the copy while no process runs here."""
         return partial(setattr, self, "files", self.files.copy())
 
     def open_copy(self) -> Storage:

@@ -1,7 +1,7 @@
 """A simulated cluster whose nodes use the real storage, on simulated files that can fail like real disks.
 
-A process whose disk fails ends at once, and is started again from what is left, as a supervisor would do. Beside what
-the chronicle and the promises check, no node may vote for two candidates in one term, and no vote may leave a node
+A process whose disk fails ends at once, and is started again from what is left, as a supervisor would do. In addition to what
+`ClusterWorld` checks, no node may vote for two candidates in one term, and no vote may leave a node
 before it is on the disk.
 """
 
@@ -40,7 +40,7 @@ class StoredWorld(ClusterWorld):
         assert isinstance(disk, StoredDisk)
         return disk
 
-    # Processes ------------------------------------------------------------------------------------------------------
+    # Processes --------------------------------------------------------------------------------------------------------
 
     def boot(self, name: str) -> None:
         """Start a process from what is on the disk. If it cannot start, it is tried again later."""
@@ -98,7 +98,7 @@ class StoredWorld(ClusterWorld):
             self.disk_of(name).files.kill()
         self._boot_later(name)
 
-    # Disk -----------------------------------------------------------------------------------------------------------
+    # Disk -------------------------------------------------------------------------------------------------------------
 
     def _write(self, host: Host, generation: int) -> None:
         try:
@@ -124,7 +124,7 @@ class StoredWorld(ClusterWorld):
         if host.generation == generation and host.process is not None:
             self._write_soon(host)
 
-    # Votes ----------------------------------------------------------------------------------------------------------
+    # Votes ------------------------------------------------------------------------------------------------------------
 
     def _on_message(self, sender: str, message: PeerMessage, content: bytes) -> None:
         super()._on_message(sender, message, content)
@@ -141,7 +141,7 @@ class StoredWorld(ClusterWorld):
         durable = kept.term > term or (kept.term, kept.vote) == (term, candidate)
         assert durable, f"{node} votes for {candidate} in term {term}, and its disk has {kept}"
 
-    # The end --------------------------------------------------------------------------------------------------------
+    # The end ----------------------------------------------------------------------------------------------------------
 
     def check_disks(self) -> None:
         """Every disk must have the whole log from its first index on, as a start would find it."""

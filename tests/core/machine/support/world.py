@@ -1,7 +1,7 @@
 """A simulated world around one real node machine: disk, orchestrator, callers and clock, without real time.
 
 Nothing happens by itself. The test chooses the next step from `possible`, or calls `settle` to take them all in a fixed
-order. Every answer is checked against what callers were told before. `crash` may come at any point, and the node then
+order. Every response is checked against earlier acknowledgements. `crash` may come at any point, and the node then
 starts from what is on the disk.
 """
 
@@ -74,7 +74,7 @@ def definition(cap: int, ttl_seconds: int = KEPT) -> Definition:
 
 
 class InFlight(msgspec.Struct):
-    """A request to the orchestrator, and the life of the node that sent it. `outcome` is set once it has arrived."""
+    """A request to the orchestrator, and the generation of the process that sent it. `outcome` is set once it has arrived."""
 
     generation: int
     effect_id: int
@@ -111,7 +111,7 @@ class World:
         self.scalings: list[StartScaling] = []
         self.boot()
 
-    # The node -------------------------------------------------------------------------------------------------------
+    # The node ---------------------------------------------------------------------------------------------------------
 
     def boot(self) -> None:
         """Start the node from what is durable, and propose its configuration, as after every start."""
@@ -123,7 +123,7 @@ class World:
         self.call(Configure(declared))
 
     def crash(self, kept: int = 0) -> None:
-        """Kill the node and start it again. Its callers get no answer, but requests to the orchestrator still arrive.
+        """Kill the node and start it again. Its callers get no response, but requests to the orchestrator still arrive.
 
         `kept` pending disk requests become durable all the same.
         """
@@ -166,7 +166,7 @@ class World:
         """Show the node the complete list of services."""
         self.turn(DiscoveryObserved(self.watch_number, ServicesListed(services)))
 
-    # Callers --------------------------------------------------------------------------------------------------------
+    # Callers ----------------------------------------------------------------------------------------------------------
 
     def call(self, command: Command) -> Token:
         """Send a command. Returns its token."""
@@ -174,7 +174,7 @@ class World:
         return token
 
     def query(self, query: Query) -> Token:
-        """Send a query. Its answer must reflect everything that was acknowledged before."""
+        """Send a query. Its response must reflect everything that was acknowledged before."""
         [token] = self.call_together([query])
         return token
 
@@ -200,7 +200,7 @@ class World:
         return token
 
     def _on_response(self, response: Response) -> None:
-        assert response.token not in self.responses, "a caller is answered twice"
+        assert response.token not in self.responses, "a caller gets two responses"
         message = self.pending_requests.pop(response.token)
         self.responses[response.token] = response
         match message, response.value:
@@ -221,13 +221,13 @@ class World:
         return self.responses[token].value
 
     def request(self, message: Command | Query) -> object:
-        """Send this, let things happen until it is answered, and return the answer."""
+        """Send a request, and take steps until its response. Returns the result."""
         token = self.call(message) if isinstance(message, Command) else self.query(message)
         while token not in self.responses:
             self.write() if self.disk.pending else self.wake()
         return self.value_of(token)
 
-    # What may happen next -------------------------------------------------------------------------------------------
+    # What may happen next ---------------------------------------------------------------------------------------------
 
     def possible(self) -> list[Callable[[], None]]:
         """All possible next steps, in the order of a quiet world: the disk first, time last."""
@@ -255,13 +255,13 @@ class World:
         sent.outcome = self.orchestrator.perform(sent.effect)
 
     def reply(self, sent: InFlight, outcome: Outcome | None = None) -> None:
-        """Return the outcome of a request to the node, if the process that sent it still lives."""
+        """Return the outcome of a request to the node, if the process that sent it still runs."""
         self.in_flight.remove(sent)
         if sent.generation == self.generation:
-            self.turn(EffectEnded(sent.effect_id, outcome or sent.outcome or Unavailable("no answer")))
+            self.turn(EffectEnded(sent.effect_id, outcome or sent.outcome or Unavailable("no response")))
 
     def read_output(self, request: ReadOutput) -> None:
-        """Answer a read of an attempt's output."""
+        """Complete a read of an attempt's output."""
         self.output_reads.remove(request)
         self.turn(self.orchestrator.read_output(request))
 
@@ -273,7 +273,7 @@ class World:
             self.turn(JobObserved(number, observation))
 
     def wake(self) -> None:
-        """Let time pass until the machine asked to be called."""
+        """Let time pass until the machine's next wake-up."""
         if self.wake_at is not None:
             self.pass_time(max(self.wake_at - self.now.monotonic_ns, 0))
 
@@ -283,7 +283,7 @@ class World:
         self.now = Now(self.now.wall_ms + nanoseconds // 1_000_000, monotonic_ns)
         self.turn(Tick())
 
-    # Quiet worlds ---------------------------------------------------------------------------------------------------
+    # Quiet worlds -----------------------------------------------------------------------------------------------------
 
     def settle(self, steps: int = 100_000) -> None:
         """Take all possible steps in a fixed order, until nothing is left to do, even after the longest wait."""
@@ -298,10 +298,10 @@ class World:
                 self.wake()
             else:
                 return
-        raise AssertionError("it never comes to rest")
+        raise AssertionError("the node does not settle")
 
     def settle_node(self) -> None:
-        """Let the disk carry out all pending requests. The orchestrator and the clock stand still."""
+        """Let the disk carry out all pending requests. The orchestrator and the clock do not advance."""
         while self.disk.pending:
             self.write()
 
@@ -315,11 +315,11 @@ class World:
         state = self.machine.state
         return [*state.queued, *state.active, *state.deleted]
 
-    # Judgement ------------------------------------------------------------------------------------------------------
+    # Checks -----------------------------------------------------------------------------------------------------------
 
     def check(self) -> None:
-        """Check that what callers were told is true, that every run has ended, and that the log gives the state."""
-        assert not self.unfinished(), "somebody waits for ever"
+        """Check that all responses were true, that every run has ended, and that the log gives the state."""
+        assert not self.unfinished(), "a run never ends"
         assert not self.orphans(), "an object is left behind"
         for run, job in self.acknowledged.items():
             value = self.request(ShowRun(job, run, True))

@@ -6,8 +6,8 @@
 This process is the counterpart of etcd's `puts`. It prints what its callers saw as one line of JSON. It replies to each
 mark on stdin with the Unix time, in nanoseconds, of the first acknowledgement of a trigger that was begun after it.
 
-Each caller has one trigger at a time. If a node refuses it or does not respond in time, the caller begins another at the
-next node. The output includes the processor time per trigger, for this process and the given ones.
+Each caller has one trigger at a time. If a node refuses it or does not respond in time, the caller begins another at
+the next node. The output includes the processor time per trigger, for this process and the given ones.
 """
 
 from __future__ import annotations

@@ -7,9 +7,9 @@
         plane.start("kube-apiserver")              repaired, with the same data
     plane.audit()                              the requests of service accounts
 
-It is ready after 4 s and takes 750 MB of memory. The log of a component is DIRECTORY/NAME.log; the output of containers is
-in DIRECTORY/pods-N/NAMESPACE/POD/CONTAINER.log. go/node.go describes how a node runs containers, and what an image is
-to it.
+It is ready after 4 s and takes 750 MB of memory. The log of a component is DIRECTORY/NAME.log; the output of containers
+is in DIRECTORY/pods-N/NAMESPACE/POD/CONTAINER.log. go/node.go describes how a node runs containers, and what an image
+is to it.
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ DISKS: Final = "core/machine/test_cluster_disk_faults.py::test_invariants_hold_u
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
-        "persisted-is-told-before-the-sync",
+        "persisted-is-reported-before-sync",
         "eventlog/storage/worker.py",
         "            self._storage.sync()",
         "            pass",
@@ -26,7 +26,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("eventlog/storage/test_slots.py::test_vote_survives_loss_of_either_slot",),
     ),
     Mutant(
-        "slot-is-believed-without-its-checksum",
+        "slot-checksum-is-not-checked",
         "eventlog/storage/slots.py",
         "if len(raw) < _SLOT.size or raw[:_CHECKSUM_BYTES] != self._checksum(raw[_CHECKSUM_BYTES:]):",
         "if len(raw) < _SLOT.size:",
@@ -40,7 +40,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("eventlog/storage/test_crashes.py::test_power_loss_keeps_durable_data[0]",),
     ),
     Mutant(
-        "hard-state-older-than-its-log-is-believed",
+        "hard-state-older-than-log-is-accepted",
         "eventlog/storage/recovery_point.py",
         "if last is not None and last.term > state.term:",
         "if False and last is not None:",
@@ -54,28 +54,28 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("eventlog/storage/test_recovery.py::test_overwritten_batch_is_damage",),
     ),
     Mutant(
-        "batch-is-believed-without-its-checksum",
+        "batch-checksum-is-not-checked",
         "eventlog/storage/segments.py",
         "if not batch.checksum_matches(view, self._key, header.checksum):",
         "if False:",
         ("eventlog/storage/test_recovery.py::test_torn_tail_is_truncated_and_reported",),
     ),
     Mutant(
-        "damage-is-cut-like-a-torn-tail",
+        "damage-is-truncated-as-torn-tail",
         "eventlog/storage/recovery.py",
         "if proven <= self.chain.number:",
         "if True:",
         ("eventlog/storage/test_recovery.py::test_corrupt_synced_batch_is_damage",),
     ),
     Mutant(
-        "what-a-failed-sync-left-is-believed",
+        "data-of-failed-sync-is-trusted",
         "eventlog/storage/recovery.py",
         "if scanned.chain.number > scanned.proven:",
         "if False:",
         ("eventlog/storage/test_crashes.py::test_power_loss_keeps_durable_data[13]",),
     ),
     Mutant(
-        "failed-sync-is-passed-over",
+        "failed-sync-is-ignored",
         "eventlog/storage/writer.py",
         "            self._files.sync(self._file)\n            self.synced",
         "            try:\n"
@@ -86,7 +86,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("eventlog/storage/test_disk_thread.py::test_failed_sync_stops_thread",),
     ),
     Mutant(
-        "full-disk-acknowledges-what-it-did-not-take",
+        "full-disk-acknowledges-unwritten-entries",
         "eventlog/storage/worker.py",
         "            now = self._clock()\n            if now >= self._retry_at:",
         "            self._written = self._pending[-1].ticket\n"
@@ -110,21 +110,21 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("eventlog/storage/test_snapshots.py::test_snapshot_ahead_of_log_is_refused",),
     ),
     Mutant(
-        "snapshot-is-believed-without-its-checksums",
+        "snapshot-checksums-are-not-checked",
         "eventlog/storage/snapshots.py",
         "if len(block) < length or checksum != expected:",
         "if len(block) < length:",
         ("eventlog/storage/test_snapshots.py::test_flipped_byte_is_located",),
     ),
     Mutant(
-        "snapshot-gets-its-name-before-it-is-synced",
+        "snapshot-is-renamed-before-sync",
         "eventlog/storage/snapshots.py",
         "        _sync(files, name)\n    except",
         "        pass\n    except",
         ("eventlog/storage/test_crashes.py::test_power_loss_keeps_durable_data[0]",),
     ),
     Mutant(
-        "requests-put-off-the-making-of-room",
+        "requests-starve-space-reclaiming",
         "eventlog/storage/worker.py",
         "            if now >= self._retry_at:",
         "            if True:",
@@ -141,7 +141,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ("projections/test_fold.py::test_restored_snapshot_continues_like_the_fold",),
     ),
     Mutant(
-        "keys-are-forgotten-with-the-node",
+        "keys-are-lost-on-restart",
         "projections/snapshot.py",
         "    yield from _blocks_of(_Table.KEY, state.keys.level_1_rows())\n"
         "    yield from _blocks_of(_Table.KEY_CHUNK, state.keys.chunk_rows(), 1)",
@@ -156,7 +156,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         (f"{DISKS}[0]",),
     ),
     Mutant(
-        "log-that-begins-anew-is-read-as-it-was",
+        "restarted-log-is-read-from-old-position",
         "eventlog/storage/pages.py",
         "        if index < self._first:",
         "        if False:",
@@ -166,7 +166,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         ),
     ),
     Mutant(
-        "what-was-cut-from-the-log-is-told",
+        "truncated-events-are-served",
         "eventlog/storage/pages.py",
         "last = through if following is None else min(through, Index(following - 1))",
         "last = through",

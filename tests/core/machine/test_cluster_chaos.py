@@ -32,4 +32,4 @@ def test_invariants_hold_under_random_faults(seed: int) -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_seed_is_independent_of_hash_seed(seed: int) -> None:
-    assert len(traces(__name__, seed)) == 1
+    assert len(traces(run_scenario, seed)) == 1

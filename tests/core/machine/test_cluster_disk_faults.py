@@ -500,4 +500,4 @@ def test_invariants_hold_under_disk_faults(seed: int) -> None:
 
 @pytest.mark.slow
 def test_seed_is_independent_of_hash_seed() -> None:
-    assert len(traces(__name__, 1)) == 1
+    assert len(traces(run_scenario, 1)) == 1

@@ -101,9 +101,7 @@ class Clients:
 
     def _compare(self, key: str, accepted: RunsAccepted) -> None:
         known_runs = self.keyed.setdefault(key, set(accepted.runs))
-        assert known_runs == set(accepted.runs), (
-            f"the key {key!r} returned {known_runs}, and then {accepted.runs}"
-        )
+        assert known_runs == set(accepted.runs), f"the key {key!r} returned {known_runs}, and then {accepted.runs}"
 
     def _query(self) -> Query:
         job, run = self._random.choice(self.triggered)

@@ -1,6 +1,7 @@
 """The history store of each host, written from its simulated log while snapshots, retention and faults change that.
 
-The real writer fills a real SQLite file. It runs between two batches of the disk, often late, and with its own random stream.
+The real writer fills a real SQLite file. It runs between two batches of the disk, often late, and with its own random
+stream.
 """
 
 from pathlib import Path

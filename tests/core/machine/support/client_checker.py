@@ -177,9 +177,7 @@ class ClientChecker:
                 assert self._deletions[run] or run not in self._consistency.deleted, "a refused deletion was done"
             case DeleteRun(run=run), UnknownRun():
                 self._deletions[run] -= 1
-                assert self._deletions[run] or run not in self._consistency.deleted, (
-                    "deleted, but reported as unknown"
-                )
+                assert self._deletions[run] or run not in self._consistency.deleted, "deleted, but reported as unknown"
                 assert self._consistency.status_at(run, response.index) is None, f"{response} about a run that is there"
 
     def _accepted(self, requested: list[RunId], accepted: tuple[RunId, ...], job: str) -> None:
@@ -198,13 +196,17 @@ class ClientChecker:
     def _check_view(self, caller: Caller, response: Response) -> None:
         match caller.message, response.value:
             case ShowRun(run=run), RunDetail(row):
-                assert row.status is self._consistency.status_at(run, response.index), f"{response} differs from the state at its index"
+                assert row.status is self._consistency.status_at(run, response.index), (
+                    f"{response} differs from the state at its index"
+                )
             case ShowRun(run=run), UnknownRun():
                 assert self._consistency.status_at(run, response.index) is None, f"{response} about a run that is there"
             case ListRuns(job=job), RunPage(rows):
                 shown = {parse_run_id(row.id): row.status for row in rows}
                 at = [(run, self._consistency.status_at(run, response.index)) for run in self._runs_of(job)]
-                assert shown == {run: status for run, status in at if status is not None}, "the list differs from the state at its index"
+                assert shown == {run: status for run, status in at if status is not None}, (
+                    "the list differs from the state at its index"
+                )
 
     def _runs_of(self, job: str) -> list[RunId]:
         enqueued = self._consistency.log_checker.enqueued

@@ -1,8 +1,8 @@
 """A simulated cluster of real node machines: disks, network, orchestrator, clocks and callers on one event queue.
 
 A host keeps its name, disk and clocks. The process on it is a machine, and loses its memory when it dies. Inputs for a
-node collect in its inbox, and its next turn takes all of them in one call. After every turn `ConsistencyChecker` checks the
-node's log and state, and `ClientChecker` its responses.
+node collect in its inbox, and its next turn takes all of them in one call. After every turn `ConsistencyChecker` checks
+the node's log and state, and `ClientChecker` its responses.
 
 Everything random comes from the seed, so a seed always gives the same trace.
 """

@@ -1,8 +1,8 @@
 """A simulated network for messages between nodes. Each direction is a connection, as in the real transport.
 
-A connection from a to b lasts while both processes live and the direction is not cut. The machine of a is notified when it
-begins and ends, but it notices a cut late. Messages of a direction arrive in order. Under bad conditions they are lost,
-duplicated or late, and may overtake each other. They travel as bytes.
+A connection from a to b lasts while both processes live and the direction is not cut. The machine of a is notified when
+it begins and ends, but it notices a cut late. Messages of a direction arrive in order. Under bad conditions they are
+lost, duplicated or late, and may overtake each other. They travel as bytes.
 """
 
 from __future__ import annotations

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from collections.abc import Callable
 
 from tests.core.machine.support.chaos import Chaos
 
@@ -23,9 +24,9 @@ def run_or_report(chaos: Chaos, test: str) -> None:
             sys.stderr.write(f"\nTo repeat it: SLIMJOBS_SOAK=1 python -m pytest '{test}'\n")
 
 
-def traces(module: str, seed: int) -> set[str]:
-    """Run a module's `run_scenario` with different hash seeds. Returns the traces: one, if it is deterministic."""
-    script = f"from {module} import tell_the_story; print(tell_the_story({seed}).world.trace)"
+def traces(run: Callable[[int], Chaos], seed: int) -> set[str]:
+    """Call `run` in processes with different hash seeds. Returns the traces: one, if it is deterministic."""
+    script = f"from {run.__module__} import {run.__name__} as run; print(run({seed}).world.trace)"
     found = set()
     for hashes in ("1", "2"):
         environment = {**os.environ, "PYTHONHASHSEED": hashes, "PYTHONPATH": os.pathsep.join(filter(None, sys.path))}

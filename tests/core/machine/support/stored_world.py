@@ -1,8 +1,8 @@
 """A simulated cluster whose nodes use the real storage, on simulated files that can fail like real disks.
 
-A process whose disk fails ends at once, and is started again from what is left, as a supervisor would do. In addition to what
-`ClusterWorld` checks, no node may vote for two candidates in one term, and no vote may leave a node
-before it is on the disk.
+A process whose disk fails ends at once, and is started again from what is left, as a supervisor would do. In addition
+to what `ClusterWorld` checks, no node may vote for two candidates in one term, and no vote may leave a node before it
+is on the disk.
 """
 
 from __future__ import annotations

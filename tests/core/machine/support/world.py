@@ -74,7 +74,9 @@ def definition(cap: int, ttl_seconds: int = KEPT) -> Definition:
 
 
 class InFlight(msgspec.Struct):
-    """A request to the orchestrator, and the generation of the process that sent it. `outcome` is set once it has arrived."""
+    """A request to the orchestrator, and the generation of the process that sent it. `outcome` is set once it has
+    arrived.
+    """
 
     generation: int
     effect_id: int

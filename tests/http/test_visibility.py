@@ -172,7 +172,7 @@ async def send_case(client: Client, case: RouteCase, caller: Caller, names: Mapp
 
 
 def test_matrix_covers_all_job_routes() -> None:
-    routes = {f"{route.method} {route.path}" for route in ROUTES if route.subject in ("runs", "schedules", "history")}
+    routes = {f"{route.method} {route.path}" for route in ROUTES if route.tag in ("runs", "schedules", "history")}
     assert {case.route for case in ROUTE_CASES} == routes - {"GET /jobs/status"}
 
 

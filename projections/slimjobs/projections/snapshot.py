@@ -15,9 +15,9 @@ from __future__ import annotations
 import enum
 import hashlib
 import struct
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, MutableMapping, Sequence
 from itertools import islice
-from operator import itemgetter
+from operator import itemgetter, setitem
 from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
@@ -346,10 +346,6 @@ def _dependency(state: State, dependency: _DependencyRow) -> None:
     state.dependencies[dependency.name] = dependency.dependency
 
 
-def _definition_counters(state: State, row: tuple[str, DefinitionCounters]) -> None:
-    state.counters.by_name[row[0]] = row[1]
-
-
 def _queue(state: State, saved: _QueueRow) -> None:
     queue = state.queues[saved.name] = Queue(saved.name, state.counters.of(saved.name), saved.first_ordinal)
     queue.slots, queue.limit = saved.slots, saved.limit
@@ -375,10 +371,6 @@ def _finished(state: State, packed: bytes) -> None:
     enter_finished(state, run)
 
 
-def _departure(state: State, row: tuple[bytes, bytes]) -> None:
-    state.departures[RunId(row[0])] = row[1]
-
-
 def _key(state: State, row: tuple[bytes, Key]) -> None:
     key, used = row
     state.keys.add(KeyUsed(key, used.body, used.runs), used.at)
@@ -386,14 +378,6 @@ def _key(state: State, row: tuple[bytes, Key]) -> None:
 
 def _clock(state: State, clock: ClockState) -> None:
     state.clock = clock
-
-
-def _refused(state: State, row: tuple[str, tuple[str, ...]]) -> None:
-    state.refused[row[0]] = row[1]
-
-
-def _condition(state: State, row: tuple[str, Condition]) -> None:
-    state.conditions[row[0]] = row[1]
 
 
 def _schedule(state: State, schedule: Schedule) -> None:
@@ -408,10 +392,6 @@ def _held_slots(state: State, row: tuple[str, int]) -> None:
     state.queues[row[0]].predecessors = row[1]
 
 
-def _history_dropped(state: State, row: tuple[str, int]) -> None:
-    state.history_dropped[row[0]] = row[1]
-
-
 class _Restore(NamedTuple):
     """How to decode the rows of a table, and how to enter them."""
 
@@ -424,23 +404,28 @@ def _rows_of(row: type[_Row], enter: Callable[[State, _Row], None]) -> _Restore:
     return _Restore(row, msgspec.msgpack.Decoder(list[row]), enter)  # type: ignore[valid-type]  # a runtime type
 
 
+def _put_into(table: Callable[[State], MutableMapping[Any, Any]]) -> Callable[[State, tuple[object, object]], None]:
+    """Restores rows that are the items of a mapping."""
+    return lambda state, row: setitem(table(state), *row)
+
+
 _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.COUNTERS: _rows_of(_Header, _header),
     _Table.VERSION: _rows_of(_VersionRow, _version),
     _Table.DEPENDENCY: _rows_of(_DependencyRow, _dependency),
-    _Table.DEFINITION_COUNTERS: _rows_of(tuple[str, DefinitionCounters], _definition_counters),
+    _Table.DEFINITION_COUNTERS: _rows_of(tuple[str, DefinitionCounters], _put_into(lambda s: s.counters.by_name)),
     _Table.QUEUE: _rows_of(_QueueRow, _queue),
     _Table.QUEUED: _rows_of(tuple[bytes, bytes], _queued),
     _Table.ACTIVE: _rows_of(Run, _active),
     _Table.FINISHED: _rows_of(bytes, _finished),
     _Table.DELETED: _rows_of(DeletedRun, enter_deleted),
-    _Table.DEPARTURE: _rows_of(tuple[bytes, bytes], _departure),
+    _Table.DEPARTURE: _rows_of(tuple[bytes, bytes], _put_into(lambda state: state.departures)),
     _Table.KEY: _rows_of(tuple[bytes, Key], _key),
     _Table.KEY_CHUNK: _rows_of(ChunkRow, lambda state, row: state.keys.restore_chunk(row)),
     _Table.CLOCK: _rows_of(ClockState, _clock),
-    _Table.HISTORY_DROPPED: _rows_of(tuple[str, int], _history_dropped),
-    _Table.REFUSED: _rows_of(tuple[str, tuple[str, ...]], _refused),
-    _Table.CONDITION: _rows_of(tuple[str, Condition], _condition),
+    _Table.HISTORY_DROPPED: _rows_of(tuple[str, int], _put_into(lambda state: state.history_dropped)),
+    _Table.REFUSED: _rows_of(tuple[str, tuple[str, ...]], _put_into(lambda state: state.refused)),
+    _Table.CONDITION: _rows_of(tuple[str, Condition], _put_into(lambda state: state.conditions)),
     _Table.SCHEDULE: _rows_of(Schedule, _schedule),
     _Table.FOREIGN_CLUSTER: _rows_of(ForeignCluster, _foreign_cluster),
     _Table.HELD_SLOTS: _rows_of(tuple[str, int], _held_slots),

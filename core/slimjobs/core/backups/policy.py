@@ -34,13 +34,10 @@ def next_action(
     """The action for the log's `own` schedules. `found` is the backup in the folder; None if it cannot be read."""
     if not exists:
         return BackupAction.WRITE if own.schedules else BackupAction.LEAVE
-    if found is None or not (found.cluster == own.cluster or _is_continued(found, restored)):
+    was_restored = found and restored and found.cluster == restored.cluster and found.index <= restored.index
+    if found is None or not (found.cluster == own.cluster or was_restored):
         return BackupAction.SET_ASIDE if own.schedules else BackupAction.REFUSE
     is_current = found.sha256 == own.sha256 and found.time <= own.time  # a later time is from before a clock reset
     if found.cluster == own.cluster and (found.index > own.index or is_current):
         return BackupAction.LEAVE
     return BackupAction.WRITE
-
-
-def _is_continued(found: BackupHead | BackupSummary, restored: BackupRestored | None) -> bool:
-    return restored is not None and found.cluster == restored.cluster and found.index <= restored.index

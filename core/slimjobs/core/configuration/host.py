@@ -31,7 +31,10 @@ def detect_environment(environment: Mapping[str, str], service_account: Path = S
     A kubeconfig counts only if the variable KUBECONFIG names it: the one in the home directory may point to an
     unrelated cluster.
     """
-    namespace = _first_line(service_account / "namespace")
+    try:
+        namespace = (service_account / "namespace").read_text("utf-8").strip() or None
+    except (OSError, UnicodeDecodeError):
+        namespace = None
     return Environment(
         host_name=socket.gethostname() or "localhost",
         in_pod="KUBERNETES_SERVICE_HOST" in environment and os.path.exists(service_account / "token"),
@@ -39,10 +42,3 @@ def detect_environment(environment: Mapping[str, str], service_account: Path = S
         namespace=namespace,
         on_terminal=sys.stderr.isatty(),
     )
-
-
-def _first_line(path: Path) -> str | None:
-    try:
-        return path.read_text("utf-8").strip() or None
-    except (OSError, UnicodeDecodeError):
-        return None

@@ -396,7 +396,10 @@ def read_settings(environment: Mapping[str, str], flags: Mapping[str, str], host
     by_flag = {each.key.casefold(): (each.flag, flags[each.flag]) for each in SETTINGS if flags.get(each.flag)}
     given = _given(environment, problems) | by_flag
     warnings = tuple(_warnings(environment))
-    values = _values(given, host, problems)
+    # Other defaults depend on the orchestrator, so it is read first. Its errors are reported with the rest.
+    chosen = _read(BY_KEY["slimfaas__orchestrator"], given, host, OrchestratorKind.PROCESS, [])
+    orchestrator = chosen if isinstance(chosen, OrchestratorKind) else OrchestratorKind.PROCESS
+    values: dict[str, Any] = {each.field: _read(each, given, host, orchestrator, problems) for each in SETTINGS}
     if problems:
         return SettingsResult(None, tuple(problems), warnings)
     settings = Settings(**values)
@@ -425,14 +428,6 @@ def _warnings(environment: Mapping[str, str]) -> Iterator[str]:
             similar = nearest(key[len(PREFIXES[0]) :], _NAMES)
             suggestion = f"; did you mean '{_NAMES[similar]}'?" if similar else ""
             yield f"{shortened(key, 80)}: unknown setting, ignored{suggestion}"
-
-
-def _values(given: Mapping[str, tuple[str, str]], host: Environment, problems: list[str]) -> dict[str, Any]:
-    """The value of each field. Any, because each has its own type."""
-    row = BY_KEY["slimfaas__orchestrator"]
-    orchestrator = _read(row, given, host, OrchestratorKind.PROCESS, [])
-    default_orchestrator = orchestrator if isinstance(orchestrator, OrchestratorKind) else OrchestratorKind.PROCESS
-    return {each.field: _read(each, given, host, default_orchestrator, problems) for each in SETTINGS}
 
 
 def _read(

@@ -79,14 +79,18 @@ def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
         rows[row_names[name]].counters.add(counters)
     for name in sorted(state.queues):
         _add_queue(rows[row_names[name if name in by_name else OTHERS]], state, state.queues[name])
-    schedules = _schedules(state)
+    schedules = Counter[str]()  # by definition, over all job names that use it
+    for job, ids in state.schedules.by_job.items():
+        if (version := state.definition_for(job)) is not None:
+            schedules[version.name] += len(ids)
     for name, count in schedules.items():
         rows[row_names[name if name in by_name else OTHERS]].schedules += count
+    limited = ((queue.order.length, queue.limit) for queue in state.queues.values() if queue.limit)
     return Gauges(
         tuple(row for name, row in rows.items() if name != OTHERS or row.slots or row.counters.accepted),
         len(state.queued),
         state.queued_bytes,
-        _fullest_queue(state),
+        max(limited, key=lambda each: each[0] / each[1], default=(0, 0)),
         len(state.keys),
         max((len(queue.finished) for queue in state.queues.values()), default=0),
         len(state.schedules.by_id),
@@ -95,20 +99,6 @@ def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
         problems,
         None if state.level == FIRST_LEVEL else max(state.keys.counts(state.at).values(), default=0),
     )
-
-
-def _schedules(state: State) -> Counter[str]:
-    """The number of schedules of each definition, under all job names."""
-    counts = Counter[str]()
-    for job, schedules in state.schedules.by_job.items():
-        if (version := state.definition_for(job)) is not None:
-            counts[version.name] += len(schedules)
-    return counts
-
-
-def _fullest_queue(state: State) -> tuple[int, int]:
-    limited = ((queue.order.length, queue.limit) for queue in state.queues.values() if queue.limit)
-    return max(limited, key=lambda each: each[0] / each[1], default=(0, 0))
 
 
 def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:

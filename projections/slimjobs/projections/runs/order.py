@@ -201,12 +201,8 @@ class QueueOrder:
                 tree[above] += tree[node]
 
 
-def _lowest(mask: int) -> int:
-    return (mask & -mask).bit_length() - 1
-
-
 def _ordinals(chunk: int, mask: int) -> Iterator[int]:
     start = chunk << CHUNK_BITS
     while mask:
-        yield start | _lowest(mask)
+        yield start | ((mask & -mask).bit_length() - 1)  # the lowest set bit
         mask &= mask - 1

@@ -18,12 +18,8 @@ MAX_IDS = 10
 
 def not_ready(state: State, depends_on: Collection[str], observed: Collection[str]) -> list[str]:
     """The dependencies that hold a run back: not ready, unknown, or not yet observed by this leader."""
-    return [name for name in depends_on if name not in observed or not _is_ready(state, name)]
-
-
-def _is_ready(state: State, name: str) -> bool:
-    dependency = state.dependencies.get(name)
-    return dependency is not None and dependency.ready
+    known = state.dependencies
+    return [name for name in depends_on if not (name in observed and name in known and known[name].ready)]
 
 
 def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why, ...]:

@@ -9,7 +9,7 @@ reversed ranges, a sixth field, and an expression that is never due.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from types import MappingProxyType
 from typing import Final
@@ -144,19 +144,14 @@ def _macro(text: str, words: list[tuple[str, int]]) -> CronExpression:
 def _field(word: str, column: int, bounds: _Bounds) -> CronField:
     values: set[int] = set()
     wildcard = stepped = False
-    for item, at in _items(word, column):
-        numbers, step, starred = _item(item, at, bounds)
+    for item in word.split(","):
+        numbers, step, starred = _item(item, column, bounds)
+        column += len(item) + 1
         # 7 is Sunday, as 0 is.
         values.update(0 if bounds.highest > bounds.last and number == bounds.highest else number for number in numbers)
         wildcard = wildcard or (starred and step == 1)
         stepped = stepped or step > 1
     return CronField(tuple(sorted(values)), wildcard, stepped)
-
-
-def _items(word: str, column: int) -> Iterator[tuple[str, int]]:
-    for item in word.split(","):
-        yield item, column
-        column += len(item) + 1
 
 
 _ITEM: Final = re.compile(r"(?P<low>\*|\?|[0-9]+|[A-Za-z]+)(?:-(?P<high>[0-9]+|[A-Za-z]+))?(?:/(?P<step>[0-9]+))?")
@@ -174,19 +169,13 @@ def _item(item: str, column: int, bounds: _Bounds) -> tuple[range, int, bool]:
     if step == 0:
         raise CronError(column + match.start("step"), "the step must be 1 or more")
     low = bounds.first if starred else _number(match["low"], column, bounds)
-    high = _last(match, column, low, bounds)
+    if match["high"] is not None:
+        high = _number(match["high"], column + match.start("high"), bounds)
+    else:  # `*` and `N/step` run to the field's last number
+        high = max(low, bounds.last) if starred or match["step"] is not None else low
     if low > high:
         raise CronError(column, f"the range {match['low']}-{match['high']} is reversed")
     return range(low, high + 1, step), step, starred
-
-
-def _last(match: re.Match[str], column: int, low: int, bounds: _Bounds) -> int:
-    """The end of an item's range: as written, or the field's last number for `*` and `N/step`, or the number itself."""
-    if match["high"] is not None:
-        return _number(match["high"], column + match.start("high"), bounds)
-    if match["low"] in {"*", "?"} or match["step"] is not None:
-        return max(low, bounds.last)
-    return low
 
 
 def _number(word: str, column: int, bounds: _Bounds) -> int:

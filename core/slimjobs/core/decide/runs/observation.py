@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
+from slimjobs.core.orchestrators.ports import ObservedJob, Phase
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
@@ -75,34 +75,21 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
     if run.without_image_since >= 0 and not (waits or run.given_up):
         events.append(ImageWaitEnded(run.run))
     for attempt in job.attempts:
-        if attempt.number > run.attempt or (attempt is job.attempts[-1] and _has_restarted(run, attempt)):
+        is_new = attempt.number > run.attempt
+        # A Job does not count pods that end because it is suspended. A new leader, which has not seen them, gives their
+        # numbers to the pods that are created when the Job is resumed. So an ended attempt may be running again.
+        if is_new or (attempt is job.attempts[-1] and run.attempt_ended and attempt.ended_at_ms is None):
             events.append(AttemptStarted(run.run, attempt.number, attempt.started_at_ms))
-        if attempt.ended_at_ms is not None and _is_end_unrecorded(run, attempt):
+        if attempt.ended_at_ms is not None and (is_new or (attempt.number == run.attempt and not run.attempt_ended)):
             ended = AttemptEnded(run.run, attempt.number, attempt.ended_at_ms, attempt.exit_code, attempt.reason)
             events.append(ended)
-    if _is_lost(run, job):
+    # The log has a running attempt that ended unobserved, and the object no longer reports it.
+    is_reported = any(attempt.number >= run.attempt for attempt in job.attempts)
+    if job.phase is Phase.PENDING and not (run.attempt_ended or is_reported):
         events.append(AttemptEnded(run.run, run.attempt, run.history[-1].at, None, "Lost"))
     if waits and (events or run.status is not RunStatus.IMAGE_PULL_BACK_OFF):
         events.append(ImageNotPulled(run.run, job.detail))
     return tuple(events)
-
-
-# A Job does not count pods that end because it is suspended. A new leader, which has not seen them, gives their numbers
-# to the pods that are created when the Job is resumed.
-def _has_restarted(run: Run, latest: ObservedAttempt) -> bool:
-    """Whether the latest attempt runs although the log says that it has ended."""
-    return run.attempt_ended and latest.ended_at_ms is None
-
-
-# It ended unobserved, and its object does not mention it any more.
-def _is_lost(run: Run, job: ObservedJob) -> bool:
-    """Whether nothing runs although the log says that the latest attempt is running."""
-    is_reported = any(attempt.number >= run.attempt for attempt in job.attempts)
-    return job.phase is Phase.PENDING and not (run.attempt_ended or is_reported)
-
-
-def _is_end_unrecorded(run: Run, attempt: ObservedAttempt) -> bool:
-    return attempt.number > run.attempt or (attempt.number == run.attempt and not run.attempt_ended)
 
 
 def _end_events(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:

@@ -26,13 +26,13 @@ from slimjobs.core.decide.overrides.checks import NO_VIOLATIONS, check
 from slimjobs.core.decide.overrides.violations import Violation
 from slimjobs.core.decide.runs.admission import startable
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
-from slimjobs.eventlog.events.definitions import Overrides, Visibility
+from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunAdmitted, RunEnqueued, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.runs.listing import oldest_departure
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import DEFAULT_DEFINITION, Queue, State, Version, caller_bytes
+from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, caller_bytes
 
 ResolvedRequest = Sequence[tuple[RunRequest, Version]]
 """The requested runs, each with the version of the definition that applies to it."""
@@ -240,14 +240,9 @@ def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str])
         events.append(RunEnqueued(requested.run, requested.job, version.number, requested.overrides, requested.path))
         queue = state.queues[version.name]
         taken = admitted.get(version.name, 0)
-        if queue.free > taken and _starts_now(state, queue, version, requested.overrides, observed):
+        if queue.free <= taken or not_ready(state, state.depends_on(version.number, requested.overrides), observed):
+            continue
+        if not queue.order.length or next(startable(state, queue, observed), None) is None:  # never overtake
             events.append(RunAdmitted(requested.run))
             admitted[version.name] = taken + 1
     return events
-
-
-def _starts_now(state: State, queue: Queue, version: Version, overrides: Overrides, observed: Collection[str]) -> bool:
-    waits_for = state.depends_on(version.number, overrides)
-    if waits_for and not_ready(state, waits_for, observed):
-        return False
-    return not queue.order.length or next(startable(state, queue, observed), None) is None

@@ -49,9 +49,8 @@ def runs_to_replace(
     if schedule.plan.concurrency is not ConcurrencyPolicy.REPLACE or not schedule.unfinished:
         return ()
     latest = timetable.latest(context.at, schedule.next_due)
-    if _is_too_late(schedule, latest, context) or not isinstance(
-        decide_run(_run_request(schedule, latest, context)), Decision
-    ):
+    request = _run_request(schedule, latest, context)
+    if _is_too_late(schedule, latest, context) or not isinstance(decide_run(request), Decision):
         return ()
     return tuple(schedule.unfinished)
 

@@ -10,6 +10,7 @@ nothing fires twice. A manual restore implies that the current clock is right, a
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -38,18 +39,15 @@ def decide_restore(state: State, command: RestoreBackup, calendar: Calendar, wal
     awaited = command.expected is not None and command.expected == state.schedules.expected
     if not awaited and (command.expected is not None or not new):
         return Decision(Restored(0, known))
-    is_ahead = command.expected is None and backup.at > at + LOG_AHEAD_MS
+    if command.expected is None and backup.at > at + LOG_AHEAD_MS:
+        rebased = partial(msgspec.structs.replace, next_due=at + 1, last_fired=NEVER)
+        new = [rebased(each, paused_since=min(each.paused_since, at)) for each in new]
     events: list[Event] = []
     for each in new:
-        events += _restored(_as_of(each, at) if is_ahead else each, calendar, at)
+        events += _restored(each, calendar, at)
     if not command.has_more:
         events.append(BackupRestored(backup.cluster, backup.index, command.restored_before + len(new)))
     return Decision(Restored(len(new), known), tuple(events))
-
-
-def _as_of(saved: BackupSchedule, at: int) -> BackupSchedule:
-    paused_since = min(saved.paused_since, at)
-    return msgspec.structs.replace(saved, next_due=at + 1, last_fired=NEVER, paused_since=paused_since)
 
 
 def _restored(saved: BackupSchedule, calendar: Calendar, at: int) -> Iterator[Event]:

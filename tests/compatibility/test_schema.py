@@ -50,6 +50,6 @@ def test_source_encodes_messagepack_only_through_the_level_aware_encoder():
     sources = REPOSITORY.glob("*/slimjobs/**/*.py")
     own_encoders = {path.stem for path in sources if re.search(r"msgpack\.(Encoder|encode)\b", path.read_text())}
     # These call `canonical` themselves, or encode types that exist below the event level and cannot have additions.
-    level_aware = {"levels", "snapshot", "keys", "membership", "batch", "snapshots"}
-    # The history store and its chunks are outside the event level: they have a schema version of their own.
-    assert own_encoders == level_aware | {"tables", "transfer"}
+    level_aware = {"levels", "snapshot", "idempotency", "membership", "batch", "snapshots"}
+    # The history store is outside the event level: it has a schema version of its own.
+    assert own_encoders == level_aware | {"tables"}

@@ -8,9 +8,11 @@ import pytest
 
 from slimjobs.core.event_feed.cursor import OLDEST, Cursor, cursor_after, id_before, parse_cursor
 from slimjobs.core.event_feed.rendering import format_event, render_event
+from slimjobs.eventlog.events.actors import Actor, ActorKind, sole_actor
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.runs import RunAdmitted, RunDeleted
 from slimjobs.eventlog.raft.types import Index
 from tests.eventlog.events.test_record import AT, EVENTS, RUN
 
@@ -77,3 +79,10 @@ def test_a_reader_comes_back_to_where_it_was() -> None:
     assert cursor_after("x.1") is None
     for place in (HERE, Cursor(Index(7)), OLDEST):
         assert cursor_after(id_before(place)) == place
+
+
+def test_admission_has_no_actor() -> None:
+    events = RunDeleted(RUN), RunAdmitted(RUN)
+    record = Record(AT, "internal", events, sole_actor(Actor(ActorKind.INTERNAL)))
+    rendered = [render_event(Cursor(Index(7), at), record, event, "fib") for at, event in enumerate(events)]
+    assert ["Actor" in each for each in rendered] == [True, False]

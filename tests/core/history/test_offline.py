@@ -12,12 +12,13 @@ import pytest
 from slimjobs.core.history.api import HistoryUnavailable
 from slimjobs.core.history.offline import open_history
 from slimjobs.core.history.schema import STORE_NAME
+from slimjobs.core.history.trimming import trim_by_size
 from slimjobs.eventlog.events.cluster import Checkpoint
 from slimjobs.eventlog.events.record import Record, decode_record, encode_record
-from slimjobs.eventlog.events.runs import RunEnqueued
+from slimjobs.eventlog.events.runs import RunEnqueued, RunsExpired
 from slimjobs.eventlog.raft import Entry, EntryKind
 from slimjobs.eventlog.storage.log_reader import read_log
-from slimjobs.projections.history.views import RunFilter
+from slimjobs.projections.history.views import ChangeFilter, RunFilter
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.history.support.logs import LoggedDirectory
 from tests.core.history.support.oracle import all_pages, assert_equals_fold
@@ -60,6 +61,32 @@ def test_store_that_is_behind_is_continued_in_a_copy(log):
     log.chronicle.enqueue("fib")
     log.write()
     assert entries_read(log) == 1
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        lambda history, first: history.run(first).value,
+        lambda history, _: all_pages(history.runs, RunFilter()),
+        lambda history, _: all_pages(history.runs, RunFilter(from_ms=1)),
+        lambda history, _: all_pages(history.changes, ChangeFilter()),
+    ],
+    ids=["run", "runs", "period", "changes"],
+)
+def test_trimmed_rows_are_read_from_the_log(log, query):
+    first, reports = log.chronicle.runs[0][1], []
+    log.chronicle.append((RunsExpired((first,)),))
+    with log.history() as history:
+        expected = query(history, first)
+    for _ in range(2):  # the expired run, then the changes
+        trim_by_size(log.store.writer, 2000)
+    with log.history() as history:
+        assert query(history, first) != expected
+    log.store.close()
+    with open_history(log.directory, lambda *report: reports.append(report)) as history:
+        assert history.run(log.chronicle.runs[-1][1]).value is not None
+        assert not reports, "the store has this run"
+        assert query(history, first) == expected
 
 
 def remove(path):

@@ -17,6 +17,7 @@ from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.runs import OutputKept, run_id_text
 from slimjobs.eventlog.events.schedules import Plan, ScheduleAdded, ScheduleFired, SchedulePaused, ScheduleRemoved
 from slimjobs.projections.fold import apply
+from slimjobs.projections.history import mapping
 from slimjobs.projections.history.statistics import DAY_MS, HOUR_MS
 from slimjobs.projections.history.views import (
     ChangeFilter,
@@ -94,8 +95,9 @@ def test_filters_select_runs_newest_first(log, chronicle):
         assert found(history, reason=history.run(failed).value.run.reason) == [failed]
         assert found(history, schedule=SCHEDULE) == [fired]
         assert found(history, text="STRASSE") == [failed]
-        for name in ("alice", "10.0.0.1", "api-0", "Internal"):
+        for name in ("alice", "10.0.0.1", "api-0"):
             assert found(history, caller=name) == [failed]
+        assert found(history, caller="Internal") == [fired, failed]
         assert found(history, caller="10.0.0") == []
         assert history.run(failed).value.run.actor == ALICE
         assert {name: row.id for name, row in history.last_ended().value.items()} == {"fib": failed, "default": fired}
@@ -309,3 +311,43 @@ def test_external_callers_see_no_private_run_actor_or_template_argument(log, chr
         for step in (1000, HOUR_MS):
             assert [each.job for each in history.stats(StatsFilter(0, chronicle.now, step)).value] == ["fib"]
         assert {each.job for each in all_pages(history.changes, ChangeFilter())} == {"fib", "default"}
+
+
+@pytest.mark.parametrize("later", [{}, {"payroll": FIB}], ids=["removed", "public"])
+@pytest.mark.parametrize("from_snapshot", [False, True])
+@pytest.mark.parametrize("action", ["Removed", "Paused", "Changed"])
+def test_schedule_of_formerly_private_job_is_hidden(log, chronicle, later, from_snapshot, action):
+    def added(job, argument):
+        plan = Plan("0 * * * *", "UTC", overrides=Overrides(args=(argument,)))
+        return ScheduleAdded(SCHEDULE, job, Source.API, plan, chronicle.now + 1)
+
+    chronicle.configure({"fib": FIB, "payroll": PRIVATE})
+    chronicle.append((added("payroll", "hunter2"),))
+    if from_snapshot:
+        log.drop_before(log.snapshot() + 1)
+    chronicle.configure({"fib": FIB, **later})
+    events = {"Removed": ScheduleRemoved, "Paused": SchedulePaused}
+    chronicle.append((events[action](SCHEDULE, "payroll") if action in events else added("payroll", "other"),))
+    schedules = ChangeFilter(kind=ChangeSubject.SCHEDULE)
+    with log.history() as history:
+        assert history.changes(schedules, 1).value[0].action == action
+    with log.history(public=public_jobs(chronicle.state)) as history:
+        assert history.changes(schedules, 10).value == []
+
+
+def test_caller_filter_matches_kind_without_actor(log, chronicle):
+    run = chronicle.enqueue("fib")
+    amend(chronicle)
+    chronicle.configure({"fib": ONE_SLOT})
+    amend(chronicle)
+    with log.history() as history:
+        assert (found(history, caller="Internal"), found(history, caller="External")) == ([run], [])
+        assert history.changes(ChangeFilter(caller="internal"), 1).value[0].index == chronicle.state.index
+
+
+def test_run_with_dropped_events_is_partial(log, chronicle, monkeypatch):
+    monkeypatch.setattr(mapping, "EVENTS_HEAD", 1)
+    monkeypatch.setattr(mapping, "EVENTS_TAIL", 1)
+    long, short = finish(chronicle, chronicle.enqueue("fib")), chronicle.enqueue("fib")
+    with log.history() as history:
+        assert [history.run(run).value.run.partial for run in (long, short)] == [True, False]

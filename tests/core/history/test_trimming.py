@@ -5,17 +5,26 @@ from contextlib import closing, contextmanager
 
 import pytest
 
+from slimjobs.core.history import trimming
 from slimjobs.core.history.reader import HistoryReader
 from slimjobs.core.history.schema import STORE_NAME, open_for_reading, store_bytes
 from slimjobs.core.history.trimming import MIN_STORE_BYTES, BoundedWriter, StoreDisplaced, size_limit
 from slimjobs.core.history.writer import LogSource
 from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.raft import EntryKind, HardState, Membership
+from slimjobs.eventlog.storage import retention as retention_module
 from slimjobs.eventlog.storage.files import Volume
+from slimjobs.eventlog.storage.log_reader import read_log
 from slimjobs.eventlog.storage.pages import PageReader
+from slimjobs.eventlog.storage.requests import SnapshotHeader
 from slimjobs.eventlog.storage.retention import Retention
-from slimjobs.eventlog.storage.store import Storage
+from slimjobs.eventlog.storage.segments import segment_names
+from slimjobs.eventlog.storage.store import Storage, StorageOptions
+from slimjobs.projections.fold import apply
 from slimjobs.projections.history.statistics import DAY_MS
 from slimjobs.projections.history.views import RunFilter
+from slimjobs.projections.snapshot import snapshot_frames
+from slimjobs.projections.state import State
 from tests.core.decide.support.log_builder import FIB, LogBuilder
 from tests.core.history.support.logs import LoggedDirectory, UnsyncedDirectory
 from tests.core.history.support.month import write_month
@@ -38,7 +47,7 @@ def month_of(directory, runs, retention):
     write_month(directory, runs)
     files = SmallVolume(directory)
     with closing(Storage.open(files, "0" * 32)) as storage:
-        log = LogSource(files, storage.incarnation, storage.pages(), storage.last_index)
+        log = LogSource(files, storage.incarnation, storage.pages(), storage.last_index, storage.size_budget)
         with closing(BoundedWriter(directory / STORE_NAME, log, retention)) as writer:
             yield writer, log, [(entry.index, decode_record(entry.payload)) for entry in storage.entries(2)]
 
@@ -100,3 +109,43 @@ def test_record_with_more_runs_than_fit_stays_within_the_limit(tmp_path):
         with logged.store.reading() as reader:
             newest = reader.runs(RunFilter(), 1)
             assert (newest.value[0].id, newest.start.partial) == (chronicle.runs[-1][1], True)
+
+
+def test_huge_retention_period_drops_nothing(tmp_path):
+    with month_of(tmp_path, 10, Retention(days=999_999_999_999)) as (writer, log, _):
+        settle(writer, log, tmp_path)
+        assert writer.progress.start.index == 1
+
+
+@pytest.mark.slow
+def test_store_is_trimmed_before_the_log(tmp_path, monkeypatch):
+    """At the size limit, the log follows the start of the store, so both cover the same period."""
+    for module in (retention_module, trimming):
+        monkeypatch.setattr(module, "UNCOUNTED_STORE_BYTES", 0)
+    retention, files = Retention(bytes=MIB), UnsyncedDirectory(tmp_path)
+    write_month(tmp_path / "source", 4000)
+    entries, state, snapshot_every = list(read_log(tmp_path / "source").entries()), State(), 500
+    with closing(
+        Storage.open(files, "0" * 32, StorageOptions(segment_bytes=32 * 1024, retention=retention))
+    ) as storage:
+        storage.write_hard_state(HardState(1, 1))
+        log = LogSource(files, storage.incarnation, storage.pages(), 0, storage.size_budget)
+        with closing(BoundedWriter(tmp_path / STORE_NAME, log, retention)) as writer:
+            for batch in (entries[at : at + snapshot_every] for at in range(0, len(entries), snapshot_every)):
+                storage.append(None, batch)
+                for entry in batch:
+                    if entry.kind is EntryKind.RECORD:
+                        apply(state, entry.index, entry.payload, decode_record(entry.payload))
+                settle(writer, log._replace(last_index=state.index), tmp_path)
+                snapshot = storage.snapshot_writer(SnapshotHeader(state.index, 1, Membership((1,)), state.chain))
+                for frame in snapshot_frames(state):
+                    snapshot.write(frame)
+                assert snapshot.finish() is None
+                storage.publish(state.index)
+                assert storage.log_start.dropped < writer.progress.start.index
+            store_period, log_period = (
+                state.index - writer.progress.start.index,
+                state.index - storage.log_start.dropped,
+            )
+            assert 0.6 * log_period < store_period <= log_period < len(entries) / 2
+            assert sum(map(files.size_of, segment_names(files))) + store_bytes(tmp_path / STORE_NAME) < 1.25 * MIB

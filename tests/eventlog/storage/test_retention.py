@@ -10,7 +10,7 @@ from slimjobs.eventlog.storage.log_reader import LogReader
 from slimjobs.eventlog.storage.log_start import log_start_names
 from slimjobs.eventlog.storage.pages import Compacted
 from slimjobs.eventlog.storage.requests import ApplyRetention, LogStart, SnapshotPublished
-from slimjobs.eventlog.storage.retention import Retention
+from slimjobs.eventlog.storage.retention import UNCOUNTED_STORE_BYTES, Retention
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.snapshots import snapshot_indices, snapshot_name
 from slimjobs.eventlog.storage.store import StorageOptions
@@ -84,14 +84,25 @@ def test_age_applies_without_a_new_snapshot(monkeypatch):
     assert storage.pages().read(Index(1), None, Index(100), 1000) == Compacted(start + 1, False)
 
 
-def test_history_store_counts_up_to_half_the_limit():
+def test_size_limit_waits_for_the_history_store():
+    files = SimulatedFiles()
+    files.replace("history.sqlite", bytes(UNCOUNTED_STORE_BYTES + 6000))
+    storage = filled(files, bytes=6000)
+    assert replayable_start(files) == 1
+    cut = sorted(snapshot_indices(files))[2]
+    storage.size_budget.store_start = cut + 1
+    DiskWorker(storage, lambda _: None).serve([ApplyRetention()])
+    assert replayable_start(files) == cut + 1
+
+
+def test_small_history_store_does_not_count():
     starts = []
-    for store_bytes in (0, 3000, 1_000_000):
+    for store_bytes in (0, UNCOUNTED_STORE_BYTES):
         files = SimulatedFiles()
         files.replace("history.sqlite", bytes(store_bytes))
-        filled(files, bytes=6000)
+        filled(files, bytes=3000)
         starts.append(replayable_start(files))
-    assert starts[0] < starts[1] == starts[2] < 91
+    assert 1 < starts[0] == starts[1] < 91
 
 
 def test_full_volume_keeps_start_snapshot():

@@ -22,7 +22,15 @@ from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
 from slimjobs.eventlog.events.record import Event, Record
-from slimjobs.eventlog.events.runs import RUN_ID_BYTES, KeyUsed, RunId, RunsExpired, run_id_text, unpack_ids
+from slimjobs.eventlog.events.runs import (
+    RUN_ID_BYTES,
+    KeyUsed,
+    RunAdmitted,
+    RunId,
+    RunsExpired,
+    run_id_text,
+    unpack_ids,
+)
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.events.type_names import type_name
 
@@ -49,7 +57,8 @@ def render_event(place: Cursor, record: Record, event: Event, job: str | None, *
     if job is not None:
         words["Job"] = job
     _add_fields(words, event, internal)
-    if internal and (actor := record.actor_at(place.position)) is not None:
+    # An admission shares the record of the request that made it possible, but nobody requested it.
+    if internal and type(event) is not RunAdmitted and (actor := record.actor_at(place.position)) is not None:
         words["Actor"] = actor_fields(actor)
     return words
 

@@ -243,6 +243,8 @@ class LiveHistory:
         """Close the store, and remove it unless the error may pass. Returns the least index to rebuild from."""
         self._index, self._is_rebuilding = -1, True
         self._generation += 1
+        if self._source.budget is not None:  # a store that cannot be trimmed must not let the log grow
+            self._source.budget.store_start = None
         is_unusable = isinstance(error, StoreOutdated | LookupError) or is_damage(error)
         if is_unusable and not is_repeated:
             _log.warning("rebuilding the history from the log", reason=str(error))

@@ -1,7 +1,8 @@
 """The history of a data directory for commands, whether a node runs on it or not.
 
 The node's own file is used if it is up to date. Otherwise a copy of it is brought up to date in a temporary directory,
-or built there from the log. Like the other offline commands, this reads the whole log, committed or not.
+or built there from the log. One is also built if a query needs rows that the node has trimmed but the log still has.
+Like the other offline commands, this reads the whole log, committed or not.
 """
 
 from __future__ import annotations
@@ -19,11 +20,21 @@ from slimjobs.core.history.reader import HistoryReader
 from slimjobs.core.history.schema import STORE_NAME, is_damage, open_for_reading, remove_store, wal_of
 from slimjobs.core.history.tables import Meta, Tables
 from slimjobs.core.history.writer import HistoryWriter, LogSource, StoreOutdated, check_belongs
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.identity import read_identity
 from slimjobs.eventlog.storage.log_reader import LogReader, read_log
 from slimjobs.eventlog.storage.pages import PageReader
+from slimjobs.projections.history.rows import POSITION_BITS
+from slimjobs.projections.history.views import (
+    ChangeFilter,
+    HistoryChange,
+    HistoryResult,
+    HistoryRun,
+    HistoryRunDetail,
+    RunFilter,
+)
 
 WAIT_SECONDS: Final = 3.0
 STALL_SECONDS: Final = 0.6
@@ -63,21 +74,50 @@ def open_history(directory: Path, progress: OnProgress | None = None) -> Iterato
         connection, index = _open_own(directory / STORE_NAME, log, reader, stack)
         if connection is None or index < log.last_index:
             connection = private_store(connection)
-        yield _RebuildingReader(connection, lambda: private_store(None))
+        yield _RebuildingReader(connection, lambda: private_store(None), reader.start()[0])
 
 
 class _RebuildingReader(HistoryReader):
-    """Repeats a query on a new store if it finds the first one damaged."""
+    """Repeats a query on a new store if the first one is damaged, or was trimmed of rows that the log still has."""
 
-    def __init__(self, connection: sqlite3.Connection, rebuild: Callable[[], sqlite3.Connection]) -> None:
+    def __init__(
+        self, connection: sqlite3.Connection, rebuild: Callable[[], sqlite3.Connection], log_first_index: int
+    ) -> None:
         super().__init__(connection)
-        self._rebuild = rebuild
+        self._rebuild, self._log_first_index = rebuild, log_first_index
 
     def transact(self, query: Callable[[], _T]) -> _T:
         with suppress(HistoryDamaged):
             return super().transact(query)
         self.tables = Tables(self._rebuild())
         return super().transact(query)
+
+    def run(self, run: RunId) -> HistoryResult[HistoryRunDetail | None]:
+        result = super().run(run)
+        return super().run(run) if result.value is None and self._restore_trimmed() else result
+
+    def runs(self, where: RunFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryRun]]:
+        result = super().runs(where, limit, before)
+        is_short = self._may_lack_rows(result.next, max(where.from_ms or 0, where.active_at or 0))
+        return super().runs(where, limit, before) if is_short and self._restore_trimmed() else result
+
+    def changes(self, where: ChangeFilter, limit: int, before: int | None = None) -> HistoryResult[list[HistoryChange]]:
+        result = super().changes(where, limit, before)
+        is_short = self._may_lack_rows(result.next, where.from_ms or 0)
+        return super().changes(where, limit, before) if is_short and self._restore_trimmed() else result
+
+    def _may_lack_rows(self, cursor: int | None, from_ms: int) -> bool:
+        """Whether a page that ends at this cursor, of a period from this time on, reaches into what was trimmed."""
+        dropped = self.progress.dropped
+        is_in_period = from_ms < dropped.at or self.progress.dropped_unfinished
+        return is_in_period and (cursor is None or cursor >> POSITION_BITS < dropped.index)
+
+    def _restore_trimmed(self) -> bool:
+        """Change to a store built from the log, if that has more. Returns whether it did."""
+        if self.progress.dropped.index <= self._log_first_index and not self.progress.dropped_unfinished:
+            return False
+        self.tables = Tables(self._rebuild())
+        return True
 
 
 def _open_own(path: Path, log: LogSource, reader: LogReader, stack: ExitStack) -> tuple[sqlite3.Connection | None, int]:

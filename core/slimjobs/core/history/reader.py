@@ -134,7 +134,7 @@ class HistoryReader:
             connection.rollback()
 
     def _result(self, value: _T, cursor: int | None = None) -> HistoryResult[_T]:
-        return HistoryResult(value, self.progress.start, self.progress.index, cursor)
+        return HistoryResult(value, self.progress.start, self.progress.index, cursor, self.progress.at)
 
     def _visible(self, is_private: str) -> _Conditions:
         where = _Conditions()

@@ -24,6 +24,7 @@ from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunId, job_ob
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft.types import Index
+from slimjobs.projections.history.rows import kind_of_cause
 from slimjobs.projections.history.views import (
     ChangeSubject,
     HistoryChange,
@@ -49,7 +50,6 @@ OUTPUT_TRUNCATED: Final = "X-SlimFaas-Truncated"
 JsonValue: TypeAlias = Any  # msgspec neither decodes nor describes `object`
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_KINDS: Final = {kind.lower(): kind for kind in ActorKind}
 
 
 class CallerJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
@@ -288,11 +288,9 @@ def last_lines(output: bytes, count: int | None) -> bytes:
 
 
 def _caller_json(actor: Actor | None, cause: str) -> CallerJson | None:
-    """Records of event level 1 have no actor, but their cause, such as `external` or `schedule ID`, gives its kind."""
     if actor is None:
-        word, _, schedule = cause.partition(" ")
-        kind = _KINDS.get(word)
-        return None if kind is None else CallerJson(kind, schedule=schedule or None)
+        kind = kind_of_cause(cause)
+        return None if kind is None else CallerJson(kind, schedule=cause.partition(" ")[2] or None)
     return CallerJson(
         actor.kind,
         actor.address or None,

@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import DefinitionDeclared
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.history.mapping import NewRows
-from slimjobs.projections.history.rows import HistoryProgress, StoredRun, Subject
+from slimjobs.projections.history.rows import HistoryProgress, StoredRun, Subject, kind_of_cause
 from slimjobs.projections.history.statistics import DAY_MS, Sums
 
 _T = TypeVar("_T")
@@ -126,9 +126,11 @@ class Tables:
         """Insert or update rows."""
         callers: set[tuple[str, int]] = set()
 
-        def caller_of(actor: Actor | None) -> int | None:
+        def caller_of(actor: Actor | None, cause: str) -> int | None:
             if actor is None:
-                return None
+                if (kind := kind_of_cause(cause)) is None:
+                    return None
+                actor = Actor(kind)
             number, names = _caller(actor.kind, actor.address, actor.pod, actor.service_account, actor.user, actor.name)
             callers.update(names)
             return number
@@ -139,7 +141,7 @@ class Tables:
                 row.id,
                 row.job,
                 row.definition,
-                caller_of(row.actor),
+                caller_of(row.actor, row.cause),
                 row.schedule,
                 STATUS_CODES[row.status],
                 row.reason or None,
@@ -175,7 +177,15 @@ class Tables:
         if removed := [key for key, each in rows.subjects.items() if each is None]:
             self.connection.execute(f"DELETE FROM subjects WHERE key IN {EACH}", (json_array(removed),))
         changes = [
-            (each.seq, each.at, each.kind.value, each.job, caller_of(each.actor), each.private, _encode(each))
+            (
+                each.seq,
+                each.at,
+                each.kind.value,
+                each.job,
+                caller_of(each.actor, each.cause),
+                each.private,
+                _encode(each),
+            )
             for each in rows.changes
         ]
         self._insert("REPLACE INTO changes", changes)

@@ -1,6 +1,7 @@
 """Limits the history by age and size, dropping what is oldest.
 
-The store yields to the log: it takes a share of the space only, and gives that up when the volume is nearly full.
+At `SlimData__RetentionBytes` the store is trimmed first, and the log follows (see `SizeBudget`). Of a small volume, the
+store takes only a share, and gives that up when the volume is nearly full.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from slimjobs.core.history.schema import PAGE_BYTES, PERIOD_MS, store_bytes, wal
 from slimjobs.core.history.tables import EACH, LAST_SEQ, RUN_BYTES, Tables, json_array, within
 from slimjobs.core.history.writer import BATCH_BYTES, HistoryWriter, LogSource, StoreOutdated
 from slimjobs.eventlog.storage.files import Files
-from slimjobs.eventlog.storage.retention import Retention
+from slimjobs.eventlog.storage.retention import UNCOUNTED_STORE_BYTES, Retention
 from slimjobs.eventlog.storage.segments import segment_names
 from slimjobs.eventlog.storage.writer import SEGMENT_BYTES
 from slimjobs.projections.history.mapping import RowMapper
@@ -25,9 +26,6 @@ from slimjobs.projections.history.views import HistoryStart
 
 MIN_STORE_BYTES: Final = 384 * 1024
 """The least that the store may take. Its empty tables take a quarter of this."""
-
-MIN_RETENTION_BYTES: Final = 8 * 1024 * 1024
-"""A lower `SlimData__RetentionBytes` still leaves this much, just as the log keeps what it needs."""
 
 VOLUME_SHARE: Final = 4
 RESERVE_SHARE: Final = 5
@@ -45,10 +43,10 @@ class StoreDisplaced(StoreOutdated):
     """The volume is so full that the store must be removed, and stay away until there is space."""
 
 
-def size_limit(files: Files, own_bytes: int, retention_bytes: int) -> int:
+def size_limit(files: Files, own_bytes: int, budget_bytes: int) -> int:
     """The bytes that the store may take now, with its write-ahead log. It takes `own_bytes`.
 
-    Raises `StoreDisplaced`.
+    `budget_bytes` is what the log leaves of `SlimData__RetentionBytes`. Raises `StoreDisplaced`.
     """
     log_bytes = 0
     for name in segment_names(files):
@@ -59,7 +57,7 @@ def size_limit(files: Files, own_bytes: int, retention_bytes: int) -> int:
     reserve = min(volume.total // RESERVE_SHARE, 4 * SEGMENT_BYTES)
     if available - reserve < MIN_STORE_BYTES:
         raise StoreDisplaced("the log needs the free space that is left")
-    by_retention = max(retention_bytes // 2, retention_bytes - log_bytes, MIN_RETENTION_BYTES)
+    by_retention = UNCOUNTED_STORE_BYTES + max(0, budget_bytes)
     return max(MIN_STORE_BYTES, min(by_retention, (available + log_bytes) // VOLUME_SHARE, available - reserve))
 
 
@@ -84,7 +82,7 @@ class BoundedWriter(HistoryWriter):
         if self.index < through:
             return True
         if abs(now_ms - self._aged_at) >= AGE_CHECK_MS:
-            if trim_by_age(self, now_ms - int(self._retention.days * DAY_MS), self.log_first_index()):
+            if trim_by_age(self, max(0, now_ms - int(self._retention.days * DAY_MS)), self.log_first_index()):
                 return True
             self._aged_at = now_ms
         return self.make_space()
@@ -92,7 +90,11 @@ class BoundedWriter(HistoryWriter):
     def make_space(self) -> bool:
         """Take one step towards the size limit. Returns whether one was needed and possible."""
         own_bytes = store_bytes(self._path)
-        self._limit = size_limit(self._log.files, own_bytes, self._retention.bytes)
+        budget_bytes = self._retention.bytes
+        if (budget := self._log.budget) is not None:
+            budget.store_start = self.progress.start.index
+            budget_bytes -= budget.log_bytes_from(self.progress.start.index)
+        self._limit = size_limit(self._log.files, own_bytes, budget_bytes)
         tables, file_limit = self.tables, self._limit - min(self._limit // 4, 4 * MAX_WAL_BYTES)
         pages = tables.number("PRAGMA page_count")
         # A checkpoint syncs twice, so they get rarer as the file grows. Only a checkpoint shortens the file.

@@ -22,6 +22,7 @@ from slimjobs.eventlog.raft.types import Entry, EntryKind, Index
 from slimjobs.eventlog.storage.errors import Damage
 from slimjobs.eventlog.storage.files import Files
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, PageReader
+from slimjobs.eventlog.storage.retention import SizeBudget
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 from slimjobs.projections.history.mapping import RowMapper, locate, slices
 from slimjobs.projections.history.rows import HistoryProgress
@@ -37,12 +38,16 @@ EVENT_BYTES: Final = 50
 
 
 class LogSource(NamedTuple):
-    """The log of a data directory. Nobody else may use `pages`. `last_index` is that of its last entry when opened."""
+    """The log of a data directory. Nobody else may use `pages`. `last_index` is that of its last entry when opened.
+
+    Only a node's own store has a `budget`.
+    """
 
     files: Files
     incarnation: str
     pages: PageReader
     last_index: int
+    budget: SizeBudget | None = None
 
 
 class StoreOutdated(Exception):

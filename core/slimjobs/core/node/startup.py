@@ -65,7 +65,8 @@ class OpenedNode:
 
     def log_source(self, files: Files) -> LogSource:
         """The log of the directory, which is `files`, for the history store. Call it before `start_disk`."""
-        return LogSource(files, self.incarnation, self._storage.pages(), self._storage.last_index)
+        storage = self._storage
+        return LogSource(files, storage.incarnation, storage.pages(), storage.last_index, storage.size_budget)
 
     def volume(self) -> Volume:
         """The space of the directory, within its limit. May block, and may be called from any thread."""

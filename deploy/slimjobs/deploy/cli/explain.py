@@ -47,7 +47,7 @@ def explain(named: str, as_json: bool, url: str, directory: Path | None) -> None
         with open_source(url, directory) as source:
             run = find_run(source, job, run_id)
     if run["Partial"]:
-        print_stderr(f"slimjobs: incomplete: {named} was triggered before the history begins, so details are missing")
+        print_stderr(f"slimjobs: incomplete: {named} began before the history or had too many events to keep")
     if as_json:
         print_line(json.dumps({"Job": run["Job"], "Events": run["LogEvents"], "HeldBack": run["Waits"]}))
         return

@@ -14,7 +14,14 @@ from typing import Final, TypeVar
 import click
 
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.history_source import HistoryFilter, HistorySource, Listing, OutputNotFound, open_source
+from slimjobs.deploy.cli.history_source import (
+    HistoryFilter,
+    HistorySource,
+    Listing,
+    OutputNotFound,
+    earlier_attempt_note,
+    open_source,
+)
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.options import TimeParameter, history_options
 from slimjobs.deploy.cli.runs import actor_text, write_output
@@ -64,7 +71,7 @@ def _listing_options(command: _F) -> _F:
     "--tail",
     type=click.IntRange(min=0),
     metavar="N",
-    help=f"Lines of output with --failed [{DEFAULT_TAIL_LINES}]. With --json, adds the key Output.",
+    help=f"Lines of output with --failed [{DEFAULT_TAIL_LINES}]. With --json, adds Output and OutputAttempt.",
 )
 @click.option(
     "--status",
@@ -201,13 +208,15 @@ def _print_listing(
             print_rows(source, counted(source.rows(listing, where, DEFAULT_ROWS + 1 if capped else limit)))
     begins = f"the history begins at {local_time(source.begins_at, dated=True)}"
     if source.partial:
-        begins += " (older entries are partial)"
+        begins += " (it is partial: runs triggered before then may be missing or lack details)"
     if any(at is not None and at < source.begins_at for at in (since, active_at, until and until - 1)):
         raise CommandError(ExitCode.FAILED, f"incomplete: {begins}, so it does not cover the requested period")
     if has_more:
         print_stderr(f"slimjobs: these are the newest {DEFAULT_ROWS}; use --since or --limit for more")
-    elif source.begins_at and since is None and active_at is None:
+    if source.partial or (source.begins_at and since is None and active_at is None and not has_more):
         print_stderr(f"slimjobs: {begins}")
+    if source.ends_at and max(since or 0, active_at or 0) > source.ends_at:
+        print_stderr(f"slimjobs: the log ends at {local_time(source.ends_at, dated=True)}, before the requested period")
 
 
 def _print_csv(blocks: Iterable[bytes], report: Callable[[int, int | None], None]) -> None:
@@ -268,15 +277,17 @@ def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
             text = _tail(source, run, tail).replace("\r\n", "\n").expandtabs()
         except OutputNotFound as missing:
             return [*lines, f"  output: not available. {missing}"]
+        if note := earlier_attempt_note(source, run):
+            lines.append(f"  note:   {note}")
         lines += [f"  | {line}" for line in text.removesuffix("\n").split("\n")] if text else ["  output: empty"]
     return lines
 
 
 def _with_output(source: HistorySource, run: Row, tail: int) -> Row:
     try:
-        return {**run, "Output": _tail(source, run, tail)}
+        return {**run, "Output": _tail(source, run, tail), "OutputAttempt": source.kept_attempt or run["Attempts"]}
     except OutputNotFound:
-        return {**run, "Output": None}
+        return {**run, "Output": None, "OutputAttempt": None}
 
 
 def _tail(source: HistorySource, run: Row, lines: int) -> str:

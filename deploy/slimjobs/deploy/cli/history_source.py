@@ -60,11 +60,17 @@ class HistorySource(Protocol):
     begins_at: int
     """The history is complete from this time on; 0 if nothing is missing."""
 
+    ends_at: int | None
+    """The time of the last record of a directory; None for a service, whose history reaches the present."""
+
     partial: bool
     """Its oldest rows may be missing or lack details."""
 
     truncated: bool
     """The output is only the end of a longer one."""
+
+    kept_attempt: int | None
+    """The attempt whose kept output was read; None for live output."""
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
         """Runs or changes, newest first."""
@@ -76,7 +82,7 @@ class HistorySource(Protocol):
         """A run as `GET /runs/{id}` shows it."""
 
     def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
-        """The output of an attempt, by default of the last one. Raises `OutputNotFound`."""
+        """The output of an attempt, by default of the last one that has any. Raises `OutputNotFound`."""
 
 
 @contextmanager
@@ -102,12 +108,21 @@ def find_run(source: HistorySource, job: str, run_id: str) -> Row:
     raise CommandError(ExitCode.FAILED, f"the history at {source.location} has no run {job}/{run_id}{begins}")
 
 
+def earlier_attempt_note(source: HistorySource, run: Row) -> str:
+    """A warning if the output just read is not that of the run's last attempt; otherwise empty."""
+    if source.kept_attempt in (None, run["Attempts"]):
+        return ""
+    return f"this is the output of attempt {source.kept_attempt} of {run['Attempts']}; that of the last is not kept"
+
+
 class RemoteHistory:
     """The `HistorySource` of a running service."""
 
     def __init__(self, client: Client) -> None:
         self._client, self.location = client, client.url
         self.begins_at, self.partial, self.truncated = 0, False, False
+        self.ends_at: int | None = None
+        self.kept_attempt: int | None = None
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
         path = _path(f"/{listing}", {**where.parameters(), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
@@ -145,6 +160,7 @@ class RemoteHistory:
         self.begins_at = max(self.begins_at, int(headers.get("X-SlimFaas-History-From", 0)))
         self.partial |= headers.get("X-SlimFaas-History-Partial") == "true"
         self.truncated = headers.get("X-SlimFaas-Truncated") == "true"
+        self.kept_attempt = int(headers.get("X-SlimFaas-Attempt", 0)) or None
 
     @contextmanager
     def _route(self) -> Iterator[None]:

@@ -64,6 +64,8 @@ class OfflineHistory:
     def __init__(self, queries: HistoryQueries, location: str) -> None:
         self._queries, self.location = queries, location
         self.begins_at, self.partial, self.truncated = 0, False, False
+        self.ends_at: int | None = None
+        self.kept_attempt: int | None = None
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
         pages = self._runs(where, limit) if listing == "runs" else self._changes(where, limit)
@@ -85,7 +87,7 @@ class OfflineHistory:
         kept = self._value(self._queries.output(detail.run.id, attempt))
         if kept is None or kept.error:
             raise OutputNotFound(why_no_output(detail, attempt, kept, internal=True))
-        self.truncated = kept.truncated
+        self.truncated, self.kept_attempt = kept.truncated, kept.attempt
         yield last_lines(kept.output, tail)
 
     def _detail(self, run_id: str) -> HistoryRunDetail | None:
@@ -130,5 +132,5 @@ class OfflineHistory:
             remaining -= len(result.value)
 
     def _value(self, result: HistoryResult[_T]) -> _T:
-        self.begins_at, self.partial = max(self.begins_at, result.start.at), result.start.partial
+        self.begins_at, self.partial, self.ends_at = result.start.at, result.start.partial, result.at
         return result.value

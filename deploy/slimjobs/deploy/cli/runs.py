@@ -23,7 +23,7 @@ from slimjobs.deploy.cli.client import (
     quote_segment,
     wait_for_service,
 )
-from slimjobs.deploy.cli.history_source import RemoteHistory, find_run, open_source
+from slimjobs.deploy.cli.history_source import RemoteHistory, earlier_attempt_note, find_run, open_source
 from slimjobs.deploy.cli.json_stream import JsonReader, print_array, print_chunks
 from slimjobs.deploy.cli.options import client_options, history_options
 from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
@@ -360,11 +360,14 @@ def show_output(
             refusal = refused
     try:
         with open_source(url, directory) as source:
-            write_output(source.output(find_run(source, *split_name_and_id(run))["Id"], attempt, tail))
+            found = find_run(source, *split_name_and_id(run))
+            write_output(source.output(found["Id"], attempt, tail))
     except CommandError:
         if refusal is None or "History" in refusal.problem:
             raise
         raise refusal from None
+    if attempt is None and (note := earlier_attempt_note(source, found)):
+        print_stderr(f"slimjobs: {note}")
     if source.truncated:
         print_stderr("slimjobs: only the end of this output was kept (KeepFailedOutputBytes)")
 

@@ -31,7 +31,9 @@ SNAPSHOTS_KEPT: Final = 2
 """If the newest snapshot is unreadable, the one before it and the log after that one replace it."""
 
 HISTORY_STORE_PREFIX: Final = "history.sqlite"
-"""The files of the history store. They count for up to half of the size limit; above that, the store trims itself."""
+
+UNCOUNTED_STORE_BYTES: Final = 8 * 1024 * 1024
+"""The history store may take this much on top of the size limit, so a tiny limit still leaves it the latest runs."""
 
 _DAY_SECONDS: Final = 86_400
 
@@ -41,6 +43,25 @@ class Retention(msgspec.Struct, frozen=True):
 
     days: float = 30
     bytes: int = 1024**3
+
+
+class SizeBudget:
+    """Shares the size limit between the log and the history store, so that both cover the same period.
+
+    The store trims itself until it fits together with the log from its start on. The log then drops only what lies
+    before that start. Each side runs in its own thread and replaces one attribute, so there is no lock.
+
+    - `store_start`: the index at which the store begins; None while it is closed after an error
+    - `log_sizes`: for each index up to which the log may be dropped, ascending, the bytes that would still count
+    """
+
+    def __init__(self) -> None:
+        self.store_start: int | None = 1
+        self.log_sizes: list[tuple[int, int]] = []
+
+    def log_bytes_from(self, start: int) -> int:
+        """The bytes of the log that count once it has dropped all that it can before this index."""
+        return min((size for point, size in self.log_sizes if point < start), default=0)
 
 
 def first_index_for_replication(files: Files, segments: Segments) -> int:
@@ -60,6 +81,7 @@ class RetainedLog:
     def __init__(self, files: Files, writer: LogWriter, retention: Retention, base: Index) -> None:
         self._files, self._writer, self._segments, self._retention = files, writer, writer.segments, retention
         self.base = base
+        self.budget = SizeBudget()
         self.start = read_log_start(files)
         self._is_marked = bool(log_start_names(files))
         self._has_published = False
@@ -89,8 +111,14 @@ class RetainedLog:
             point for point, name in points if self._files.age_seconds(name) > self._retention.days * _DAY_SECONDS
         ]:
             self._drop(old[-1], DropReason.AGE)
-        while self._history_bytes() > self._retention.bytes and self.drop_oldest(self.droppable, DropReason.SIZE):
-            pass
+        store_bytes, store_start, limit = self._counted_store_bytes(), self.budget.store_start, self.droppable
+        if store_bytes and store_start is not None:
+            limit = Index(min(limit, store_start - 1))
+        self._measure()
+        while self.budget.log_sizes[0][1] + store_bytes > self._retention.bytes:
+            if not self.drop_oldest(limit, DropReason.SIZE):
+                break
+            self._measure()
 
     @property
     def droppable(self) -> Index:
@@ -171,15 +199,25 @@ class RetainedLog:
                 self._files.remove(snapshot_name(index))
             previous = location
 
-    def _history_bytes(self) -> int:
-        droppable, store = self.droppable, 0
+    def _counted_store_bytes(self) -> int:
+        size = 0
         for name in self._files.names():
             if name.startswith(HISTORY_STORE_PREFIX):
                 with contextlib.suppress(FileNotFoundError):
-                    store += self._files.size_of(name)
-        snapshots = (snapshot_name(index) for index in snapshot_indices(self._files) if index < droppable)
-        log = sum(segment.size for segment in self._segments.before(droppable + 1))
-        return log + sum(map(self._files.size_of, snapshots)) + min(store, self._retention.bytes // 2)
+                    size += self._files.size_of(name)
+        return max(0, size - UNCOUNTED_STORE_BYTES)
+
+    def _measure(self) -> None:
+        """Updates `budget.log_sizes`. Only the segments and snapshots that the settings may drop count."""
+        droppable = self.droppable
+        older = [index for index in snapshot_indices(self._files) if index < droppable]
+        snapshots = {index: self._files.size_of(snapshot_name(index)) for index in older}
+        segments = [segment.size for segment in self._segments.before(droppable + 1)]
+        sizes = [(0, sum(segments) + sum(snapshots.values()))]
+        for point, _ in self._drop_points(droppable):
+            kept = segments[len(self._segments.before(point + 1)) :]
+            sizes.append((point, sum(kept) + sum(size for index, size in snapshots.items() if index >= point)))
+        self.budget.log_sizes = sizes
 
     def _close_old_segment(self) -> None:
         """Ends the current segment after a step of the retention period: on a quiet node, it would never fill."""

@@ -37,6 +37,7 @@ from slimjobs.eventlog.storage.requests import (
 from slimjobs.eventlog.storage.retention import (
     RetainedLog,
     Retention,
+    SizeBudget,
     first_index_for_replication,
 )
 from slimjobs.eventlog.storage.segments import load, read_entries
@@ -181,6 +182,11 @@ class Storage:
     @property
     def last_index(self) -> Index:
         return Index(self._writer.next_index - 1)
+
+    @property
+    def size_budget(self) -> SizeBudget:
+        """The size limit that the log shares with the history store. May be used from any thread."""
+        return self._retained.budget
 
     @property
     def log_start(self) -> LogStart:

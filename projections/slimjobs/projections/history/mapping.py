@@ -299,6 +299,7 @@ class RowMapper:
         before = None if known is None or is_unknown else known.event
         after: Event | None = event
         job = job or getattr(before, "job", "")
+        is_job_private = not job or self._is_job_private(job, index)
         if kind is ChangeSubject.CLUSTER:
             action, before, is_unknown = _CLUSTER_ACTIONS[type(event)], None, False
         elif isinstance(event, SchedulePaused | ScheduleResumed):
@@ -309,7 +310,7 @@ class RowMapper:
             self._rows.subjects[key] = None
         else:
             action = "Added" if before is None else "Changed"
-            self._rows.subjects[key] = Subject(index, event)
+            self._rows.subjects[key] = Subject(index, event, is_job_private)
         if isinstance(event, DefinitionDeclared):
             self._rows.definitions[event.number] = event
         elif isinstance(event, DefinitionRemoved):
@@ -321,7 +322,7 @@ class RowMapper:
         if kind is ChangeSubject.DEFINITION:
             private = is_unknown or any(_is_private(each) for each in (before, after) if each is not None)
         else:
-            private = not job or self._is_job_private(job, index)
+            private = is_job_private or (known is not None and known.private)
         seq, actor = index << POSITION_BITS | position, record.actor_at(position)
         if isinstance(before, DefinitionDeclared):
             self._rows.replaced[before.number] = seq
@@ -358,6 +359,7 @@ def _remember(row: StoredRun, index: int, position: int, record: Record, event: 
     )
     if len(events) > EVENTS_HEAD + EVENTS_TAIL:
         del events[EVENTS_HEAD]
+        row.partial = True
 
 
 def _subject_of(event: Event) -> tuple[ChangeSubject, str, str]:

@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event
@@ -29,6 +29,8 @@ COMMON_CAUSES: Final = ("", "internal", "external", "orchestrator", "leader", "t
 """A stored event has the position of its cause in this tuple, if it is here."""
 
 NO_RUN: Final = RunId(b"")
+
+_KINDS: Final = {kind.lower(): kind for kind in ActorKind}
 
 
 class StoredEvent(msgspec.Struct, array_like=True, omit_defaults=True, gc=False):
@@ -117,10 +119,14 @@ class StoredDependency(msgspec.Struct, array_like=True, gc=False):
 
 
 class Subject(msgspec.Struct, array_like=True, gc=False):
-    """The event that made a definition, schedule or member what it was at `index`. A change is relative to it."""
+    """The event that made a definition, schedule or member what it was at `index`. A change is relative to it.
+
+    `private`: the job of a schedule was private then. Its values stay hidden when the job is removed or made public.
+    """
 
     index: int
     event: Event
+    private: bool = False
 
 
 class StoredChange(msgspec.Struct, array_like=True, gc=False):
@@ -166,6 +172,11 @@ class HistoryProgress(msgspec.Struct):
     loads: dict[str, QueueLoad] = {}
     last_ended: dict[str, RunId] = {}
     backfill: bytes = b""
+
+
+def kind_of_cause(cause: str) -> ActorKind | None:
+    """Records of event level 1 have no actor, but their cause, such as `external` or `schedule ID`, gives its kind."""
+    return _KINDS.get(cause.partition(" ")[0])
 
 
 def subject_key(kind: ChangeSubject, name: str) -> str:

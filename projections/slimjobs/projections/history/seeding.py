@@ -9,12 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DependencyChanged, MemberNamed
+from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleAdded, schedule_id_text
 from slimjobs.projections.history.mapping import SLICE_EVENTS, Located, NewRows
 from slimjobs.projections.history.rows import POSITION_BITS, UNKNOWN_POSITIONS, StoredDependency, Subject, subject_key
 from slimjobs.projections.history.views import ChangeSubject
-from slimjobs.projections.state import HistoryEvent, State, caller_bytes
+from slimjobs.projections.state import DEFAULT_DEFINITION, HistoryEvent, State, caller_bytes
 
 SLICE_BYTES = 256 * 1024
 
@@ -32,7 +33,9 @@ def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
     for each in state.schedules.by_id.values():
         added = ScheduleAdded(each.schedule, each.job, each.source, each.plan, each.next_due, author=each.author)
         key = subject_key(ChangeSubject.SCHEDULE, schedule_id_text(each.schedule))
-        yield NewRows(subjects={key: Subject(state.index, added)})
+        number = state.current.get(each.job, state.current.get(DEFAULT_DEFINITION))
+        private = number is None or state.versions[number].definition.visibility is not Visibility.PUBLIC
+        yield NewRows(subjects={key: Subject(state.index, added, private)})
     rows = NewRows()
     for name, node in state.members.items():
         rows.subjects[subject_key(ChangeSubject.MEMBER, name)] = Subject(state.index, MemberNamed(name, node))

@@ -42,12 +42,16 @@ class HistoryStart(msgspec.Struct, frozen=True):
 
 
 class HistoryResult(msgspec.Struct, Generic[_T], frozen=True):
-    """The result of a query. It reflects the log up to `index`. `next` is the cursor of the next page, if any."""
+    """The result of a query. It reflects the log up to `index`. `next` is the cursor of the next page, if any.
+
+    `at` is the time of the last record up to `index`.
+    """
 
     value: _T
     start: HistoryStart
     index: int
     next: int | None = None
+    at: int = 0
 
 
 class RunFilter(msgspec.Struct, frozen=True):
@@ -74,9 +78,9 @@ class HistoryRun(msgspec.Struct, frozen=True):
     """A run, live or expired. `args` and `image` are the effective ones; `exit_code` is that of the last attempt.
 
     `index` is that of the record that enqueued it. `listed`: the routes under /job still have it. `partial`: it was
-    enqueued before the history begins, or its definition is unknown, so its actor or arguments may be missing.
-    `cause` is that of the record. For external callers, `actor` is None and `cause` is empty, and `args` is empty if
-    the arguments may come from a pod template.
+    enqueued before the history begins, or its definition is unknown, so its actor or arguments may be missing; or
+    it had too many events to keep all. `cause` is that of the record. For external callers, `actor` is None and
+    `cause` is empty, and `args` is empty if the arguments may come from a pod template.
     """
 
     id: RunId

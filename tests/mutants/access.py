@@ -141,21 +141,21 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "removed-private-job-is-revealed",
         "core/event_feed/filter.py",
-        "(self._knowledge.is_public(owner.job) and not owner.private)",
-        "self._knowledge.is_public(owner.job)",
+        "(self._resolver.is_public(owner.job) and not owner.private)",
+        "self._resolver.is_public(owner.job)",
         (f"{WHOSE}::test_what_was_private_stays_so_when_its_name_falls_back_to_a_public_default",),
     ),
     Mutant(
         "external-callers-see-values-in-events",
         "core/event_feed/rendering.py",
-        "_add_fields(words, visible, internal)",
-        "_add_fields(words, value, internal)",
+        "_add_fields(fields, visible, internal)",
+        "_add_fields(fields, value, internal)",
         (f"{WORDS}::test_outsiders_see_no_value_no_template_and_no_cause_but_their_own",),
     ),
     Mutant(
         "event-filter-uses-uncommitted-state",
         "core/event_feed/feed.py",
-        "(wanted.internal or await self._is_right(judge, judged_at))",
+        "(query.internal or await self._is_committed(state, state_index))",
         "True",
         (
             "core/event_feed/test_feed.py"

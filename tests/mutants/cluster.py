@@ -301,7 +301,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/cluster/members.py",
         "if own and hello.cluster and own != hello.cluster:",
         "if False:",
-        ("core/node/test_startup.py::test_a_node_with_another_clusters_directory_is_not_talked_to",),
+        ("core/node/test_startup.py::test_peer_of_other_cluster_is_rejected",),
     ),
     Mutant(
         "writes-begin-without-a-majority-of-those-configured",

@@ -83,14 +83,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/supervisor/job_cache.py",
         "                self._since_list_began.clear()",
         "                pass",
-        ("core/supervisor/test_job_cache.py::test_what_was_known_of_it_stays_known",),
+        ("core/supervisor/test_job_cache.py::test_unlisted_object_keeps_last_state",),
     ),
     Mutant(
         "stale-list-removes-new-object",
         "core/supervisor/job_cache.py",
         "            if run in self.unlisted:",
         "            if False:",
-        ("core/supervisor/test_job_cache.py::test_a_list_begun_before_an_object_was_created_does_not_make_it_vanish",),
+        ("core/supervisor/test_job_cache.py::test_object_created_during_list_is_kept",),
     ),
     Mutant(
         "event-of-earlier-object-ends-run",
@@ -105,7 +105,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "response-from-old-term-is-accepted",
         "core/supervisor/supervisor.py",
-        "        if effect_id < self._first_of_reign:",
+        "        if effect_id < self._first_of_term:",
         "        if False:",
         (
             "core/supervisor/test_supervisor.py"
@@ -127,7 +127,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/supervisor/job_cache.py",
         "[job for job in jobs if job.cluster == cluster]",
         "list(jobs)",
-        ("core/supervisor/test_job_cache.py::test_another_clusters_objects_are_not_seen",),
+        ("core/supervisor/test_job_cache.py::test_objects_of_other_clusters_are_ignored",),
     ),
     Mutant(
         "event-of-old-watch-is-accepted",
@@ -141,35 +141,35 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/supervisor/supervisor.py",
         "        if progress.in_flight is not None:",
         "        if False:",
-        ("core/supervisor/test_supervisor.py::test_only_one_effect_of_a_run_is_under_way",),
+        ("core/supervisor/test_supervisor.py::test_one_effect_in_flight_per_run",),
     ),
     Mutant(
         "leader-plans-before-first-list",
         "core/supervisor/supervisor.py",
         "        if not self.cache.listed:\n            return\n",
         "",
-        ("core/supervisor/test_supervisor.py::test_a_new_leader_does_nothing_before_it_has_seen_what_there_is",),
+        ("core/supervisor/test_supervisor.py::test_new_leader_waits_for_first_list",),
     ),
     Mutant(
         "new-leader-trusts-earlier-acceptance",
         "core/supervisor/supervisor.py",
         '            progress.accepted, progress.rejected = None, ""\n',
         '            progress.rejected = ""\n',
-        ("core/supervisor/test_supervisor.py::test_a_new_leader_takes_no_earlier_acceptance_for_granted",),
+        ("core/supervisor/test_supervisor.py::test_new_leader_repeats_accepted_effects",),
     ),
     Mutant(
         "foreign-object-is-bound-by-name",
         "core/supervisor/plan.py",
         "return bool(bound) and seen.job is not None and not seen.gone and seen.job.uid != bound",
         "return False",
-        ("core/supervisor/test_plan.py::test_the_next_step",),
+        ("core/supervisor/test_plan.py::test_next_step",),
     ),
     Mutant(
         "ttl-is-set-before-run-ends",
         "projections/runs/desired.py",
         "                    self.runs[run] = DesiredRun(DesiredPhase.RELEASED, uid)",
         "                    self.runs[run] = DesiredRun(DesiredPhase.EXPIRES, uid)",
-        ("core/supervisor/test_supervisor.py::test_a_run_is_created_released_expired_and_forgotten",),
+        ("core/supervisor/test_supervisor.py::test_run_lifecycle",),
     ),
     Mutant(
         "expiry-is-never-requested",
@@ -190,7 +190,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/node/orchestrator_tasks.py",
         "if not isinstance(observation, Changed):",
         'if type(observation).__name__ not in ("Changed", "Vanished"):',
-        ("core/node/test_orchestrator_tasks.py::test_changes_share_a_turn_and_anything_else_ends_it",),
+        ("core/node/test_orchestrator_tasks.py::test_only_changes_share_a_turn",),
     ),
     Mutant(
         "job-is-deleted-while-its-pod-is-being-created",

@@ -28,15 +28,15 @@ def clock() -> trio.testing.MockClock:
     return trio.testing.MockClock()
 
 
-async def test_those_who_wait_are_told_the_same_page_which_is_read_once(clock: trio.testing.MockClock) -> None:
+async def test_waiting_clients_share_one_read(clock: trio.testing.MockClock) -> None:
     async with live_node([("default", Definition(command=("run",)))]) as live:
         end = Cursor(Index(len(live.disk.entries) + 1))
         pages: list[EventPage] = []
 
         async def follow() -> None:
-            told = await live.node.events(end, EVERYTHING)
-            assert isinstance(told, EventPage)
-            pages.append(told)
+            page = await live.node.events(end, EVERYTHING)
+            assert isinstance(page, EventPage)
+            pages.append(page)
 
         async with trio.open_nursery() as nursery:
             for _ in range(READERS):
@@ -52,26 +52,26 @@ async def test_those_who_wait_are_told_the_same_page_which_is_read_once(clock: t
         assert live.disk.reads == 1
 
 
-async def test_outsiders_are_told_by_what_is_committed_and_not_by_what_the_leader_is_about_to_write() -> None:
+async def test_visibility_uses_committed_state() -> None:
     private = Definition(command=("run",), visibility=Visibility.PRIVATE)
     world = World({"web": private})
     world.settle()
     world.request(Trigger((RunRequest(run_of(1), "web"),), True))
     world.settle()
-    waits, may_go_on = trio.Event(), trio.Event()
+    waits, may_continue = trio.Event(), trio.Event()
 
     def read(index: Index, near: BatchPosition | None, through: Index, max_bytes: int) -> Page | Compacted:
         entries = [world.disk.history[Index(each)] for each in range(index, through + 1)]
         return Page(entries, BatchPosition("", 0))
 
-    async def turned() -> None:
+    async def next_turn() -> None:
         waits.set()
-        await may_go_on.wait()
+        await may_continue.wait()
 
-    teller, pages = EventFeed(world.machine, read, turned), list[EventPage | EventsGone]()
+    feed, pages = EventFeed(world.machine, read, next_turn), list[EventPage | EventsGone]()
 
-    async def ask() -> None:
-        pages.append(await teller.events(OLDEST, EventQuery("web", internal=False)))
+    async def request_page() -> None:
+        pages.append(await feed.events(OLDEST, EventQuery("web", internal=False)))
 
     public = msgspec.structs.replace(private, visibility=Visibility.PUBLIC)
     world.call(
@@ -83,12 +83,12 @@ async def test_outsiders_are_told_by_what_is_committed_and_not_by_what_the_leade
         )
     )
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(ask)
+        nursery.start_soon(request_page)
         with trio.fail_after(10):
             await waits.wait()
         assert not pages, "a record on no disk has opened it"
         world.settle()
-        may_go_on.set()
-    [told] = pages
-    assert isinstance(told, EventPage)
-    assert told.events
+        may_continue.set()
+    [page] = pages
+    assert isinstance(page, EventPage)
+    assert page.events

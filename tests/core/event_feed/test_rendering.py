@@ -19,41 +19,41 @@ from tests.eventlog.events.test_record import AT, EVENTS, RUN
 HERE = Cursor(Index(7), 1)
 
 
-def words_of(event: Event, cause: str = "internal", *, internal: bool = True) -> str:
+def json_of(event: Event, cause: str = "internal", *, internal: bool = True) -> str:
     """An event of the job `fib` as JSON."""
     return format_event(render_event(HERE, Record(AT, cause, (event,)), event, "fib", internal=internal), as_json=True)
 
 
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: type(event).__name__)
-def test_every_event_says_where_when_why_and_what_it_is(event: Event) -> None:
-    words = json.loads(words_of(event))
-    assert list(words)[:5] == ["Index", "At", "Cause", "Type", "Job"]
-    assert [words[key] for key in ("Index", "At", "Cause", "Type")] == ["7.1", AT, "internal", type(event).__name__]
-    assert len(words) >= 5 + sum(
+def test_event_has_common_fields(event: Event) -> None:
+    fields = json.loads(json_of(event))
+    assert list(fields)[:5] == ["Index", "At", "Cause", "Type", "Job"]
+    assert [fields[key] for key in ("Index", "At", "Cause", "Type")] == ["7.1", AT, "internal", type(event).__name__]
+    assert len(fields) >= 5 + sum(
         getattr(event, name) not in (None, "", (), "fib") for name in event.__struct_fields__[1:]
     )
-    assert all(key[0].isupper() for key in words)
+    assert all(key[0].isupper() for key in fields)
     if getattr(event, "run", None) == RUN:
-        assert words["Id"] == "gaytemzugu3doobz"
+        assert fields["Id"] == "gaytemzugu3doobz"
 
 
 @pytest.mark.parametrize("event", EVENTS, ids=lambda event: type(event).__name__)
-def test_outsiders_see_no_value_no_template_and_no_cause_but_their_own(event: Event) -> None:
-    inside, outside = words_of(event), words_of(event, internal=False)
-    for said in ('"value":', "PodTemplate", "Cause"):
-        assert said not in outside
-    assert ('"name":"A"' in outside) == ('"name":"A"' in inside)
-    assert json.loads(words_of(event, "external", internal=False))["Cause"] == "external"
+def test_external_form_hides_values_and_causes(event: Event) -> None:
+    internal, external = json_of(event), json_of(event, internal=False)
+    for text in ('"value":', "PodTemplate", "Cause"):
+        assert text not in external
+    assert ('"name":"A"' in external) == ('"name":"A"' in internal)
+    assert json.loads(json_of(event, "external", internal=False))["Cause"] == "external"
 
 
-def test_outsiders_see_no_arguments_that_may_be_of_a_pod_template() -> None:
+def test_external_form_hides_template_args() -> None:
     found = Definition(args=("--password=secret",), pod_template=b"{}")
     declared = DefinitionDeclared(7, "fib", Source.ANNOTATION, found)
-    assert "secret" in words_of(declared)
-    assert "secret" not in words_of(declared, internal=False)
+    assert "secret" in json_of(declared)
+    assert "secret" not in json_of(declared, internal=False)
 
 
-def test_a_line_for_people_names_the_run_as_commands_take_it() -> None:
+def test_text_line_names_run_as_name_and_id() -> None:
     events = {type(event).__name__: event for event in EVENTS}
     lines = [
         format_event(render_event(HERE, Record(AT, "time", (events[name],)), events[name], job), as_json=False)
@@ -68,7 +68,7 @@ def test_a_line_for_people_names_the_run_as_commands_take_it() -> None:
     ]
 
 
-def test_a_reader_comes_back_to_where_it_was() -> None:
+def test_cursor_round_trip() -> None:
     assert [parse_cursor(text) for text in ("7", "7.1", "", "7.", ".1", "-7", "7.1.1")] == [
         Cursor(Index(7)),
         HERE,
@@ -77,8 +77,8 @@ def test_a_reader_comes_back_to_where_it_was() -> None:
     assert cursor_after("7.0") == HERE
     assert cursor_after("7") == Cursor(Index(7))
     assert cursor_after("x.1") is None
-    for place in (HERE, Cursor(Index(7)), OLDEST):
-        assert cursor_after(id_before(place)) == place
+    for cursor in (HERE, Cursor(Index(7)), OLDEST):
+        assert cursor_after(id_before(cursor)) == cursor
 
 
 def test_admission_has_no_actor() -> None:

@@ -65,7 +65,7 @@ def trim(log, number):
     if (writer := log.store.writer) is not None and number % 2:
         trim_by_size(writer, 50 * number)
     elif writer is not None:
-        trim_by_age(writer, log.chronicle.now - 1000 * number, log.first)
+        trim_by_age(writer, log.builder.now - 1000 * number, log.first)
 
 
 def backfill(log, chunks=10_000):
@@ -98,15 +98,15 @@ FAULTS = (
 
 
 def play(rounds):
-    chronicle = LogBuilder(LIMITS)
-    chronicle.configure(CONFIGURATIONS[0])
+    builder = LogBuilder(LIMITS)
+    builder.configure(CONFIGURATIONS[0])
     with (
-        tempfile.TemporaryDirectory() as place,
-        closing(LoggedDirectory(Path(place), chronicle)) as log,
+        tempfile.TemporaryDirectory() as directory,
+        closing(LoggedDirectory(Path(directory), builder)) as log,
         patch.object(mapping, "SLICE_EVENTS", 5),
     ):
         for steps, fault, number in rounds:
-            chronicle.run_steps(steps)
+            builder.run_steps(steps)
             FAULTS[fault % len(FAULTS)](log, number)
             if (
                 log.store.writer is not None
@@ -117,7 +117,7 @@ def play(rounds):
                     assert_equals_fold(reader, log.records)
         with log.history() as reader:
             assert_equals_fold(reader, log.records)
-        chronicle.drain()
+        builder.drain()
         with log.history() as reader:
             assert_equals_fold(reader, log.records)
         assert not log.store.writer.progress.loads
@@ -130,24 +130,24 @@ def test_store_equals_fold(rounds):
     play(rounds)
 
 
-def random_steps(chance, count):
-    return [(chance.randrange(14), chance.randrange(21), chance.randrange(21)) for _ in range(count)]
+def random_steps(rng, count):
+    return [(rng.randrange(14), rng.randrange(21), rng.randrange(21)) for _ in range(count)]
 
 
 @pytest.mark.parametrize("seed", seeds(20, fast=3))
 def test_store_equals_fold_of_long_history(seed):
-    chance = random.Random(seed)
-    play([(random_steps(chance, 8), chance.randrange(len(FAULTS)), chance.randrange(21)) for _ in range(30)])
+    rng = random.Random(seed)
+    play([(random_steps(rng, 8), rng.randrange(len(FAULTS)), rng.randrange(21)) for _ in range(30)])
 
 
 @pytest.mark.parametrize("seed", seeds(10, fast=2))
 def test_backfill_gives_the_history_of_the_whole_log(tmp_path, seed):
-    chance, chronicle = random.Random(seed), LogBuilder(LIMITS)
-    chronicle.configure(CONFIGURATIONS[0])
-    with closing(LoggedDirectory(tmp_path, chronicle)) as log:
-        chronicle.run_steps(random_steps(chance, 150))
+    rng, builder = random.Random(seed), LogBuilder(LIMITS)
+    builder.configure(CONFIGURATIONS[0])
+    with closing(LoggedDirectory(tmp_path, builder)) as log:
+        builder.run_steps(random_steps(rng, 150))
         first = log.snapshot() + 1
-        chronicle.run_steps(random_steps(chance, 30))
+        builder.run_steps(random_steps(rng, 30))
         with log.history() as reader:
             whole = [reader.run(row.id).value for row in all_pages(reader.runs, RunFilter())]
         log.store.remove()

@@ -77,7 +77,7 @@ async def test_failing_store_is_a_problem_until_it_works_again(tmp_path):
         assert await count_runs(node) == 2
 
 
-async def test_stalled_writer_delays_no_trigger_and_gives_no_incomplete_answer(tmp_path, monkeypatch):
+async def test_stalled_writer_blocks_only_queries(tmp_path, monkeypatch):
     released, advance = threading.Event(), HistoryWriter.advance
     monkeypatch.setattr(HistoryWriter, "advance", lambda *arguments: released.wait(30) and advance(*arguments))
     async with serving(tmp_path) as node:
@@ -90,7 +90,7 @@ async def test_stalled_writer_delays_no_trigger_and_gives_no_incomplete_answer(t
         assert await count_runs(node) == 2
 
 
-async def test_slow_queries_are_cancelled_while_triggers_are_served(tmp_path, monkeypatch):
+async def test_slow_queries_are_cancelled(tmp_path, monkeypatch):
     endless = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT max(i) FROM n"
 
     async def ask(node):

@@ -28,11 +28,11 @@ RELEASED = Path(__file__).parents[2] / "compatibility" / "released"
 
 @pytest.fixture
 def log(tmp_path):
-    chronicle = LogBuilder()
-    chronicle.configure({"fib": FIB})
-    with closing(LoggedDirectory(tmp_path / "data", chronicle)) as log:
-        chronicle.trigger(*["fib"] * 30)
-        chronicle.drain()
+    builder = LogBuilder()
+    builder.configure({"fib": FIB})
+    with closing(LoggedDirectory(tmp_path / "data", builder)) as log:
+        builder.trigger(*["fib"] * 30)
+        builder.drain()
         log.store.catch_up(log.write())
         log.store.close()
         yield log
@@ -46,7 +46,7 @@ def entries_read(log):
     """Check the offline history. Returns the number of entries that it took from the log."""
     before, reports = contents(log.directory), [(0, 0)]
     with open_history(log.directory, lambda *report: reports.append(report)) as history:
-        assert len(history.runs(RunFilter(), 100).value) == len(log.chronicle.runs)
+        assert len(history.runs(RunFilter(), 100).value) == len(log.builder.runs)
         assert_equals_fold(history, log.records)
     assert contents(log.directory) == before
     assert reports[-1][0] == reports[-1][1]
@@ -58,7 +58,7 @@ def test_current_store_is_used_as_it_is(log):
 
 
 def test_store_that_is_behind_is_continued_in_a_copy(log):
-    log.chronicle.enqueue("fib")
+    log.builder.enqueue("fib")
     log.write()
     assert entries_read(log) == 1
 
@@ -74,8 +74,8 @@ def test_store_that_is_behind_is_continued_in_a_copy(log):
     ids=["run", "runs", "period", "changes"],
 )
 def test_trimmed_rows_are_read_from_the_log(log, query):
-    first, reports = log.chronicle.runs[0][1], []
-    log.chronicle.append((RunsExpired((first,)),))
+    first, reports = log.builder.runs[0][1], []
+    log.builder.append((RunsExpired((first,)),))
     with log.history() as history:
         expected = query(history, first)
     for _ in range(2):  # the expired run, then the changes
@@ -84,7 +84,7 @@ def test_trimmed_rows_are_read_from_the_log(log, query):
         assert query(history, first) != expected
     log.store.close()
     with open_history(log.directory, lambda *report: reports.append(report)) as history:
-        assert history.run(log.chronicle.runs[-1][1]).value is not None
+        assert history.run(log.builder.runs[-1][1]).value is not None
         assert not reports, "the store has this run"
         assert query(history, first) == expected
 
@@ -125,11 +125,11 @@ def test_unusable_store_is_rebuilt_elsewhere(log, spoil):
     assert entries_read(log) == log.write()
 
 
-def test_store_of_a_log_that_went_another_way_is_not_used(log):
-    log.chronicle.enqueue("fib")
+def test_store_of_diverged_log_is_not_used(log):
+    log.builder.enqueue("fib")
     log.store.catch_up(log.write())
     log.store.close()
-    last, other = log.write(), encode_record(Record(log.chronicle.now, "checkpoint", (Checkpoint(),)))
+    last, other = log.write(), encode_record(Record(log.builder.now, "checkpoint", (Checkpoint(),)))
     log.storage.append(last - 1, [Entry(last, 1, EntryKind.RECORD, other)])
     with open_history(log.directory) as history:
         assert len(history.runs(RunFilter(), 100).value) == 30

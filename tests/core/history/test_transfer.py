@@ -18,13 +18,13 @@ def log(tmp_path, monkeypatch):
     """A log with a deleted run in each hour and a snapshot after every tenth. Its own store begins at the last one."""
     monkeypatch.setattr(transfer, "CHUNK_BYTES", 300)
     monkeypatch.setattr(transfer, "SCAN_ROWS", 4)
-    chronicle = LogBuilder()
-    chronicle.configure(CONFIGURATIONS[0])
-    job = next(name for name in chronicle.state.current if name != "default")
-    with closing(LoggedDirectory(tmp_path, chronicle)) as log:
+    builder = LogBuilder()
+    builder.configure(CONFIGURATIONS[0])
+    job = next(name for name in builder.state.current if name != "default")
+    with closing(LoggedDirectory(tmp_path, builder)) as log:
         for number in range(1, RUNS + 1):
-            chronicle.wait(3600)
-            chronicle.delete(job, chronicle.enqueue(job))
+            builder.wait(3600)
+            builder.delete(job, builder.enqueue(job))
             if number % 10 == 0:
                 log.snapshot()
         log.first = log.snapshots[-1] + 1
@@ -67,7 +67,7 @@ def test_copy_continues_after_a_restart(log):
     assert checked(log) == (HistoryStart(), RUNS)
 
 
-def test_copy_from_two_peers_starts_at_the_later_of_their_starts(log):
+def test_copy_from_two_peers_takes_later_start(log):
     later = log.snapshots[0] + 1
     with peer_from(log, later) as short, peer_from(log, 1) as whole:
         while checked(log)[1] < 20:

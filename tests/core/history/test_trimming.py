@@ -61,7 +61,7 @@ def settle(writer, log, directory, now_ms=None):
 
 
 @pytest.mark.slow
-def test_store_keeps_the_newest_runs_within_its_share_and_yields_to_a_full_volume(tmp_path):
+def test_store_yields_on_a_small_volume(tmp_path):
     with month_of(tmp_path, 4000, Retention()) as (writer, log, records):
         log.files.spare = 4 * MIB
         limit = size_limit(log.files, store_bytes(tmp_path / STORE_NAME), Retention().bytes)
@@ -96,11 +96,11 @@ def test_old_runs_are_dropped_once_the_log_has_dropped_them(tmp_path, monkeypatc
 
 
 @pytest.mark.slow
-def test_record_with_more_runs_than_fit_stays_within_the_limit(tmp_path):
-    chronicle = LogBuilder()
-    chronicle.configure({"fib": FIB})
-    chronicle.trigger(*["fib"] * 10_000)
-    with closing(LoggedDirectory(tmp_path, chronicle)) as logged:
+def test_huge_record_stays_within_limit(tmp_path):
+    builder = LogBuilder()
+    builder.configure({"fib": FIB})
+    builder.trigger(*["fib"] * 10_000)
+    with closing(LoggedDirectory(tmp_path, builder)) as logged:
         logged.write()
         log = logged.source()._replace(files=SmallVolume(tmp_path))
         log.files.spare = 3 * MIB
@@ -108,7 +108,7 @@ def test_record_with_more_runs_than_fit_stays_within_the_limit(tmp_path):
             assert settle(writer, log, tmp_path) <= 1.25 * size_limit(log.files, store_bytes(tmp_path / STORE_NAME), 0)
         with logged.store.reading() as reader:
             newest = reader.runs(RunFilter(), 1)
-            assert (newest.value[0].id, newest.start.partial) == (chronicle.runs[-1][1], True)
+            assert (newest.value[0].id, newest.start.partial) == (builder.runs[-1][1], True)
 
 
 def test_huge_retention_period_drops_nothing(tmp_path):

@@ -8,7 +8,13 @@ import pytest
 from slimjobs.core.decide.commands import DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Phase
-from slimjobs.core.supervisor.output_reads import QUEUE_SECONDS, READ_TRIES, READS_AT_ONCE, RETRY_SECONDS, OutputRead
+from slimjobs.core.supervisor.output_reads import (
+    MAX_CONCURRENT_READS,
+    MAX_READ_ATTEMPTS,
+    QUEUE_SECONDS,
+    RETRY_SECONDS,
+    OutputRead,
+)
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import OutputKept, RunFailed, RunId
 from slimjobs.eventlog.raft import EntryKind
@@ -80,7 +86,7 @@ def test_output_is_in_log_but_not_in_state():
 def test_slow_reads_hold_no_slot_and_are_bounded():
     world = failed(runs=10)
     assert len(logged(world, RunFailed)) == 10
-    assert len(world.output_reads) == READS_AT_ONCE
+    assert len(world.output_reads) == MAX_CONCURRENT_READS
     finish_reads(world)
     assert [event.run for event in logged(world, OutputKept)] == list(map(run_id, range(10)))
 
@@ -118,7 +124,7 @@ def test_committed_output_is_not_read_after_crash():
 
 def test_unreachable_output_is_retried_then_recorded():
     world = failed()
-    for _ in range(READ_TRIES):
+    for _ in range(MAX_READ_ATTEMPTS):
         assert not logged(world, OutputKept)
         request = world.output_reads.pop()
         world.turn(OutputRead(request, error="no answer", may_retry=True))
@@ -130,7 +136,7 @@ def test_unreachable_output_is_retried_then_recorded():
 
 
 def test_read_without_turn_is_given_up():
-    world = failed(runs=READS_AT_ONCE + 2)
+    world = failed(runs=MAX_CONCURRENT_READS + 2)
     wait(world, QUEUE_SECONDS)
     assert ["too many attempts" in event.error for event in logged(world, OutputKept)] == [True, True]
 

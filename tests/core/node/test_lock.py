@@ -13,20 +13,20 @@ from slimjobs.eventlog.storage.errors import DirectoryLocked
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 
 
-async def test_it_is_taken_as_soon_as_it_is_free(tmp_path: Path) -> None:
+async def test_lock_is_acquired_once_released(tmp_path: Path) -> None:
     files = DirectoryOnDisk(tmp_path)
     before = files.lock()
     async with trio.open_nursery() as nursery:
-        nursery.start_soon(_let_go_later, files, before)
+        nursery.start_soon(_unlock_later, files, before)
         files.unlock(await acquire_with_retry(files.lock))
 
 
-async def _let_go_later(files: DirectoryOnDisk, descriptor: int) -> None:
+async def _unlock_later(files: DirectoryOnDisk, descriptor: int) -> None:
     await trio.sleep(0.1)
     files.unlock(descriptor)
 
 
-async def test_whoever_does_not_let_go_has_it(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_held_lock_times_out(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(lock, "WAIT_SECONDS", 0.1)
     files = DirectoryOnDisk(tmp_path)
     descriptor = files.lock()

@@ -14,7 +14,7 @@ from slimjobs.eventlog.events.runs import RunId
 from tests.http.support.live_node import FakeOrchestrator
 
 
-class Hasty(FakeOrchestrator):
+class ScriptedOrchestrator(FakeOrchestrator):
     """Has all its observations at once."""
 
     def __init__(self, observations: Sequence[Observation]) -> None:
@@ -30,19 +30,21 @@ def job(uid: str, phase: Phase) -> ObservedJob:
     return ObservedJob("name", uid, "cluster", RunId(bytes(10)), phase)
 
 
-async def test_changes_share_a_turn_and_anything_else_ends_it() -> None:
+async def test_only_changes_share_a_turn() -> None:
     turns: list[list[Observation]] = [
         [Unobserved("")],
         [Listed(())],
         [Changed(job("a", Phase.RUNNING)), Changed(job("a", Phase.SUCCEEDED)), Vanished(job("a", Phase.SUCCEEDED))],
         [Changed(job("b", Phase.SUSPENDED))],
     ]
-    inbox, turned = list[Input](), trio.lowlevel.ParkingLot()
-    world = OrchestratorTasks(Hasty([each for turn in turns for each in turn]), None, inbox.append, turned)
+    inbox, turn_waiters = list[Input](), trio.lowlevel.ParkingLot()
+    tasks = OrchestratorTasks(
+        ScriptedOrchestrator([each for turn in turns for each in turn]), None, inbox.append, turn_waiters
+    )
     async with trio.open_nursery() as nursery:
-        world.watch(1, nursery)
+        tasks.watch(1, nursery)
         for turn in turns:
             await wait_all_tasks_blocked()
             assert [each.observation for each in inbox if isinstance(each, JobObserved)] == turn
             inbox.clear()
-            turned.unpark_all()
+            turn_waiters.unpark_all()

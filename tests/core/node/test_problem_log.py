@@ -10,11 +10,11 @@ def test_changed_count_is_no_new_problem():
     assert new_problems(["81 keys are used"], ["82 keys are used"]) == []
 
 
-def test_problem_that_differs_from_a_remaining_one_only_in_numbers_is_new():
+def test_similar_additional_problem_is_new():
     assert new_problems(["job-1 is broken"], ["job-1 is broken", "job-2 is broken"]) == ["job-2 is broken"]
 
 
-async def test_problem_is_logged_once_and_again_after_it_was_resolved(autojump_clock):
+async def test_problem_is_logged_once_per_occurrence(autojump_clock):
     polls = [(), ("a",), ("a", "b"), ("b",), (), ("a",)]
     with capture_logs() as logs, trio.move_on_after(INTERVAL_SECONDS * (len(polls) + 0.5)):
         await log_problems_forever(iter(polls).__next__)

@@ -20,10 +20,10 @@ from slimjobs.projections.state import State
 from tests.http.support.live_node import FREE_BYTES, FakeOrchestrator, MemoryDisk
 
 PEERS = ("node-0", "node-1")
-MET = Hello(PROTOCOL, "", "node-1", NodeId(2), empty=True, guest=False, level=1, version="1", has_log=False)
+PEER_HELLO = Hello(PROTOCOL, "", "node-1", NodeId(2), empty=True, guest=False, level=1, version="1", has_log=False)
 
 
-class EndingDisk(MemoryDisk):
+class FailingDisk(MemoryDisk):
     """Accepts this many requests, and then fails."""
 
     def __init__(self, requests: int) -> None:
@@ -32,7 +32,7 @@ class EndingDisk(MemoryDisk):
 
     def start(
         self, deliver: Callable[[Sequence[DiskResponse]], None], failed: Callable[[StorageError], None]
-    ) -> EndingDisk:
+    ) -> FailingDisk:
         super().start(deliver, failed)
         return self
 
@@ -43,7 +43,7 @@ class EndingDisk(MemoryDisk):
         super().submit(request)
 
 
-def founder(disk: EndingDisk) -> Node:
+def founder(disk: FailingDisk) -> Node:
     """A node that founds a cluster, and so writes for the first time, as soon as it has met the other one."""
     settings = MachineSettings(name=PEERS[0], peers={name: f"{name}:1" for name in PEERS})
     machine = Machine(
@@ -53,22 +53,22 @@ def founder(disk: EndingDisk) -> Node:
 
 
 @pytest.mark.parametrize("requests", [0, 1])
-async def test_a_disk_that_fails_in_a_turn_ends_the_node_and_not_whoever_brought_the_news(requests: int) -> None:
-    node, told = founder(EndingDisk(requests)), False
+async def test_disk_failure_stops_node_not_caller(requests: int) -> None:
+    node, delivered = founder(FailingDisk(requests)), False
     with pytest.RaisesGroup(DiskFailed, flatten_subgroups=True), trio.fail_after(10):
         async with trio.open_nursery() as nursery:
             await nursery.start(node.run)
             await wait_all_tasks_blocked()
-            node.deliver([PeerConnected(MET)])
-            told = True
+            node.deliver([PeerConnected(PEER_HELLO)])
+            delivered = True
             await trio.sleep_forever()
-    assert told
+    assert delivered
 
 
-async def test_news_after_the_end_turns_nothing() -> None:
-    disk = EndingDisk(0)
+async def test_input_after_stop_is_ignored() -> None:
+    disk = FailingDisk(0)
     node = founder(disk)
     async with trio.open_nursery() as nursery:
         await nursery.start(node.run)
         nursery.cancel_scope.cancel()
-    node.deliver([PeerConnected(MET)])  # a running node would write, and raise
+    node.deliver([PeerConnected(PEER_HELLO)])  # a running node would write, and raise

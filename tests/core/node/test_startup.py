@@ -42,31 +42,31 @@ def node_in(storage: Storage) -> Machine:
     return Machine(start, State(), storage.writable_bytes, "new", PEERS, storage.is_blank, cluster)
 
 
-def test_a_node_that_has_heard_nobody_says_whose_log_it_holds() -> None:
+def test_hello_names_cluster_of_uncommitted_log() -> None:
     node = node_in(directory(no_op(1), founding(2, "c1", "founding")))
     assert node.state.cluster == "", "nothing is known to be committed"
     assert (node.hello.cluster, node.hello.has_log, node.hello.empty) == ("c1", True, False)
 
 
-def test_a_node_with_another_clusters_directory_is_not_talked_to() -> None:
+def test_peer_of_other_cluster_is_rejected() -> None:
     ours, theirs = (node_in(directory(no_op(1), founding(2, cluster, "founding"))) for cluster in ("c1", "c2"))
     assert ours.check_peer(theirs.hello, wall_ms=0) == "it belongs to another cluster, c2, not to c1"
     assert theirs.check_peer(ours.hello, wall_ms=0)
 
 
-def test_what_was_founded_last_counts() -> None:
+def test_last_founded_cluster_wins() -> None:
     recovered = directory(no_op(1), founding(2, "c1", "founding"), no_op(3), founding(4, "c2", "recover"))
     assert cluster_in_log(recovered) == "c2"
     assert node_in(recovered).hello.cluster == "c2"
 
 
-def test_a_blank_directory_is_of_no_cluster_and_may_be_joined_to_any() -> None:
+def test_blank_directory_may_join_any_cluster() -> None:
     node, member = node_in(opened(SimulatedFiles())), node_in(directory(no_op(1), founding(2, "c1", "founding")))
     assert (node.hello.cluster, node.hello.has_log, node.hello.empty) == ("", False, True)
     assert not member.check_peer(node.hello, wall_ms=1_700_000_000_000)
 
 
-async def test_a_disk_that_fails_while_it_is_opened_is_told_as_a_failing_disk() -> None:
+async def test_io_error_on_open_raises_disk_failed() -> None:
     files = SimulatedFiles()
     files.syncs_to_failure = 1
     with pytest.raises(DiskFailed, match=r"the directory simulated cannot be opened: .*Input/output error"):

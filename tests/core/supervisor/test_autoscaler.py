@@ -29,40 +29,40 @@ ASLEEP = ObservedService("db", False, "it sleeps", 0, "v1", Scaling(2, 0, 300))
 AWAKE = msgspec.structs.replace(ASLEEP, ready=True, reason="", replicas=1, version="v2")
 
 
-class Around:
+class Harness:
     """The services as seen, the leader's decisions on them, and a clock. `named`: those that definitions name."""
 
     def __init__(self, *services: ObservedService) -> None:
-        self.picture, self.waking, self.now = ServiceCache(), Autoscaler(), 0
-        self.picture.observe(ServicesListed(services))
+        self.cache, self.autoscaler, self.now = ServiceCache(), Autoscaler(), 0
+        self.cache.observe(ServicesListed(services))
         self.number = 0
         self.named = {"db"}
 
     def due(self, *needed: str) -> list[Scale]:
-        found = list(self.waking.due(self.picture, needed, self.named, self.now))
+        found = list(self.autoscaler.due(self.cache, needed, self.named, self.now))
         if found:
             self.number = found[-1][0]
         return [scale for _, scale in found]
 
-    def sees(self, service: ObservedService) -> None:
-        self.picture.observe(ServiceChanged(service))
+    def observe(self, service: ObservedService) -> None:
+        self.cache.observe(ServiceChanged(service))
 
-    def ends(self, outcome: Outcome) -> None:
-        self.waking.ended(self.number, outcome, self.now)
+    def end(self, outcome: Outcome) -> None:
+        self.autoscaler.ended(self.number, outcome, self.now)
 
     def next_wake(self, *needed: str) -> int | None:
-        return self.waking.next_wake_ns(self.picture, needed)
+        return self.autoscaler.next_wake_ns(self.cache, needed)
 
 
-def test_what_is_needed_and_sleeps_is_woken_once() -> None:
-    around = Around(ASLEEP)
-    assert around.due() == []
-    assert around.due("db") == [Scale("db", "v1", 2)]
-    assert around.due("db") == []
-    around.ends(Accepted())
-    assert around.due("db") == [], "it was accepted, and is not seen yet"
-    around.sees(msgspec.structs.replace(ASLEEP, replicas=2, version="v2"))
-    assert around.due("db") == []
+def test_needed_service_is_scaled_up_once() -> None:
+    harness = Harness(ASLEEP)
+    assert harness.due() == []
+    assert harness.due("db") == [Scale("db", "v1", 2)]
+    assert harness.due("db") == []
+    harness.end(Accepted())
+    assert harness.due("db") == [], "it was accepted, and is not seen yet"
+    harness.observe(msgspec.structs.replace(ASLEEP, replicas=2, version="v2"))
+    assert harness.due("db") == []
 
 
 @pytest.mark.parametrize(
@@ -75,168 +75,168 @@ def test_what_is_needed_and_sleeps_is_woken_once() -> None:
         (ASLEEP, []),
     ],
 )
-def test_nothing_else_is_woken(service: ObservedService, needed: Collection[str]) -> None:
-    assert Around(service).due(*needed) == []
+def test_other_services_are_not_scaled_up(service: ObservedService, needed: Collection[str]) -> None:
+    assert Harness(service).due(*needed) == []
 
 
 @pytest.mark.parametrize(("scaling", "replicas"), [(Scaling(0), 1), (Scaling(1, 3), 3)])
-def test_who_is_woken_has_as_many_as_it_takes_to_be_ready(scaling: Scaling, replicas: int) -> None:
-    assert Around(msgspec.structs.replace(ASLEEP, scaling=scaling)).due("db") == [Scale("db", "v1", replicas)]
+def test_wake_scales_to_ready_minimum(scaling: Scaling, replicas: int) -> None:
+    assert Harness(msgspec.structs.replace(ASLEEP, scaling=scaling)).due("db") == [Scale("db", "v1", replicas)]
 
 
-def test_what_nobody_has_needed_for_its_time_is_put_to_sleep() -> None:
-    around = Around(AWAKE)
-    assert around.due("db") == []
-    around.now = 100 * SECOND
-    assert around.due("db") == []
-    assert around.due() == []
-    around.now = 399 * SECOND
-    assert around.due() == []
-    assert around.next_wake() == 400 * SECOND
-    around.now = 400 * SECOND
-    assert around.due() == [Scale("db", "v2", 0)]
+def test_idle_service_is_scaled_down() -> None:
+    harness = Harness(AWAKE)
+    assert harness.due("db") == []
+    harness.now = 100 * SECOND
+    assert harness.due("db") == []
+    assert harness.due() == []
+    harness.now = 399 * SECOND
+    assert harness.due() == []
+    assert harness.next_wake() == 400 * SECOND
+    harness.now = 400 * SECOND
+    assert harness.due() == [Scale("db", "v2", 0)]
 
 
-def test_what_no_job_depends_on_is_left_alone_until_one_does() -> None:
-    around = Around(AWAKE)
-    around.named = set()
-    around.due()
-    around.now = 1000 * SECOND
-    assert around.due() == []
-    assert around.next_wake() is None
-    around.due("db")  # a trigger named it, but no definition does
-    around.due()
-    around.now = 1300 * SECOND
-    assert around.due() == [Scale("db", "v2", 0)]
+def test_service_without_dependents_is_left_alone() -> None:
+    harness = Harness(AWAKE)
+    harness.named = set()
+    harness.due()
+    harness.now = 1000 * SECOND
+    assert harness.due() == []
+    assert harness.next_wake() is None
+    harness.due("db")  # a trigger named it, but no definition does
+    harness.due()
+    harness.now = 1300 * SECOND
+    assert harness.due() == [Scale("db", "v2", 0)]
 
 
-def test_what_somebody_else_woke_or_enlarged_has_its_time_too() -> None:
-    around = Around(ASLEEP)
-    around.due()
+def test_external_scale_up_restarts_idle_time() -> None:
+    harness = Harness(ASLEEP)
+    harness.due()
     for seconds, replicas in ((1000, 1), (1299, 2)):
-        around.now = seconds * SECOND
-        around.sees(msgspec.structs.replace(AWAKE, replicas=replicas, version=f"v{seconds}"))
-        assert around.due() == []
-    around.now = 1598 * SECOND
-    assert around.due() == []
-    around.now = 1599 * SECOND
-    assert around.due() == [Scale("db", "v1299", 0)]
+        harness.now = seconds * SECOND
+        harness.observe(msgspec.structs.replace(AWAKE, replicas=replicas, version=f"v{seconds}"))
+        assert harness.due() == []
+    harness.now = 1598 * SECOND
+    assert harness.due() == []
+    harness.now = 1599 * SECOND
+    assert harness.due() == [Scale("db", "v1299", 0)]
 
 
-def test_the_time_begins_when_the_last_need_ends_however_long_nobody_looked() -> None:
-    around = Around(AWAKE)
-    assert around.due("db") == []
-    around.now = 1000 * SECOND
-    assert around.due() == []
-    around.now += 299 * SECOND
-    assert around.due() == []
-    around.now += SECOND
-    assert around.due() == [Scale("db", "v2", 0)]
+def test_idle_time_starts_when_last_need_ends() -> None:
+    harness = Harness(AWAKE)
+    assert harness.due("db") == []
+    harness.now = 1000 * SECOND
+    assert harness.due() == []
+    harness.now += 299 * SECOND
+    assert harness.due() == []
+    harness.now += SECOND
+    assert harness.due() == [Scale("db", "v2", 0)]
 
 
-def test_who_is_put_back_to_zero_while_it_is_needed_is_woken_less_and_less_often() -> None:
-    around, asked = Around(ASLEEP), 0
+def test_repeated_scale_ups_back_off() -> None:
+    harness, requests = Harness(ASLEEP), 0
     for each in range(6000):  # ten minutes
-        around.now = each * SECOND // 10
-        around.sees(msgspec.structs.replace(ASLEEP, version=f"v{each}"))
-        for _ in around.due("db"):
-            asked += 1
-            around.ends(Accepted())
-    assert 20 < asked < 30
-    around.due()
-    around.sees(msgspec.structs.replace(ASLEEP, version="later"))
-    assert around.due("db") == [Scale("db", "later", 2)]
+        harness.now = each * SECOND // 10
+        harness.observe(msgspec.structs.replace(ASLEEP, version=f"v{each}"))
+        for _ in harness.due("db"):
+            requests += 1
+            harness.end(Accepted())
+    assert 20 < requests < 30
+    harness.due()
+    harness.observe(msgspec.structs.replace(ASLEEP, version="later"))
+    assert harness.due("db") == [Scale("db", "later", 2)]
 
 
-def test_what_is_being_put_to_sleep_is_known_until_it_failed_or_another_version_is_seen() -> None:
-    around = Around(AWAKE)
-    around.due()
-    around.now = 300 * SECOND
-    assert not around.waking.is_scaled_down("db", "v2")
-    assert around.due() == [Scale("db", "v2", 0)]
-    assert around.waking.is_scaled_down("db", "v2")
-    around.ends(Unavailable("no route"))
-    assert not around.waking.is_scaled_down("db", "v2")
-    around.now += SECOND
-    around.due()
-    around.ends(Accepted())
-    assert around.waking.is_scaled_down("db", "v2")
-    assert not around.waking.is_scaled_down("db", "v3")
-    around.sees(msgspec.structs.replace(ASLEEP, version="v3"))
-    assert around.due("db") == [Scale("db", "v3", 2)], "somebody needs it by now, and is not kept waiting"
+def test_scale_down_counts_until_failure_or_change() -> None:
+    harness = Harness(AWAKE)
+    harness.due()
+    harness.now = 300 * SECOND
+    assert not harness.autoscaler.is_scaled_down("db", "v2")
+    assert harness.due() == [Scale("db", "v2", 0)]
+    assert harness.autoscaler.is_scaled_down("db", "v2")
+    harness.end(Unavailable("no route"))
+    assert not harness.autoscaler.is_scaled_down("db", "v2")
+    harness.now += SECOND
+    harness.due()
+    harness.end(Accepted())
+    assert harness.autoscaler.is_scaled_down("db", "v2")
+    assert not harness.autoscaler.is_scaled_down("db", "v3")
+    harness.observe(msgspec.structs.replace(ASLEEP, version="v3"))
+    assert harness.due("db") == [Scale("db", "v3", 2)], "somebody needs it by now, and is not kept waiting"
 
 
-def test_a_new_leader_begins_to_count_anew() -> None:
-    around = Around(AWAKE)
-    around.due()
-    around.waking.on_elected()
-    around.now = 300 * SECOND
-    assert around.due() == []
-    around.now = 600 * SECOND
-    assert around.due() == [Scale("db", "v2", 0)]
+def test_new_leader_restarts_idle_time() -> None:
+    harness = Harness(AWAKE)
+    harness.due()
+    harness.autoscaler.on_elected()
+    harness.now = 300 * SECOND
+    assert harness.due() == []
+    harness.now = 600 * SECOND
+    assert harness.due() == [Scale("db", "v2", 0)]
 
 
-def test_it_sleeps_at_its_minimum() -> None:
-    around = Around(msgspec.structs.replace(AWAKE, replicas=3, scaling=Scaling(3, 1, 10)))
-    around.due()
-    around.now = 10 * SECOND
-    assert around.due() == [Scale("db", "v2", 1)]
-    around.ends(Accepted())
-    around.sees(msgspec.structs.replace(AWAKE, replicas=1, version="v3", scaling=Scaling(3, 1, 10)))
-    assert around.due() == []
-    assert around.next_wake() is None
+def test_scale_down_stops_at_minimum() -> None:
+    harness = Harness(msgspec.structs.replace(AWAKE, replicas=3, scaling=Scaling(3, 1, 10)))
+    harness.due()
+    harness.now = 10 * SECOND
+    assert harness.due() == [Scale("db", "v2", 1)]
+    harness.end(Accepted())
+    harness.observe(msgspec.structs.replace(AWAKE, replicas=1, version="v3", scaling=Scaling(3, 1, 10)))
+    assert harness.due() == []
+    assert harness.next_wake() is None
 
 
-def test_who_scaled_it_meanwhile_wins() -> None:
-    around = Around(ASLEEP)
-    around.due("db")
-    around.ends(Missing())
-    assert around.due("db") == [], "of this version nothing more can be asked"
-    around.sees(msgspec.structs.replace(ASLEEP, version="v2"))
-    assert around.due("db") == [Scale("db", "v2", 2)], "somebody else changed it, and it still sleeps"
+def test_concurrent_change_wins() -> None:
+    harness = Harness(ASLEEP)
+    harness.due("db")
+    harness.end(Missing())
+    assert harness.due("db") == [], "of this version nothing more can be asked"
+    harness.observe(msgspec.structs.replace(ASLEEP, version="v2"))
+    assert harness.due("db") == [Scale("db", "v2", 2)], "somebody else changed it, and it still sleeps"
 
 
 @pytest.mark.parametrize("outcome", [Unavailable("forbidden"), Rejected("forbidden")])
-def test_what_failed_is_tried_again_from_one_to_thirty_seconds_apart(outcome: Outcome) -> None:
-    around = Around(ASLEEP)
+def test_retries_back_off_from_1_to_30_seconds(outcome: Outcome) -> None:
+    harness = Harness(ASLEEP)
     for wait in (1, 2, 4, 8, 16, 30, 30):
-        assert around.due("db") == [Scale("db", "v1", 2)]
-        around.ends(outcome)
-        assert around.waking.error("db") == "forbidden"
-        assert around.due("db") == []
-        assert around.next_wake("db") == around.now + wait * SECOND
-        around.now += wait * SECOND
-    around.sees(AWAKE)
-    around.due("db")
-    assert around.waking.error("db") == ""
+        assert harness.due("db") == [Scale("db", "v1", 2)]
+        harness.end(outcome)
+        assert harness.autoscaler.error("db") == "forbidden"
+        assert harness.due("db") == []
+        assert harness.next_wake("db") == harness.now + wait * SECOND
+        harness.now += wait * SECOND
+    harness.observe(AWAKE)
+    harness.due("db")
+    assert harness.autoscaler.error("db") == ""
 
 
-def test_an_outcome_of_an_earlier_reign_says_nothing() -> None:
-    around = Around(ASLEEP)
-    around.due("db")
-    before = around.number
-    around.waking.on_elected()
-    assert around.due("db") == [Scale("db", "v1", 2)]
-    assert around.number != before
-    around.waking.ended(before, Unavailable("late"), 0)
-    assert around.waking.error("db") == ""
+def test_outcome_of_earlier_term_is_ignored() -> None:
+    harness = Harness(ASLEEP)
+    harness.due("db")
+    before = harness.number
+    harness.autoscaler.on_elected()
+    assert harness.due("db") == [Scale("db", "v1", 2)]
+    assert harness.number != before
+    harness.autoscaler.ended(before, Unavailable("late"), 0)
+    assert harness.autoscaler.error("db") == ""
 
 
-def test_what_vanishes_is_forgotten() -> None:
-    around = Around(ASLEEP)
-    around.due("db")
-    around.ends(Unavailable("forbidden"))
-    around.picture.observe(ServiceVanished("db"))
-    assert around.due("db") == []
-    assert around.waking.error("db") == ""
-    assert around.picture.readiness("db") == (False, NOT_FOUND)
+def test_deleted_service_is_forgotten() -> None:
+    harness = Harness(ASLEEP)
+    harness.due("db")
+    harness.end(Unavailable("forbidden"))
+    harness.cache.observe(ServiceVanished("db"))
+    assert harness.due("db") == []
+    assert harness.autoscaler.error("db") == ""
+    assert harness.cache.readiness("db") == (False, NOT_FOUND)
 
 
-def test_what_was_seen_stays_so_while_nothing_can_be_seen() -> None:
-    around = Around(AWAKE)
-    around.picture.observe(DiscoveryUnavailable("services", "no route"))
-    assert around.picture.readiness("db") == (True, "")
-    assert around.picture.watch_error == "no route"
-    around.picture.observe(ServicesListed(()))
-    assert around.picture.watch_error == ""
-    assert around.picture.readiness("db") == (False, NOT_FOUND)
+def test_cache_is_kept_while_watch_is_down() -> None:
+    harness = Harness(AWAKE)
+    harness.cache.observe(DiscoveryUnavailable("services", "no route"))
+    assert harness.cache.readiness("db") == (True, "")
+    assert harness.cache.watch_error == "no route"
+    harness.cache.observe(ServicesListed(()))
+    assert harness.cache.watch_error == ""
+    assert harness.cache.readiness("db") == (False, NOT_FOUND)

@@ -11,18 +11,18 @@ SECOND = 1_000_000_000
 RUN, ANOTHER = RunId(b"0123456789"), RunId(b"9876543210")
 
 
-@pytest.mark.parametrize(("ttl_seconds", "longest"), [(3600, MAX_WAIT_SECONDS), (60, 30), (0, 0)])
-def test_where_it_is_never_quiet_they_wait_a_minute_or_half_of_the_time_to_live(ttl_seconds: int, longest: int) -> None:
+@pytest.mark.parametrize(("ttl_seconds", "max_wait_seconds"), [(3600, MAX_WAIT_SECONDS), (60, 30), (0, 0)])
+def test_wait_is_bounded_under_load(ttl_seconds: int, max_wait_seconds: int) -> None:
     expiries, now = ExpiryQueue(), 0
     expiries.postpone(now)
     expiries.add(RUN, ttl_seconds, now)
     while expiries.take(now) is None:
         expiries.postpone(now)
         now += SECOND // 2
-    assert now == longest * SECOND
+    assert now == max_wait_seconds * SECOND
 
 
-def test_each_waits_once_and_the_most_urgent_is_the_first() -> None:
+def test_queue_is_deduplicated_and_by_deadline() -> None:
     expiries = ExpiryQueue()
     for ttl_seconds in (10, 0):
         expiries.add(RUN, ttl_seconds, 0)

@@ -21,152 +21,152 @@ OLDER = job(ONE, uid="older")
 ENDING = msgspec.structs.replace(OLDER, ending=True)
 
 
-def mirror_of(
+def cache_of(
     *observations: Listed | Changed | Vanished | Unobserved, bound: frozenset[RunId] = frozenset()
 ) -> JobCache:
-    mirror = JobCache()
+    cache = JobCache()
     for observation in observations:
-        mirror.observe("c1", observation, lambda: set(bound))
-    return mirror
+        cache.observe("c1", observation, lambda: set(bound))
+    return cache
 
 
-def test_a_list_shows_what_is_there_and_makes_the_mirror_current() -> None:
-    mirror = mirror_of(LOST, Listed((job(ONE), job(TWO))))
-    assert mirror.listed
-    assert mirror.get(ONE).job == job(ONE)
-    assert mirror.get(TWO).job == job(TWO)
+def test_list_fills_cache() -> None:
+    cache = cache_of(LOST, Listed((job(ONE), job(TWO))))
+    assert cache.listed
+    assert cache.get(ONE).job == job(ONE)
+    assert cache.get(TWO).job == job(TWO)
 
 
-def test_what_a_new_list_does_not_show_any_more_is_worth_a_look() -> None:
-    mirror = mirror_of(Listed((job(ONE), job(TWO))), LOST)
-    assert mirror.observe("c1", Listed((job(TWO),)), set) == sorted((ONE, TWO))
+def test_relist_marks_missing_runs_dirty() -> None:
+    cache = cache_of(Listed((job(ONE), job(TWO))), LOST)
+    assert cache.observe("c1", Listed((job(TWO),)), set) == sorted((ONE, TWO))
 
 
-def test_a_bound_run_that_is_not_in_the_list_is_gone() -> None:
-    assert mirror_of(LOST, Listed(()), bound=frozenset({ONE})).get(ONE).gone
+def test_unlisted_bound_object_is_gone() -> None:
+    assert cache_of(LOST, Listed(()), bound=frozenset({ONE})).get(ONE).gone
 
 
-def test_what_was_known_of_it_stays_known() -> None:
-    mirror = mirror_of(Changed(job(ONE, phase=Phase.SUCCEEDED)), LOST, Listed(()), bound=frozenset({ONE}))
-    assert mirror.get(ONE).job == job(ONE, phase=Phase.SUCCEEDED)
-    assert mirror.get(ONE).gone
+def test_unlisted_object_keeps_last_state() -> None:
+    cache = cache_of(Changed(job(ONE, phase=Phase.SUCCEEDED)), LOST, Listed(()), bound=frozenset({ONE}))
+    assert cache.get(ONE).job == job(ONE, phase=Phase.SUCCEEDED)
+    assert cache.get(ONE).gone
 
 
-def test_a_list_begun_before_an_object_was_created_does_not_make_it_vanish() -> None:
-    mirror = mirror_of(LOST)
-    mirror.on_seen(job(ONE))
-    mirror.observe("c1", Listed(()), lambda: {ONE})
-    assert not mirror.get(ONE).gone
-    assert mirror.get(ONE).job == job(ONE)
+def test_object_created_during_list_is_kept() -> None:
+    cache = cache_of(LOST)
+    cache.on_seen(job(ONE))
+    cache.observe("c1", Listed(()), lambda: {ONE})
+    assert not cache.get(ONE).gone
+    assert cache.get(ONE).job == job(ONE)
 
 
-def test_but_the_next_list_does() -> None:
-    mirror = mirror_of(LOST)
-    mirror.on_seen(job(ONE))
+def test_object_missing_from_second_list_is_gone() -> None:
+    cache = cache_of(LOST)
+    cache.on_seen(job(ONE))
     for observation in (Listed(()), LOST, Listed(())):
-        mirror.observe("c1", observation, lambda: {ONE})
-    assert mirror.get(ONE).gone
+        cache.observe("c1", observation, lambda: {ONE})
+    assert cache.get(ONE).gone
 
 
-def test_an_unbound_object_that_is_not_in_the_list_was_never_there() -> None:
-    seen = mirror_of(Changed(job(ONE)), LOST, Listed(())).get(ONE)
+def test_unlisted_unbound_object_is_forgotten() -> None:
+    seen = cache_of(Changed(job(ONE)), LOST, Listed(())).get(ONE)
     assert (seen.job, seen.gone) == (None, False)
 
 
-def test_unobserved_concludes_nothing_from_absence() -> None:
-    mirror = mirror_of(LOST, Listed((job(ONE),)), LOST)
-    assert mirror.watch_error == "connection lost"
-    assert mirror.get(ONE).job == job(ONE)
+def test_watch_failure_keeps_cache() -> None:
+    cache = cache_of(LOST, Listed((job(ONE),)), LOST)
+    assert cache.watch_error == "connection lost"
+    assert cache.get(ONE).job == job(ONE)
 
 
-def test_another_object_under_the_name_replaces_what_was_seen() -> None:
-    mirror = mirror_of(Changed(job(ONE)), Changed(job(ONE, uid="another")))
-    assert mirror.get(ONE).job == job(ONE, uid="another")
+def test_new_uid_replaces_cached_object() -> None:
+    cache = cache_of(Changed(job(ONE)), Changed(job(ONE, uid="another")))
+    assert cache.get(ONE).job == job(ONE, uid="another")
 
 
-def test_the_end_of_an_earlier_object_does_not_end_the_one_that_is_there() -> None:
-    mirror = mirror_of(Changed(job(ONE, uid="another")), Vanished(job(ONE)))
-    assert not mirror.get(ONE).gone
+def test_deletion_of_older_uid_is_ignored() -> None:
+    cache = cache_of(Changed(job(ONE, uid="another")), Vanished(job(ONE)))
+    assert not cache.get(ONE).gone
 
 
 @pytest.mark.parametrize(
     "late", [(Changed(OLDER),), (Changed(OLDER), Vanished(OLDER)), (LOST, Changed(OLDER)), (Vanished(OLDER),)]
 )
-def test_what_the_watch_tells_late_of_an_earlier_object_says_nothing_of_the_one_that_was_answered(
+def test_response_wins_over_stale_watch(
     late: tuple[Changed | Vanished | Unobserved, ...],
 ) -> None:
-    mirror = mirror_of(LOST, Listed(()))
-    mirror.on_response(job(ONE))
+    cache = cache_of(LOST, Listed(()))
+    cache.on_response(job(ONE))
     for observation in late:
-        assert mirror.observe("c1", observation, lambda: {ONE}) == []
-    assert (mirror.get(ONE).job, mirror.get(ONE).gone) == (job(ONE), False)
+        assert cache.observe("c1", observation, lambda: {ONE}) == []
+    assert (cache.get(ONE).job, cache.get(ONE).gone) == (job(ONE), False)
 
 
-def test_a_list_begun_before_an_answer_may_show_an_earlier_object_and_the_next_may_not() -> None:
-    mirror = mirror_of(LOST)
-    mirror.on_response(job(ONE))
-    mirror.observe("c1", Listed((OLDER,)), lambda: {ONE})
-    assert mirror.get(ONE).job == job(ONE)
-    mirror.observe("c1", LOST, lambda: {ONE})
-    mirror.observe("c1", Listed((OLDER,)), lambda: {ONE})
-    assert mirror.get(ONE).job == OLDER
+def test_response_wins_over_earlier_list_only() -> None:
+    cache = cache_of(LOST)
+    cache.on_response(job(ONE))
+    cache.observe("c1", Listed((OLDER,)), lambda: {ONE})
+    assert cache.get(ONE).job == job(ONE)
+    cache.observe("c1", LOST, lambda: {ONE})
+    cache.observe("c1", Listed((OLDER,)), lambda: {ONE})
+    assert cache.get(ONE).job == OLDER
 
 
-def test_once_the_watch_has_told_of_it_another_one_came_later() -> None:
-    mirror = mirror_of(LOST, Listed(()))
-    mirror.on_response(job(ONE))
+def test_watch_wins_once_it_has_caught_up() -> None:
+    cache = cache_of(LOST, Listed(()))
+    cache.on_response(job(ONE))
     for observation in (Changed(job(ONE)), Changed(job(ONE, uid="later"))):
-        assert mirror.observe("c1", observation, lambda: {ONE}) == [ONE]
-    assert mirror.get(ONE).job == job(ONE, uid="later")
+        assert cache.observe("c1", observation, lambda: {ONE}) == [ONE]
+    assert cache.get(ONE).job == job(ONE, uid="later")
 
 
-def test_an_object_that_vanished_shows_its_last() -> None:
-    seen = mirror_of(Changed(job(ONE)), Vanished(job(ONE, phase=Phase.FAILED))).get(ONE)
+def test_vanished_object_keeps_last_state() -> None:
+    seen = cache_of(Changed(job(ONE)), Vanished(job(ONE, phase=Phase.FAILED))).get(ONE)
     assert seen.gone
     assert seen.job == job(ONE, phase=Phase.FAILED)
 
 
-def test_another_clusters_objects_are_not_seen() -> None:
+def test_objects_of_other_clusters_are_ignored() -> None:
     other = job(ONE, cluster="c2")
-    seen = mirror_of(Listed((other,)), Changed(other), Vanished(other)).get(ONE)
+    seen = cache_of(Listed((other,)), Changed(other), Vanished(other)).get(ONE)
     assert (seen.job, seen.gone) == (None, False)
 
 
-def test_what_appears_while_no_list_is_made_is_in_no_book() -> None:
-    assert not mirror_of(LOST, Listed((job(ONE),)), Changed(job(TWO)))._since_list_began
+def test_changes_between_lists_are_not_tracked() -> None:
+    assert not cache_of(LOST, Listed((job(ONE),)), Changed(job(TWO)))._since_list_began
 
 
-def test_what_is_forgotten_leaves_nothing_behind() -> None:
-    mirror = mirror_of(LOST)
+def test_forget_leaks_nothing() -> None:
+    cache = cache_of(LOST)
     for number in range(1000):
         run = RunId(number.to_bytes(10, "big"))
-        mirror.on_response(job(run))
-        mirror.forget(run)
-    assert not mirror._seen
-    assert not mirror._since_list_began
-    assert not mirror._ahead_of_watch
+        cache.on_response(job(run))
+        cache.forget(run)
+    assert not cache._seen
+    assert not cache._since_list_began
+    assert not cache._ahead_of_watch
 
 
 # Created again ------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
-    "told",
+    "observations",
     [(Changed(ENDING), Changed(job(ONE))), (Listed((ENDING, job(ONE))),), (Listed((job(ONE), ENDING)),)],
     ids=["changes", "list", "list in another order"],
 )
-def test_what_runs_of_an_object_that_was_made_anew_is_remembered_until_it_does_not(
-    told: tuple[Listed | Changed, ...],
+def test_replaced_object_is_tracked_until_gone(
+    observations: tuple[Listed | Changed, ...],
 ) -> None:
-    mirror = mirror_of(*told)
-    assert mirror.get(ONE).job == job(ONE)
-    assert mirror.still_runs(ONE)
-    assert mirror.observe("c1", Changed(ENDING), set) == []
-    assert mirror.get(ONE).job == job(ONE)
-    assert mirror.observe("c1", Vanished(ENDING), set) == [ONE]
-    assert mirror.get(ONE).job == job(ONE)
-    assert not mirror.still_runs(ONE)
+    cache = cache_of(*observations)
+    assert cache.get(ONE).job == job(ONE)
+    assert cache.still_runs(ONE)
+    assert cache.observe("c1", Changed(ENDING), set) == []
+    assert cache.get(ONE).job == job(ONE)
+    assert cache.observe("c1", Vanished(ENDING), set) == [ONE]
+    assert cache.get(ONE).job == job(ONE)
+    assert not cache.still_runs(ONE)
 
 
-def test_a_list_without_it_says_that_it_runs_no_more() -> None:
-    assert not mirror_of(Changed(ENDING), Changed(job(ONE)), LOST, Listed((job(ONE),))).still_runs(ONE)
+def test_relist_drops_replaced_object() -> None:
+    assert not cache_of(Changed(ENDING), Changed(job(ONE)), LOST, Listed((job(ONE),))).still_runs(ONE)

@@ -13,13 +13,13 @@ from slimjobs.projections.runs.desired import DesiredPhase, DesiredRun
 RUN = RunId(b"0123456789")
 
 
-def there(phase: Phase = Phase.SUSPENDED, *, ending: bool = False) -> ObjectState:
+def existing(phase: Phase = Phase.SUSPENDED, *, ending: bool = False) -> ObjectState:
     return ObjectState(ObservedJob("name", "uid", "c1", RUN, phase, ending), gone=False)
 
 
 UNSEEN, GONE = ObjectState(None, gone=False), ObjectState(None, gone=True)
-WAS_THERE = ObjectState(there().job, gone=True)
-STRANGER = ObjectState(ObservedJob("name", "other", "c1", RUN, Phase.SUSPENDED), gone=False)
+VANISHED = ObjectState(existing().job, gone=True)
+OTHER_OBJECT = ObjectState(ObservedJob("name", "other", "c1", RUN, Phase.SUSPENDED), gone=False)
 EXISTS = DesiredRun(DesiredPhase.EXISTS)
 RELEASED, EXPIRES, DELETED = (
     DesiredRun(each, "uid") for each in (DesiredPhase.RELEASED, DesiredPhase.EXPIRES, DesiredPhase.GONE)
@@ -27,42 +27,42 @@ RELEASED, EXPIRES, DELETED = (
 
 
 @pytest.mark.parametrize(
-    ("wanted", "seen", "accepted", "step"),
+    ("desired", "seen", "accepted", "step"),
     [
         (EXISTS, UNSEEN, None, Step.CREATE),
         (EXISTS, GONE, None, Step.CREATE),
-        (EXISTS, WAS_THERE, None, Step.CREATE),
-        (EXISTS, there(), None, Step.NOTHING),
-        (EXISTS, there(ending=True), None, Step.NOTHING),
-        (RELEASED, there(), None, Step.RELEASE),
+        (EXISTS, VANISHED, None, Step.CREATE),
+        (EXISTS, existing(), None, Step.NOTHING),
+        (EXISTS, existing(ending=True), None, Step.NOTHING),
+        (RELEASED, existing(), None, Step.RELEASE),
         (RELEASED, UNSEEN, None, Step.RELEASE),
-        (RELEASED, there(), Step.RELEASE, Step.NOTHING),
-        (RELEASED, there(Phase.PENDING), None, Step.NOTHING),
-        (RELEASED, there(Phase.RUNNING), None, Step.NOTHING),
-        (RELEASED, there(Phase.SUCCEEDED), None, Step.NOTHING),
-        (RELEASED, WAS_THERE, None, Step.NOTHING),
-        (EXPIRES, there(Phase.SUCCEEDED), None, Step.EXPIRE),
-        (EXPIRES, there(Phase.SUCCEEDED), Step.RELEASE, Step.EXPIRE),
-        (EXPIRES, there(Phase.SUCCEEDED), Step.EXPIRE, Step.NOTHING),
+        (RELEASED, existing(), Step.RELEASE, Step.NOTHING),
+        (RELEASED, existing(Phase.PENDING), None, Step.NOTHING),
+        (RELEASED, existing(Phase.RUNNING), None, Step.NOTHING),
+        (RELEASED, existing(Phase.SUCCEEDED), None, Step.NOTHING),
+        (RELEASED, VANISHED, None, Step.NOTHING),
+        (EXPIRES, existing(Phase.SUCCEEDED), None, Step.EXPIRE),
+        (EXPIRES, existing(Phase.SUCCEEDED), Step.RELEASE, Step.EXPIRE),
+        (EXPIRES, existing(Phase.SUCCEEDED), Step.EXPIRE, Step.NOTHING),
         (EXPIRES, UNSEEN, None, Step.EXPIRE),
         (EXPIRES, GONE, None, Step.NOTHING),
-        (DELETED, there(), None, Step.DELETE),
-        (DELETED, there(Phase.RUNNING), Step.RELEASE, Step.DELETE),
-        (DELETED, there(ending=True), None, Step.DELETE),
+        (DELETED, existing(), None, Step.DELETE),
+        (DELETED, existing(Phase.RUNNING), Step.RELEASE, Step.DELETE),
+        (DELETED, existing(ending=True), None, Step.DELETE),
         (DELETED, UNSEEN, None, Step.DELETE),
-        (DELETED, there(), Step.DELETE, Step.NOTHING),
+        (DELETED, existing(), Step.DELETE, Step.NOTHING),
         (DELETED, GONE, None, Step.NOTHING),
-        (RELEASED, STRANGER, None, Step.DELETE),
-        (EXPIRES, STRANGER, None, Step.DELETE),
-        (DELETED, STRANGER, None, Step.DELETE),
-        (EXPIRES, STRANGER, Step.DELETE, Step.NOTHING),
-        (None, there(), None, Step.CHECK_ORPHAN),
-        (None, there(Phase.RUNNING), Step.EXPIRE, Step.CHECK_ORPHAN),
-        (None, there(ending=True), None, Step.NOTHING),
-        (None, there(), Step.DELETE, Step.NOTHING),
+        (RELEASED, OTHER_OBJECT, None, Step.DELETE),
+        (EXPIRES, OTHER_OBJECT, None, Step.DELETE),
+        (DELETED, OTHER_OBJECT, None, Step.DELETE),
+        (EXPIRES, OTHER_OBJECT, Step.DELETE, Step.NOTHING),
+        (None, existing(), None, Step.CHECK_ORPHAN),
+        (None, existing(Phase.RUNNING), Step.EXPIRE, Step.CHECK_ORPHAN),
+        (None, existing(ending=True), None, Step.NOTHING),
+        (None, existing(), Step.DELETE, Step.NOTHING),
         (None, UNSEEN, None, Step.NOTHING),
-        (None, WAS_THERE, None, Step.NOTHING),
+        (None, VANISHED, None, Step.NOTHING),
     ],
 )
-def test_the_next_step(wanted: DesiredRun | None, seen: ObjectState, accepted: Step | None, step: Step) -> None:
-    assert plan(wanted, seen, accepted) is step
+def test_next_step(desired: DesiredRun | None, seen: ObjectState, accepted: Step | None, step: Step) -> None:
+    assert plan(desired, seen, accepted) is step

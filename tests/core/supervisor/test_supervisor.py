@@ -55,7 +55,7 @@ def lookup(ttl_seconds: int = TTL_SECONDS) -> RunLookup:
     return RunLookup(job, lambda _: ttl_seconds, lambda _: "name")
 
 
-class Books:
+class Harness:
     """A supervisor, and a leader that starts every effect that it plans."""
 
     def __init__(self) -> None:
@@ -66,7 +66,7 @@ class Books:
     def commit(self, *events: Event) -> None:
         self.supervisor.commit(Record(0, "test", events))
 
-    def look(self) -> list[tuple[int, Effect]]:
+    def reconcile(self) -> list[tuple[int, Effect]]:
         started = []
         for run in self.supervisor.due(self.now):
             step = self.supervisor.step(run, self.now)
@@ -81,13 +81,13 @@ class Books:
                 started.append(self.supervisor.start(expired, Step.EXPIRE, lookup(), self.now))
         return [each for each in started if each is not None]
 
-    def later(self) -> tuple[int, Effect]:
+    def only_effect_later(self) -> tuple[int, Effect]:
         """The only effect after a quiet moment."""
         self.now += QUIET_SECONDS * SECOND
-        return self.only()
+        return self.only_effect()
 
-    def only(self) -> tuple[int, Effect]:
-        (started,) = self.look()
+    def only_effect(self) -> tuple[int, Effect]:
+        (started,) = self.reconcile()
         return started
 
     def end(self, effect_id: int, outcome: Outcome) -> None:
@@ -99,352 +99,352 @@ def observed(run: RunId = RUN, *, uid: str = "uid", cluster: str = "c1", phase: 
 
 
 @pytest.fixture
-def books() -> Books:
-    books = Books()
-    books.commit(RunAdmitted(RUN))
-    return books
+def harness() -> Harness:
+    harness = Harness()
+    harness.commit(RunAdmitted(RUN))
+    return harness
 
 
-def test_a_run_is_created_released_expired_and_forgotten(books: Books) -> None:
-    effect_id, effect = books.only()
+def test_run_lifecycle(harness: Harness) -> None:
+    effect_id, effect = harness.only_effect()
     assert effect == Create(Job("name", "c1", RUN, "fib", "", Definition()))
-    books.end(effect_id, Created(observed()))
-    assert books.look() == [], "it is released only once it is bound"
-    books.commit(RunBound(RUN, "uid"))
-    effect_id, effect = books.only()
+    harness.end(effect_id, Created(observed()))
+    assert harness.reconcile() == [], "it is released only once it is bound"
+    harness.commit(RunBound(RUN, "uid"))
+    effect_id, effect = harness.only_effect()
     assert effect == Release(RUN, "name", "uid")
-    books.end(effect_id, Accepted())
-    books.commit(RunSucceeded(RUN))
-    effect_id, effect = books.later()
+    harness.end(effect_id, Accepted())
+    harness.commit(RunSucceeded(RUN))
+    effect_id, effect = harness.only_effect_later()
     assert effect == Expire(RUN, "name", "uid", TTL_SECONDS)
-    books.end(effect_id, Accepted())
-    books.supervisor.observe("c1", Vanished(observed(phase=Phase.SUCCEEDED)))
-    books.commit(RunsExpired((RUN,)))
-    assert books.look() == []
-    assert not books.supervisor._progress
-    assert not books.supervisor._expiring
-    assert not books.supervisor.cache._seen
+    harness.end(effect_id, Accepted())
+    harness.supervisor.observe("c1", Vanished(observed(phase=Phase.SUCCEEDED)))
+    harness.commit(RunsExpired((RUN,)))
+    assert harness.reconcile() == []
+    assert not harness.supervisor._progress
+    assert not harness.supervisor._expiring
+    assert not harness.supervisor.cache._seen
 
 
-def test_what_is_over_when_the_state_is_made_anew_is_forgotten(books: Books) -> None:
-    effect_id, _ = books.only()
-    books.end(effect_id, Created(observed()))
-    books.commit(RunBound(RUN, "uid"), RunSucceeded(RUN))
-    effect_id, _ = books.later()
-    books.end(effect_id, Accepted())
-    books.supervisor.on_step_down()
-    books.supervisor.follow()
-    assert books.supervisor._expiring
-    books.supervisor.reset(Desired())
-    books.supervisor.follow()
-    assert not books.supervisor._expiring
-    assert not books.supervisor._progress
+def test_reset_forgets_ended_runs(harness: Harness) -> None:
+    effect_id, _ = harness.only_effect()
+    harness.end(effect_id, Created(observed()))
+    harness.commit(RunBound(RUN, "uid"), RunSucceeded(RUN))
+    effect_id, _ = harness.only_effect_later()
+    harness.end(effect_id, Accepted())
+    harness.supervisor.on_step_down()
+    harness.supervisor.follow()
+    assert harness.supervisor._expiring
+    harness.supervisor.reset(Desired())
+    harness.supervisor.follow()
+    assert not harness.supervisor._expiring
+    assert not harness.supervisor._progress
 
 
-def test_only_one_effect_of_a_run_is_under_way(books: Books) -> None:
-    books.only()
-    books.supervisor.observe("c1", Changed(observed()))
-    books.commit(RunBound(RUN, "uid"))
-    books.commit(RunDeleted(RUN))
-    assert books.look() == []
+def test_one_effect_in_flight_per_run(harness: Harness) -> None:
+    harness.only_effect()
+    harness.supervisor.observe("c1", Changed(observed()))
+    harness.commit(RunBound(RUN, "uid"))
+    harness.commit(RunDeleted(RUN))
+    assert harness.reconcile() == []
 
 
-def test_when_it_ends_the_plan_is_made_anew(books: Books) -> None:
-    effect_id, _ = books.only()
-    books.commit(RunBound(RUN, "uid"))
-    books.commit(RunDeleted(RUN))
-    books.end(effect_id, Created(observed()))
-    assert books.only()[1] == Delete(RUN, "name", "uid")
+def test_ended_effect_causes_new_plan(harness: Harness) -> None:
+    effect_id, _ = harness.only_effect()
+    harness.commit(RunBound(RUN, "uid"))
+    harness.commit(RunDeleted(RUN))
+    harness.end(effect_id, Created(observed()))
+    assert harness.only_effect()[1] == Delete(RUN, "name", "uid")
 
 
 @pytest.mark.parametrize("outcome", [Accepted(), Created(observed()), Missing(), Unavailable("?"), Rejected("?")])
-def test_the_outcome_of_an_unknown_effect_and_a_second_outcome_change_nothing(books: Books, outcome: Outcome) -> None:
-    effect_id, _ = books.only()
-    books.end(effect_id, Created(observed()))
-    books.look()
-    books.end(effect_id, outcome)
-    books.end(999, outcome)
-    assert books.look() == []
+def test_unknown_or_repeated_outcome_is_ignored(harness: Harness, outcome: Outcome) -> None:
+    effect_id, _ = harness.only_effect()
+    harness.end(effect_id, Created(observed()))
+    harness.reconcile()
+    harness.end(effect_id, outcome)
+    harness.end(999, outcome)
+    assert harness.reconcile() == []
 
 
-def test_what_may_pass_is_tried_again_from_1_to_30_seconds_apart(books: Books) -> None:
+def test_retries_back_off_from_1_to_30_seconds(harness: Harness) -> None:
     waits = []
     for _ in range(8):
-        effect_id, _ = books.only()
-        books.end(effect_id, Unavailable("quota"))
-        assert books.look() == []
-        due = books.supervisor.next_due_ns()
+        effect_id, _ = harness.only_effect()
+        harness.end(effect_id, Unavailable("quota"))
+        assert harness.reconcile() == []
+        due = harness.supervisor.next_due_ns()
         assert due is not None
-        waits.append((due - books.now) / SECOND)
-        books.now = due - 1
-        assert books.look() == []
-        books.now = due
+        waits.append((due - harness.now) / SECOND)
+        harness.now = due - 1
+        assert harness.reconcile() == []
+        harness.now = due
     assert all(least <= wait < 1.5 * least for least, wait in zip((1, 2, 4, 8, 16), waits[:5], strict=True))
     assert waits[5:] == [30, 30, 30]
 
 
-def test_effects_that_are_refused_together_come_back_apart_and_no_sooner_than_asked() -> None:
-    books = Books()
-    books.commit(*(RunAdmitted(RunId(number.to_bytes(10, "big"))) for number in range(MAX_CONCURRENT_EFFECTS)))
-    for effect_id, _ in books.look():
-        books.end(effect_id, Unavailable("too many requests", retry_after_seconds=10))
+def test_retries_have_jitter_and_obey_retry_after() -> None:
+    harness = Harness()
+    harness.commit(*(RunAdmitted(RunId(number.to_bytes(10, "big"))) for number in range(MAX_CONCURRENT_EFFECTS)))
+    for effect_id, _ in harness.reconcile():
+        harness.end(effect_id, Unavailable("too many requests", retry_after_seconds=10))
     by_second = []
     for second in range(1, 16):
-        books.now = second * SECOND - 1
-        by_second.append(len(books.look()))
+        harness.now = second * SECOND - 1
+        by_second.append(len(harness.reconcile()))
     assert not any(by_second[:10])
     assert all(by_second[10:])
     assert sum(by_second) == MAX_CONCURRENT_EFFECTS
 
 
-def test_trouble_is_told_since_it_began_and_over_with_the_next_success(books: Books) -> None:
+def test_error_is_reported_until_success(harness: Harness) -> None:
     for detail in ("first", "second"):
-        books.now += 40 * SECOND
-        books.end(books.only()[0], Unavailable(detail))
-    assert books.supervisor.error(RUN) == ("second", 40_000)
-    books.now += 40 * SECOND
-    books.end(books.only()[0], Created(observed()))
-    assert books.supervisor.error(RUN) == ("", -1)
+        harness.now += 40 * SECOND
+        harness.end(harness.only_effect()[0], Unavailable(detail))
+    assert harness.supervisor.error(RUN) == ("second", 40_000)
+    harness.now += 40 * SECOND
+    harness.end(harness.only_effect()[0], Created(observed()))
+    assert harness.supervisor.error(RUN) == ("", -1)
 
 
-def test_a_change_of_what_is_wanted_does_not_wait_for_the_next_try() -> None:
-    books = Books()
-    books.commit(RunAdmitted(RUN), RunBound(RUN, "uid"))
-    books.end(books.only()[0], Unavailable("busy"))
-    books.commit(RunDeleted(RUN))
-    assert books.only()[1] == Delete(RUN, "name", "uid")
+def test_desired_change_resets_backoff() -> None:
+    harness = Harness()
+    harness.commit(RunAdmitted(RUN), RunBound(RUN, "uid"))
+    harness.end(harness.only_effect()[0], Unavailable("busy"))
+    harness.commit(RunDeleted(RUN))
+    assert harness.only_effect()[1] == Delete(RUN, "name", "uid")
 
 
-def test_a_creation_refused_for_good_is_not_tried_again(books: Books) -> None:
-    books.end(books.only()[0], Rejected("no such field"))
-    assert books.supervisor.rejected(RUN) == "no such field"
-    books.now += 100 * SECOND
-    assert books.look() == []
+def test_rejected_create_is_not_retried(harness: Harness) -> None:
+    harness.end(harness.only_effect()[0], Rejected("no such field"))
+    assert harness.supervisor.rejected(RUN) == "no such field"
+    harness.now += 100 * SECOND
+    assert harness.reconcile() == []
 
 
-def test_where_nothing_was_seen_in_this_reign_a_run_waits_for_that(books: Books) -> None:
-    books.supervisor.on_elected()
-    books.supervisor.observe("c1", Unobserved("the runner cannot be reached"))
-    assert books.supervisor.error(RUN)[0] == "the runner cannot be reached"
-    assert books.supervisor.error(RunId(b"9" * 10))[0] == ""
+def test_watch_error_is_reported_before_first_list(harness: Harness) -> None:
+    harness.supervisor.on_elected()
+    harness.supervisor.observe("c1", Unobserved("the runner cannot be reached"))
+    assert harness.supervisor.error(RUN)[0] == "the runner cannot be reached"
+    assert harness.supervisor.error(RunId(b"9" * 10))[0] == ""
 
 
-def test_what_was_refused_in_another_reign_is_asked_for_anew(books: Books) -> None:
-    books.end(books.only()[0], Rejected("denied by a policy"))
-    books.supervisor.on_step_down()
-    books.supervisor.follow()
-    books.supervisor.on_elected()
-    books.supervisor.observe("c1", Listed(()))
-    assert books.supervisor.rejected(RUN) == ""
-    assert isinstance(books.only()[1], Create)
+def test_rejected_create_is_retried_in_new_term(harness: Harness) -> None:
+    harness.end(harness.only_effect()[0], Rejected("denied by a policy"))
+    harness.supervisor.on_step_down()
+    harness.supervisor.follow()
+    harness.supervisor.on_elected()
+    harness.supervisor.observe("c1", Listed(()))
+    assert harness.supervisor.rejected(RUN) == ""
+    assert isinstance(harness.only_effect()[1], Create)
 
 
-def test_a_release_refused_for_good_is_tried_again_since_nothing_else_can_be_done() -> None:
-    books = Books()
-    books.commit(RunAdmitted(RUN), RunBound(RUN, "uid"))
-    books.end(books.only()[0], Rejected("?"))
-    books.now += 3 * SECOND // 2
-    assert books.only()[1] == Release(RUN, "name", "uid")
+def test_rejected_release_is_retried() -> None:
+    harness = Harness()
+    harness.commit(RunAdmitted(RUN), RunBound(RUN, "uid"))
+    harness.end(harness.only_effect()[0], Rejected("?"))
+    harness.now += 3 * SECOND // 2
+    assert harness.only_effect()[1] == Release(RUN, "name", "uid")
 
 
 @pytest.mark.parametrize("other", [observed(RunId(b"9" * 10)), observed(cluster="c2")])
-def test_a_name_that_another_object_has_taken_is_waited_for(books: Books, other: ObservedJob) -> None:
-    books.end(books.only()[0], AlreadyExists(other))
-    assert books.supervisor.error(RUN)[0] == "'name' already exists and belongs to somebody else"
-    assert books.supervisor.cache.get(RUN).job is None, "it is not ours"
-    books.now += 3 * SECOND // 2
-    assert isinstance(books.only()[1], Create)
+def test_name_conflict_is_retried(harness: Harness, other: ObservedJob) -> None:
+    harness.end(harness.only_effect()[0], AlreadyExists(other))
+    assert harness.supervisor.error(RUN)[0] == "'name' already exists and belongs to somebody else"
+    assert harness.supervisor.cache.get(RUN).job is None, "it is not ours"
+    harness.now += 3 * SECOND // 2
+    assert isinstance(harness.only_effect()[1], Create)
 
 
-def test_our_own_object_under_the_name_is_ours(books: Books) -> None:
-    books.end(books.only()[0], AlreadyExists(observed()))
-    assert books.supervisor.cache.get(RUN).job == observed()
-    assert books.look() == []
+def test_existing_own_object_is_adopted(harness: Harness) -> None:
+    harness.end(harness.only_effect()[0], AlreadyExists(observed()))
+    assert harness.supervisor.cache.get(RUN).job == observed()
+    assert harness.reconcile() == []
 
 
-def test_an_own_object_that_is_ending_is_waited_for_and_then_made_anew(books: Books) -> None:
+def test_ending_object_is_recreated_once_gone(harness: Harness) -> None:
     ending = ObservedJob("name", "uid", "c1", RUN, Phase.SUSPENDED, ending=True)
-    books.end(books.only()[0], AlreadyExists(ending))
-    assert books.look() == []
-    books.supervisor.observe("c1", Vanished(ending))
-    assert isinstance(books.only()[1], Create)
+    harness.end(harness.only_effect()[0], AlreadyExists(ending))
+    assert harness.reconcile() == []
+    harness.supervisor.observe("c1", Vanished(ending))
+    assert isinstance(harness.only_effect()[1], Create)
 
 
-def test_missing_says_that_the_object_is_gone() -> None:
-    books = Books()
-    books.commit(RunAdmitted(RUN), RunBound(RUN, "uid"))
-    books.end(books.only()[0], Missing())
-    assert books.supervisor.cache.get(RUN).gone
-    assert books.look() == [], "it is never created again"
+def test_missing_marks_object_gone() -> None:
+    harness = Harness()
+    harness.commit(RunAdmitted(RUN), RunBound(RUN, "uid"))
+    harness.end(harness.only_effect()[0], Missing())
+    assert harness.supervisor.cache.get(RUN).gone
+    assert harness.reconcile() == [], "it is never created again"
 
 
 @pytest.mark.parametrize("outcome", [Accepted(), Missing()])
-def test_a_deletion_is_accepted_when_it_was_taken_on_or_there_is_nothing_left(outcome: Outcome) -> None:
-    books = Books()
-    books.commit(RunAdmitted(RUN), RunBound(RUN, "uid"))
-    books.look()
-    books.commit(RunDeleted(RUN))
-    assert not books.supervisor.deletion_accepted(RUN)
-    books.end(1, Accepted())
-    effect_id, effect = books.only()
+def test_deletion_counts_when_accepted_or_missing(outcome: Outcome) -> None:
+    harness = Harness()
+    harness.commit(RunAdmitted(RUN), RunBound(RUN, "uid"))
+    harness.reconcile()
+    harness.commit(RunDeleted(RUN))
+    assert not harness.supervisor.deletion_accepted(RUN)
+    harness.end(1, Accepted())
+    effect_id, effect = harness.only_effect()
     assert isinstance(effect, Delete)
-    books.end(effect_id, outcome)
-    assert books.supervisor.deletion_accepted(RUN)
-    books.commit(RunGone(RUN))
+    harness.end(effect_id, outcome)
+    assert harness.supervisor.deletion_accepted(RUN)
+    harness.commit(RunGone(RUN))
 
 
-def test_at_most_32_effects_are_under_way_and_whoever_waits_has_its_turn() -> None:
-    books = Books()
+def test_effects_are_limited_and_start_in_order() -> None:
+    harness = Harness()
     runs = [RunId(number.to_bytes(10, "big")) for number in range(100)]
-    books.commit(*map(RunAdmitted, runs))
-    started = books.look()
+    harness.commit(*map(RunAdmitted, runs))
+    started = harness.reconcile()
     assert len(started) == MAX_CONCURRENT_EFFECTS == 32
     created = [effect.job.run for _, effect in started if isinstance(effect, Create)]
-    under_way = list(started)
-    while under_way:
-        effect_id, effect = under_way.pop(0)
+    in_flight = list(started)
+    while in_flight:
+        effect_id, effect = in_flight.pop(0)
         assert isinstance(effect, Create)
-        books.end(effect_id, Created(observed(effect.job.run)))
-        more = books.look()
-        under_way += more
+        harness.end(effect_id, Created(observed(effect.job.run)))
+        more = harness.reconcile()
+        in_flight += more
         created += [each.job.run for _, each in more if isinstance(each, Create)]
-        assert len(under_way) <= MAX_CONCURRENT_EFFECTS
+        assert len(in_flight) <= MAX_CONCURRENT_EFFECTS
     assert created == runs
 
 
 # Expiries -------------------------------------------------------------------------------------------------------------
 
 
-def runs_that_ended(books: Books, count: int) -> list[RunId]:
+def ended_runs(harness: Harness, count: int) -> list[RunId]:
     """Runs with an object, released earlier, whose success is in the log."""
     runs = [RunId(number.to_bytes(10, "big")) for number in range(count)]
     for run in runs:
-        books.commit(RunAdmitted(run), RunBound(run, "uid"), RunSucceeded(run))
-        books.supervisor.observe("c1", Changed(observed(run, phase=Phase.SUCCEEDED)))
+        harness.commit(RunAdmitted(run), RunBound(run, "uid"), RunSucceeded(run))
+        harness.supervisor.observe("c1", Changed(observed(run, phase=Phase.SUCCEEDED)))
     return runs
 
 
-def test_expiries_wait_until_no_run_was_started_for_a_while() -> None:
-    books = Books()
-    runs_that_ended(books, 1)
+def test_expiries_wait_for_quiet_period() -> None:
+    harness = Harness()
+    ended_runs(harness, 1)
     for number in range(5):
-        books.commit(RunAdmitted(RunId(b"another%3d" % number)))
-        assert isinstance(books.only()[1], Create)
-        books.now += QUIET_SECONDS * SECOND - 1
-    assert books.look() == []
-    assert books.supervisor.next_due_ns() == books.now + 1
-    assert isinstance(books.later()[1], Expire)
+        harness.commit(RunAdmitted(RunId(b"another%3d" % number)))
+        assert isinstance(harness.only_effect()[1], Create)
+        harness.now += QUIET_SECONDS * SECOND - 1
+    assert harness.reconcile() == []
+    assert harness.supervisor.next_due_ns() == harness.now + 1
+    assert isinstance(harness.only_effect_later()[1], Expire)
 
 
-def test_a_run_does_not_wait_for_the_expiries_of_thousands() -> None:
-    books = Books()
-    runs_that_ended(books, 5000)
-    assert len(books.look()) == MAX_CONCURRENT_EXPIRIES < MAX_CONCURRENT_CALLS
-    assert books.supervisor.next_due_ns() is None, "an answer comes first"
-    books.commit(RunAdmitted(RUN))
-    assert isinstance(books.only()[1], Create)
+def test_expiries_do_not_delay_new_runs() -> None:
+    harness = Harness()
+    ended_runs(harness, 5000)
+    assert len(harness.reconcile()) == MAX_CONCURRENT_EXPIRIES < MAX_CONCURRENT_CALLS
+    assert harness.supervisor.next_due_ns() is None, "an answer comes first"
+    harness.commit(RunAdmitted(RUN))
+    assert isinstance(harness.only_effect()[1], Create)
 
 
-def test_an_object_whose_run_has_left_is_deleted_only_if_it_does_not_expire_soon() -> None:
-    books = Books()
-    expires, stays = runs_that_ended(books, 2)
-    for effect_id, _ in books.look():
-        books.end(effect_id, Accepted())
-    books.commit(RunsExpired((expires, stays)))
-    assert books.look() == []
-    books.supervisor.observe("c1", Vanished(observed(expires, phase=Phase.SUCCEEDED)))
-    books.now += EXPIRY_GRACE_SECONDS * SECOND
-    assert books.supervisor.next_due_ns() == books.now
-    assert books.only()[1] == Delete(stays, "name", "uid")
+def test_expiring_object_is_deleted_after_grace() -> None:
+    harness = Harness()
+    expires, stays = ended_runs(harness, 2)
+    for effect_id, _ in harness.reconcile():
+        harness.end(effect_id, Accepted())
+    harness.commit(RunsExpired((expires, stays)))
+    assert harness.reconcile() == []
+    harness.supervisor.observe("c1", Vanished(observed(expires, phase=Phase.SUCCEEDED)))
+    harness.now += EXPIRY_GRACE_SECONDS * SECOND
+    assert harness.supervisor.next_due_ns() == harness.now
+    assert harness.only_effect()[1] == Delete(stays, "name", "uid")
 
 
-def test_a_new_leader_does_not_repeat_expiries() -> None:
-    books = Books()
-    runs = runs_that_ended(books, 3)
-    books.supervisor.on_elected()
+def test_new_leader_does_not_repeat_expiries() -> None:
+    harness = Harness()
+    runs = ended_runs(harness, 3)
+    harness.supervisor.on_elected()
     ended = [observed(run, phase=Phase.SUCCEEDED) for run in runs]
     ended[:2] = [
         msgspec.structs.replace(job, ttl_seconds=ttl) for job, ttl in zip(ended, (TTL_SECONDS, 1), strict=False)
     ]
-    books.supervisor.observe("c1", Listed(tuple(ended)))
-    assert [effect.run for _, effect in books.look() if isinstance(effect, Expire)] == runs[1:]
+    harness.supervisor.observe("c1", Listed(tuple(ended)))
+    assert [effect.run for _, effect in harness.reconcile() if isinstance(effect, Expire)] == runs[1:]
 
 
 # Turns ----------------------------------------------------------------------------------------------------------------
 
 
-def test_those_that_wait_for_their_turn_cost_nothing_until_there_is_room() -> None:
-    books = Books()
-    books.commit(*(RunAdmitted(RunId(number.to_bytes(10, "big"))) for number in range(100)))
-    books.look()
-    assert list(books.supervisor.due(books.now)) == []
+def test_runs_are_not_due_without_capacity() -> None:
+    harness = Harness()
+    harness.commit(*(RunAdmitted(RunId(number.to_bytes(10, "big"))) for number in range(100)))
+    harness.reconcile()
+    assert list(harness.supervisor.due(harness.now)) == []
 
 
 @pytest.mark.parametrize(("end", "step"), [((), Step.RELEASE), ((RunSucceeded(RUN),), Step.EXPIRE)])
-def test_a_new_leader_takes_no_earlier_acceptance_for_granted(end: tuple[Event, ...], step: Step) -> None:
-    books = Books()
-    books.commit(RunAdmitted(RUN), RunBound(RUN, "uid"), *end)
-    effect_id, _ = books.only()
-    books.end(effect_id, Accepted())
-    assert books.supervisor.step(RUN, books.now) is Step.NOTHING
-    books.supervisor.on_elected()
-    books.supervisor.observe("c1", Listed((observed(RUN),)))
-    assert books.supervisor.step(RUN, books.now) is step
+def test_new_leader_repeats_accepted_effects(end: tuple[Event, ...], step: Step) -> None:
+    harness = Harness()
+    harness.commit(RunAdmitted(RUN), RunBound(RUN, "uid"), *end)
+    effect_id, _ = harness.only_effect()
+    harness.end(effect_id, Accepted())
+    assert harness.supervisor.step(RUN, harness.now) is Step.NOTHING
+    harness.supervisor.on_elected()
+    harness.supervisor.observe("c1", Listed((observed(RUN),)))
+    assert harness.supervisor.step(RUN, harness.now) is step
 
 
 @pytest.mark.parametrize("late_first", [True, False])
-def test_what_an_earlier_reign_is_answered_says_nothing_of_what_was_seen_since(late_first: bool) -> None:
-    books = Books()
-    books.commit(RunAdmitted(RUN))
-    effect, _ = books.only()
-    books.supervisor.on_step_down()
-    books.commit(RunBound(RUN, "second"))
-    books.supervisor.on_elected()
-    books.supervisor.observe("c1", Unobserved(""))
+def test_outcome_of_earlier_term_is_ignored(late_first: bool) -> None:
+    harness = Harness()
+    harness.commit(RunAdmitted(RUN))
+    effect, _ = harness.only_effect()
+    harness.supervisor.on_step_down()
+    harness.commit(RunBound(RUN, "second"))
+    harness.supervisor.on_elected()
+    harness.supervisor.observe("c1", Unobserved(""))
     if late_first:
-        books.end(effect, Created(observed(uid="first")))
-    books.supervisor.observe("c1", Listed((observed(uid="second", phase=Phase.RUNNING),)))
+        harness.end(effect, Created(observed(uid="first")))
+    harness.supervisor.observe("c1", Listed((observed(uid="second", phase=Phase.RUNNING),)))
     if not late_first:
-        books.end(effect, Created(observed(uid="first")))
-    seen = books.supervisor.cache.get(RUN)
+        harness.end(effect, Created(observed(uid="first")))
+    seen = harness.supervisor.cache.get(RUN)
     assert seen.job is not None
     assert (seen.job.uid, seen.gone) == ("second", False)
 
 
-def test_one_that_has_moved_on_gives_its_turn_away() -> None:
-    books = Books()
+def test_deleted_run_yields_to_next_waiting() -> None:
+    harness = Harness()
     runs = [RunId(number.to_bytes(10, "big")) for number in range(34)]
-    books.commit(*map(RunAdmitted, runs))
-    books.look()
-    books.commit(RunDeleted(runs[32]))
-    books.look()
-    books.end(1, Created(observed(runs[0])))
-    _, effect = books.only()
+    harness.commit(*map(RunAdmitted, runs))
+    harness.reconcile()
+    harness.commit(RunDeleted(runs[32]))
+    harness.reconcile()
+    harness.end(1, Created(observed(runs[0])))
+    _, effect = harness.only_effect()
     assert isinstance(effect, Create)
     assert effect.job.run == runs[33]
 
 
-def test_a_node_that_does_not_lead_keeps_no_books_of_what_is_over(books: Books) -> None:
-    books.supervisor.observe("c1", Changed(observed()))
-    books.commit(RunBound(RUN, "uid"), RunDeleted(RUN))
-    books.supervisor.follow()
-    assert books.supervisor.cache.get(RUN).job == observed()
-    books.supervisor.observe("c1", Vanished(observed()))
-    books.commit(RunGone(RUN))
-    books.supervisor.follow()
-    assert not books.supervisor.cache._seen
-    assert not books.supervisor._to_look_at
+def test_follower_forgets_ended_runs(harness: Harness) -> None:
+    harness.supervisor.observe("c1", Changed(observed()))
+    harness.commit(RunBound(RUN, "uid"), RunDeleted(RUN))
+    harness.supervisor.follow()
+    assert harness.supervisor.cache.get(RUN).job == observed()
+    harness.supervisor.observe("c1", Vanished(observed()))
+    harness.commit(RunGone(RUN))
+    harness.supervisor.follow()
+    assert not harness.supervisor.cache._seen
+    assert not harness.supervisor._dirty
 
 
-def test_a_new_leader_does_nothing_before_it_has_seen_what_there_is(books: Books) -> None:
-    books.supervisor.follow()
-    books.supervisor.on_elected()
-    assert books.look() == []
-    books.supervisor.observe("c1", Listed((observed(RunId(b"9" * 10)),)))
-    assert sorted(type(effect).__name__ for _, effect in books.look()) == ["Create", "Delete"]
+def test_new_leader_waits_for_first_list(harness: Harness) -> None:
+    harness.supervisor.follow()
+    harness.supervisor.on_elected()
+    assert harness.reconcile() == []
+    harness.supervisor.observe("c1", Listed((observed(RunId(b"9" * 10)),)))
+    assert sorted(type(effect).__name__ for _, effect in harness.reconcile()) == ["Create", "Delete"]
 
 
-def test_what_was_tried_in_vain_is_not_due_before_there_is_a_list(books: Books) -> None:
-    books.end(books.only()[0], Unavailable("?"))
-    books.supervisor.on_elected()
-    assert books.supervisor.next_due_ns() is None
+def test_retry_is_not_due_before_first_list(harness: Harness) -> None:
+    harness.end(harness.only_effect()[0], Unavailable("?"))
+    harness.supervisor.on_elected()
+    assert harness.supervisor.next_due_ns() is None

@@ -34,7 +34,7 @@ def offline(log, *arguments):
 
 
 def test_output_of_earlier_attempt_is_labelled(log):
-    builder = log.chronicle
+    builder = log.builder
     run = builder.enqueue("fib")
     builder.observe(run, Phase.FAILED, ObservedAttempt(1, 1, 2, 3, "Error"), ObservedAttempt(2, 3, 4, 3, "Error"))
     builder.append((OutputKept(run, "fib", 1, b"boom\n"),))
@@ -56,7 +56,7 @@ def test_service_labels_output_of_earlier_attempt(tmp_path):
 
 
 def test_partial_history_is_reported_with_since(log):
-    builder = log.chronicle
+    builder = log.builder
     builder.enqueue("fib")
     log.snapshot()
     builder.wait(1)
@@ -68,6 +68,6 @@ def test_partial_history_is_reported_with_since(log):
 
 @pytest.mark.parametrize("arguments", [["history", "--since"], ["history", "--active-at"], ["changes", "--since"]])
 def test_period_after_the_log_names_its_end(log, arguments):
-    end = log.chronicle.state.at
+    end = log.builder.state.at
     assert "the log ends at 20" in offline(log, *arguments, str(end + 1)).stderr
     assert "the log ends" not in offline(log, *arguments, str(end)).stderr

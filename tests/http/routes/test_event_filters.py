@@ -34,7 +34,7 @@ async def test_run_filter_respects_visibility(client, external):
 
 async def test_time_filters_equal_a_scan_and_read_less(client, monkeypatch):
     monkeypatch.setattr(feed, "READ_BYTES", 1)  # one entry a page
-    monkeypatch.setattr(feed, "SEARCHED_UNTIL_ENTRIES", 2)
+    monkeypatch.setattr(feed, "SEARCH_PRECISION_ENTRIES", 2)
     for _ in range(40):
         await trigger(client)
     everything = await ask(client, "type=RunEnqueued")

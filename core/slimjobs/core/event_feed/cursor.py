@@ -11,7 +11,7 @@ from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.pages import BatchPosition
 
-_PLACE: Final = re.compile(r"([0-9]{1,15})(?:\.([0-9]{1,9}))?")
+_CURSOR: Final = re.compile(r"([0-9]{1,15})(?:\.([0-9]{1,9}))?")
 
 
 class Cursor(msgspec.Struct, frozen=True):
@@ -45,7 +45,7 @@ END: Final = Cursor(Index(2**62))
 
 def parse_cursor(text: str) -> Cursor | None:
     """Parse `INDEX` or `INDEX.POSITION`; None if the text is neither."""
-    found = _PLACE.fullmatch(text)
+    found = _CURSOR.fullmatch(text)
     return None if found is None else Cursor(Index(int(found[1])), int(found[2] or 0))
 
 
@@ -54,13 +54,13 @@ def cursor_after(last_id: str) -> Cursor | None:
 
     An index alone is the id of no event. It means that everything before it was delivered.
     """
-    place = parse_cursor(last_id)
-    return Cursor(place.index, place.position + 1) if place is not None and "." in last_id else place
+    cursor = parse_cursor(last_id)
+    return Cursor(cursor.index, cursor.position + 1) if cursor is not None and "." in last_id else cursor
 
 
-def id_before(place: Cursor) -> str:
+def id_before(cursor: Cursor) -> str:
     """The id with which a client continues at this place (see `cursor_after`)."""
-    return f"{place.index}.{place.position - 1}" if place.position else str(place.index)
+    return f"{cursor.index}.{cursor.position - 1}" if cursor.position else str(cursor.index)
 
 
 class EventQuery(NamedTuple):

@@ -37,11 +37,11 @@ PAGE_BYTES: Final = 256 * 1024
 """A page ends with the event that reaches either limit. This bounds how long the loop is busy, and a client's
 memory."""
 
-SHARED_PAGES: Final = 4
-SHARED_SECONDS: Final = 1.0
+CACHED_PAGES: Final = 4
+CACHE_SECONDS: Final = 1.0
 """How many pages are kept, and how long, for other clients that want the same."""
 
-SEARCHED_UNTIL_ENTRIES: Final = 64
+SEARCH_PRECISION_ENTRIES: Final = 64
 """The search for a time ends when it is narrowed to so many entries."""
 
 FIRST: Final = Index(1)
@@ -67,111 +67,111 @@ class _Records(NamedTuple):
 
 
 class EventFeed:
-    """Serves all clients that read a node's events. `turned` waits until the machine has run once more."""
+    """Serves all clients that read a node's events. `next_turn` waits until the machine has run once more."""
 
-    def __init__(self, machine: Machine, read: ReadPage, turned: Callable[[], Awaitable[None]]) -> None:
-        self._machine, self._read, self._turned = machine, read, turned
-        self._telling = trio.Lock()
+    def __init__(self, machine: Machine, read: ReadPage, next_turn: Callable[[], Awaitable[None]]) -> None:
+        self._machine, self._read, self._next_turn = machine, read, next_turn
+        self._page_lock = trio.Lock()
         self._thread = trio.CapacityLimiter(1)  # an abandoned thread counts until it returns
-        self._told: dict[tuple[tuple[Index, int], EventQuery], tuple[float, State, EventPage]] = {}
+        self._cache: dict[tuple[tuple[Index, int], EventQuery], tuple[float, State, EventPage]] = {}
 
-    async def events(self, place: Cursor, wanted: EventQuery) -> EventPage | EventsGone:
+    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
         """See `Service.events`."""
         while True:
-            await self._until_settled(max(place.index, FIRST))
-            async with self._telling:
-                told = self._told_already(place, wanted) or await self._tell(place, wanted)
-                judge = self._machine.state
-                judged_at = judge.index
-            if told is not None and (wanted.internal or await self._is_right(judge, judged_at)):
-                return told
+            await self._until_settled(max(cursor.index, FIRST))
+            async with self._page_lock:
+                page = self._cached_page(cursor, query) or await self._build_page(cursor, query)
+                state = self._machine.state
+                state_index = state.index
+            if page is not None and (query.internal or await self._is_committed(state, state_index)):
+                return page
 
     # A leader's state is ahead of what is committed. It may say that a job is public because of a record that is then
     # lost.
-    async def _is_right(self, judge: State, judged_at: Index) -> bool:
+    async def _is_committed(self, state: State, state_index: Index) -> bool:
         """Wait until all that this state had at that index is committed. False if the state was rebuilt instead."""
-        while self._machine.state is judge and self._machine.settled < judged_at:
-            await self._turned()
-        return self._machine.state is judge
+        while self._machine.state is state and self._machine.settled < state_index:
+            await self._next_turn()
+        return self._machine.state is state
 
     async def _until_settled(self, index: Index) -> None:
         if self._machine.settled >= index:
             return
         while self._machine.settled < index:
-            await self._turned()
+            await self._next_turn()
         await trio.sleep_until(math.floor(trio.current_time() / WAKE_INTERVAL_SECONDS + 1) * WAKE_INTERVAL_SECONDS)
 
-    def _told_already(self, place: Cursor, wanted: EventQuery) -> EventPage | None:
+    def _cached_page(self, cursor: Cursor, query: EventQuery) -> EventPage | None:
         """The page that another client has just got at this place."""
-        told_at, judge, page = self._told.get((place.key, wanted), (-math.inf, None, None))
-        return page if judge is self._machine.state and trio.current_time() < told_at + SHARED_SECONDS else None
+        cached_at, state, page = self._cache.get((cursor.key, query), (-math.inf, None, None))
+        return page if state is self._machine.state and trio.current_time() < cached_at + CACHE_SECONDS else None
 
-    async def _tell(self, place: Cursor, wanted: EventQuery) -> EventPage | EventsGone | None:
+    async def _build_page(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone | None:
         """The page at this place; None if the state, which knows the jobs of runs, was rebuilt meanwhile."""
-        begin = Cursor(self._known_from(wanted)) if place == OLDEST else place
-        found = await self._find(begin)
-        if isinstance(found, Compacted) and place == OLDEST:
+        begin = Cursor(self._known_from(query)) if cursor == OLDEST else cursor
+        found = await self._read_from(begin)
+        if isinstance(found, Compacted) and cursor == OLDEST:
             begin = Cursor(found.oldest)
-            found = await self._find(begin)
+            found = await self._read_from(begin)
         # Times never decrease in a log whose clock was never reset. Otherwise all of it is read.
         is_ordered = not self._machine.state.clock.resets
-        if place == OLDEST and wanted.since is not None and is_ordered:
-            begin = await self._shortly_before(wanted.since, begin.index)
-            found = await self._find(begin)
-        begins_early = is_ordered and wanted.since is not None and _first_time(found) < wanted.since
+        if cursor == OLDEST and query.since is not None and is_ordered:
+            begin = await self._shortly_before(query.since, begin.index)
+            found = await self._read_from(begin)
+        begins_early = is_ordered and query.since is not None and _first_time(found) < query.since
         if isinstance(found, Compacted):
             return EventsGone(found.oldest, STARTED_FROM_SNAPSHOT if found.from_snapshot else RETENTION)
         if not found.records:
-            return EventPage((), begin, _complete_from(place, begin))
+            return EventPage((), begin, _complete_from(cursor, begin))
         if self._machine.settled < found.records[-1][0]:
             return None
-        if begin.index < (known_from := self._known_from(wanted)):
-            if place != OLDEST:
+        if begin.index < (known_from := self._known_from(query)):
+            if cursor != OLDEST:
                 return EventsGone(known_from, JOB_UNKNOWN)
             begin, begins_early = Cursor(known_from), False
-        told = _page(begin, found, EventFilter(StateResolver(self._machine.state), wanted), wanted)
-        if is_ordered and wanted.until is not None and wanted.until <= _first_time(found) < math.inf:
-            told = EventPage((), END)
-        told = msgspec.structs.replace(told, complete_from=None if begins_early else _complete_from(place, begin))
-        self._told.pop((place.key, wanted), None)
-        if len(self._told) == SHARED_PAGES:
-            del self._told[next(iter(self._told))]
-        self._told[place.key, wanted] = trio.current_time(), self._machine.state, told
-        return told
+        page = _page(begin, found, EventFilter(StateResolver(self._machine.state), query), query)
+        if is_ordered and query.until is not None and query.until <= _first_time(found) < math.inf:
+            page = EventPage((), END)
+        page = msgspec.structs.replace(page, complete_from=None if begins_early else _complete_from(cursor, begin))
+        self._cache.pop((cursor.key, query), None)
+        if len(self._cache) == CACHED_PAGES:
+            del self._cache[next(iter(self._cache))]
+        self._cache[cursor.key, query] = trio.current_time(), self._machine.state, page
+        return page
 
     async def _shortly_before(self, since: int, low: Index) -> Cursor:
         """A place from `low` on before which all records are older than this time, by binary search."""
         high = self._machine.settled
-        while high - low > SEARCHED_UNTIL_ENTRIES:
+        while high - low > SEARCH_PRECISION_ENTRIES:
             middle = Index((low + high) // 2)
-            if _first_time(await self._find(Cursor(middle))) < since:
+            if _first_time(await self._read_from(Cursor(middle))) < since:
                 low = middle
             else:
                 high = middle
         return Cursor(low)
 
-    def _known_from(self, wanted: EventQuery) -> Index:
+    def _known_from(self, query: EventQuery) -> Index:
         """The first index from which this caller can get events, if the log has it."""
-        return FIRST if wanted.all_jobs else known_from(self._machine.state)
+        return FIRST if query.all_jobs else known_from(self._machine.state)
 
-    async def _find(self, place: Cursor) -> _Records | Compacted:
+    async def _read_from(self, cursor: Cursor) -> _Records | Compacted:
         """The committed records from a place on; none if the log is not there yet."""
         settled = self._machine.settled
-        if settled < place.index:
+        if settled < cursor.index:
             return _Records([], None)
         return await trio.to_thread.run_sync(
-            self._read_records, place, settled, abandon_on_cancel=True, limiter=self._thread
+            self._read_records, cursor, settled, abandon_on_cancel=True, limiter=self._thread
         )
 
-    def _read_records(self, place: Cursor, through: Index) -> _Records | Compacted:
-        page = self._read(place.index, place.near, through, READ_BYTES)
+    def _read_records(self, cursor: Cursor, through: Index) -> _Records | Compacted:
+        page = self._read(cursor.index, cursor.near, through, READ_BYTES)
         if isinstance(page, Compacted):
             return page
         return _Records([(entry.index, _record_in(entry)) for entry in page.entries], page.near)
 
 
-def _complete_from(wanted: Cursor, begin: Cursor) -> Index | None:
-    return begin.index if wanted == OLDEST and begin.index > FIRST else None
+def _complete_from(cursor: Cursor, begin: Cursor) -> Index | None:
+    return begin.index if cursor == OLDEST and begin.index > FIRST else None
 
 
 def _first_time(found: _Records | Compacted) -> float:
@@ -180,21 +180,21 @@ def _first_time(found: _Records | Compacted) -> float:
     return next((record.at for _, record in records if record is not None), math.inf)
 
 
-def _page(place: Cursor, found: _Records, whose: EventFilter, wanted: EventQuery) -> EventPage:
+def _page(cursor: Cursor, found: _Records, event_filter: EventFilter, query: EventQuery) -> EventPage:
     events: list[RenderedEvent] = []
     size = 0
     for index, record in found.records:
-        if record is None or not wanted.covers(record.at):
+        if record is None or not query.covers(record.at):
             continue
         for position, event in enumerate(record.events):
-            if (index, position) < place.key or (told := whose.select(event)) is None:
+            if (index, position) < cursor.key or (visible := event_filter.select(event)) is None:
                 continue
-            at = Cursor(index, position, place.near)
-            words = render_event(at, record, told.event, told.job, internal=wanted.internal)
-            events.append(RenderedEvent(at, msgspec.json.encode(words)))
+            at = Cursor(index, position, cursor.near)
+            fields = render_event(at, record, visible.event, visible.job, internal=query.internal)
+            events.append(RenderedEvent(at, msgspec.json.encode(fields)))
             size += len(events[-1].json)
             if len(events) == PAGE_EVENTS or size >= PAGE_BYTES:
-                return EventPage(tuple(events), Cursor(index, position + 1, place.near))
+                return EventPage(tuple(events), Cursor(index, position + 1, cursor.near))
     return EventPage(tuple(events), Cursor(Index(found.records[-1][0] + 1), 0, found.near))
 
 

@@ -52,40 +52,40 @@ class JobResolver(Protocol):
 class EventFilter:
     """Selects the events for one caller."""
 
-    def __init__(self, knowledge: JobResolver, wanted: EventQuery) -> None:
-        self._knowledge, self._wanted = knowledge, wanted
+    def __init__(self, resolver: JobResolver, query: EventQuery) -> None:
+        self._resolver, self._query = resolver, query
 
     def select(self, event: Event) -> VisibleEvent | None:
         """The event, if this caller may see it and wants it."""
-        wanted = self._wanted
-        if wanted.types is not None and type_name(event) not in wanted.types:
+        query = self._query
+        if query.types is not None and type_name(event) not in query.types:
             return None
-        if wanted.run is not None:
-            if isinstance(event, RunsExpired) and wanted.run in event.runs:
-                event = RunsExpired((wanted.run,))
-            elif getattr(event, "run", None) != wanted.run:
+        if query.run is not None:
+            if isinstance(event, RunsExpired) and query.run in event.runs:
+                event = RunsExpired((query.run,))
+            elif getattr(event, "run", None) != query.run:
                 return None
-        if isinstance(event, RunsExpired) and not wanted.all_jobs:
+        if isinstance(event, RunsExpired) and not query.all_jobs:
             # Runs of several jobs leave together. The caller sees only its own.
-            runs = tuple(run for run in event.runs if self._wants(self._knowledge.owner_of(run)))
-            return VisibleEvent(RunsExpired(runs), wanted.job) if runs else None
+            runs = tuple(run for run in event.runs if self._matches(self._resolver.owner_of(run)))
+            return VisibleEvent(RunsExpired(runs), query.job) if runs else None
         run = getattr(event, "run", None)
-        owner = _named(event) if run is None else self._knowledge.owner_of(run)
+        owner = _job_of_event(event) if run is None else self._resolver.owner_of(run)
         if owner is None and isinstance(event, OutputKept):  # it may come after its run has left
             owner = RunOwner(event.job, private=True)
-        if not wanted.all_jobs and not self._wants(owner):
+        if not query.all_jobs and not self._matches(owner):
             return None
-        if not wanted.internal and run is None and not self._knowledge.is_visible(event):
+        if not query.internal and run is None and not self._resolver.is_visible(event):
             return None
         return VisibleEvent(event, None if owner is None else owner.job)
 
-    def _wants(self, owner: RunOwner | None) -> bool:
-        if owner is None or self._wanted.job not in (None, owner.job):
+    def _matches(self, owner: RunOwner | None) -> bool:
+        if owner is None or self._query.job not in (None, owner.job):
             return False
-        return self._wanted.internal or (self._knowledge.is_public(owner.job) and not owner.private)
+        return self._query.internal or (self._resolver.is_public(owner.job) and not owner.private)
 
 
-def _named(event: Event) -> RunOwner | None:
+def _job_of_event(event: Event) -> RunOwner | None:
     """The job of an event that is about a job but not about a run."""
     job = event.name if isinstance(event, DefinitionDeclared | DefinitionRemoved) else getattr(event, "job", "")
     return RunOwner(job) if job else None
@@ -111,10 +111,10 @@ class StateResolver:
     def owner_of(self, run: RunId) -> RunOwner | None:
         """See `JobResolver`."""
         if run not in self._owners:
-            self._owners[run] = self._look_for(run)
+            self._owners[run] = self._find_owner(run)
         return self._owners[run]
 
-    def _look_for(self, run: RunId) -> RunOwner | None:
+    def _find_owner(self, run: RunId) -> RunOwner | None:
         state = self._state
         if (job := state.job_of(run)) is not None:
             return RunOwner(job)
@@ -137,8 +137,8 @@ class StateResolver:
             return False
         if getattr(event, "schedule", None) in self._state.schedules.by_id:
             return True
-        named = _named(event)
-        return named is not None and named.job in self._state.current
+        owner = _job_of_event(event)
+        return owner is not None and owner.job in self._state.current
 
 
 # From the log alone ---------------------------------------------------------------------------------------------------

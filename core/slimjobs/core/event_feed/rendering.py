@@ -38,68 +38,68 @@ OUTSIDE: Final = "external"
 """The cause of records that external callers requested. They see no other cause."""
 
 _HEAD: Final = frozenset({"Index", "At", "Cause", "Type", "Job", "Id"})
-_NOTHING: Final[tuple[object, ...]] = (None, "", {})
+_EMPTY: Final[tuple[object, ...]] = (None, "", {})
 
 EventJson = dict[str, Any]  # JSON, for which Python has no exact type
-_Show = Callable[[Any, bool], Any]
+_Renderer = Callable[[Any, bool], Any]
 
 
-def render_event(place: Cursor, record: Record, event: Event, job: str | None, *, internal: bool = True) -> EventJson:
+def render_event(cursor: Cursor, record: Record, event: Event, job: str | None, *, internal: bool = True) -> EventJson:
     """An event of a record, and of this job if it has one.
 
     External callers see only the names of variables, no pod templates, no names of Secrets, no actors, and no cause
     but their own.
     """
-    words: EventJson = {"Index": str(place), "At": record.at}
+    fields: EventJson = {"Index": str(cursor), "At": record.at}
     if internal or record.cause == OUTSIDE:
-        words["Cause"] = record.cause
-    words["Type"] = type_name(event)
+        fields["Cause"] = record.cause
+    fields["Type"] = type_name(event)
     if job is not None:
-        words["Job"] = job
-    _add_fields(words, event, internal)
+        fields["Job"] = job
+    _add_fields(fields, event, internal)
     # An admission shares the record of the request that made it possible, but nobody requested it.
-    if internal and type(event) is not RunAdmitted and (actor := record.actor_at(place.position)) is not None:
-        words["Actor"] = actor_fields(actor)
-    return words
+    if internal and type(event) is not RunAdmitted and (actor := record.actor_at(cursor.position)) is not None:
+        fields["Actor"] = actor_fields(actor)
+    return fields
 
 
 def actor_fields(actor: Actor) -> EventJson:
     """An actor as a JSON object, without its empty fields. For internal callers only."""
-    words: EventJson = {}
-    _add_fields(words, actor, internal=True)
-    return words
+    fields: EventJson = {}
+    _add_fields(fields, actor, internal=True)
+    return fields
 
 
-def format_event(words: Mapping[str, Any], *, as_json: bool) -> str:
+def format_event(fields: Mapping[str, Any], *, as_json: bool) -> str:
     """An event as one line of JSON or text.
 
     The text has the place, time, cause, type, run (`NAME/ID`, as commands accept it), and the other fields.
     """
     if as_json:
-        return msgspec.json.encode(words).decode()
-    at = datetime.fromtimestamp(words["At"] / 1000, UTC).isoformat(timespec="milliseconds")
-    whose = "/".join(words[key] for key in ("Job", "Id") if key in words)
-    rest = [f"{key}={msgspec.json.encode(value).decode()}" for key, value in words.items() if key not in _HEAD]
-    return " ".join(filter(None, (words["Index"], at, words.get("Cause", ""), words["Type"], whose, *rest)))
+        return msgspec.json.encode(fields).decode()
+    at = datetime.fromtimestamp(fields["At"] / 1000, UTC).isoformat(timespec="milliseconds")
+    subject = "/".join(fields[key] for key in ("Job", "Id") if key in fields)
+    rest = [f"{key}={msgspec.json.encode(value).decode()}" for key, value in fields.items() if key not in _HEAD]
+    return " ".join(filter(None, (fields["Index"], at, fields.get("Cause", ""), fields["Type"], subject, *rest)))
 
 
-def _add_fields(words: EventJson, struct: msgspec.Struct, internal: bool) -> None:
-    for field, name, show in _fields_of(type(struct)):
+def _add_fields(fields: EventJson, struct: msgspec.Struct, internal: bool) -> None:
+    for field, name, render in _fields_of(type(struct)):
         value = getattr(struct, field)
-        if show is not None:
-            value = show(value, internal)
-        if value not in _NOTHING:
-            words[name] = value
+        if render is not None:
+            value = render(value, internal)
+        if value not in _EMPTY:
+            fields[name] = value
 
 
 @cache
-def _fields_of(kind: type[msgspec.Struct]) -> tuple[tuple[str, str, _Show | None], ...]:
+def _fields_of(kind: type[msgspec.Struct]) -> tuple[tuple[str, str, _Renderer | None], ...]:
     """The fields of a struct: each with its name for users, and what renders it unless it is a plain text or number."""
     return tuple(
         (
             field.name,
             _NAMES.get((kind, field.name)) or _pascal(field.name),
-            _SHOWN.get(field.name, None if field.type in (int, str, bool) else _show),
+            _RENDERERS.get(field.name, None if field.type in (int, str, bool) else _render),
         )
         for field in msgspec.structs.fields(kind)
     )
@@ -109,21 +109,21 @@ def _pascal(name: str) -> str:
     return "".join(word.capitalize() for word in name.removesuffix("_ms").split("_"))
 
 
-def _show(value: Any, internal: bool) -> Any:
+def _render(value: Any, internal: bool) -> Any:
     match value:
         case EnvironmentVariable(name, text, reference):
             # The spelling of Kubernetes and of the other routes.
-            shown = {"name": name, "value": text, "valueFrom": _document(reference, internal)}
-            return {key: each for key, each in shown.items() if each is not None}
+            rendered = {"name": name, "value": text, "valueFrom": _document(reference, internal)}
+            return {key: each for key, each in rendered.items() if each is not None}
         case msgspec.Struct():
-            words: EventJson = {}
+            fields: EventJson = {}
             visible = redact(value) if isinstance(value, Definition | Overrides) and not internal else value
-            _add_fields(words, visible, internal)
+            _add_fields(fields, visible, internal)
             if isinstance(value, Definition) and value.pod_template is not None and not internal:
-                del words["Args"]  # redacted, not empty
-            return words
+                del fields["Args"]  # redacted, not empty
+            return fields
         case tuple():
-            return [_show(each, internal) for each in value]
+            return [_render(each, internal) for each in value]
         case bytes():
             return _id(value, internal) if len(value) == RUN_ID_BYTES else value.hex()
         case _:
@@ -157,7 +157,7 @@ _NAMES: Final[Mapping[tuple[type, str], str]] = {
 }
 """Fields that get another name for users than in the code. `Index` and `At` are those of the event itself."""
 
-_SHOWN: Final[Mapping[str, _Show]] = {
+_RENDERERS: Final[Mapping[str, _Renderer]] = {
     "run": _id,
     "runs": _ids,
     "schedule": _id,

@@ -75,7 +75,7 @@ class LiveHistory:
         self._damage = self._failure = ""
         self._max_age_ms = int(retention.days * DAY_MS)
         self._request: bytes | None = None
-        self._wanted = trio.Event()
+        self._query_waiting = trio.Event()
         self._advanced = trio.lowlevel.ParkingLot()
         self._idle = trio.CancelScope()
 
@@ -103,13 +103,13 @@ class LiveHistory:
             while self._index < index:
                 if self._failure:
                     raise HistoryUnavailable(self._why_behind(index))
-                self._wanted.set()
+                self._query_waiting.set()
                 await self._advanced.park()
             if not internal:
                 public = await self._committed_public_jobs()
         if waiting.cancelled_caught:
             raise HistoryUnavailable(self._why_behind(index))
-        generation, is_over = self._generation, [False]
+        generation, is_cancelled = self._generation, [False]
 
         def in_thread() -> _T:
             try:
@@ -118,7 +118,7 @@ class LiveHistory:
                 kind = HistoryDamaged if is_damage(error) or not self._path.exists() else HistoryUnavailable
                 raise kind(f"The history cannot be opened: {error}.") from error
             with closing(connection):
-                return query(HistoryReader(connection, public, lambda: is_over[0], index))
+                return query(HistoryReader(connection, public, lambda: is_cancelled[0], index))
 
         try:
             with trio.move_on_after(QUERY_SECONDS):
@@ -131,7 +131,7 @@ class LiveHistory:
                 self._idle.cancel()
             raise
         finally:
-            is_over[0] = True
+            is_cancelled[0] = True
 
     # A leader's state is ahead of what is committed. It may call a job public because of a record that is then lost.
     async def _committed_public_jobs(self) -> PublicJobs:
@@ -206,7 +206,7 @@ class LiveHistory:
                 while self._machine.lacks_space_for_snapshot:
                     await self._node.next_turn()
             through = self._machine.settled
-            self._wanted = trio.Event()
+            self._query_waiting = trio.Event()
             try:
                 if self._damage:
                     raise StoreOutdated(self._damage)
@@ -237,7 +237,7 @@ class LiveHistory:
                 await self._node.next_turn()
             with trio.move_on_after(BATCH_SECONDS):
                 if not self._advanced:
-                    await self._wanted.wait()
+                    await self._query_waiting.wait()
 
     async def _recover(self, error: Exception, first_index: int, *, is_repeated: bool) -> int:
         """Close the store, and remove it unless the error may pass. Returns the least index to rebuild from."""

@@ -171,7 +171,7 @@ class HistoryReader:
         select = f"SELECT seq, {size} AS size FROM runs {self._index_for(where)}"
         seqs, has_more = self._page(select, self._run_conditions(where, before), limit)
         rows = sorted(self.tables.at(StoredRun, "runs", seqs), key=lambda row: -row.seq)
-        return self._result(self._shown(rows, seqs), seqs[-1] if has_more else None)
+        return self._result(self._views(rows, seqs), seqs[-1] if has_more else None)
 
     def _index_for(self, where: RunFilter) -> str:
         """The index that probably leaves the fewest rows. The file has no statistics for SQLite's planner."""
@@ -187,30 +187,34 @@ class HistoryReader:
                 return "INDEXED BY runs_by_caller"
         return "NOT INDEXED" if where.job is None else "INDEXED BY runs_by_job"
 
-    def _run_conditions(self, wanted: RunFilter, before: int | None) -> _Conditions:
+    def _run_conditions(self, selected: RunFilter, before: int | None) -> _Conditions:
         where = self._visible_runs()
-        for column, value in (("job", wanted.job), ("reason", wanted.reason or None), ("schedule", wanted.schedule)):
+        for column, value in (
+            ("job", selected.job),
+            ("reason", selected.reason or None),
+            ("schedule", selected.schedule),
+        ):
             if value is not None:
                 where.add(f"{column} = ?", value)
-        if wanted.statuses:
-            where.add(f"status IN ({', '.join(sorted({str(STATUS_CODES[each]) for each in wanted.statuses}))})")
-            if HistoryStatus.SUCCEEDED not in wanted.statuses:
+        if selected.statuses:
+            where.add(f"status IN ({', '.join(sorted({str(STATUS_CODES[each]) for each in selected.statuses}))})")
+            if HistoryStatus.SUCCEEDED not in selected.statuses:
                 where.add(NOT_SUCCEEDED)
-        if wanted.caller is not None:
-            self._add_caller(where, wanted.caller)
-        if wanted.text:
+        if selected.caller is not None:
+            self._add_caller(where, selected.caller)
+        if selected.text:
             shown = "1" if self._public is None else "NOT has_template"
             where.add(
                 f"""coalesce(
                     (SELECT instr(args, ?) FROM triggers WHERE triggers.seq = runs.seq),
                     definition IN (SELECT number FROM definitions WHERE {shown} AND instr(args, ?)))""",
-                *[wanted.text.casefold()] * 2,
+                *[selected.text.casefold()] * 2,
             )
-        ended_from, enqueued_before = wanted.from_ms, wanted.to_ms
-        if wanted.active_at is not None:
-            where.add("admitted_at <= ?", wanted.active_at)
-            ended_from = max(wanted.active_at + 1, ended_from or 0)
-            enqueued_before = min(wanted.active_at + 1, _LAST_MS if enqueued_before is None else enqueued_before)
+        ended_from, enqueued_before = selected.from_ms, selected.to_ms
+        if selected.active_at is not None:
+            where.add("admitted_at <= ?", selected.active_at)
+            ended_from = max(selected.active_at + 1, ended_from or 0)
+            enqueued_before = min(selected.active_at + 1, _LAST_MS if enqueued_before is None else enqueued_before)
         low, high = 0, LAST_SEQ if before is None else before - 1
         if ended_from is not None:
             where.add("(ended_at IS NULL OR ended_at >= ?)", ended_from)
@@ -234,7 +238,7 @@ class HistoryReader:
             self._definitions[number] = None if declared is None else declared.definition
         return self._definitions[number]
 
-    def _shown(self, rows: list[StoredRun], with_trigger: Iterable[int]) -> list[HistoryRun]:
+    def _views(self, rows: list[StoredRun], with_trigger: Iterable[int]) -> list[HistoryRun]:
         triggers = {each.seq: each for each in self.tables.at(StoredTrigger, "triggers", with_trigger)}
         internal, shown = self._public is None, []
         for row in rows:
@@ -280,7 +284,7 @@ class HistoryReader:
         row = self._find(run)
         if row is None:
             return self._result(None)
-        (shown,) = self._shown([row], [row.seq])
+        (shown,) = self._views([row], [row.seq])
         enqueued = RunEnqueued(run, row.job, row.definition, shown.overrides, shown.path)
         position = row.seq % (1 << POSITION_BITS)
         position = position if position < UNKNOWN_POSITIONS else 0
@@ -363,7 +367,7 @@ class HistoryReader:
         if (public := self._public) is not None:
             rows = [row for row in rows if (row.job in public.names) != public.inverted and row.listed >= row.private]
         return self._result(
-            {row.queue or row.job: shown for row, shown in zip(rows, self._shown(rows, ()), strict=True)}
+            {row.queue or row.job: shown for row, shown in zip(rows, self._views(rows, ()), strict=True)}
         )
 
     # Statistics -----------------------------------------------------------------------------------------------------
@@ -399,20 +403,20 @@ class HistoryReader:
         finish_step()
         return self._result(stats)
 
-    def _stats_conditions(self, wanted: StatsFilter) -> _Conditions:
+    def _stats_conditions(self, selected: StatsFilter) -> _Conditions:
         """The conditions for the next part of the rows."""
         if self._is_cancelled():
             raise HistoryTimeout(TOO_SLOW)
         where = self._visible("private")
-        if wanted.job is not None:
-            where.add("job = ?", wanted.job)
+        if selected.job is not None:
+            where.add("job = ?", selected.job)
         return where
 
-    def _stored_sums(self, wanted: StatsFilter, start: int, end: int) -> Iterator[Sums]:
-        step = HOUR_MS if wanted.step_ms % DAY_MS else DAY_MS
+    def _stored_sums(self, selected: StatsFilter, start: int, end: int) -> Iterator[Sums]:
+        step = HOUR_MS if selected.step_ms % DAY_MS else DAY_MS
         after = sums_prefix(step, start)
         while True:
-            where = self._stats_conditions(wanted)
+            where = self._stats_conditions(selected)
             where.add("key > ? AND key < ?", after, sums_prefix(step, end))
             select = f"SELECT body FROM sums WHERE {where.sql} ORDER BY key LIMIT 100"
             rows = {each.key: each for each in self.tables.bodies(Sums, select, where.parameters)}
@@ -421,10 +425,10 @@ class HistoryReader:
             after = max(rows)
             yield from (rows[key] for key in sorted(rows))
 
-    def _sums_of_runs(self, wanted: StatsFilter, start: int, end: int) -> Iterator[Sums]:
+    def _sums_of_runs(self, selected: StatsFilter, start: int, end: int) -> Iterator[Sums]:
         after = start, -1
         while True:
-            where = self._stats_conditions(wanted)
+            where = self._stats_conditions(selected)
             where.add("ended_at >= ? AND (ended_at > ? OR seq > ?) AND ended_at < ?", after[0], *after, end)
             rows = self.tables.tuples(
                 tuple[int, int, str, int, int, int],
@@ -436,7 +440,7 @@ class HistoryReader:
                 return
             rows.sort()
             after = rows[-1][:2]
-            yield from _sums_by_step(rows, wanted.step_ms)
+            yield from _sums_by_step(rows, selected.step_ms)
 
     # Changes --------------------------------------------------------------------------------------------------------
 

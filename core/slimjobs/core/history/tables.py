@@ -104,9 +104,9 @@ class Tables:
     def runs(self, ids: Collection[RunId]) -> list[StoredRun]:
         """See `RowSource`."""
         select = f"SELECT body FROM runs WHERE id IN ({', '.join('?' * _IDS_PER_STATEMENT)})"
-        wanted: list[Value] = [*ids, *[None] * (-len(ids) % _IDS_PER_STATEMENT)]
-        starts = range(0, len(wanted), _IDS_PER_STATEMENT)
-        return [row for at in starts for row in self.bodies(StoredRun, select, wanted[at : at + _IDS_PER_STATEMENT])]
+        padded: list[Value] = [*ids, *[None] * (-len(ids) % _IDS_PER_STATEMENT)]
+        starts = range(0, len(padded), _IDS_PER_STATEMENT)
+        return [row for at in starts for row in self.bodies(StoredRun, select, padded[at : at + _IDS_PER_STATEMENT])]
 
     def definition(self, number: int) -> DefinitionDeclared | None:
         """See `RowSource`."""

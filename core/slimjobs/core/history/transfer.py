@@ -101,13 +101,13 @@ def export_chunk(tables: Tables, progress: HistoryProgress, encoded: bytes) -> b
     if index >= request.start:
         return encode(chunk)
     table, before = _TABLES[request.table], min(request.before, max(request.start, 0) << POSITION_BITS)
-    size, wanted = (
+    size, condition = (
         (RUN_BYTES, f"(listed OR coalesce(ended_at >= {since}, 1))") if table == "runs" else ("length(body)", "1")
     )
     select = f"SELECT rowid FROM {table} WHERE rowid < {before} ORDER BY rowid DESC LIMIT 1 OFFSET {SCAN_ROWS}"
     low = tables.number(f"SELECT coalesce(({select}), 0)")
     select = f"""SELECT rowid AS key, {size} AS size FROM {table}
-        WHERE rowid >= ? AND rowid < ? AND {wanted} ORDER BY rowid DESC LIMIT 500"""
+        WHERE rowid >= ? AND rowid < ? AND {condition} ORDER BY rowid DESC LIMIT 500"""
     seqs = within(sorted(tables.tuples(tuple[int, int], "key, size", select, (low, before)), reverse=True), CHUNK_BYTES)
     if seqs or low:
         chunk.next = msgspec.structs.replace(request, before=seqs[-1] if seqs else low, complete_from=chunk.start)

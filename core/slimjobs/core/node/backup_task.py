@@ -69,15 +69,15 @@ class _Backups:
         if not isinstance(view, BackupView) or not view.backup.cluster:
             return False
         if view.expected is not None:
-            self._tell(await self._bring(view.expected) if view.expected.node == self._name else "")
+            self._report(await self._restore_expected(view.expected) if view.expected.node == self._name else "")
             return True
-        self._tell(await trio.to_thread.run_sync(self._keep, view))
+        self._report(await trio.to_thread.run_sync(self._keep, view))
         return False
 
     def _keep(self, view: BackupView) -> str:
         return self._folder.save(head_of(view.backup), view.restored)
 
-    async def _bring(self, expected: BackupExpected) -> str:
+    async def _restore_expected(self, expected: BackupExpected) -> str:
         """Restore the backup that the log waits for. Returns what is wrong with it, or an empty string."""
         try:
             head = await trio.to_thread.run_sync(self._folder.load)
@@ -86,16 +86,16 @@ class _Backups:
             await trio.to_thread.run_sync(partial(read, head, check_only=True))
         except UnusableBackup as error:
             return f"{self._folder.file} was not restored: {error}. Use `slimjobs restore` for another backup."
-        result = await self._restore(list(split(head)), expected)
+        result = await self._restore_parts(list(split(head)), expected)
         if isinstance(result, NotPossible):  # event level 1 has no parts
-            result = await self._restore([head], expected)
+            result = await self._restore_parts([head], expected)
         if isinstance(result, Restored) and result.schedules:
             _log.info("schedules restored", schedules=result.schedules, cluster=_was(head))
         return ""
 
     # One record with all schedules would take several times their memory on every node. After an interruption the log
     # still waits, and the next attempt adds what is missing.
-    async def _restore(self, parts: Sequence[BackupHead], expected: BackupExpected) -> object:
+    async def _restore_parts(self, parts: Sequence[BackupHead], expected: BackupExpected) -> object:
         """Returns the sum of the results, or the first refusal."""
         actor = Actor(ActorKind.NODE, name=actor_text(str(self._folder.file)), node=self._name)
         restored = known = 0
@@ -108,7 +108,7 @@ class _Backups:
             restored, known = restored + result.schedules, known + result.known
         return Restored(restored, known)
 
-    def _tell(self, problem: str) -> None:
+    def _report(self, problem: str) -> None:
         if problem == self._problem:
             return
         self._problem = problem

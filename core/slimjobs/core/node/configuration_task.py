@@ -41,13 +41,15 @@ async def propose_forever(
     proposed: Configuration | None = None
     last_refusal: Refusal | None = None
     while True:
-        found = source.configuration
-        if found is not None and found is not proposed:
-            refusal = await _propose(node, found, proposal(found, time_zone, only_first=source.is_absent), actor)
+        configuration = source.configuration
+        if configuration is not None and configuration is not proposed:
+            refusal = await _propose(
+                node, configuration, proposal(configuration, time_zone, only_first=source.is_absent), actor
+            )
             if refusal is None:
-                proposed = found
+                proposed = configuration
                 if declaration is not None:
-                    declaration.change(found.services)
+                    declaration.change(configuration.services)
             elif refusal != last_refusal:
                 _log.warning("the configuration is not active yet", reason=refusal.detail)
             if refusal != last_refusal:

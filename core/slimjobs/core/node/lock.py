@@ -19,14 +19,14 @@ Locked = TypeVar("Locked")
 
 
 # Only the attempts are made in threads, because a thread that waits cannot be cancelled.
-async def acquire_with_retry(take: Callable[[], Locked]) -> Locked:
-    """Returns what `take` returns in a thread. Retries for `WAIT_SECONDS` while another process holds the directory,
+async def acquire_with_retry(acquire: Callable[[], Locked]) -> Locked:
+    """Returns what `acquire` returns in a thread. Retries for `WAIT_SECONDS` while another process holds the directory,
     then raises `DirectoryLocked`.
     """
     deadline = trio.current_time() + WAIT_SECONDS
     while True:
         try:
-            return await trio.to_thread.run_sync(take)
+            return await trio.to_thread.run_sync(acquire)
         except DirectoryLocked:
             if trio.current_time() >= deadline:
                 raise

@@ -30,8 +30,8 @@ BYTES_PER_CONNECTION: Final = 6 * 1024
 GROWTH_BYTES_PER_SECOND: Final = 100 << 20
 """The fastest growth that is expected. The nearer the limit, the more often a node measures."""
 
-SHORTEST_INTERVAL_SECONDS: Final = 0.05
-LONGEST_INTERVAL_SECONDS: Final = 2.0
+MIN_INTERVAL_SECONDS: Final = 0.05
+MAX_INTERVAL_SECONDS: Final = 2.0
 RELEASE_INTERVAL_SECONDS: Final = 0.25
 
 PROBLEM_SECONDS: Final = 30.0
@@ -100,10 +100,10 @@ class MemoryBudget:
         sockets = self._socket_bytes + BYTES_PER_CONNECTION * self.connections()
         return (int(resident) - int(of_files)) * _PAGE_BYTES + sockets
 
-    def free(self, wanted: int = 0) -> int:
-        """The bytes left of the capacity; negative above it. Below `wanted`, free heap is released first."""
+    def free(self, needed: int = 0) -> int:
+        """The bytes left of the capacity; negative above it. Below `needed`, free heap is released first."""
         free = self.capacity - self.used()
-        if free < wanted and trio.current_time() >= self._released_at + RELEASE_INTERVAL_SECONDS:
+        if free < needed and trio.current_time() >= self._released_at + RELEASE_INTERVAL_SECONDS:
             self._release()
             self._released_at = trio.current_time()
             free = self.capacity - self.used()
@@ -111,8 +111,8 @@ class MemoryBudget:
 
     def allows(self, size: int) -> bool:
         """Whether requests may take so many more bytes."""
-        wanted = size + REQUEST_MARGIN_BYTES
-        if self.limit is None or self.free(wanted) >= wanted:
+        needed = size + REQUEST_MARGIN_BYTES
+        if self.limit is None or self.free(needed) >= needed:
             return True
         self._refused_at = trio.current_time()
         return False
@@ -130,7 +130,7 @@ class MemoryBudget:
                 self.shed(REQUEST_MARGIN_BYTES - free)
             wake()
             seconds = free / GROWTH_BYTES_PER_SECOND
-            await trio.sleep(min(max(seconds, SHORTEST_INTERVAL_SECONDS), LONGEST_INTERVAL_SECONDS))
+            await trio.sleep(min(max(seconds, MIN_INTERVAL_SECONDS), MAX_INTERVAL_SECONDS))
 
     def _read_socket_bytes(self) -> int:
         """The buffers of sockets. Only cgroup v2 counts them towards the limit, and only it has this key."""

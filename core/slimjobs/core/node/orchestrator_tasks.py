@@ -17,60 +17,60 @@ from slimjobs.core.supervisor.output_reads import ReadOutput
 
 
 class OrchestratorTasks:
-    """`tell` passes an input to the machine. `turned` wakes its waiters after each turn of the machine."""
+    """`post` passes an input to the machine. `turn_waiters` wakes its waiters after each turn of the machine."""
 
     def __init__(
         self,
         orchestrator: Orchestrator,
-        surroundings: Discovery | None,
-        tell: Callable[[Input], None],
-        turned: trio.lowlevel.ParkingLot,
+        discovery: Discovery | None,
+        post: Callable[[Input], None],
+        turn_waiters: trio.lowlevel.ParkingLot,
     ) -> None:
         self._orchestrator = orchestrator
-        self._surroundings = surroundings
-        self._tell = tell
-        self._turned = turned
-        self._watching = trio.CancelScope()
+        self._discovery = discovery
+        self._post = post
+        self._turn_waiters = turn_waiters
+        self._watch_scope = trio.CancelScope()
 
     async def carry_out(self, started: StartEffect) -> None:
         """Request an effect from the orchestrator, and report the outcome."""
-        self._tell(EffectEnded(started.effect_id, await self._orchestrator.carry_out(started.effect)))
+        self._post(EffectEnded(started.effect_id, await self._orchestrator.carry_out(started.effect)))
 
     async def read_output(self, request: ReadOutput) -> None:
         """Read the end of an attempt's output, and report the result."""
-        self._tell(await read_output_tail(self._orchestrator, request))
+        self._post(await read_output_tail(self._orchestrator, request))
 
     async def scale(self, started: StartScaling) -> None:
         """Request this many replicas of a service, and report the outcome."""
-        assert self._surroundings is not None, "nothing was seen that could be scaled"
-        self._tell(ScalingEnded(started.number, await self._surroundings.scale(started.scale)))
+        assert self._discovery is not None, "nothing was seen that could be scaled"
+        self._post(ScalingEnded(started.number, await self._discovery.scale(started.scale)))
 
     def watch(self, watch: int | None, nursery: trio.Nursery) -> None:
         """Replace the current watch by one of this number, or by none."""
-        self._watching.cancel()
-        self._watching = trio.CancelScope()
+        self._watch_scope.cancel()
+        self._watch_scope = trio.CancelScope()
         if watch is not None:
-            nursery.start_soon(self._watch, watch, self._watching)
+            nursery.start_soon(self._watch, watch, self._watch_scope)
 
     async def _watch(self, watch: int, scope: trio.CancelScope) -> None:
         with scope:
             async with trio.open_nursery() as nursery:
-                nursery.start_soon(self._observe, watch)
-                nursery.start_soon(self._look_around, watch)
+                nursery.start_soon(self._watch_jobs, watch)
+                nursery.start_soon(self._watch_discovery, watch)
 
     # Changes that are there already share a turn, which comes as soon as the orchestrator has to wait for more.
     # Anything else ends the turn: a list begins only after the machine was told that it will, and the end of an object
     # is recorded before another one takes its place.
-    async def _observe(self, watch: int) -> None:
+    async def _watch_jobs(self, watch: int) -> None:
         async for observation in self._orchestrator.observe():
-            self._tell(JobObserved(watch, observation))
+            self._post(JobObserved(watch, observation))
             if not isinstance(observation, Changed):
-                await self._turned.park()
+                await self._turn_waiters.park()
 
-    async def _look_around(self, watch: int) -> None:
-        if self._surroundings is None:
-            self._tell(DiscoveryObserved(watch, ServicesListed(())))
+    async def _watch_discovery(self, watch: int) -> None:
+        if self._discovery is None:
+            self._post(DiscoveryObserved(watch, ServicesListed(())))
             return
-        async for sight in self._surroundings.watch():
-            self._tell(DiscoveryObserved(watch, sight))
-            await self._turned.park()
+        async for event in self._discovery.watch():
+            self._post(DiscoveryObserved(watch, event))
+            await self._turn_waiters.park()

@@ -16,7 +16,7 @@ from slimjobs.core.supervisor.output_reads import OutputRead, ReadOutput
 
 READ_SECONDS: Final = 10.0
 SHORT_LINE_BYTES: Final = 32
-ERROR_CHARACTERS: Final = 500
+MAX_ERROR_CHARACTERS: Final = 500
 
 
 async def read_output_tail(orchestrator: Orchestrator, request: ReadOutput) -> OutputRead:
@@ -25,24 +25,24 @@ async def read_output_tail(orchestrator: Orchestrator, request: ReadOutput) -> O
     try:
         with trio.fail_after(READ_SECONDS):
             for lines in (limit // SHORT_LINE_BYTES + 2, limit + 1):
-                pieces = orchestrator.output(request.name, request.uid, request.attempt, lines, False)
-                tail = await _last_bytes(pieces, limit + 1)
+                chunks = orchestrator.output(request.name, request.uid, request.attempt, lines, False)
+                tail = await _last_bytes(chunks, limit + 1)
                 if len(tail) > limit or tail.count(b"\n") + 1 < lines:
                     break
     except trio.TooSlowError:
         return OutputRead(request, error=f"it could not be read within {READ_SECONDS:g} s", may_retry=True)
     except OutputMissing as missing:
-        error = str(missing)[:ERROR_CHARACTERS].encode(errors="replace").decode() or "it does not exist"
+        error = str(missing)[:MAX_ERROR_CHARACTERS].encode(errors="replace").decode() or "it does not exist"
         return OutputRead(request, error=error, may_retry=isinstance(missing, OutputUnavailable))
     if len(tail) <= limit:
         return OutputRead(request, tail)
     return OutputRead(request, _from_next_character(tail[-limit:]), truncated=True)
 
 
-async def _last_bytes(pieces: AsyncIterator[bytes], count: int) -> bytes:
+async def _last_bytes(chunks: AsyncIterator[bytes], count: int) -> bytes:
     tail = b""
-    async for piece in pieces:
-        tail = (tail + piece[-count:])[-count:]
+    async for chunk in chunks:
+        tail = (tail + chunk[-count:])[-count:]
     return tail
 
 

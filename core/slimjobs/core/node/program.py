@@ -138,7 +138,7 @@ class Node:
         start_disk: StartDisk,
         orchestrator: Orchestrator,
         clock: Clock,
-        surroundings: Discovery | None = None,
+        discovery: Discovery | None = None,
         memory: MemoryBudget | None = None,
     ) -> None:
         self._memory = memory if memory is not None and memory.limit is not None else None
@@ -148,10 +148,10 @@ class Node:
         self._clock = clock
         self._inbox: list[Input] = [Started()]
         self._parked: trio.lowlevel.Task | None = None
-        self._turned = trio.lowlevel.ParkingLot()
-        self._world = OrchestratorTasks(orchestrator, surroundings, self._post, self._turned)
+        self._turn_waiters = trio.lowlevel.ParkingLot()
+        self._tasks = OrchestratorTasks(orchestrator, discovery, self._post, self._turn_waiters)
         self._wake_at = math.inf
-        self._sleeping = trio.CancelScope()
+        self._timer_scope = trio.CancelScope()
         self._last_token = 0
         self._callers: dict[Token, trio.lowlevel.Task] = {}
         self._failure: BaseException | None = None
@@ -165,11 +165,11 @@ class Node:
     async def command(self, command: Command, actor: Actor | None = None) -> Reply:
         """See `Service`."""
         cause = "internal" if getattr(command, "internal", True) else "external"
-        return await self._ask(lambda token: CommandRequest(token, command, cause, actor))
+        return await self._request(lambda token: CommandRequest(token, command, cause, actor))
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
         """See `Service`."""
-        return await self._ask(lambda token: QueryRequest(token, query, stale))
+        return await self._request(lambda token: QueryRequest(token, query, stale))
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
@@ -177,10 +177,10 @@ class Node:
         """See `Service`."""
         return self._orchestrator.output(name, uid, attempt, tail_lines, follow)
 
-    async def events(self, place: Cursor, wanted: EventQuery) -> EventPage | EventsGone:
+    async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
         """See `Service`."""
         assert self._feed is not None, "the node does not run yet"
-        return await self._feed.events(place, wanted)
+        return await self._feed.events(cursor, query)
 
     def queue_position(self, run: RunId) -> int:
         """See `Service`."""
@@ -218,19 +218,19 @@ class Node:
         """Report what is wrong with this node's history store (empty: nothing any more). Queries show it."""
         self._post(HistoryProblem(problem))
 
-    async def _ask(self, said: Callable[[Token], CommandRequest | QueryRequest]) -> Reply:
+    async def _request(self, make_request: Callable[[Token], CommandRequest | QueryRequest]) -> Reply:
         self._last_token += 1
         token = Token(self._last_token)
         self._callers[token] = trio.lowlevel.current_task()
-        self._post(said(token))
+        self._post(make_request(token))
 
         def abandon(_: Callable[[], None]) -> trio.lowlevel.Abort:
             del self._callers[token]
             self._post(Abandoned(token))
             return trio.lowlevel.Abort.SUCCEEDED
 
-        answer: Response = await trio.lowlevel.wait_task_rescheduled(abandon)
-        return Reply(answer.index, answer.value)
+        response: Response = await trio.lowlevel.wait_task_rescheduled(abandon)
+        return Reply(response.index, response.value)
 
     # Peers ----------------------------------------------------------------------------------------------------------
 
@@ -244,25 +244,25 @@ class Node:
         """Whether plaintext peers must connect from their own addresses, unless a setting decides that."""
         return self._machine.checks_peer_addresses
 
-    def check_peer(self, greeting: Hello) -> str:
+    def check_peer(self, hello: Hello) -> str:
         """Why this node refuses to talk to that peer. Empty if it does not."""
-        return self._machine.check_peer(greeting, self._clock.now().wall_ms)
+        return self._machine.check_peer(hello, self._clock.now().wall_ms)
 
     def expect(self, peers: dict[str, str]) -> None:
         """Set which nodes there should be from now on, including this one: their addresses by name."""
         self._post(PeersExpected(peers))
 
-    def deliver(self, heard: Sequence[PeerMessage | PeerConnected | PeerDisconnected]) -> None:
+    def deliver(self, messages: Sequence[PeerMessage | PeerConnected | PeerDisconnected]) -> None:
         """Take input from peers. The machine handles it in its next turn."""
-        self._inbox += heard
-        self._ring()
+        self._inbox += messages
+        self._wake()
 
     async def hand_over(self, seconds: float) -> None:
         """If this node leads and has a peer that can, let that one lead. Gives up after `seconds`."""
         self._post(HandOver())
         with trio.move_on_after(seconds):
             while self._machine.can_hand_over:
-                await self._turned.park()
+                await self._turn_waiters.park()
 
     # Turning the machine --------------------------------------------------------------------------------------------
 
@@ -275,39 +275,39 @@ class Node:
 
         def from_disk_thread(result: Sequence[DiskResponse] | StorageError) -> None:
             with suppress(trio.RunFinishedError):
-                token.run_sync_soon(self._disk_said, result)
+                token.run_sync_soon(self._on_disk_result, result)
 
         disk = self._start_disk(from_disk_thread, from_disk_thread)
         self._feed = EventFeed(self._machine, disk.read_page, self.next_turn)
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._wake_in_time)
+            nursery.start_soon(self._run_timer)
             if self._memory is not None:
                 nursery.start_soon(self._memory.watch, lambda: self._post(Tick()))
             task_status.started()
             while True:
-                await self._next_turn()
+                await self._wait_for_input()
                 if self._failure is not None:
                     raise self._failure
                 if self._memory is not None:
                     self._inbox.append(MemoryMeasured(self._memory.free(), self._memory.refuses_requests))
                 inputs, self._inbox = self._inbox, []
                 for each in self._machine.handle(inputs, self._clock.now()):
-                    self._carry_out(each, disk, nursery)
-                if self._turned:
-                    self._turned.unpark_all()
+                    self._dispatch(each, disk, nursery)
+                if self._turn_waiters:
+                    self._turn_waiters.unpark_all()
 
     async def until_ready(self) -> None:
         """Wait until this node can serve."""
         while self.not_ready:
-            await self._turned.park()
+            await self._turn_waiters.park()
 
     async def next_turn(self) -> None:
         """Wait until the machine has run once more."""
-        await self._turned.park()
+        await self._turn_waiters.park()
 
     # A node spends most of its time on turns, so no event and no cancel scope is created for each. This task parks
-    # itself, and another one (`_wake_in_time`) waits for the next deadline, in a scope whose deadline is moved.
-    async def _next_turn(self) -> None:
+    # itself, and another one (`_run_timer`) waits for the next deadline, in a scope whose deadline is moved.
+    async def _wait_for_input(self) -> None:
         if self._inbox or self._failure is not None:
             await trio.lowlevel.checkpoint()
             return
@@ -320,58 +320,58 @@ class Node:
 
     def _fail(self, failure: BaseException) -> None:
         self._failure = failure
-        self._ring()
+        self._wake()
 
-    def _ring(self) -> None:
+    def _wake(self) -> None:
         """Wake the task that turns the machine."""
         if self._parked is not None:
             trio.lowlevel.reschedule(self._parked)
             self._parked = None
 
-    def _post(self, said: Input) -> None:
-        self._inbox.append(said)
-        self._ring()
+    def _post(self, item: Input) -> None:
+        self._inbox.append(item)
+        self._wake()
 
-    async def _wake_in_time(self) -> None:
+    async def _run_timer(self) -> None:
         while True:
-            with trio.CancelScope(deadline=self._wake_at) as self._sleeping:
+            with trio.CancelScope(deadline=self._wake_at) as self._timer_scope:
                 await trio.sleep_forever()
             if trio.current_time() >= self._wake_at:
                 self._post(Tick())
-                await self._turned.park()
+                await self._turn_waiters.park()
 
-    def _wake_at_ns(self, monotonic_ns: int | None) -> None:
+    def _set_timer(self, monotonic_ns: int | None) -> None:
         self._wake_at = math.inf if monotonic_ns is None else monotonic_ns / 1e9
-        if self._wake_at != self._sleeping.deadline:
-            self._sleeping.deadline = self._wake_at
+        if self._wake_at != self._timer_scope.deadline:
+            self._timer_scope.deadline = self._wake_at
 
     # Ordered by frequency: a case that does not match costs more than most of what is done here.
-    def _carry_out(self, output: Output, disk: NodeDisk, nursery: trio.Nursery) -> None:
+    def _dispatch(self, output: Output, disk: NodeDisk, nursery: trio.Nursery) -> None:
         match output:
             case Response():
                 task = self._callers.pop(output.token, None)
                 if task is not None:
                     trio.lowlevel.reschedule(task, outcome.Value(output))
             case WakeAt():
-                self._wake_at_ns(output.monotonic_ns)
+                self._set_timer(output.monotonic_ns)
             case Send():
                 self.post(output.messages)
             case Persist():
                 disk.submit(output)
             case StartEffect():
-                nursery.start_soon(self._world.carry_out, output)
+                nursery.start_soon(self._tasks.carry_out, output)
             case ReadOutput():
-                nursery.start_soon(self._world.read_output, output)
+                nursery.start_soon(self._tasks.read_output, output)
             case StartScaling():
-                nursery.start_soon(self._world.scale, output)
+                nursery.start_soon(self._tasks.scale, output)
             case Observe(watch):
-                self._world.watch(watch, nursery)
+                self._tasks.watch(watch, nursery)
             case SaveSnapshot():
                 self._save_snapshot(output, disk)
             case BackfillRequest() | BackfillResponse():
                 self.on_backfill(output)
-            case LogMessage(text, facts, warning):
-                (_log.warning if warning else _log.info)(text, **facts)
+            case LogMessage(text, fields, warning):
+                (_log.warning if warning else _log.info)(text, **fields)
             case Stop(reason, detail):
                 error, remedy = _STOPS[reason]
                 self._fail(error(f"{reason.value}: {detail}. No data is lost; {remedy}"))
@@ -380,12 +380,12 @@ class Node:
 
     # The disk -------------------------------------------------------------------------------------------------------
 
-    def _disk_said(self, said: Sequence[DiskResponse] | StorageError) -> None:
-        if isinstance(said, StorageError):
-            self._fail(said)
+    def _on_disk_result(self, result: Sequence[DiskResponse] | StorageError) -> None:
+        if isinstance(result, StorageError):
+            self._fail(result)
         else:
-            self._inbox += said
-            self._ring()
+            self._inbox += result
+            self._wake()
 
     def _save_snapshot(self, saved: SaveSnapshot, disk: NodeDisk) -> None:
         file = disk.snapshot_writer(saved.header)

@@ -65,7 +65,7 @@ def recover_directory(files: Files, options: StorageOptions, name: str) -> Recov
 
 
 def _recover(storage: Storage, name: str) -> Recovered:
-    state, last_term = _folded(storage)
+    state, last_term = _fold_log(storage)
     if not state.cluster:
         raise NothingToRecover(_NO_CLUSTER)
     before, cluster, node = state.cluster, secrets.token_hex(8), node_id(storage.incarnation)
@@ -97,7 +97,7 @@ def _user() -> str:
         return str(os.getuid())
 
 
-def _folded(storage: Storage) -> tuple[State, Term]:
+def _fold_log(storage: Storage) -> tuple[State, Term]:
     state = restore(storage.snapshot_frames())
     term = storage.snapshot.term if storage.snapshot is not None else Term(0)
     for entry in storage.entries(storage.first_index):

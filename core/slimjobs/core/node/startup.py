@@ -120,12 +120,12 @@ async def open_machine(
 def _open(
     files: Files, options: StorageOptions, settings: MachineSettings, one_of_several: bool, backup: BackupMark
 ) -> OpenedNode:
-    opening = Storage.open_or_set_aside if one_of_several else Storage.open
+    open_storage = Storage.open_or_set_aside if one_of_several else Storage.open
     try:
-        storage = opening(files, secrets.token_hex(16), options)
+        storage = open_storage(files, secrets.token_hex(16), options)
     except OSError as error:
         raise DiskFailed(f"the directory {files.location} cannot be opened: {error}") from error
-    _tell(storage.report, storage.last_index)
+    _log_recovery(storage.report, storage.last_index)
     state = restore(storage.snapshot_frames())
     start = start_of(storage, secrets.randbits(64))
     cluster = cluster_in_log(storage) or state.cluster
@@ -136,7 +136,7 @@ def _open(
     return OpenedNode(storage, machine)
 
 
-def _tell(report: RecoveryReport, last_index: Index) -> None:
+def _log_recovery(report: RecoveryReport, last_index: Index) -> None:
     for damaged in report.damaged_snapshots:
         _log.warning("ignored a damaged snapshot; the state was rebuilt from an older one and the log", damage=damaged)
     if report.torn is not None:

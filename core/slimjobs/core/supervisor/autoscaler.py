@@ -60,13 +60,13 @@ class Autoscaler:
 
     def __init__(self) -> None:
         self._progress: dict[str, _Progress] = {}
-        self._under_way: dict[int, tuple[str, str]] = {}
+        self._in_flight: dict[int, tuple[str, str]] = {}
         self._next_number = 1
 
     def on_elected(self) -> None:
         """Start idle times again. Requests from an earlier leadership may still end here, without effect."""
         self._progress.clear()
-        self._under_way.clear()
+        self._in_flight.clear()
 
     def error(self, name: str) -> str:
         """Why a service that a run needs could not be woken; empty if it could."""
@@ -84,12 +84,12 @@ class Autoscaler:
         return progress is not None and bool(version) and progress.scaled_down == version
 
     def due(
-        self, picture: ServiceCache, needed: Collection[str], named: Collection[str], now_ns: int
+        self, cache: ServiceCache, needed: Collection[str], named: Collection[str], now_ns: int
     ) -> Iterator[tuple[int, Scale]]:
         """The requests to make now, each with its number. `needed` by a run; `named` by a definition."""
-        for name in [name for name in self._progress if not _may_be_scaled(picture.services.get(name))]:
+        for name in [name for name in self._progress if not _may_be_scaled(cache.services.get(name))]:
             del self._progress[name]
-        for name, service in picture.services.items():
+        for name, service in cache.services.items():
             if service.scaling is None or not (name in self._progress or name in needed or name in named):
                 continue
             progress = self._progress.setdefault(name, _Progress(now_ns, service.replicas))
@@ -98,49 +98,49 @@ class Autoscaler:
             if progress.is_needed and name not in needed:
                 progress.scaled_up = progress.retry_ns = 0
             progress.replicas, progress.is_needed = service.replicas, name in needed
-            wanted = _wanted(service, service.scaling, name in needed, now_ns - progress.needed_ns)
-            if wanted is None:
+            replicas = _desired_replicas(service, service.scaling, name in needed, now_ns - progress.needed_ns)
+            if replicas is None:
                 progress.error, progress.failures = "", 0
-            elif self._may_ask(progress, service, now_ns):
-                yield self._begin(progress, Scale(name, service.version, wanted))
+            elif self._may_request(progress, service, now_ns):
+                yield self._begin(progress, Scale(name, service.version, replicas))
 
-    def _may_ask(self, progress: _Progress, service: ObservedService, now_ns: int) -> bool:
+    def _may_request(self, progress: _Progress, service: ObservedService, now_ns: int) -> bool:
         return (
             progress.in_flight is None and progress.retry_ns <= now_ns and progress.handled_version != service.version
         )
 
     def _begin(self, progress: _Progress, scale: Scale) -> tuple[int, Scale]:
         number, self._next_number = self._next_number, self._next_number + 1
-        self._under_way[number] = scale.name, scale.version
+        self._in_flight[number] = scale.name, scale.version
         progress.in_flight = number
         progress.scaled_down = "" if scale.replicas else scale.version
         return number, scale
 
     def ended(self, number: int, outcome: Outcome, now_ns: int) -> None:
         """Take in the outcome of a request."""
-        name, version = self._under_way.pop(number, ("", ""))
+        name, version = self._in_flight.pop(number, ("", ""))
         progress = self._progress.get(name)
         if progress is None or progress.in_flight != number:
             return
         progress.in_flight = None
         match outcome:
             case Unavailable(detail) | Rejected(detail):
-                progress.retry_ns, progress.error = now_ns + _pause_ns(progress.failures), detail
+                progress.retry_ns, progress.error = now_ns + _backoff_ns(progress.failures), detail
                 progress.failures += 1
                 progress.scaled_down = ""
             case Accepted() | Missing():
                 progress.handled_version, progress.failures, progress.error = version, 0, ""
                 if outcome == Accepted() and progress.scaled_down != version:
-                    progress.retry_ns = now_ns + _pause_ns(progress.scaled_up)
+                    progress.retry_ns = now_ns + _backoff_ns(progress.scaled_up)
                     progress.scaled_up += 1
 
-    def next_wake_ns(self, picture: ServiceCache, needed: Collection[str]) -> int | None:
+    def next_wake_ns(self, cache: ServiceCache, needed: Collection[str]) -> int | None:
         """When something is due that no observation will announce, on the monotonic clock."""
-        return min(self._wakes(picture, needed), default=None)
+        return min(self._deadlines(cache, needed), default=None)
 
-    def _wakes(self, picture: ServiceCache, needed: Collection[str]) -> Iterator[int]:
+    def _deadlines(self, cache: ServiceCache, needed: Collection[str]) -> Iterator[int]:
         for name, progress in self._progress.items():
-            service = picture.services.get(name)
+            service = cache.services.get(name)
             if service is None or service.scaling is None or progress.in_flight is not None:
                 continue
             if progress.handled_version == service.version:
@@ -155,14 +155,14 @@ def _may_be_scaled(service: ObservedService | None) -> bool:
     return service is not None and service.scaling is not None
 
 
-def _pause_ns(times: int) -> int:
+def _backoff_ns(times: int) -> int:
     """How long to wait after something has failed, or did not last, this many times."""
     return min(INITIAL_RETRY_SECONDS << min(times, 10), MAX_RETRY_SECONDS) * SECOND_NS
 
 
-def _wanted(service: ObservedService, scaling: Scaling, needed: bool, idle_ns: int) -> int | None:
+def _desired_replicas(service: ObservedService, scaling: Scaling, needed: bool, idle_ns: int) -> int | None:
     """The number of replicas to ask for; None if nothing needs to change."""
     if needed:
         return max(scaling.replicas_at_start, scaling.replicas_min, 1) if service.replicas == 0 else None
-    is_over = idle_ns >= scaling.sleep_after_seconds * SECOND_NS
-    return scaling.replicas_min if is_over and service.replicas > scaling.replicas_min else None
+    is_idle = idle_ns >= scaling.sleep_after_seconds * SECOND_NS
+    return scaling.replicas_min if is_idle and service.replicas > scaling.replicas_min else None

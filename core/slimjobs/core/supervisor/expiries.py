@@ -36,8 +36,8 @@ class ExpiryQueue:
         """Let the expiry of a run wait, unless it does already."""
         if run not in self._waiting:
             self._waiting.add(run)
-            longest = min(ttl_seconds // 2, MAX_WAIT_SECONDS) * _SECOND_NS
-            heapq.heappush(self._by_deadline, (now_ns + longest, run))
+            max_wait_ns = min(ttl_seconds // 2, MAX_WAIT_SECONDS) * _SECOND_NS
+            heapq.heappush(self._by_deadline, (now_ns + max_wait_ns, run))
 
     def postpone(self, now_ns: int) -> None:
         """Another effect was started."""

@@ -38,7 +38,7 @@ ABANDONED_AFTER_SECONDS: Final = 3600
 ABANDONED_TTL_SECONDS: Final = 24 * 3600
 """Counts from the Job's end, by the orchestrator's clock. A predecessor that returns before can read the outcome."""
 
-CLUSTERS_NAMED: Final = 5
+MAX_LISTED_CLUSTERS: Final = 5
 """A pod without a volume founds a cluster at every start. Further clusters are summed up."""
 
 SCAN_INTERVAL_NS: Final = 60_000_000_000
@@ -119,9 +119,9 @@ class ForeignJobs:
             if kind == predecessor
         ]
         rows.sort(key=lambda row: (-row.running, row.cluster))
-        if rest := rows[CLUSTERS_NAMED:]:
+        if rest := rows[MAX_LISTED_CLUSTERS:]:
             total = ForeignCluster("", predecessor, sum(row.jobs for row in rest), sum(row.running for row in rest))
-            rows[CLUSTERS_NAMED:] = [total]
+            rows[MAX_LISTED_CLUSTERS:] = [total]
         return rows
 
     def next_expiry(self, now_ns: int, now_ms: int) -> Expire | None:

@@ -35,7 +35,7 @@ class JobCache:
         self.watch_error = ""
         self.unlisted: frozenset[RunId] = frozenset()
         self._seen: dict[RunId, ObjectState] = {}
-        self._list_is_under_way = True
+        self._is_listing = True
         self._since_list_began: set[RunId] = set()
         self._ahead_of_watch: set[RunId] = set()
         self._replaced: dict[RunId, str] = {}
@@ -49,7 +49,7 @@ class JobCache:
         match observation:
             case Unobserved(detail):
                 self.watch_error = detail
-                self._list_is_under_way = True
+                self._is_listing = True
                 self._since_list_began.clear()
                 return []
             case Listed(jobs):
@@ -69,7 +69,7 @@ class JobCache:
         if before.job is not None and before.job.uid != job.uid and before.job.ending and not before.gone:
             self._replaced[job.run] = before.job.uid
         self._seen[job.run] = ObjectState(job, gone=False)
-        if self._list_is_under_way:
+        if self._is_listing:
             self._since_list_began.add(job.run)
         self._ahead_of_watch.discard(job.run)
 
@@ -132,7 +132,7 @@ class JobCache:
                 self._add(listed, job)
         self._ahead_of_watch -= listed.keys()
         self.unlisted = frozenset(self._since_list_began - listed.keys())
-        self._list_is_under_way = False
+        self._is_listing = False
         self._since_list_began.clear()
         for run in (self._seen.keys() | bound) - listed.keys():
             if run in self.unlisted:
@@ -140,10 +140,10 @@ class JobCache:
                     listed[run] = self.get(run)
             elif run in bound:
                 listed[run] = ObjectState(self.get(run).job, gone=True)
-        worth_a_look = self._seen.keys() | listed.keys()
+        dirty = self._seen.keys() | listed.keys()
         self._seen = listed
         self.listed, self.watch_error = True, ""
-        return sorted(worth_a_look)
+        return sorted(dirty)
 
     def _add(self, listed: dict[RunId, ObjectState], job: ObservedJob) -> None:
         """Of two objects of a run, the one that is ending is the older."""

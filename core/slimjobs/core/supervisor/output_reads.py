@@ -17,8 +17,8 @@ import msgspec
 
 from slimjobs.eventlog.events.runs import OutputKept, RunId
 
-READS_AT_ONCE: Final = 4
-READ_TRIES: Final = 3
+MAX_CONCURRENT_READS: Final = 4
+MAX_READ_ATTEMPTS: Final = 3
 RETRY_SECONDS: Final = 2
 
 QUEUE_SECONDS: Final = 120
@@ -88,7 +88,7 @@ class OutputReads:
         """The reads to start now."""
         while self._paused and self._paused[0][0] <= now_ns:
             self._waiting.append(self._paused.popleft()[1])
-        while self._waiting and self._reading + len(self._results) < READS_AT_ONCE:
+        while self._waiting and self._reading + len(self._results) < MAX_CONCURRENT_READS:
             read = self._waiting.popleft()
             read.tries += 1
             self._reading += 1
@@ -100,7 +100,7 @@ class OutputReads:
         read = self._pending.get(result.request.run)
         if read is None or read.request is not result.request:
             return
-        if result.may_retry and read.tries < READ_TRIES:
+        if result.may_retry and read.tries < MAX_READ_ATTEMPTS:
             self._paused.append((now_ns + RETRY_SECONDS * _SECOND_NS, read))
         else:
             self._results.append(result)

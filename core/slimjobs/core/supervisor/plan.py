@@ -55,12 +55,12 @@ def is_other_object(desired: DesiredRun | None, seen: ObjectState) -> bool:
 
 def plan(desired: DesiredRun | None, seen: ObjectState, accepted: Step | None) -> Step:
     """The next step for a run. `accepted` is the last step for this object that the orchestrator accepted."""
-    there = seen.job is not None and not seen.gone
+    exists = seen.job is not None and not seen.gone
     if desired is None:
         ending = seen.job is not None and seen.job.ending
-        return Step.CHECK_ORPHAN if there and not ending and accepted is not Step.DELETE else Step.NOTHING
+        return Step.CHECK_ORPHAN if exists and not ending and accepted is not Step.DELETE else Step.NOTHING
     if desired.phase is DesiredPhase.EXISTS:
-        return Step.NOTHING if there else Step.CREATE
+        return Step.NOTHING if exists else Step.CREATE
     if seen.gone:
         return Step.NOTHING
     if seen.job is not None and is_other_object(desired, seen):

@@ -25,9 +25,9 @@ class ServiceCache:
         self.watch_error = ""
         self.services: dict[str, ObservedService] = {}
 
-    def observe(self, sight: DiscoveryEvent) -> None:
+    def observe(self, event: DiscoveryEvent) -> None:
         """Take in an observation of services."""
-        match sight:
+        match event:
             case ServicesListed(services):
                 self.services = {service.name: service for service in services}
                 self.listed, self.watch_error = True, ""

@@ -110,9 +110,9 @@ class Supervisor:
         self._expiring: dict[RunId, str] = {}
         self._expiries = ExpiryQueue()
         self._effects: dict[int, tuple[RunId, Effect]] = {}
-        self._next_effect = self._first_of_reign = 1
-        self._to_look_at: dict[RunId, None] = dict.fromkeys(desired.runs)
-        self._crowded_out: dict[RunId, None] = {}
+        self._next_effect = self._first_of_term = 1
+        self._dirty: dict[RunId, None] = dict.fromkeys(desired.runs)
+        self._awaiting_capacity: dict[RunId, None] = {}
         self._retries: list[tuple[int, RunId]] = []
         self._failing: dict[RunId, str] = {}
 
@@ -121,19 +121,19 @@ class Supervisor:
     def commit(self, record: Record) -> None:
         """Take in a committed record."""
         for run in self.desired.commit(record):
-            self._to_look_at[run] = None
+            self._dirty[run] = None
             if (progress := self._progress.get(run)) is not None:
                 progress.failures, progress.retry_at_ns = 0, 0
                 self._failing.pop(run, None)
         if type(kept := record.events[0]) is OutputKept:  # always alone in its record
             self.output_reads.finish(kept.run, kept.attempt)
-            self._to_look_at[kept.run] = None
+            self._dirty[kept.run] = None
 
     def observe(self, cluster: str, observation: Observation) -> None:
         """Take in an observation."""
         self.foreign.observe(cluster, observation)
         for run in self.cache.observe(cluster, observation, self._bound):
-            self._to_look_at[run] = None
+            self._dirty[run] = None
         if isinstance(observation, Listed):
             # An object may have been created and deleted before the list was made, and no event will say so. So its
             # effect is requested once more, and the answer tells.
@@ -156,11 +156,11 @@ class Supervisor:
         run, effect = known
         progress = self._progress[run]
         progress.in_flight = None
-        self._to_look_at[run] = None
-        if effect_id < self._first_of_reign:
+        self._dirty[run] = None
+        if effect_id < self._first_of_term:
             return  # from an earlier leadership: what is still wanted is requested again
         if (failure := self._failure(effect, outcome)) is not None:
-            self._try_again(run, failure, now_ns, now_ms)
+            self._schedule_retry(run, failure, now_ns, now_ms)
             return
         match outcome:
             case Rejected(detail):
@@ -168,7 +168,7 @@ class Supervisor:
             case Created(job) | AlreadyExists(job):
                 self.cache.on_response(job)
             case Missing():
-                if self._is_about(run, effect):
+                if self._targets_cached_object(run, effect):
                     self.cache.on_missing(run)
             case Accepted() if isinstance(effect, Expire):
                 self._expiring[run] = effect.uid
@@ -193,11 +193,11 @@ class Supervisor:
         return None
 
     # Another object may have the name. That the one that the effect was about is missing says nothing about it.
-    def _is_about(self, run: RunId, effect: Effect) -> bool:
+    def _targets_cached_object(self, run: RunId, effect: Effect) -> bool:
         job = self.cache.get(run).job
         return job is None or isinstance(effect, Create) or job.uid == effect.uid
 
-    def _try_again(self, run: RunId, failure: Unavailable, now_ns: int, now_ms: int) -> None:
+    def _schedule_retry(self, run: RunId, failure: Unavailable, now_ns: int, now_ms: int) -> None:
         progress = self._progress[run]
         self._pause(run, _retry_seconds(run, progress.failures, failure.retry_after_seconds), now_ns)
         progress.failures += 1
@@ -216,12 +216,12 @@ class Supervisor:
     def on_elected(self) -> None:
         """Start to lead: every wanted object needs a look, as soon as there is a list."""
         self.cache = JobCache()
-        self._first_of_reign = self._next_effect
+        self._first_of_term = self._next_effect
         for progress in self._progress.values():
             progress.accepted, progress.rejected = None, ""
         self._expiring.clear()
         self._failing.clear()
-        self._to_look_at.update(dict.fromkeys(self.desired.runs))
+        self._dirty.update(dict.fromkeys(self.desired.runs))
 
     def on_step_down(self) -> None:
         """Stop leading: what was seen is out of date from now on. Effects under way still end here."""
@@ -234,15 +234,13 @@ class Supervisor:
     def reset(self, desired: Desired) -> None:
         """The state was rebuilt, and with it what is wanted. Changes went unseen, so look at all runs in progress."""
         self.desired = desired
-        self._to_look_at.update(
-            dict.fromkeys([*self._progress, *self._expiring, *self._expiries, *self.output_reads.done])
-        )
+        self._dirty.update(dict.fromkeys([*self._progress, *self._expiring, *self._expiries, *self.output_reads.done]))
 
     def follow(self) -> None:
         """Forget what is over, on a follower. A new leader looks at everything anyway."""
-        for run in self._to_look_at:
-            self._forget_if_over(run)
-        self._to_look_at.clear()
+        for run in self._dirty:
+            self._forget_if_done(run)
+        self._dirty.clear()
 
     def due(self, now_ns: int) -> Iterator[RunId]:
         """The runs that need a look now, each once; then, while there is room, those that had to wait for it.
@@ -253,13 +251,13 @@ class Supervisor:
         if not self.cache.listed:
             return
         while self._retries and self._retries[0][0] <= now_ns:
-            self._to_look_at[heapq.heappop(self._retries)[1]] = None
-        runs = list(self._to_look_at)
-        self._to_look_at.clear()
+            self._dirty[heapq.heappop(self._retries)[1]] = None
+        runs = list(self._dirty)
+        self._dirty.clear()
         yield from runs
-        while self._crowded_out and self.has_capacity:
-            run = next(iter(self._crowded_out))
-            del self._crowded_out[run]
+        while self._awaiting_capacity and self.has_capacity:
+            run = next(iter(self._awaiting_capacity))
+            del self._awaiting_capacity[run]
             yield run
 
     @property
@@ -269,13 +267,13 @@ class Supervisor:
 
     def requeue(self, run: RunId) -> None:
         """Return this run again at the next call of `due`."""
-        self._to_look_at[run] = None
+        self._dirty[run] = None
 
     def hold_back(self, runs: Mapping[RunId, Why]) -> None:
         """Create no objects for exactly these runs. Those that were held back before get another look."""
         for run in self.held_back:
             if run not in runs:
-                self._to_look_at[run] = None
+                self._dirty[run] = None
         self.held_back = runs
 
     def start_foreign_expiry(self, now_ns: int, now_ms: int) -> tuple[int, Effect] | None:
@@ -299,7 +297,7 @@ class Supervisor:
         due = [self._retries[0][0]] if self._retries else []
         if self.output_reads.next_due_ns is not None:
             due.append(self.output_reads.next_due_ns)
-        if self._expiries.due_ns is not None and self._has_room_for_expiry:
+        if self._expiries.due_ns is not None and self._has_expiry_capacity:
             due.append(self._expiries.due_ns)
         if self.foreign.next_scan_ns is not None and self._may_expire_foreign:
             due.append(self.foreign.next_scan_ns)
@@ -341,11 +339,11 @@ class Supervisor:
         progress = self._progress.get(run, _NO_PROGRESS)
         if progress.in_flight is not None:
             return Step.NOTHING
-        if self._forget_if_over(run) or progress.retry_at_ns > now_ns:
+        if self._forget_if_done(run) or progress.retry_at_ns > now_ns:
             return Step.NOTHING
         if progress.rejected and desired is not None and desired.phase is DesiredPhase.EXISTS:
             return Step.NOTHING
-        step = plan(desired, seen, self._accepted(run, _uid_in_question(desired, seen)))
+        step = plan(desired, seen, self._accepted(run, _target_uid(desired, seen)))
         if step is Step.CREATE and run in self.held_back:
             step = Step.NOTHING
         if step in (Step.EXPIRE, Step.CHECK_ORPHAN) and self.output_reads.is_pending(run):
@@ -361,7 +359,7 @@ class Supervisor:
             return Step.EXPIRE if self._expiring.get(run) == uid else None
         return progress.accepted if progress.accepted_uid == uid else None
 
-    def _forget_if_over(self, run: RunId) -> bool:
+    def _forget_if_done(self, run: RunId) -> bool:
         seen, progress = self.cache.get(run), self._progress.get(run, _NO_PROGRESS)
         if run in self.desired.runs or progress.in_flight is not None or not (seen.gone or seen.job is None):
             return False
@@ -396,19 +394,19 @@ class Supervisor:
 
     def next_to_expire(self, now_ns: int) -> RunId | None:
         """The next run whose expiry is due, while there is room. Start it before you take the next."""
-        return self._expiries.take(now_ns) if self._has_room_for_expiry else None
+        return self._expiries.take(now_ns) if self._has_expiry_capacity else None
 
     @property
-    def _has_room_for_expiry(self) -> bool:
-        under_way = sum(type(effect) is Expire for _, effect in self._effects.values())
-        return self.has_capacity and under_way < MAX_CONCURRENT_EXPIRIES
+    def _has_expiry_capacity(self) -> bool:
+        in_flight = sum(type(effect) is Expire for _, effect in self._effects.values())
+        return self.has_capacity and in_flight < MAX_CONCURRENT_EXPIRIES
 
     def start(self, run: RunId, step: Step, lookup: RunLookup, now_ns: int) -> tuple[int, Effect] | None:
         """Start a step. Returns its effect with a number, or None if it has to wait or the run has moved on."""
         if step is not Step.EXPIRE:
             self._expiries.postpone(now_ns)
         if not self.has_capacity:
-            self._crowded_out[run] = None
+            self._awaiting_capacity[run] = None
             return None
         effect = _effect(run, step, self.desired.runs.get(run), self.cache.get(run), lookup)
         if effect is None:
@@ -420,14 +418,14 @@ class Supervisor:
 
 
 # Effects that were refused together must not come back together. The jitter follows from the run's id, which is random.
-def _retry_seconds(run: RunId, failures: int, asked_seconds: float) -> float:
+def _retry_seconds(run: RunId, failures: int, retry_after_seconds: float) -> float:
     """The pause after this many earlier failures: doubled or as asked for, up to half longer, 30 s at most."""
-    least = max(INITIAL_RETRY_SECONDS << min(failures, 10), asked_seconds)
+    base_seconds = max(INITIAL_RETRY_SECONDS << min(failures, 10), retry_after_seconds)
     jitter = SplitMix64(int.from_bytes(run) + failures).below(500) / 1000
-    return min(least * (1 + jitter), MAX_RETRY_SECONDS)
+    return min(base_seconds * (1 + jitter), MAX_RETRY_SECONDS)
 
 
-def _uid_in_question(desired: DesiredRun | None, seen: ObjectState) -> str:
+def _target_uid(desired: DesiredRun | None, seen: ObjectState) -> str:
     """The object that a step would be about: the bound one, or the one that has its name."""
     if desired is not None and not is_other_object(desired, seen):
         return desired.uid
@@ -442,7 +440,7 @@ def _effect(run: RunId, step: Step, desired: DesiredRun | None, seen: ObjectStat
     if step is Step.CREATE:
         job = lookup.job(run)
         return None if job is None else Create(job)
-    uid = _uid_in_question(desired, seen)
+    uid = _target_uid(desired, seen)
     name = seen.job.name if seen.job is not None else lookup.object_name(run)
     if name is None or not uid:
         return None

@@ -25,14 +25,14 @@ from slimjobs.eventlog.storage.identity import IDENTITY
 @click.argument("named", metavar="NAME/ID")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @history_options
-def explain(named: str, as_json: bool, url: str, directory: Path | None) -> None:
+def explain(name_id: str, as_json: bool, url: str, directory: Path | None) -> None:
     """Show what happened to a run, who triggered it, and what it waited for.
 
     Also works for expired and deleted runs. Without --url and --directory, reads the data directory
     (SlimData__Directory or ./data) if it has a log. Asks the service if it has none, or if the run is not in it and
     SLIMJOBS_URL is set.
     """
-    job, run_id = split_name_and_id(named, list_command="history")
+    job, run_id = split_name_and_id(name_id, list_command="history")
     if parse_run_id(run_id) is None:
         raise CommandError(ExitCode.USAGE, f"'{run_id}' is not a run id; 'slimjobs history {job}' shows them")
     # Release 0.1.0 read the default directory and ignored SLIMJOBS_URL, so the directory comes first.
@@ -47,7 +47,7 @@ def explain(named: str, as_json: bool, url: str, directory: Path | None) -> None
         with open_source(url, directory) as source:
             run = find_run(source, job, run_id)
     if run["Partial"]:
-        print_stderr(f"slimjobs: incomplete: {named} began before the history or had too many events to keep")
+        print_stderr(f"slimjobs: incomplete: {name_id} began before the history or had too many events to keep")
     if as_json:
         print_line(json.dumps({"Job": run["Job"], "Events": run["LogEvents"], "HeldBack": run["Waits"]}))
         return

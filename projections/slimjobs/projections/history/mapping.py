@@ -175,11 +175,11 @@ class RowMapper:
             elif type(event) is RunsExpired:
                 if (row := runs.get(event.runs[0])) is not None:
                     row.listed = False
-                    _remember(row, index, position, record, _EXPIRED)
+                    _append_event(row, index, position, record, _EXPIRED)
             elif (row := runs.get(getattr(event, "run", NO_RUN))) is not None:
                 if type(event) in _OF_A_RUN:
                     self._advance(row, event, record.at)
-                    _remember(row, index, position, record, msgspec.structs.replace(event, run=NO_RUN))
+                    _append_event(row, index, position, record, msgspec.structs.replace(event, run=NO_RUN))
                 elif type(event) is ScheduleFired:
                     row.schedule, row.instant = event.schedule, event.instant
                 elif type(event) is OutputKept:
@@ -350,7 +350,7 @@ def _earlier_runs(events: Sequence[Located]) -> set[RunId]:
     return named
 
 
-def _remember(row: StoredRun, index: int, position: int, record: Record, event: Event) -> None:
+def _append_event(row: StoredRun, index: int, position: int, record: Record, event: Event) -> None:
     actor = record.actor_at(position) if type(event) is RunDeleted else None
     cause = _CAUSES.get(record.cause, record.cause)
     events = row.events

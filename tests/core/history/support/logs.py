@@ -64,8 +64,8 @@ class Follower:
 class LoggedDirectory:
     """`first`: readers of the log see nothing before this index, as if retention had removed it."""
 
-    def __init__(self, directory, chronicle):
-        self.directory, self.chronicle = directory, chronicle
+    def __init__(self, directory, builder):
+        self.directory, self.builder = directory, builder
         self.files = UnsyncedDirectory(directory)
         self.storage = Storage.open(self.files, secrets.token_hex(16), StorageOptions(segment_bytes=64 * 1024))
         self.storage.write_hard_state(HardState(1, 1))
@@ -75,7 +75,7 @@ class LoggedDirectory:
 
     @property
     def records(self):
-        return [(each.index, each.record) for each in self.chronicle.log]
+        return [(each.index, each.record) for each in self.builder.log]
 
     def source(self):
         pages = PageReader(self.files, bytes.fromhex(self.storage.incarnation), self.first)
@@ -83,13 +83,13 @@ class LoggedDirectory:
 
     def write(self):
         """Append the chronicle's new records. Returns the last index."""
-        for each in self.chronicle.log[self.storage.last_index :]:
+        for each in self.builder.log[self.storage.last_index :]:
             self.storage.append(None, [Entry(each.index, 1, EntryKind.RECORD, each.payload)])
         return self.storage.last_index
 
     def snapshot(self):
         """Write a snapshot that no retention removes."""
-        index, state = self.write(), self.chronicle.state
+        index, state = self.write(), self.builder.state
         if index not in self.snapshots:
             file = self.storage.snapshot_writer(SnapshotHeader(index, 1, Membership((1,)), state.chain))
             for frame in snapshot_frames(state):

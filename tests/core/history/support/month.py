@@ -58,7 +58,7 @@ def write_month(directory, runs):
 
 
 def _records(node, runs, sample):
-    chance, began = Random(runs), time.time_ns() // 1_000_000 - SPAN_MS - 600_000
+    rng, began = Random(runs), time.time_ns() // 1_000_000 - SPAN_MS - 600_000
     yield Record(began, "founding", (ClusterFounded("month"), MemberNamed(NODE, node)))
     yield Record(began, "membership", (LevelRaised(EVENT_LEVEL),))
     definition = Definition(command=("/bin/true",), visibility=Visibility.PUBLIC)
@@ -66,16 +66,16 @@ def _records(node, runs, sample):
     yield Record(began, "internal", tuple(declared))
     step = SPAN_MS // runs
     for number in range(runs):
-        run, job, at = chance.randbytes(10), chance.randrange(len(JOBS)), began + number * step
+        run, job, at = rng.randbytes(10), rng.randrange(len(JOBS)), began + number * step
         if number % max(1, runs // 100) == 0:
             sample.append(run)
         actor = Actor(ActorKind.INTERNAL, f"10.0.0.{number % 50}", f"f68e831b-{number}", f"api-{number % 50}")
         enqueued = RunEnqueued(run, JOBS[job], job + 1, Overrides(args=(f"--customer={number}",)))
         yield Record(at, "internal", (enqueued, RunAdmitted(run)), ((0, actor),))
-        yield Record(at + 10, "orchestrator", (RunBound(run, str(uuid.UUID(bytes=chance.randbytes(16)))),))
+        yield Record(at + 10, "orchestrator", (RunBound(run, str(uuid.UUID(bytes=rng.randbytes(16)))),))
         yield Record(at + 20, "orchestrator", (AttemptStarted(run, 1, at + 20),))
-        at += chance.randrange(30, min(step, 60_000))
-        if chance.random() < FAILING_SHARE:
+        at += rng.randrange(30, min(step, 60_000))
+        if rng.random() < FAILING_SHARE:
             ending = AttemptEnded(run, 1, at, 1, "Error"), RunFailed(run, "BackoffLimitExceeded", "the attempt failed")
         else:
             ending = AttemptEnded(run, 1, at, 0, "Completed"), RunSucceeded(run)

@@ -1,4 +1,4 @@
-"""What the image's recipe shows: its base, its sources, and the user that it runs as.
+"""Static checks of the Dockerfile: its base image, its sources and its user.
 
 tests/e2e/test_image.py builds and runs it.
 """

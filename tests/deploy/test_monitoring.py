@@ -88,7 +88,7 @@ def test_expression_uses_existing_series(title: str, expression: str, series: Se
     assert selectors
     for selector in selectors:
         name = str(selector.name)
-        assert name in series, f"no node tells {name}"
+        assert name in series, f"no node exports {name}"
         labels = {**series[name], **TARGET_LABELS}
         for matcher in selector.matchers.matchers:
             assert matcher.name in labels, f"{name} has no label {matcher.name}"

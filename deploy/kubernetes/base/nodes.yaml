@@ -57,7 +57,7 @@ spec:
               name: slimfaas
             - containerPort: 3262
               name: slimdata
-          # /health answers once the API server has named the peers and the log is read. Later it needs neither.
+          # /health responds once the API server has named the peers and the log is read. Later it needs neither.
           startupProbe:
             httpGet:
               path: /health

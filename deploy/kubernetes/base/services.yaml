@@ -1,4 +1,4 @@
-# For clients. Any ready node can answer any request.
+# For clients. Any ready node can serve any request.
 apiVersion: v1
 kind: Service
 metadata:

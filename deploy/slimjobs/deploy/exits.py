@@ -19,7 +19,7 @@ class ExitCode(enum.IntEnum):
 
 
 class CommandError(Exception):
-    """Ends the command: the message goes to stderr as it is, the code to the shell."""
+    """Ends the command: the message is printed to stderr, and the code is the exit code."""
 
     def __init__(self, code: ExitCode, *lines: str) -> None:
         super().__init__("\n".join(lines))

@@ -73,11 +73,11 @@ def test_damaged_backup_is_kept_and_reported(tmp_path: Path, backup_settings: Ma
     file.parent.mkdir()
     file.write_text('{"Format": 1, "Cluster": "c1", "Ind')
     with node(tmp_path / "data", REPORT, **backup_settings) as running:
-        until(lambda: any("is not overwritten" in each for each in running_problems(running)), "it is told")
+        until(lambda: any("is not overwritten" in each for each in running_problems(running)), "it is reported")
         assert file.read_text().endswith("Ind")
         created = add(running, "@yearly")
         until(lambda: created in file.read_text(), "what is there now is backed up")
-        until(lambda: problems(running) == [], "it is told no more")
+        until(lambda: problems(running) == [], "the problem is gone")
     [kept] = file.parent.glob(f"{NAME}.kept-*")
     assert kept.read_text().endswith("Ind")
 
@@ -212,7 +212,7 @@ def test_cluster_restores_newest_backup(tmp_path: Path) -> None:
         for _ in range(200):
             others[1].request("POST", "/job/report", {})
         newest = [folders[machine.name] for machine in others]
-        until(lambda: all(backed_up(folder) == {old, new} for folder in newest), "those who are there have both")
+        until(lambda: all(backed_up(folder) == {old, new} for folder in newest), "the surviving nodes have both")
         for machine in others:
             machine.kill()
         for machine in running.machines:

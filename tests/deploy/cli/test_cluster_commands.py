@@ -197,7 +197,7 @@ async def test_client_fails_over_after_503(service: MemoryService, url: str, met
         requests_before = len(leaderless.queries) + len(leaderless.commands)
         assert await request(client, method, path) in (200, 202)
         assert len(leaderless.queries) + len(leaderless.commands) == requests_before == 1, (
-            "who has answered is asked first"
+            "the node that responded is tried first"
         )
         service.refusal = NoLeader()
         with pytest.raises(RequestRefused, match="nothing was done"):
@@ -214,7 +214,7 @@ async def test_client_does_not_fail_over_after_504(service: MemoryService, url: 
 
 
 async def _hang_up(stream: trio.SocketStream) -> None:
-    """Read a request and close the connection without an answer, as a dying node does."""
+    """Read a request and close the connection without a response, as a dying node does."""
     async with stream:
         await stream.receive_some()
 

@@ -706,7 +706,7 @@ def test_invalid_url_is_bad_usage(url: str) -> None:
 
 
 class _OtherServer(BaseHTTPRequestHandler):
-    """A web server that knows nothing of jobs. It answers everything, and records the tokens that it gets."""
+    """A web server that knows nothing of jobs. It responds to everything, and records the tokens that it gets."""
 
     tokens: ClassVar[list[str | None]] = []
 
@@ -718,7 +718,7 @@ class _OtherServer(BaseHTTPRequestHandler):
         self.wfile.write(b"hello")
 
     def log_message(self, format: str, *args: object) -> None:
-        """Say nothing."""
+        """Log nothing."""
 
 
 @pytest.fixture

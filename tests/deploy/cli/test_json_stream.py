@@ -1,4 +1,4 @@
-"""JSON that is read and printed in pieces equals JSON that is read and printed whole."""
+"""JSON that is read and printed in chunks equals JSON that is read and printed whole."""
 
 import json
 

@@ -113,9 +113,9 @@ def test_damaged_log_exits_4(tmp_path: Path) -> None:
         assert running.stop() == 0  # after a kill, damage in the last batches may count as an incomplete write
     (tmp_path / "hard-state").write_bytes(b"")
     for command in (["replay"], ["log", "stat"]):
-        asked = slimjobs(*command, "--directory", str(tmp_path))
-        assert (asked.returncode, asked.stdout) == (4, "")
-        assert "hard-state is damaged" in asked.stderr
+        result = slimjobs(*command, "--directory", str(tmp_path))
+        assert (result.returncode, result.stdout) == (4, "")
+        assert "hard-state is damaged" in result.stderr
     for file in tmp_path.glob("history.sqlite*"):
         file.unlink()
     segment = tmp_path / FIRST_SEGMENT

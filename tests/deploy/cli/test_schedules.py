@@ -43,7 +43,7 @@ def test_declared_schedules_follow_their_file(tmp_path: Path) -> None:
         with pytest.raises(RequestRefused, match="declared by the configuration"):
             running.client.request("DELETE", f"/job-schedules/report/{first['Id']}")
         file.write_text(with_schedules("0 0 1 1 *", "@yearly"))
-        until(lambda: len({each["Schedule"] for each in schedules(running)}) == 2, "it is heeded", RELOAD_SECONDS)
+        until(lambda: len({each["Schedule"] for each in schedules(running)}) == 2, "it is reloaded", RELOAD_SECONDS)
         assert first["Id"] in {each["Id"] for each in schedules(running)}
         file.write_text(with_schedules())
         until(lambda: schedules(running) == [], "they are gone", RELOAD_SECONDS)

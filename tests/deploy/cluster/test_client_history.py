@@ -1,4 +1,4 @@
-"""The checks of a history find what they should."""
+"""The linearizability checks detect stale and wrong responses."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Three nodes and thirty-two clients, with a fault in every round.
 
-What a client was told must hold for ever, on every node. With SLIMJOBS_SOAK in the environment there are a hundred
+Every response must stay true on every node. With SLIMJOBS_SOAK in the environment there are a hundred
 rounds instead of ten. SLIMJOBS_SEED repeats the choices of a run that failed.
 """
 
@@ -54,8 +54,8 @@ SETTINGS: Final = {
 }
 
 # Each attempt writes down the id of its run. The first attempt of a flaky job fails.
-STEADY: Final = 'printf "%s\\n" "$SLIMFAAS_JOB_ID" >> "$PLACE/starts"'
-FLAKY: Final = f'{STEADY}; test -e "$PLACE/$SLIMFAAS_JOB_ID" || {{ : > "$PLACE/$SLIMFAAS_JOB_ID"; exit 1; }}'
+STEADY: Final = 'printf "%s\\n" "$SLIMFAAS_JOB_ID" >> "$RUNS/starts"'
+FLAKY: Final = f'{STEADY}; test -e "$RUNS/$SLIMFAAS_JOB_ID" || {{ : > "$RUNS/$SLIMFAAS_JOB_ID"; exit 1; }}'
 
 
 def report(line: str) -> None:
@@ -67,7 +67,7 @@ def report(line: str) -> None:
 def definition(script: str, cap: int, directory: Path) -> dict[str, Any]:
     return {
         "Command": ["/bin/sh", "-c", script],
-        "Environments": [{"name": "PLACE", "value": str(directory)}],
+        "Environments": [{"name": "RUNS", "value": str(directory)}],
         "NumberParallelJob": cap,
         "TtlSecondsAfterFinished": 36000,
     }
@@ -83,7 +83,7 @@ def rounds() -> Iterator[str]:
 
 
 def run_rounds(context: FaultContext) -> None:
-    """Play the rounds: cause a fault, then wait until everything has healed."""
+    """In each round, cause a fault, then wait until everything has healed."""
     for number, name in enumerate(rounds()):
         started, outcome = time.monotonic(), "FAILED"
         context.reports.clear()
@@ -97,9 +97,8 @@ def run_rounds(context: FaultContext) -> None:
             context.load.check()
             outcome = "healed"
         finally:
-            report(
-                f"round {number}: {name}: {'; '.join(context.reports)}: {outcome} after {time.monotonic() - started:.1f} s"
-            )
+            took = time.monotonic() - started
+            report(f"round {number}: {name}: {'; '.join(context.reports)}: {outcome} after {took:.1f} s")
         time.sleep(CALM_SECONDS)
 
 
@@ -119,7 +118,7 @@ def assert_checkpoints_agree(running: Cluster) -> None:
         result[:] = [(row["CheckpointIndex"], row["CheckpointHash"]) for row in running.rows().values()]
         return len({index for index, _ in result}) == 1
 
-    until(same_checkpoint, "all tell of one checkpoint")
+    until(same_checkpoint, "all nodes report the same checkpoint")
     assert len(set(result)) == 1, result
     assert all(digest for _, digest in result), result
 

@@ -122,7 +122,7 @@ def test_founding_waits_for_all_nodes(tmp_path: Path) -> None:
 
 
 def is_waiting_for(machine: ClusterMember, absent: ClusterMember) -> bool:
-    """Whether the machine says that no cluster can be founded, because it has not met the other one."""
+    """Whether the machine says that no cluster can be founded, because the other one has not connected."""
     with suppress(OSError, http.client.HTTPException):
         status, body, _ = machine.request("GET", "/ready")
         return status == 503 and f"the cluster is not formed yet; not connected: {absent.name}." in body["detail"]
@@ -258,7 +258,7 @@ def test_leader_shutdown_loses_no_request(running: Cluster) -> None:
 def trigger_until(stop: threading.Event, machine: ClusterMember) -> list[tuple[int, str]]:
     """Trigger on one connection until the node closes it between two requests.
 
-    Returns the status and id of each answer.
+    Returns the status and id of each response.
     """
     connection, results = http.client.HTTPConnection(LOOPBACK, machine.port, timeout=20), list[tuple[int, str]]()
     while not stop.is_set():
@@ -323,7 +323,7 @@ def following(machines: Sequence[ClusterMember], begin: int) -> Iterator[list[st
 
 def wait_for_events(results: Sequence[str], runs: Sequence[str]) -> None:
     """Wait for an event of the last of these runs. Events come in the order of the log, so the others have come too."""
-    until(lambda: any(runs[-1] in line for line in reversed(results)), "the reader is told of the last run")
+    until(lambda: any(runs[-1] in line for line in reversed(results)), "the reader prints the last run")
 
 
 # No majority ---------------------------------------------------------------------------------------------------------
@@ -341,7 +341,7 @@ def test_minority_serves_only_stale_reads(running: Cluster) -> None:
 
     until(
         lambda: survivor.cluster(stale=True)["Leader"] == "",
-        "it knows: nobody can have done what it is asked from now on",
+        "the survivor knows no leader, so it forwards no request",
     )
     one = f"/job/held/{run}"
     requests = (("POST", "/job/true"), ("GET", one), ("GET", "/job/held"), ("DELETE", one))
@@ -409,7 +409,7 @@ def test_leader_that_receives_nothing_steps_down(running: Cluster) -> None:
     assert_all_know(running, run)
 
 
-# Strangers -----------------------------------------------------------------------------------------------------------
+# Bad input -----------------------------------------------------------------------------------------------------------
 
 GARBAGE: Final = (
     b"GET / HTTP/1.1\r\nHost: x\r\n\r\n",
@@ -439,7 +439,7 @@ def test_invalid_request_is_refused_at_every_node(running: Cluster) -> None:
             assert machine.request("POST", "/job/true", body)[0] == 400, (machine.name, body)
             assert machine.request("POST", "/job-schedules/true", {"Schedule": "@yearly", **body})[0] == 400
         assert_all_know(running, trigger(machine))
-    assert running.leader().cluster()["Term"] == before, "nobody had to be elected"
+    assert running.leader().cluster()["Term"] == before, "no election took place"
 
 
 def test_garbage_at_peer_port_is_harmless(running: Cluster) -> None:
@@ -456,4 +456,4 @@ def test_garbage_at_peer_port_is_harmless(running: Cluster) -> None:
     for each in waiting:
         each.close()
     assert all(machine.is_ready for machine in running.machines)
-    assert running.leader().cluster()["Term"] == before, "nobody had to be elected"
+    assert running.leader().cluster()["Term"] == before, "no election took place"

@@ -27,7 +27,7 @@ TLS_ALERT = 21
 
 
 def send_hello(machine, source):
-    """Greets a node in plaintext as node-2, from this address. Returns its greeting or refusal; None if it closes."""
+    """Sends a plaintext Hello as node-2 from this address. Returns the Hello or the refusal; None if it closes."""
     hello = Hello(PROTOCOL, "", "node-2", 77, empty=True, guest=False, level=2, version="test")
     frames = FrameReader()
     with socket.create_connection((LOOPBACK, machine.raft_port), 10, (source, 0)) as connection:

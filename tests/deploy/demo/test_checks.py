@@ -1,4 +1,4 @@
-"""The verdict of a demonstration: everything that goes wrong with a run is reported, and nothing else."""
+"""The final checks of a demonstration: everything that goes wrong with a run is reported, and nothing else."""
 
 from __future__ import annotations
 

@@ -110,7 +110,7 @@ def test_demo_survives_the_leaders_death(tmp_path: Path) -> None:
         assert demo.stderr == ""
         leader, killed, ms, *_, back, _, _ = in_order(
             demo.stdout,
-            r"fibonacci1  was asleep and has been started for them: it answers on port \d+\n.*\w{16}  running",
+            r"fibonacci1  was scaled to zero and has been started: it listens on port \d+\n.*\w{16}  running",
             r"\n(node-\d) is the leader, and 3 runs are running: kill -9 (\d+)",
             r"accepted by the other nodes (\d+) ms later",
             r"(node-\d) is the new leader",

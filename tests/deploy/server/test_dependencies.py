@@ -1,4 +1,4 @@
-"""Services that runs depend on, with real nodes: woken for a waiting run, put to sleep when nobody needs them.
+"""Services that runs depend on, with real nodes: scaled up for a waiting run, and down when idle.
 
 The services are processes that listen on a port. The nodes and their runner are processes too, and are killed.
 """
@@ -73,7 +73,7 @@ def until_waits(running: Node, run_id: str, reason: str) -> None:
     )
 
 
-# Waking and sleeping --------------------------------------------------------------------------------------------------
+# Scaling --------------------------------------------------------------------------------------------------------------
 
 
 def test_service_is_scaled_up_for_a_waiting_run(tmp_path: Path) -> None:

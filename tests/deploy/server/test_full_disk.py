@@ -1,7 +1,7 @@
-"""A disk that fills up while a node runs: writes are refused with 507 until there is room, and reads continue.
+"""A disk that fills up while a node runs: writes are refused with 507 until there is space, and reads continue.
 
-A limit on the size of files, set for the running process, simulates the full disk. The next segment of the log finds no
-room (EFBIG, which storage treats like ENOSPC), while everything else works.
+A limit on the size of files, set for the running process, simulates the full disk. The next segment of the log cannot
+be allocated (EFBIG, which storage treats like ENOSPC), while everything else works.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ def limited(size: int) -> Iterator[None]:
 
 
 def fits(running: Node, job: str, body: object) -> bool:
-    """Whether a trigger is accepted. The only permitted refusal is for lack of room."""
+    """Whether a trigger is accepted. The only permitted refusal is for lack of space."""
     try:
         running.client.request("POST", f"/job/{job}", body)
     except RequestRefused as refused:
@@ -51,7 +51,7 @@ def fits(running: Node, job: str, body: object) -> bool:
 
 
 def fill(running: Node) -> int:
-    """Trigger until there is no room. Returns how many triggers were accepted."""
+    """Trigger until the disk is full. Returns how many triggers were accepted."""
     return next(accepted for accepted in range(1000) if not fits(running, "long", LARGE))
 
 
@@ -114,7 +114,7 @@ def test_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:
     [port] = free_ports(1)
     client = Client(f"http://127.0.0.1:{port}")
     with limited(FIRST_SEGMENT_BYTES - 1), node(tmp_path, DEFINITIONS, SlimFaas__HttpPort=str(port)):
-        until(lambda: is_alive(client), "it answers")
+        until(lambda: is_alive(client), "the node responds")
         with pytest.raises(RequestRefused, match="the disk accepts no writes"):
             client.request("POST", "/job/long", {})
 

@@ -1,6 +1,6 @@
 """A node that is killed again and again at random moments, while sixteen clients trigger and two watch.
 
-What a client was told must hold for ever. With SLIMJOBS_SOAK in the environment the node dies a hundred times instead
+Every response must stay true. With SLIMJOBS_SOAK in the environment the node dies a hundred times instead
 of ten. SLIMJOBS_SEED repeats the moments of a run that failed.
 """
 
@@ -33,11 +33,11 @@ CAPS: Final[Mapping[str, int]] = {"wide": 3, "narrow": 1}
 CLOSED_PORT: Final = 1  # a port without a node, for requests at the moment of a death
 ENDED: Final = ("Succeeded", "Failed")
 
-# Each run has a file. Its process writes there what it was asked for, when it begins and when it ends. The kernel holds
+# Each run has a file. Its process writes there its argument, when it begins and when it ends. The kernel holds
 # the lock, so it is released however the process ends.
 JOB: Final = """
 import fcntl, os, sys, time
-path = os.path.join(os.environ["PLACE"], os.environ["SLIMFAAS_JOB_ID"])
+path = os.path.join(os.environ["RUNS"], os.environ["SLIMFAAS_JOB_ID"])
 file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND)
 def say(word):
     os.write(file, f"{word} {sys.argv[1]} {os.getpid()}\\n".encode())
@@ -58,19 +58,19 @@ def report(line: str) -> None:
 
 
 class SharedState:
-    """What clients and watchers share: the current port of the node, and what they were told."""
+    """Shared by clients and watchers: the node's current port, and the responses."""
 
     def __init__(self) -> None:
         self.port: int | None = None
         self.stopping = threading.Event()
-        self.abandoned = False  # the test has failed elsewhere, so clients must stop asking
+        self.abandoned = False  # the test has failed elsewhere, so clients must stop retrying
         self.accepted: dict[Intent, str] = {}  # run ids
-        self.unknown: set[Intent] = set()  # requests without a key whose connection broke before the answer
+        self.unknown: set[Intent] = set()  # requests without a key whose connection broke before the response
         self.listings = 0
 
 
 class Intent(msgspec.Struct, frozen=True):
-    """A run that a client wants once. With a key, it is safe to ask again."""
+    """A run that a client wants once. With a key, it is safe to retry."""
 
     job: str
     token: str
@@ -87,7 +87,7 @@ class ReconnectingClient:
     def request(
         self, method: str, path: str, body: object, headers: Mapping[str, str]
     ) -> tuple[int, Any, Mapping[str, str]]:
-        """Status, body and headers of the answer. Raises OSError or HTTPException when the connection breaks."""
+        """Status, body and headers of the response. Raises OSError or HTTPException when the connection breaks."""
         assert not self._shared.abandoned
         if self._connection is None:
             until(lambda: self._shared.port is not None or self._shared.abandoned, "a node is there", 120)
@@ -123,7 +123,7 @@ def run_client(shared: SharedState, number: int) -> None:
 
 
 def trigger(shared: SharedState, caller: ReconnectingClient, intent: Intent) -> bool:
-    """Ask until it is accepted. Without a key, a client must not ask again if the outcome is unknown."""
+    """Retry until it is accepted. Without a key, a client must not retry if the outcome is unknown."""
     while True:
         try:
             status, body, _ = send(caller, intent)
@@ -140,7 +140,7 @@ def trigger(shared: SharedState, caller: ReconnectingClient, intent: Intent) -> 
 
 
 def repeat(shared: SharedState, caller: ReconnectingClient, intent: Intent) -> None:
-    """Ask again with the same key. The answer is the first one, and nothing new happens."""
+    """Repeat the request with the same key. The response is the first one, and nothing new happens."""
     while True:
         try:
             status, body, headers = send(caller, intent)
@@ -219,7 +219,7 @@ def test_acknowledged_runs_survive_repeated_kills(tmp_path: Path) -> None:
     run_files.mkdir()
     job = {
         "Command": [sys.executable, "-I", "-S", "-c", JOB],
-        "Environments": [{"name": "PLACE", "value": str(run_files)}],
+        "Environments": [{"name": "RUNS", "value": str(run_files)}],
         "BackoffLimit": 1000,
         "TtlSecondsAfterFinished": 3600,
     }

@@ -1,4 +1,4 @@
-"""What peers may send: messages in their own name, and well formed."""
+"""Messages from peers must be well formed and name their real sender."""
 
 from __future__ import annotations
 

@@ -58,7 +58,7 @@ def test_invalid_change_keeps_the_configuration(tmp_path: Path) -> None:
         until(lambda: bool(running.logged("the changed configuration is invalid")), "it is in the messages")
         running.trigger("long")
         file.write_text(job(2))
-        until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the mended one holds", RELOAD_SECONDS)
+        until(lambda: bool(definition(running)["NumberParallelJob"] == 2), "the correction is active", RELOAD_SECONDS)
         until(lambda: status(running)["Problems"] == [], "the problem is gone", RELOAD_SECONDS)
 
 
@@ -80,7 +80,7 @@ def test_unchanged_file_writes_nothing(tmp_path: Path) -> None:
     file.write_text(job(1))
     given = {"SlimFaas__JobsConfiguration": "", "SlimFaas__JobsConfigurationFile": str(file)}
     with node(tmp_path / "data", **given) as first:
-        until(lambda: bool(first.logged("new configuration active")), "it is told")
+        until(lambda: bool(first.logged("new configuration active")), "the configuration is logged")
         assert first.stop() == 0
     with node(tmp_path / "data", **given) as second:
         second.ready()

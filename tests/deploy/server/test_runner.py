@@ -61,7 +61,7 @@ def refused_runner(directory: Path, **settings: str) -> subprocess.CompletedProc
 
 
 def gated_job(directory: Path) -> Definitions:
-    """A job that writes a line for each attempt, and succeeds when it is told to."""
+    """A job that writes a line for each attempt, and succeeds once the file `go` exists."""
     script = f"echo attempt >> {directory}/attempts; while ! [ -e {directory}/go ]; do sleep 0.02; done"
     return {"patient": {"Command": ["/bin/sh", "-c", script], "BackoffLimit": 2}}
 
@@ -127,7 +127,7 @@ def test_run_waits_for_the_runner(tmp_path: Path, address: str) -> None:
     (tmp_path / "go").touch()
     with node(tmp_path / "data", gated_job(tmp_path), SlimFaas__Runner=address) as serving:
         run_id = serving.trigger("patient")
-        until(lambda: bool(serving.logged("cannot reach the runner")), "it is told")
+        until(lambda: bool(serving.logged("cannot reach the runner")), "the error is logged")
         assert attempts(tmp_path) == 0
         with runner(tmp_path / "runner", address):
             serving.until_status("patient", run_id, "Succeeded")

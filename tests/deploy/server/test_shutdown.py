@@ -1,4 +1,4 @@
-"""How a node ends when it is told to: what was begun is finished, and nothing that it started outlives it."""
+"""Shutdown: requests in flight are completed, and no child process outlives the node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a node says and does if it cannot start, or if its directory has changed."""
+"""Startup errors, and starts on a damaged or changed directory."""
 
 from __future__ import annotations
 

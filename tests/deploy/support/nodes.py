@@ -76,7 +76,7 @@ def configuration(definitions: Definitions) -> str:
 
 
 def until(predicate: Callable[[], bool], description: str, seconds: float = TIMEOUT_SECONDS) -> None:
-    """Return as soon as this holds. Fail if it does not within this time."""
+    """Return as soon as the predicate holds. Fail if it does not within this time."""
     deadline = time.monotonic() + seconds
     while not predicate():
         assert time.monotonic() < deadline, f"not within {seconds} s: {description}"
@@ -84,7 +84,7 @@ def until(predicate: Callable[[], bool], description: str, seconds: float = TIME
 
 
 class Node:
-    """A node, or another `command` that stays, as a process. `messages` are its lines on stderr."""
+    """A node, or another long-running `command`, as a process. `messages` are its lines on stderr."""
 
     def __init__(self, settings: Mapping[str, str], command: str = "serve", program: Sequence[str] = SLIMJOBS) -> None:
         self.directory = Path(settings["SlimData__Directory"])

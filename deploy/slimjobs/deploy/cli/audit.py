@@ -74,7 +74,7 @@ def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: b
 
 
 def _first_pass(directory: Path) -> tuple[Replayer, ScheduleAudit, tuple[Index, Index]]:
-    """The log, its first audit, and the indices of the states at which that begins and ends."""
+    """The replayed log, the audit of this pass, and the first and last index of the pass."""
     log = open_replayer(directory, with_runs=False)
     result, begin = ScheduleAudit(log.state.schedules, limit=MAX_FIRES_PER_PASS), log.state.index
     for record in log:

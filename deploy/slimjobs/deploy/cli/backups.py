@@ -63,7 +63,7 @@ def back_up(directory: Path, file: Path | None, *, dry_run: bool, as_json: bool)
         print_stderr(f"slimjobs: {message}{'; nothing was written' if dry_run else ''}")
 
 
-# A device or a pipe is written to, and a link followed: `write_atomically` would put a file in their place.
+# Write into a device or pipe, and follow a symbolic link: an atomic rename would replace them with a regular file.
 def _write(file: Path, content: Iterable[bytes]) -> None:
     if file.exists() and not file.is_file():
         with file.open("wb") as stream:

@@ -1,4 +1,4 @@
-"""`slimjobs check`: whether a node would start with this jobs configuration. Lists all problems, with their places."""
+"""`slimjobs check`: validates a jobs configuration as a node would, and lists all problems with their locations."""
 
 from __future__ import annotations
 

@@ -42,7 +42,7 @@ class ClientResponse(NamedTuple):
 
 
 class ServiceUnreachable(CommandError):
-    """No node answers at any of the addresses."""
+    """No node responds at any of the addresses."""
 
     def __init__(self, failures: Sequence[_NoResponse]) -> None:
         where = ", nor at ".join(f"{each.url} ({each.reason})" for each in failures)
@@ -53,7 +53,7 @@ class ServiceUnreachable(CommandError):
 
 
 class ResponseLost(CommandError):
-    """The connection broke before the response was complete. `is_write`: the request changes something."""
+    """The connection broke before the response was complete. The outcome of a write is then unknown."""
 
     def __init__(self, url: str, cause: Exception, is_write: bool) -> None:
         note = "; the request may or may not have been carried out" if is_write else ""
@@ -88,11 +88,11 @@ class UnexpectedServer(CommandError):
 
 
 UNAVAILABLE: Final = frozenset({502, 503, 504})
-"""Statuses with which the service, or a proxy in front of it, says that it is temporarily unavailable."""
+"""Statuses of a temporary outage, from the service or from a proxy in front of it."""
 
 
 class _NoResponse(Exception):
-    """An address gave no response. `maybe_received`: the request may have got there."""
+    """A node did not respond. `maybe_received` is set if the connection had been established."""
 
     def __init__(self, url: str, cause: Exception, maybe_received: bool) -> None:
         super().__init__(url, cause)
@@ -115,7 +115,7 @@ class _Node(NamedTuple):
 
 
 class _Request(NamedTuple):
-    """A request. `timeout` is the longest silence in seconds."""
+    """A request. `timeout` is the idle timeout in seconds."""
 
     method: str
     path: str
@@ -144,8 +144,10 @@ class _ResponseHead(NamedTuple):
 class Client:
     """A client for one URL, or for those of several nodes, separated by commas.
 
-    The next node is tried if one cannot be reached, if it answers that nothing was done (503), or if it fails
-    during a request that may be repeated. The node that answered last is tried first.
+    The next node is tried if one cannot be reached, if it responds with 503 (nothing was done), or if it fails during
+    an idempotent request. The node that responded last is tried first.
+
+    Requests raise `RequestRefused`, `ServiceUnreachable`, `ResponseLost` or `UnexpectedServer`.
     """
 
     def __init__(self, url: str = DEFAULT_URL) -> None:
@@ -159,9 +161,7 @@ class Client:
     def request(
         self, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None
     ) -> ClientResponse:
-        """Send a request; a body of bytes is sent unchanged. Raises `RequestRefused`, `ServiceUnreachable`,
-        `ResponseLost`, `UnexpectedServer`.
-        """
+        """Send a request; a body of bytes is sent unchanged."""
         content = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
         with self._exchange(_Request(method, path, content, self._headers(headers), TIMEOUT_SECONDS)) as head:
             if INDEX_HEADER not in head.response.headers:
@@ -195,10 +195,7 @@ class Client:
         timeout: float | None = None,
         on_headers: Callable[[http.client.HTTPMessage], None] | None = None,
     ) -> Generator[bytes, None, None]:
-        """The output behind a path, as it arrives. `timeout` is the longest silence in seconds; None for no limit.
-
-        Raises `RequestRefused`, `ServiceUnreachable`, `ResponseLost`, `UnexpectedServer`.
-        """
+        """The body of a GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
         with self._exchange(_Request("GET", path, None, self._headers(headers), timeout)) as head:
             if INDEX_HEADER not in head.response.headers:
                 raise UnexpectedServer(head.node.url, head.response.status)
@@ -209,9 +206,7 @@ class Client:
 
     @contextmanager
     def read_json(self, path: str) -> Iterator[JsonReader]:
-        """A reader of the JSON behind a path, as it arrives. Raises `RequestRefused`, `ServiceUnreachable`,
-        `ResponseLost`, `UnexpectedServer`.
-        """
+        """A streaming reader of the JSON body of a GET response."""
         head = self._send_with_failover(_Request("GET", path, None, self._headers(None), TIMEOUT_SECONDS))
         with closing(head.connection):
             headers = head.response.headers
@@ -268,7 +263,7 @@ def _read_blocks(head: _ResponseHead) -> Iterator[bytes]:
 
 
 def _send(node: _Node, request: _Request) -> _ResponseHead:
-    """Ask one node. Raises `RequestRefused`, `UnexpectedServer`, `_NoResponse`."""
+    """Send the request to one node. Raises `RequestRefused`, `UnexpectedServer`, `_NoResponse`."""
     default_port = http.client.HTTPS_PORT if node.secure else http.client.HTTP_PORT
     maybe_received = False
     with ExitStack() as stack:
@@ -313,7 +308,7 @@ def _parse_url(url: str) -> _Node:
 def wait_for_service(error: ResponseLost | ServiceUnreachable | RequestRefused | UnexpectedServer) -> None:
     """Report that the service is unavailable, and wait before the next try.
 
-    Raises `error` itself if its status is not temporary.
+    Re-raises `error` if its status is not temporary.
     """
     if isinstance(error, RequestRefused | UnexpectedServer) and error.status not in UNAVAILABLE:
         raise error

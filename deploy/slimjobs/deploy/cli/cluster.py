@@ -18,7 +18,7 @@ from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL
 
 MAX_CONTACT_AGE_MS: Final = 5000
-"""A member that was silent for longer is out of contact. Requests wait for a leader for the same time."""
+"""A member whose last message is older is out of contact. Equals the time that a request waits for a leader."""
 
 COLUMNS: Final = (
     "NAME",
@@ -111,7 +111,7 @@ def _is_absent(row: Row, view: Row) -> bool:
 
 
 def _problems(view: Row) -> Iterator[str]:
-    """Everything that is wrong with the cluster, a line each."""
+    """The problems of the cluster, one line each."""
     if not view["Leader"]:
         yield "there is no leader: requests cannot be accepted"
     for row in view["Members"]:

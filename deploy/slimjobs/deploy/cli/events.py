@@ -27,7 +27,7 @@ from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.streams import print_stderr
 
 IDLE_TIMEOUT_SECONDS: Final = 40.0
-"""The longest silence of a stream. The service sends a heartbeat every 15 s."""
+"""Reconnect if a stream is idle for this long. The service sends a heartbeat every 15 s."""
 
 
 @click.command("events")
@@ -85,7 +85,7 @@ def _warn_of_gap(headers: HTTPMessage) -> None:
 
 
 def _follow(client: Client, path: str) -> Iterator[Any]:
-    """Every event once and in order, even if nodes come and go."""
+    """Every event once and in order, resuming with Last-Event-ID after a disconnect."""
     headers = {"Accept": "text/event-stream"}
     while True:
         try:

@@ -1,4 +1,4 @@
-"""Which certificates the command line trusts."""
+"""TLS for the command line: selects the trusted certificates and makes the handshake."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Reads and prints JSON piece by piece, so that a long list is never in memory as a whole."""
+"""Reads and prints JSON incrementally, so that a long list is never in memory as a whole."""
 
 from __future__ import annotations
 
@@ -119,7 +119,7 @@ class JsonReader:
 
 
 def print_chunks(chunks: Iterable[str]) -> None:
-    """Print the pieces as one line."""
+    """Print the chunks as one line."""
     sys.stdout.writelines(chunks)
     sys.stdout.write("\n")
     sys.stdout.flush()

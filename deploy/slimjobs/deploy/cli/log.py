@@ -134,7 +134,7 @@ def verify(directory: Path, as_json: bool) -> None:
 
 
 def _replay_all(directory: Path) -> tuple[Index, int, int]:
-    """The first index of the log, the number of records that were replayed, and that of the partial ones."""
+    """The first index of the log, and the numbers of replayed and of partial records."""
     log = open_replayer(directory)
     partial = sum(1 for _ in log.partial())
     return log.first_index, sum(1 for _ in log), partial
@@ -183,7 +183,7 @@ def _count_events(directory: Path) -> tuple[LogStat, State, Counter[str]]:
 
 
 def open_replayer(directory: Path, *, with_runs: bool = True) -> Replayer:
-    """The fold of the log of a directory, from as far back as it reaches. Raises `CommandError` if there is no log."""
+    """A replayer that starts at the oldest available state. Raises `CommandError` if there is no log."""
     return Replayer(DirectoryOnDisk(directory), _open_reader(directory), with_runs=with_runs)
 
 
@@ -251,7 +251,7 @@ def _open_reader(directory: Path) -> LogReader:
 
 
 def _records(reader: LogReader, first: int | None = None) -> Iterator[tuple[Entry, Record]]:
-    """The records from this index on, or all that there are. Raises `LogCompacted` where one of them is gone."""
+    """The records from this index on, or all retained ones. Raises `LogCompacted` where one of them is gone."""
     expected = first
     try:
         with progress("log entries") as report:
@@ -279,7 +279,6 @@ class Replayer:
         self._files, self._reader, self._with_runs = files, reader, with_runs
         extent = reader.stat()
         self._snapshots = _usable_snapshots(extent)
-        self.records = 0
         self.state = State() if extent.first_index <= 1 else self._load_oldest_snapshot(extent)
         self.first_index = extent.first_index
         self._start_index, self.start_ms = self.state.index, self.state.at
@@ -291,7 +290,7 @@ class Replayer:
             yield from takewhile(lambda each: each[0] <= self._start_index, records)
 
     def describe_start(self) -> str:
-        """Says where the replayable log begins, for a user who has asked about an earlier period."""
+        """Describe where the replayable log begins, for errors about an earlier period."""
         when = datetime.fromtimestamp(self.start_ms / 1000, UTC).isoformat(timespec="milliseconds")
         text = f"the log in {self._files.location} begins later, at index {self._start_index + 1}, after {when}"
         if self.first_index > self._start_index:
@@ -306,7 +305,6 @@ class Replayer:
                 self._compare_with_snapshot(entry.index)
             else:
                 apply_without_runs(self.state, entry.index, record)
-            self.records += 1
             yield record
 
     def _compare_with_snapshot(self, index: Index) -> None:

@@ -21,7 +21,7 @@ EPILOG: Final = (
 
 
 class LazyCommand(click.Command):
-    """Stands for a command until it runs, so that only its own module is imported. It may run in a node's pod."""
+    """Imports a command's module only when the command runs. That saves memory, as it may run in a node's pod."""
 
     def __init__(self, name: str, location: str, summary: str) -> None:
         super().__init__(name, short_help=summary)

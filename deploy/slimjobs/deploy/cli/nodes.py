@@ -12,7 +12,7 @@ from slimjobs.deploy.cli.options import FileName, load_settings
 from slimjobs.http.lean_imports import import_web_framework
 
 _UNUSED: Final = frozenset({"rich", "greenlet"})
-"""What structlog imports if it is installed, for coloured tracebacks (3 MiB) and thread-local contexts (1 MiB)."""
+"""Optional imports of structlog, for coloured tracebacks (3 MiB) and thread-local contexts (1 MiB)."""
 
 
 # An entry of None in `sys.modules` makes Python report a module as missing (language reference, "The module cache").

@@ -23,7 +23,7 @@ MAX_MS: Final = 253_402_300_799_999
 """The end of the year 9999, in Unix ms."""
 
 MIN_TIME_MS: Final = 100_000_000_000
-"""A moment in 1973, in Unix ms. Smaller numbers are log indices."""
+"""A time in 1973, in Unix ms. Smaller numbers are log indices."""
 
 _UNIT_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 

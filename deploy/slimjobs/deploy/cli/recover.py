@@ -51,7 +51,8 @@ def recover_cluster(settings: Settings, *, yes: bool, as_json: bool) -> None:
     click.echo(f"{settings.directory} is now the cluster {result.cluster}, with {result.name} as its only node.")
     click.echo(f"It was part of {result.before}. Its log ends at index {result.index}.")
     click.echo(
-        f"{result.queued} runs are queued; {result.failed} that had started have failed with the reason ClusterRecovered."
+        f"{result.queued} runs are queued; {result.failed} that had started have failed with the reason "
+        "ClusterRecovered."
     )
     click.echo(
         "Start it with the same SlimData__Peers as before; the other nodes can join with empty data directories."

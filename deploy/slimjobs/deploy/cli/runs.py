@@ -119,7 +119,7 @@ def _wait_for_end(client: Client, name: str, run_id: str) -> Row:
 
 
 def _get_run(client: Client, path: str) -> Row:
-    """The state of an accepted run, as soon as a node answers."""
+    """The state of an accepted run, retried until a node responds."""
     while True:
         try:
             detail: Row = client.request("GET", path).body
@@ -202,7 +202,8 @@ def list_command(name: str | None, status: str | None, url: str, as_json: bool) 
     if name is None and status is not None:
         raise click.UsageError(f"--status needs a job name: slimjobs list NAME --status {status}")
     if name is None:
-        list_definitions(url, as_json)
+        with Client(url).read_json("/jobs/status") as reader:
+            print_status(reader, as_json)
     else:
         list_runs(url, name, status, as_json)
 
@@ -234,12 +235,6 @@ def _columns(row: Row) -> tuple[str, ...]:
     times = (row["InQueueTimestamp"], row["StartTimestamp"], row["FinishTimestamp"])
     attempts = str(row["Attempts"] or "")
     return (row["Id"], row["Status"], position, *map(local_time, times), attempts, row["Reason"])
-
-
-def list_definitions(url: str, as_json: bool) -> None:
-    """List all definitions, with how many runs wait and are active."""
-    with Client(url).read_json("/jobs/status") as reader:
-        print_status(reader, as_json)
 
 
 def print_status(reader: JsonReader, as_json: bool) -> None:

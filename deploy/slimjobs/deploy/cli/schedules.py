@@ -16,11 +16,6 @@ from slimjobs.deploy.cli.runs import split_name_and_id
 from slimjobs.deploy.cli.tables import local_time, print_table
 
 COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS")
-ACTIONS: Final = {
-    "pause": ("POST", "/pause", "is paused"),
-    "resume": ("POST", "/resume", "is resumed"),
-    "remove": ("DELETE", "", "is removed"),
-}
 
 
 @click.group("schedule")
@@ -95,12 +90,10 @@ def _name_and_id(schedule: str) -> tuple[str, str]:
     return split_name_and_id(schedule, "schedule", "schedule list")
 
 
-def change_schedule(url: str, schedule: str, action: str, as_json: bool) -> None:
-    """Pause, resume or remove a schedule (see `ACTIONS`)."""
+def _change(url: str, schedule: str, method: str, suffix: str, outcome: str, as_json: bool) -> None:
     name, schedule_id = _name_and_id(schedule)
-    method, suffix, outcome = ACTIONS[action]
     Client(url).request(method, f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}{suffix}")
-    click.echo(json.dumps({"Id": schedule_id}) if as_json else f"{schedule} {outcome}")
+    click.echo(json.dumps({"Id": schedule_id}) if as_json else f"{schedule} is {outcome}")
 
 
 @schedules.command("run")
@@ -118,7 +111,7 @@ def run_schedule(url: str, schedule: str, as_json: bool) -> None:
 @client_options
 def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
     """Pause a schedule: it skips its runs until resumed."""
-    change_schedule(url, schedule, "pause", as_json)
+    _change(url, schedule, "POST", "/pause", "paused", as_json)
 
 
 @schedules.command("resume")
@@ -126,7 +119,7 @@ def schedule_pause(schedule: str, url: str, as_json: bool) -> None:
 @client_options
 def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
     """Resume a paused schedule from now on."""
-    change_schedule(url, schedule, "resume", as_json)
+    _change(url, schedule, "POST", "/resume", "resumed", as_json)
 
 
 @schedules.command("remove")
@@ -134,7 +127,7 @@ def schedule_resume(schedule: str, url: str, as_json: bool) -> None:
 @client_options
 def schedule_remove(schedule: str, url: str, as_json: bool) -> None:
     """Remove a schedule that was added with `add` or over HTTP."""
-    change_schedule(url, schedule, "remove", as_json)
+    _change(url, schedule, "DELETE", "", "removed", as_json)
 
 
 @schedules.command("audit")

@@ -35,7 +35,7 @@ NO_DISK_MS: Final = 0.01
 COLUMNS: Final = ("", "A SECOND", "P50", "P99", "P50 IN FDATASYNCS")
 
 EXIT_WAIT_SECONDS: Final = 10.0
-"""How long to wait for the exit of a node that closed a connection, since that says why. The node may also live on."""
+"""After a broken connection, wait this long for the node to exit: its exit gives the better error message."""
 
 PORTS: Final = range(20_000, 32_000)
 """Far from the default ports, so that no client of a real service finds these nodes, and below the ephemeral ones."""
@@ -116,7 +116,7 @@ async def _measure(directory: Path, seconds: int) -> tuple[Measurement, Mapping[
 
 @contextmanager
 def _temporary_directory(directory: Path) -> Iterator[Path]:
-    """A folder of this directory, while the block runs. Those that killed benches have left there are removed first."""
+    """A temporary subdirectory. First removes those that killed benchmarks have left behind."""
     with ExitStack() as stack:
         with _locked(directory):  # so that another bench cannot remove the new folder before it is locked
             for leftover in directory.glob(f"{PREFIX}*"):
@@ -176,11 +176,9 @@ async def _nodes(cluster: LocalCluster) -> AsyncIterator[None]:
 async def _run_node(cluster: LocalCluster, name: str) -> None:
     async with run_process(cluster, name) as process:
         code = await process.wait()
-    raise (
-        exit_error(cluster, name, code)
-        if code > 0
-        else CommandError(ExitCode.FAILED, f"{name} was killed from outside")
-    )
+    if code > 0:
+        raise exit_error(cluster, name, code)
+    raise CommandError(ExitCode.FAILED, f"{name} was killed from outside")
 
 
 async def _measure_triggers(cluster: LocalCluster, seconds: int) -> Mapping[int, Measurement]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
@@ -18,22 +17,22 @@ SERVICE_IDLE_SECONDS: Final = 60
 SLOTS: Final = 3
 PROCESS_LOG: Final = "witnessed"
 
-# Retry soon: whoever has just killed a run wants to see it start again.
+# A short backoff, so that a user who kills a run soon sees its next attempt.
 SETTINGS: Final = {"SlimFaas__BackoffSeconds": "1"}
 
 # Each process of a job records its start and end in a file, independently of the service.
 FIBONACCI: Final = """\
 import os, sys, time
-def witness(word):
-    with open(sys.argv[1], "a") as witnessed:
-        witnessed.write(f"{os.environ['SLIMFAAS_JOB_ID']} {word}\\n")
-witness("began")
+def record(event):
+    with open(sys.argv[1], "a") as file:
+        file.write(f"{os.environ['SLIMFAAS_JOB_ID']} {event}\\n")
+record("began")
 n, a, b = int(sys.argv[2]), 0, 1
 for _ in range(n):
     a, b = b, a + b
 time.sleep(2)
 print(f"fibonacci({n}) = {a}")
-witness("ended")
+record("ended")
 """
 
 # The service that the jobs depend on. It only has to accept connections.
@@ -46,7 +45,7 @@ with socket.create_server(("127.0.0.1", int(sys.argv[1]))) as server:
 
 
 class DemoCluster(LocalCluster, frozen=True):
-    """The place of a demonstration, with the port of the service that its jobs depend on."""
+    """The cluster of a demonstration, with the port of the service that its jobs depend on."""
 
     service_port: int
 
@@ -61,35 +60,24 @@ def _process_log(directory: Path) -> Path:
 
 
 async def cluster_with_free_ports(directory: Path, http_port: int) -> DemoCluster:
-    """A stage with the first free ports from `http_port` on, and from the default ones for peers. Raises
-    `CommandError`.
-    """
+    """Take the first free ports from `http_port` and from the default peer port on. Raises `CommandError`."""
     http_ports, raft_ports = await node_ports(http_port), await node_ports(RAFT_PORT)
-    # While the service sleeps, nothing listens on its port. So it is derived from the first node's port, which no other
-    # demonstration can have.
+    # The service's port is unbound while it is scaled to zero, so another demo could pick it too. Derive it from the
+    # first node's port, which stays bound.
     first = http_ports[NODES[0]] + SERVICE_PORT_OFFSET
     (service_port,) = await free_ports(first if first + PORT_RANGE < 65536 else first - 2 * SERVICE_PORT_OFFSET, 1)
-    jobs = {
-        "Configurations": {JOB: _definition(_process_log(directory))},
-        "Dependencies": {SERVICE: _service(service_port)},
-    }
-    return DemoCluster(directory, http_ports, raft_ports, jobs, SETTINGS, service_port)
-
-
-def _service(port: int) -> Mapping[str, object]:
-    return {
-        "Command": [sys.executable, "-I", "-S", "-c", FIBONACCI1, str(port)],
-        "ReadyPort": port,
-        "TimeoutSecondBeforeSetReplicasMin": SERVICE_IDLE_SECONDS,
-    }
-
-
-def _definition(process_log: Path) -> Mapping[str, object]:
-    return {
+    definition = {
         "DependsOn": [SERVICE],
-        "Command": [sys.executable, "-I", "-c", FIBONACCI, str(process_log)],
+        "Command": [sys.executable, "-I", "-c", FIBONACCI, str(_process_log(directory))],
         "NumberParallelJob": SLOTS,
         "Visibility": "Public",
         "BackoffLimit": 6,  # how often the demonstration may be killed during one run
         "TtlSecondsAfterFinished": 3600,
     }
+    service = {
+        "Command": [sys.executable, "-I", "-S", "-c", FIBONACCI1, str(service_port)],
+        "ReadyPort": service_port,
+        "TimeoutSecondBeforeSetReplicasMin": SERVICE_IDLE_SECONDS,
+    }
+    jobs = {"Configurations": {JOB: definition}, "Dependencies": {SERVICE: service}}
+    return DemoCluster(directory, http_ports, raft_ports, jobs, SETTINGS, service_port)

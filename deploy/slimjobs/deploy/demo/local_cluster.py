@@ -25,7 +25,7 @@ PREFIXES: Final = ("slimfaas__", "slimdata__")
 
 
 class LocalCluster(msgspec.Struct, frozen=True):
-    """What the processes share: a working directory, ports by node, a jobs configuration, and special settings."""
+    """The shared working directory, ports by node, jobs configuration and extra settings of the processes."""
 
     directory: Path
     http_ports: Mapping[str, int]
@@ -72,7 +72,7 @@ async def node_ports(first: int) -> Mapping[str, int]:
 
 
 async def free_ports(first: int, count: int) -> list[int]:
-    """The first `count` ports from `first` on that nobody listens on. Raises `CommandError`."""
+    """The first `count` ports from `first` on that are free. Raises `CommandError`."""
     last = min(first + PORT_RANGE, 65535)
     free: list[int] = []
     for port in range(first, last + 1):
@@ -96,7 +96,7 @@ async def _is_free(port: int) -> bool:
 # It gets its own process group, because ctrl-C is for the command that started it, which then ends it in order.
 @asynccontextmanager
 async def run_process(cluster: LocalCluster, name: str, inherited: Sequence[int] = ()) -> AsyncIterator[trio.Process]:
-    """Run this process during the block, with `inherited` descriptors. However the block ends, so does the process."""
+    """Run this process during the block, with `inherited` descriptors. It is killed on exit."""
     watchdog = [sys.executable, "-P", "-m", "slimjobs.deploy.demo.parent_watchdog", str(cluster.directory)]
     with cluster.log(name).open("ab") as log:
         process = await trio.lowlevel.open_process(

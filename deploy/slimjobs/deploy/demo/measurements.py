@@ -23,7 +23,7 @@ WRITE_BYTES: Final = 256
 
 
 class Measurement(msgspec.Struct, frozen=True, rename="pascal"):
-    """How often something was done per second, and the median and 99th percentile of its duration."""
+    """Operations per second, and the median and 99th percentile of their duration."""
 
     per_second: float
     p50_ms: float
@@ -31,13 +31,13 @@ class Measurement(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 def summarize(durations: Sequence[float], seconds: float) -> Measurement:
-    """Summarise durations in seconds (at least one), of things done within `seconds`."""
+    """Summarise durations in seconds (at least one), of operations within `seconds`."""
     ordered = sorted(durations)
     p50, p99 = (1000 * ordered[len(ordered) * part // 100] for part in (50, 99))
     return Measurement(len(ordered) / seconds, p50, p99)
 
 
-# Writes like the log does, and never to the same place twice: the second time would be cheaper.
+# Writes like the log does, and never to the same offset twice: the second time would be cheaper.
 def fdatasyncs(directory: Path) -> Iterator[float]:
     """The duration in seconds of one fdatasync after the other, each after a small write into a preallocated file."""
     with tempfile.TemporaryFile(dir=directory) as stream:
@@ -59,7 +59,7 @@ def post_request(path: str, body: bytes) -> bytes:
 def load(port: int, path: str, body: bytes, callers: int, seconds: float) -> Measurement:
     """POST this body for `seconds` after a short warm-up, with `callers` loopback connections.
 
-    Each connection has one request at a time. Raises `RequestRefused` for any answer but 202, `OSError` if a connection
+    Each connection has one request at a time. Raises `RequestRefused` for any status but 202, `OSError` if a connection
     ends.
     """
     request = post_request(path, body)
@@ -80,7 +80,7 @@ def load(port: int, path: str, body: bytes, callers: int, seconds: float) -> Mea
 def _exchange(
     selector: selectors.BaseSelector, request: bytes, started_at: dict[socket.socket, float], seconds: float
 ) -> list[float]:
-    """Send the next request after each answer, for `seconds` and at least one answer. Returns their durations."""
+    """Send the next request after each response, for `seconds` and at least once. Returns their durations."""
     deadline = time.perf_counter() + seconds
     durations = list[float]()
     while time.perf_counter() < deadline or not durations:
@@ -95,11 +95,11 @@ def _exchange(
 
 
 def _read_response(connection: socket.socket) -> None:
-    """Read one complete answer."""
+    """Read one complete response."""
     received = b""
     while not is_complete(received):
         if not (more := connection.recv(65536)):
-            raise ConnectionResetError("the node closed a connection instead of answering")
+            raise ConnectionResetError("the node closed a connection without a response")
         received += more
     if not received.startswith(b"HTTP/1.1 202 "):
         raise RequestRefused(int(received.split(maxsplit=2)[1]), json.loads(received.partition(b"\r\n\r\n")[2]))

@@ -27,13 +27,13 @@ async def request(url: str, method: str, path: str, body: object = None) -> Clie
 
 
 async def leader_of(url: str) -> str:
-    """The name of the leader, according to the first node at these URLs that answers."""
+    """The name of the leader, according to the first node at these URLs that responds."""
     leader: str = (await request(url, "GET", "/cluster")).body["Leader"]
     return leader
 
 
 async def read_output(url: str, path: str) -> str:
-    """The complete output behind a path."""
+    """The complete body of a GET response, as text."""
 
     def read() -> bytes:
         return b"".join(Client(url).stream(path))
@@ -42,9 +42,9 @@ async def read_output(url: str, path: str) -> str:
 
 
 async def _with_retries(call: Callable[[Unpack[Args]], Result], *arguments: *Args) -> Result:
-    """The result of a call, which is repeated while no node can answer, or if the answering one was killed.
+    """Retry a call while the nodes are unreachable or unavailable, or if the connection breaks.
 
-    Raises `Client`'s other errors at once, and these after PATIENCE_SECONDS.
+    Raises `Client`'s other errors at once, and these after `TIMEOUT_SECONDS`.
     """
     deadline = time.monotonic() + TIMEOUT_SECONDS
     while True:

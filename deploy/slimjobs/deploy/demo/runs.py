@@ -26,7 +26,7 @@ async def trigger(url: str, number: int) -> str:
 
 
 class RunWatcher:
-    """The runs as last seen. Polls every LOOKED_AT_SECONDS and prints what has changed."""
+    """The runs as last seen. Polls every `POLL_SECONDS` and prints what has changed."""
 
     def __init__(self, url: str, known: Rows) -> None:
         self._url = url
@@ -39,13 +39,13 @@ class RunWatcher:
         while True:
             rows = await list_runs(self._url)
             await self._print_changes(rows.values())
-            self._rows = rows  # set after printing, since whoever waits for the end then cancels this task
+            self._rows = rows  # set after printing, since the scenario cancels this task once all runs have ended
             updated, self._updated = self._updated, trio.Event()
             updated.set()
             await trio.sleep(POLL_SECONDS)
 
     async def until(self, predicate: Callable[[Rows], bool]) -> Rows:
-        """Wait until this holds for the runs, and return them."""
+        """Wait until the predicate holds for the runs, and return them."""
         while not predicate(self._rows):
             await self._updated.wait()
         return self._rows

@@ -64,7 +64,7 @@ class DemoScenario:
         for name in NODES:
             click.echo(f"  {name}  {self._cluster.url(name)}  pid {pids[name]}{'  leads' if name == leader else ''}")
         click.echo(f"  {RUNNER}  unix:{self._cluster.directory / SOCKET}  pid {pids[RUNNER]}\n")
-        click.echo("Every node answers every request, and has a dashboard for browsers. Try in another terminal:\n")
+        click.echo("Every node serves every request, and has a dashboard for browsers. Try in another terminal:\n")
         click.echo(f"""  curl -X POST {self._cluster.url(NODES[1])}/job/{JOB} -d '{{"Args": ["50"]}}'""")
         click.echo(f"  curl {self._cluster.url(NODES[2])}/job/{JOB}")
         click.echo(f"  kill -9 {pids[NODES[2]]}        kills one node: it restarts and catches up")
@@ -87,13 +87,13 @@ class DemoScenario:
             click.echo(f"  {run_id}  accepted by {name}")
 
     async def _wait_for_service(self, was_running: bool) -> None:
-        """Wait until the service of the runs answers. It was asleep, unless there were runs from before."""
+        """Wait until the runs' dependency listens. It was scaled to zero, unless there were earlier runs."""
         while not await is_listening(self._cluster.service_port):  # noqa: ASYNC110  # a port sets no event
             await trio.sleep(POLL_SECONDS)
-        state = "was awake" if was_running else "was asleep and has been started for them"
-        click.echo(f"  {SERVICE}  {state}: it answers on port {self._cluster.service_port}")
+        state = "was already running" if was_running else "was scaled to zero and has been started"
+        click.echo(f"  {SERVICE}  {state}: it listens on port {self._cluster.service_port}")
 
-    # The leader's death ---------------------------------------------------------------------------------------------
+    # Failover -------------------------------------------------------------------------------------------------------
 
     async def _kill_leader(self, runs: RunWatcher) -> None:
         """Kill the leader as soon as new runs hold all slots, and start it again later."""
@@ -101,10 +101,9 @@ class DemoScenario:
         running = with_status(before, "Running")
         old_leader = await leader_of(self._cluster.url())
         index = await self._index(old_leader)
-        click.echo(
-            f"\n{old_leader} is the leader, and {len(running)} runs are running: kill -9 {self._children[old_leader].pid}"
-        )
-        self._children[old_leader].kill()
+        child = self._children[old_leader]
+        click.echo(f"\n{old_leader} is the leader, and {len(running)} runs are running: kill -9 {child.pid}")
+        child.kill()
         await self._fail_over(old_leader, {each: before[each] for each in running})
         await runs.until(lambda _: runs.have_ended(running))
         await self._restart_node(old_leader, index)
@@ -118,7 +117,7 @@ class DemoScenario:
             await self._trigger(RUNS)
 
     async def _fail_over(self, old_leader: str, before: Rows) -> None:
-        """Show how soon the other nodes accept a run, who leads them, and that active runs go on."""
+        """Show how soon the other nodes accept a run, the new leader, and that active runs continue."""
         killed = time.monotonic()
         survivors = self._cluster.url(*(name for name in NODES if name != old_leader))
         run_id = await trigger(survivors, 10 * (RUNS + 1))
@@ -146,7 +145,7 @@ class DemoScenario:
         missed = await self._index(old_leader) - index
         click.echo(f"\n{old_leader} has caught up {took:.1f} s after its start: it had missed {missed} records")
 
-    # The end --------------------------------------------------------------------------------------------------------
+    # Outcome --------------------------------------------------------------------------------------------------------
 
     async def _check_outcome(self) -> None:
         """Check the outcome of all runs at every node, and print it."""

@@ -1,4 +1,6 @@
-"""The composition root: builds a node or a runner from its parts. It imports nothing of `cli` or `demo`.
+"""The composition root: builds a node or a runner from its parts. It may not import `cli` or `demo`.
 
-Read `serve`, then `assembly`; for several nodes, `peer_discovery`, `peering`, `peer_addresses` and `scaling`.
+Read `serve` (checks before the start, exit codes), then `assembly` (the parts and their order), then `runner`. A
+cluster adds `peer_discovery`, `peering`, `peer_addresses` and `scaling`. The other modules each prepare one resource:
+`directory`, `installation`, `heap`, `log_messages` and `process`.
 """

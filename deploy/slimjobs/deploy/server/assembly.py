@@ -68,7 +68,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
 
 class RunningNode(msgspec.Struct, frozen=True):
-    """A node that answers at `url`. `ready` is set once it can serve, as `/ready` says; `ended` at its end."""
+    """A node that listens at `url`. `ready` is set once `/ready` returns 200, and `ended` after its shutdown."""
 
     url: str
     ready: trio.Event
@@ -87,9 +87,9 @@ async def run_node(
 ) -> None:
     """Run a node until `stop` is set. Then accept nothing more, finish what is in flight, and end within 5 s.
 
-    A node that is scaled away may take 8 s. The node answers as soon as it has read its log.
+    A node that is scaled away may take 8 s. The node serves HTTP as soon as it has read its log.
 
-    `access` leads to Kubernetes, for a node whose jobs run there; the API server may be away at times. `pod` is the
+    `access` has the Kubernetes credentials if jobs run there; the API server may be unreachable at times. `pod` is the
     node's own pod if it belongs to a StatefulSet, which may be scaled. `in_pod` holds for any pod.
 
     Raises `DirectoryUnusable`, `DirectoryLocked`, `Damage`, `AddressUnavailable` and similar errors if the node cannot
@@ -170,8 +170,8 @@ def _stateful_set_peers(pod: OwnPod | None, settings: Settings, api: Api | None)
     return StatefulSetPeers(pod, settings, api)
 
 
-# A leader goes on serving until another node leads, and a voter that is scaled away until the others can decide without
-# it. So clients do not notice.
+# Keep serving until leadership is transferred and, if this pod is scaled away, until it is no longer a voter. Clients
+# then see no interruption.
 async def _prepare_shutdown(
     node: Node, settings: Settings, stateful_set: StatefulSetPeers | None, stop: trio.Event, closing: trio.Event
 ) -> None:
@@ -194,8 +194,7 @@ def _url(settings: Settings, port: int) -> str:
 
 
 class Backend(NamedTuple):
-    """What runs a node's jobs, the services that these depend on, who is an internal caller, and the API server if
-    any."""
+    """A node's orchestrator, service discovery and authenticator, and on Kubernetes their API client."""
 
     orchestrator: JobsOrchestrator
     discovery: Discovery
@@ -212,7 +211,7 @@ class Backend(NamedTuple):
 async def open_kubernetes(
     access: Access, namespace: str, installation: str, cluster: Callable[[], str]
 ) -> AsyncIterator[Backend]:
-    """A namespace of the Kubernetes cluster that `access` leads to."""
+    """The backend for one namespace of a Kubernetes cluster."""
     # Imported only here: it takes 0.7 MiB, which a node that runs processes saves.
     from slimjobs.core.orchestrators.kubernetes.api import open_api
     from slimjobs.core.orchestrators.kubernetes.authenticator import open_authenticator
@@ -233,7 +232,7 @@ async def open_kubernetes(
 async def open_backend(
     settings: Settings, opened: OpenedNode, declaration: Declaration, access: Access | None
 ) -> AsyncIterator[Backend]:
-    """What runs the jobs: Kubernetes if there is access to it, else the shared runner, else the node's own.
+    """Open Kubernetes if `access` is given, else the shared runner, else the node's own.
 
     The node's own runner locks its folder in the node's directory, so that no `slimjobs runner` can use that.
     """
@@ -258,12 +257,12 @@ async def open_backend(
 
 
 def storage_options(settings: Settings) -> StorageOptions:
-    """The part of the settings that is for the log."""
+    """The settings of the log's storage."""
     return StorageOptions(retention=Retention(settings.retention_days, settings.retention_bytes))
 
 
 def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize) -> MachineSettings:
-    """The part of the settings that is for the machine."""
+    """The settings of the state machine."""
     return MachineSettings(
         limits=Limits(
             queued_jobs=settings.max_queued_jobs,

@@ -37,8 +37,8 @@ def with_installation(settings: Settings, environment: Environment, pod: OwnPod 
     return dataclasses.replace(settings, installation=name)
 
 
-# With SlimData__Peers the API server is not asked. The pods of a StatefulSet might then form several clusters, but only
-# one of these has pod 0.
+# With SlimData__Peers the API server is not queried. The pods of a StatefulSet might then form several clusters, but
+# only one of these has pod 0.
 def _stateful_set_of_peers(settings: Settings, environment: Environment) -> str:
     own = parse_pod_name(environment.host_name)
     names = {name for peer in settings.peers for name in (peer.name, peer.host.partition(".")[0])}

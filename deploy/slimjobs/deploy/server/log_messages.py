@@ -31,7 +31,7 @@ class _StderrLogger:
 
 
 class _StructlogHandler(logging.Handler):
-    """Forwards to structlog what the event log writes with the standard library's `logging`."""
+    """Forwards records of the standard library's `logging`, which the event log uses, to structlog."""
 
     def emit(self, record: logging.LogRecord) -> None:
         logger = structlog.get_logger(record.name)

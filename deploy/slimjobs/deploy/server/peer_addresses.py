@@ -40,7 +40,7 @@ class PeerAddressCheck:
         self._has_warned = False
 
     async def verify(self, peer: PeerAddress, source: str) -> str:
-        """Why this peer may not connect from this address; empty if it may."""
+        """The reason to reject this peer at this address; empty if it is accepted."""
         if self._setting is None and not self._cluster_default():
             self._warn_once()
             return ""

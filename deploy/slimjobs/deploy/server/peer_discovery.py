@@ -1,7 +1,7 @@
 """Finds the peers of a node: those in SlimData__Peers; else, in a pod, those of its StatefulSet; else none.
 
-A node that wrongly believes to be alone founds a cluster of its own. So if a pod's name looks like one of a
-StatefulSet, only the API server can say that there is none. The node does not start without its answer.
+A node that wrongly finds no peers founds a cluster of its own. So a pod whose name ends in an ordinal does not start
+until the API server has reported whether its StatefulSet exists.
 """
 
 from __future__ import annotations
@@ -62,7 +62,7 @@ async def find_peers(
 
 
 def peers_in(pod: OwnPod, settings: Settings) -> tuple[Peer, ...]:
-    """All nodes that there should be, from this pod's point of view."""
+    """The expected nodes, including this pod."""
     return peers_of(pod.stateful_set, pod.ordinal, settings.raft_port or RAFT_PORT)
 
 

@@ -46,13 +46,13 @@ class MessageCodec:
 
 
 def has_peers(settings: Settings) -> bool:
-    """Whether there are other nodes to talk to."""
+    """Whether the settings name other nodes."""
     return len(settings.peers) > 1
 
 
 async def listen_for_peers(settings: Settings) -> list[trio.SocketListener]:
     """Listeners for peers. Raises `PortUnavailable`."""
-    own = own_entry(settings)
+    own = next(peer for peer in settings.peers if peer.name == settings.node_name)
     port = settings.raft_port if settings.raft_port is not None else own.port if own.port else RAFT_PORT
     host = own.host if _is_loopback(own.host) else None
     try:
@@ -60,11 +60,6 @@ async def listen_for_peers(settings: Settings) -> list[trio.SocketListener]:
     except OSError as error:
         where = f"{host or 'any address'} port {port}"
         raise PortUnavailable(f"cannot listen for peers on {where}: {error.strerror or error}") from error
-
-
-def own_entry(settings: Settings) -> Peer:
-    """The entry of this node in the list of peers."""
-    return next(peer for peer in settings.peers if peer.name == settings.node_name)
 
 
 # Other machines reach this one by its name. Only a loopback address restricts where to listen.
@@ -80,6 +75,8 @@ def create_transport(node: Node, settings: Settings, pods: Authenticator | None)
 
     `pods` watches the namespace of the node's StatefulSet, if the peers are its pods.
     """
+    certificate, key, authority = settings.tls_certificate, settings.tls_key, settings.tls_authority
+    tls = None if certificate is None or key is None or authority is None else TlsFiles(certificate, key, authority)
     check = PeerAddressCheck(settings.check_peer_addresses, lambda: node.checks_peer_addresses, pods)
     transport = Transport(
         settings.node_name,
@@ -88,7 +85,7 @@ def create_transport(node: Node, settings: Settings, pods: Authenticator | None)
         node.check_peer,
         MessageCodec(),
         node.deliver,
-        tls_files(settings),
+        tls,
         allow_plaintext=settings.allow_plaintext_peers,
         check_address=check.verify,
     )
@@ -99,23 +96,15 @@ def create_transport(node: Node, settings: Settings, pods: Authenticator | None)
 
 
 def update_peers(node: Node, transport: Transport[PeerMessage], peers: tuple[Peer, ...]) -> None:
-    """Tell a running node that these are its peers from now on."""
+    """Replace the peers of a running node."""
     transport.set_peers(_addresses(peers))
     node.expect(peers_by_name(peers))
 
 
 def peers_by_name(peers: tuple[Peer, ...]) -> dict[str, str]:
-    """The peers' addresses by name, in the form for people."""
+    """The peers' addresses by name, as HOST:PORT."""
     return {peer.name: f"{peer.host}:{peer.port}" for peer in peers}
 
 
 def _addresses(peers: tuple[Peer, ...]) -> list[PeerAddress]:
     return [PeerAddress(peer.name, peer.host, peer.port) for peer in peers]
-
-
-def tls_files(settings: Settings) -> TlsFiles | None:
-    """The three files for mutual TLS; None if they are not set. The settings have either all or none."""
-    certificate, key, authority = settings.tls_certificate, settings.tls_key, settings.tls_authority
-    if certificate is None or key is None or authority is None:
-        return None
-    return TlsFiles(certificate, key, authority)

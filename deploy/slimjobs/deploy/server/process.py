@@ -22,8 +22,8 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 def failures_as_exit_codes(exit_codes: ExitCodes) -> Iterator[None]:
     """Turn the expected failures of a command into `CommandError`, with their message and exit code.
 
-    Nurseries wrap exceptions in groups, which this unpacks. If the command was told to end, that takes precedence over
-    failures that followed. Unexpected exceptions pass unchanged.
+    Nurseries wrap exceptions in groups, which this unpacks. A `CommandError`, a broken pipe or ctrl-C takes precedence
+    over other failures. Unexpected exceptions pass unchanged.
     """
     try:
         yield
@@ -70,7 +70,7 @@ async def stop_on_signal(
 
 # Called after the jobs' guard was started, so that it and the jobs keep the original limit.
 def raise_descriptor_limit(wanted: int) -> int:
-    """Raise the limit to `wanted`, as far as allowed. Returns how many of these there may be."""
+    """Raise the limit to `wanted`, as far as allowed. Returns the limit, at most `wanted`."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     allowed = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
     if soft != resource.RLIM_INFINITY and soft < allowed:

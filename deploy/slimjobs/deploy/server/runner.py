@@ -2,7 +2,7 @@
 
 It listens at the address where the nodes expect it (SlimFaas__Runner) and keeps its objects in its own
 SlimData__Directory. The runner locks that directory, and so does its guard until the last job has ended. Stopping or
-killing the runner ends its jobs, like stopping a node that has its own runner. The next start takes up its objects.
+killing the runner ends its jobs, like stopping a node that has its own runner. The next start loads its objects.
 
 Any client can execute programs as this user. So it listens only on this machine. Prefer a Unix socket, which
 only this user can open, to a loopback port, which is open to everybody on the machine.
@@ -50,7 +50,7 @@ def run_until_stopped(settings: Settings) -> None:
 
 
 def runner_settings(settings: Settings) -> RunnerSettings:
-    """The part of the settings that is for the process runner."""
+    """The settings of the process runner."""
     return RunnerSettings(settings.backoff_seconds, settings.grace_seconds, settings.max_output_bytes)
 
 

@@ -1,6 +1,6 @@
 """Adapts the cluster when its StatefulSet is scaled.
 
-The nodes learn of new peers. A node that is scaled away ends once the others can decide without it.
+The nodes learn of new peers. A node that is scaled away exits once it is no longer a voter.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from slimjobs.deploy.server.peer_discovery import OwnPod, peers_in
 REMOVAL_TIMEOUT_SECONDS: Final = 3.0
 POLL_SECONDS: Final = 0.05
 SHORT_TIMEOUTS: Final = Timeouts(total_seconds=1.0, attempt_seconds=1.0, pause_seconds=0.1)
-"""How long a node that was told to stop waits for an API server that does not answer."""
+"""The timeouts for the API server during shutdown."""
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs")
 
@@ -58,7 +58,7 @@ class StatefulSetPeers:
         await follow_stateful_set(self._api, self._pod.stateful_set.namespace, self._pod.stateful_set.name, on_update)
 
     async def wait_until_removed(self, service: NodeService) -> None:
-        """If this pod is scaled away, wait until the others decide without it, for `REMOVAL_TIMEOUT_SECONDS` at most.
+        """If this pod is scaled away, wait until it is no longer a voter, for `REMOVAL_TIMEOUT_SECONDS` at most.
 
         If most nodes leave at once, those that stay need the votes of the others to remove them.
         """
@@ -71,7 +71,7 @@ class StatefulSetPeers:
                     await trio.sleep(POLL_SECONDS)
 
     async def _is_voter(self, service: NodeService) -> bool:
-        """Whether this node is still a voter. True if nobody can say."""
+        """Whether this node is still a voter. True if the query fails."""
         view = (await service.query(ShowCluster())).value
         own = self._settings.node_name
         return not isinstance(view, ClusterView) or any(row.voter for row in view.members if row.name == own)

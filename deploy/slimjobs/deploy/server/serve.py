@@ -1,4 +1,4 @@
-"""`slimjobs serve`: runs a node until it is told to stop, and logs its address once it is ready."""
+"""`slimjobs serve`: runs a node until SIGTERM or SIGINT, and logs its address once it is ready."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def load_access(settings: Settings, service_account: Path) -> Access | None:
 
 
 def load_configuration(settings: Settings) -> ConfigurationSource:
-    """Read the configuration that the settings name. Raises `CommandError` with all its problems and their places."""
+    """Read the configuration that the settings name. Raises `CommandError` with all its problems."""
     source = ConfigurationSource.of(settings)
     source.reload()
     if source.configuration is None:
@@ -112,7 +112,7 @@ async def _serve(settings: Settings, source: ConfigurationSource, service_accoun
         nursery.start_soon(release_free_memory)
         settings, pod = await find_peers(settings, os.environ, service_account)
         watched_pod = pod if isinstance(access, PodAccess) else None  # otherwise Kubernetes may be another cluster
-        in_pod = "KUBERNETES_SERVICE_HOST" in os.environ  # a pod need not mount a service account
+        in_pod = POD_VARIABLE in os.environ  # a pod need not mount a service account
         if isinstance(access, PodAccess):
             settings = with_installation(settings, detect_environment(os.environ, service_account), pod)
         running: RunningNode = await nursery.start(run_node, settings, source, stop, access, watched_pod, in_pod)

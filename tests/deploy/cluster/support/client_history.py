@@ -1,8 +1,8 @@
-"""What clients were told, and whether a single log explains it.
+"""The responses that clients received, and a check that a single log explains them.
 
-The log gives every answer its place: the index that it reflects. So a history is linearizable if two things hold. An
-answer never has a lower index than one that had arrived, from any node, before it was asked for. And its content is
-what the log says up to its index.
+Every response carries the log index that it reflects. A history is linearizable if two things hold. A response never
+has a lower index than one that was received, from any node, before its request was sent. And its content equals the
+state at its index.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ Row = tuple[str, str]
 class TriggerIntent(msgspec.Struct, frozen=True):
     """Runs that a client wants once: their job, and tokens that identify them in the log.
 
-    Without a key, a client may ask again only if the first request certainly had no effect.
+    Without a key, a client may retry only if the first request certainly had no effect.
     """
 
     job: str
@@ -39,7 +39,7 @@ class TriggerIntent(msgspec.Struct, frozen=True):
 
 
 class ResponseInfo(msgspec.Struct, frozen=True):
-    """An answer: its node, when it was asked for and came (in seconds of one clock), and the index that it reflects."""
+    """A response's node, its start and end (in seconds of one clock), and the index that it reflects."""
 
     node: int
     sent_at: float
@@ -56,7 +56,7 @@ class AcceptedTrigger(msgspec.Struct, frozen=True):
 
 
 class UnknownTrigger(msgspec.Struct, frozen=True):
-    """Runs that may have been accepted, with the ids that they would have, if the answer named any."""
+    """Runs that may have been accepted, with the ids that they would have, if the response named any."""
 
     intent: TriggerIntent
     ids: tuple[str, ...]
@@ -80,7 +80,7 @@ class ShownRun(msgspec.Struct, frozen=True):
 
 
 class DeletedRun(msgspec.Struct, frozen=True):
-    """A run was deleted. `by_other_response`: by an earlier request, whose answer was lost."""
+    """A run was deleted. `by_other_response`: by an earlier request, whose response was lost."""
 
     job: str
     id: str
@@ -89,7 +89,7 @@ class DeletedRun(msgspec.Struct, frozen=True):
 
 
 class ClientHistory:
-    """Everything that the clients were told. They add to it from their own threads."""
+    """All responses of all clients. They add to it from their own threads."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
@@ -124,18 +124,18 @@ class ClientHistory:
 
     @property
     def responses(self) -> list[ResponseInfo]:
-        observation: Iterable[AcceptedTrigger | ListedRuns | ShownRun | DeletedRun] = (
+        observations: Iterable[AcceptedTrigger | ListedRuns | ShownRun | DeletedRun] = (
             *self.accepted,
             *self.repeated,
             *self.listed,
             *self.shown,
             *self.deleted,
         )
-        return [each.response for each in observation]
+        return [each.response for each in observations]
 
 
 def stale_responses(responses: Sequence[ResponseInfo]) -> Iterator[tuple[ResponseInfo, ResponseInfo]]:
-    """Pairs of answers, where the second was asked for after the first had come, but reflects an older state."""
+    """Pairs of responses where the second was requested after the first had arrived, but reflects an older state."""
     by_end = sorted(responses, key=lambda each: each.received_at)
     newest: ResponseInfo | None = None
     seen = 0
@@ -149,7 +149,7 @@ def stale_responses(responses: Sequence[ResponseInfo]) -> Iterator[tuple[Respons
 
 
 def contradiction(state: State, observation: ListedRuns | ShownRun) -> str:
-    """How an answer contradicts the state at its index. Empty if it does not."""
+    """How a response contradicts the state at its index. Empty if it does not."""
     if isinstance(observation, ListedRuns):
         page = read(state, ListRuns(observation.job, True, limit=ROWS), (), _no_problems)
         assert isinstance(page, RunPage)

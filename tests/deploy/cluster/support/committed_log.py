@@ -43,7 +43,7 @@ class CommittedLog:
         rows = cluster.rows()
         readers = {machine.name: read_log(machine.directory) for machine in cluster.machines}
         begins = {name: reader.stat().first_index for name, reader in readers.items()}
-        assert min(begins.values()) <= len(self.entries) + 1, (begins, "nobody has what follows", len(self.entries))
+        assert min(begins.values()) <= len(self.entries) + 1, (begins, "no node has the next entry", len(self.entries))
         for name in sorted(rows, key=lambda each: -int(rows[each]["CommitIndex"])):
             committed, known = rows[name]["CommitIndex"], len(self.entries)
             if known < committed and begins[name] <= known + 1:
@@ -62,7 +62,7 @@ class CommittedLog:
 
 
 def replay_directory(directory: Path, entries: list[Entry], up_to: int) -> State:
-    """The state that a stopped node's files give at this index. Fails if its log differs from the chronicle."""
+    """The state that a stopped node's files give at this index. Fails if its log differs from `entries`."""
     reader, files = read_log(directory), DirectoryOnDisk(directory)
     result = reader.stat()
     state = State() if result.first_index <= 1 else restore(SnapshotReader(files, min(result.snapshots)).frames())
@@ -76,7 +76,7 @@ def replay_directory(directory: Path, entries: list[Entry], up_to: int) -> State
 
 
 def assert_same_everywhere(cluster: Cluster, log: CommittedLog, up_to: int) -> None:
-    """Check that the files of all nodes, each folded anew, give the same state and the same chain."""
+    """Check that the files of all nodes, each replayed separately, give the same state and the same chain."""
     result = {machine.name: replay_directory(machine.directory, log.entries, up_to) for machine in cluster.machines}
     assert len({state.chain for state in result.values()}) == 1, {
         name: state.chain.hex() for name, state in result.items()
@@ -85,7 +85,7 @@ def assert_same_everywhere(cluster: Cluster, log: CommittedLog, up_to: int) -> N
 
 
 class RunRecord(msgspec.Struct):
-    """What the log says of one run."""
+    """The events of one run in the log."""
 
     id: str
     job: str
@@ -122,9 +122,9 @@ def run_records(log: CommittedLog) -> list[RunRecord]:
 
 
 def assert_kept(history: ClientHistory, result: list[RunRecord]) -> None:
-    """Check that every acknowledged run is in the log once, at or before the index of the answer.
+    """Check that every acknowledged run is in the log once, at or before the index of the response.
 
-    Nothing that nobody asked for is there.
+    The log has no run that was not requested.
     """
     by_token = {run.token: run for run in result}
     assert len(by_token) == len(result), "something was enqueued twice"
@@ -150,7 +150,7 @@ def assert_kept(history: ClientHistory, result: list[RunRecord]) -> None:
 def assert_refused_absent(history: ClientHistory, result: list[RunRecord]) -> None:
     """Check that what was refused is not in the log.
 
-    A run whose outcome is unknown is there with the id that the answer named, if it named one, or is not there.
+    A run whose outcome is unknown is there with the id that the response named, if it named one, or is not there.
     """
     ids = {run.token: run.id for run in result}
     for intent in history.rejected:
@@ -177,7 +177,7 @@ def assert_ended(result: list[RunRecord], starts: Counter[str], max_attempts: Ma
 
 
 def assert_reads_consistent(history: ClientHistory, log: CommittedLog) -> int:
-    """Check every list and run that was shown against the log at the index of its answer. Returns their number."""
+    """Check every list and run that was shown against the log at the index of its response. Returns their number."""
     observation: list[ListedRuns | ShownRun] = [*history.listed, *history.shown]
     following = iter(sorted(observation, key=lambda each: each.response.index))
     each = next(following, None)
@@ -186,5 +186,5 @@ def assert_reads_consistent(history: ClientHistory, log: CommittedLog) -> int:
             problem = contradiction(state, each)
             assert not problem, problem
             each = next(following, None)
-    assert each is None, (each, "reflects what is not in the log")
+    assert each is None, (each, "has an index beyond the log")
     return len(observation)

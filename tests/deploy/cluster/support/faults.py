@@ -21,7 +21,7 @@ LOST_DISKS: Final = "lost-disks"
 
 
 class FaultContext:
-    """Where faults happen. `reports` is what each reports about itself."""
+    """The cluster and load that faults act on. Each fault adds its details to `reports`."""
 
     def __init__(self, cluster: Cluster, load: Load, directory: Path, seed: int) -> None:
         self.cluster, self.load, self.directory = cluster, load, directory
@@ -40,7 +40,7 @@ class FaultContext:
         return (history.acknowledged_since(started) or started) - started
 
     def wait_until_healed(self) -> None:
-        """Return once every node is ready again, and the chronicle has everything that was committed."""
+        """Return once every node is ready again, and `log` has everything that was committed."""
         self.cluster.until_ready()
         self.log.refresh(self.cluster)
 
@@ -49,7 +49,7 @@ class FaultContext:
 
 
 def kill_leader(context: FaultContext) -> None:
-    """Others serve in time, without it."""
+    """Measures how long the other nodes take to serve again."""
     leader = context.cluster.leader()
     killed_at = time.monotonic()
     leader.kill()
@@ -69,7 +69,7 @@ def kill_follower(context: FaultContext) -> None:
 
 
 def stop_leader(context: FaultContext) -> None:
-    """It resumes in the belief that it still leads."""
+    """SIGSTOP: the node resumes as a stale leader."""
     leader = context.cluster.leader()
     with leader.suspended():
         resumes_at = time.monotonic() + SUSPEND_SECONDS
@@ -113,15 +113,15 @@ def lose_disk(context: FaultContext) -> None:
 
 
 def cut_one_way(context: FaultContext) -> None:
-    """One node does not hear another, which still hears it."""
+    """Drops the messages from one node to another, but not the reverse."""
     one, other = context.random.sample(context.cluster.machines, 2)
-    context.reports.append(f"{one.name} is not heard by {other.name}; {context.cluster.leader().name} led")
+    context.reports.append(f"{one.name} cannot send to {other.name}; {context.cluster.leader().name} led")
     context.cluster.network.cut(one.name, other.name, Cut.SILENT)
     context.pause(1.5, 3.0)
 
 
 def cut_both_ways(context: FaultContext) -> None:
-    """Two nodes do not hear each other; the third hears both."""
+    """Disconnects two nodes; both still reach the third."""
     one, other = context.random.sample(context.cluster.machines, 2)
     how = context.random.choice(list(Cut))
     context.reports.append(f"{one.name} and {other.name}, {how.value}; {context.cluster.leader().name} led")
@@ -143,8 +143,8 @@ Fault = Callable[[FaultContext], None]
 FAULTS: Final[Mapping[str, Fault]] = {
     "the leader is killed": kill_leader,
     "a follower is killed": kill_follower,
-    "the leader stands still": stop_leader,
-    "a follower stands still": stop_follower,
+    "the leader is suspended": stop_leader,
+    "a follower is suspended": stop_follower,
     "leadership is transferred": transfer_leadership,
     "all are restarted": restart_all,
     "a disk is lost": lose_disk,

@@ -1,4 +1,4 @@
-"""The clients. Each triggers, reads and deletes at random nodes, and records what it was told."""
+"""The clients. Each triggers, reads and deletes at random nodes, and records the responses."""
 
 from __future__ import annotations
 
@@ -29,18 +29,18 @@ CLIENTS: Final = 32
 RESPONSE_TIMEOUT_SECONDS: Final = 20.0
 RETRY_SECONDS: Final = 0.05
 TIMEOUT_SECONDS: Final = 60.0
-"""Longer than any fault lasts. A client that retries for this long was forgotten."""
+"""Longer than any fault lasts. A client that retries for this long fails the test."""
 
 NOT_APPLIED: Final = 503
 UNKNOWN: Final = 504
 
 
 class ConnectionLost(Exception):
-    """The connection ended before the answer."""
+    """The connection ended before the response."""
 
 
 class Load:
-    """All clients. `stopping`: they only finish what they have begun, and retry until they know the outcome."""
+    """All clients. Once `stopping` is set, they only finish what they have begun, and retry until they know the outcome."""
 
     def __init__(self, ports: Sequence[int], jobs: Sequence[str], seed: int, think_seconds: float) -> None:
         self.history = ClientHistory()
@@ -69,7 +69,7 @@ class Load:
             client.result(TIMEOUT_SECONDS)
 
     def check(self) -> None:
-        """Raise the error of a client that was told something wrong."""
+        """Raise the error of a client that got a wrong response."""
         for client in self._running:
             if client.done():
                 client.result()
@@ -87,7 +87,7 @@ class LoadClient:
         self._deleted: set[str] = set()
 
     def run(self) -> None:
-        """Make one request after the other until it is over."""
+        """Make one request after the other until the load stops."""
         actions = (self._trigger, self._trigger, self._trigger, self._list, self._show, self._show, self._delete)
         while not self._load.stopping.is_set():
             self._random.choice(actions)()
@@ -123,7 +123,7 @@ class LoadClient:
         deadline = time.monotonic() + TIMEOUT_SECONDS
         while not self._load.abandoned.is_set():
             yield
-            assert time.monotonic() < deadline, f"client {self._number} has asked in vain for {TIMEOUT_SECONDS} s"
+            assert time.monotonic() < deadline, f"client {self._number} has retried for {TIMEOUT_SECONDS} s"
             time.sleep(RETRY_SECONDS)
 
     # Triggers -------------------------------------------------------------------------------------------------------
@@ -170,7 +170,7 @@ class LoadClient:
             self._repeat(accepted)
 
     def _repeat(self, accepted: AcceptedTrigger) -> None:
-        """Repeat the request with the same key, and expect the same answer."""
+        """Repeat the request with the same key, and expect the same response."""
         for _ in self._attempts():
             with suppress(ConnectionLost):
                 status, result, info = self._send(accepted.intent)
@@ -231,7 +231,7 @@ class LoadClient:
 
 
 def ids_of(result: Any) -> tuple[str, ...]:
-    """The ids in the answer to a trigger or a batch, also if their outcome is unknown."""
+    """The ids in the response to a trigger or a batch, also if their outcome is unknown."""
     if isinstance(result, list):
         return tuple(each["Id"] for each in result)
     return tuple(result["Ids"]) if "Ids" in result else (result["Id"],)

@@ -45,7 +45,7 @@ def free_ports(count: int) -> list[int]:
 
 
 def request(port: int, method: str, path: str, body: object = None, seconds: float = 10.0) -> HttpResult:
-    """Status, body and headers of the answer from the node at this port. Raises OSError or HTTPException."""
+    """Status, body and headers of the response from the node at this port. Raises OSError or HTTPException."""
     connection = http.client.HTTPConnection(LOOPBACK, port, timeout=seconds)
     try:
         connection.request(method, path, None if body is None else json.dumps(body).encode())
@@ -57,7 +57,7 @@ def request(port: int, method: str, path: str, body: object = None, seconds: flo
 
 
 class ClusterMember:
-    """The place of a node: its ports, its directory, and its processes, one after the other."""
+    """A node across restarts: its ports, its directory and its successive processes."""
 
     def __init__(self, name: str, port: int, raft_port: int, settings: Mapping[str, str], network: Network) -> None:
         self.name, self.port, self.raft_port = name, port, raft_port
@@ -174,7 +174,7 @@ class Cluster:
             found[:] = {row["CommitIndex"] for row in rows} | {row["Index"] for row in rows}
             return len(found) == 1
 
-        until(caught_up, "all logs are even", seconds)
+        until(caught_up, "all nodes have caught up", seconds)
         return found[0]
 
     def stop_all(self) -> None:
@@ -189,12 +189,12 @@ class Cluster:
         self.runner.kill()
 
     def diagnostics(self) -> str:
-        """What helps to explain a failure."""
+        """The last log messages of all processes, to explain a failure."""
         lines = []
         for machine in self.machines:
             lines.append(f"--- {machine.name}: {machine.directory}, http {machine.port}, raft {machine.raft_port}")
             for number, process in enumerate(machine.processes):
-                lines.append(f"    life {number}, pid {process.pid}, code {process.process.returncode}")
+                lines.append(f"    process {number}, pid {process.pid}, code {process.process.returncode}")
                 lines += [f"        {json.dumps(message)}" for message in process.messages[-40:]]
         lines.append("--- runner")
         lines += [f"        {json.dumps(message)}" for message in self.runner.messages[-20:]]

@@ -1,7 +1,7 @@
 """The network between nodes, which tests can cut: a proxy stands between every two nodes.
 
 Node A reaches node B through a port of its own, which belongs to a link. A link has two wires, and shares them with the
-link from B to A: what A says to B uses the same wire, whichever of them dialed. So cutting a wire stops all of that,
+link from B to A: data from A to B uses the same wire, whichever of them dialed. So cutting a wire stops all of that,
 and nothing else. While the machine of B is off, the links to it refuse connections, as its own port would.
 """
 
@@ -31,14 +31,14 @@ CONNECTION_ERRORS: Final = (trio.BrokenResourceError, trio.ClosedResourceError, 
 
 
 class Cut(enum.Enum):
-    """How a wire is cut. SILENT: nothing passes, and nobody is told. RESET: connections end at once, new ones too."""
+    """How a wire is cut. SILENT: data is held back without an error. RESET: connections end at once, new ones too."""
 
     SILENT = "silent"
     RESET = "reset"
 
 
 class Wire:
-    """Carries everything that one node says to another, on all connections."""
+    """Carries everything that one node sends to another, on all connections."""
 
     def __init__(self) -> None:
         self.cut: Cut | None = None
@@ -48,7 +48,7 @@ class Wire:
         self._connected.set()
 
     async def transmit(self) -> None:
-        """Wait for the delay, and until the wire is whole."""
+        """Wait for the delay, and until the wire is connected."""
         await trio.sleep(self.delay_seconds)
         await self._connected.wait()
 
@@ -122,7 +122,7 @@ class Link:
 async def copy_stream(
     source: trio.SocketStream, sink: trio.SocketStream, wire: Wire, back: Wire, connection: trio.CancelScope
 ) -> None:
-    """Pass on what the source says. The end of either side is passed on too, and takes as long."""
+    """Copy data from source to sink. The end of either side is passed on too, and takes as long."""
     while True:
         try:
             chunk = await source.receive_some(CHUNK)
@@ -202,7 +202,7 @@ class Network:
                 await (link.open(self._nursery) if on else link.close())
 
     def cut(self, one: str, other: str, how: Cut) -> None:
-        """Stop everything that the one says to the other."""
+        """Stop everything that the one sends to the other."""
         self._trio(lambda: self._wires[one, other].disconnect(how))
 
     def cut_both_ways(self, one: str, other: str, how: Cut) -> None:

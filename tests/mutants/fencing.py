@@ -46,9 +46,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "cap-is-counted-from-watch",
         "core/decide/runs/trigger.py",
-        "if queue.free > taken and",
+        "if queue.free <= taken or",
         "shown = sum(1 for run in queue.holders if run in state.active and state.active[run].uid)\n"
-        "        if queue.slots - shown > taken and",
+        "        if queue.slots - shown <= taken or",
         ("core/decide/runs/test_trigger.py::test_undefined_names_share_default_queue",),
     ),
     Mutant(

@@ -114,8 +114,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "empty-log-overwrites-backup",
         "core/backups/policy.py",
-        "        return BackupAction.WRITE if own.schedules else BackupAction.LEAVE\n    if found is None or",
-        "        return BackupAction.WRITE if own.schedules else BackupAction.LEAVE\n    if",
+        "BackupAction.SET_ASIDE if own.schedules else BackupAction.REFUSE",
+        "BackupAction.SET_ASIDE if own.schedules else BackupAction.WRITE",
         (f"{FOLDER}::test_unreadable_file_is_never_overwritten",),
     ),
     Mutant(

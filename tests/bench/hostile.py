@@ -12,7 +12,7 @@ from typing import Final
 
 from tests.bench.served import Served, served_node
 from tests.bench.table import Row
-from tests.http.hostile.support.crowd import BEHAVIOURS, connect_hostile, crowd, leave
+from tests.http.hostile.support.clients import BEHAVIOURS, connect_hostile, hostile_clients, leave
 
 ROUNDS: Final = 3
 TRIGGERS: Final = 300  # in a round; the p99 is the third longest
@@ -28,7 +28,7 @@ def main() -> list[Row]:
         before = node.rss_mib()
         for _ in range(ROUNDS):
             quiet.append(_p99_ms(_triggers(node)))
-            with crowd(node.port, IDLE_CLIENTS):
+            with hostile_clients(node.port, IDLE_CLIENTS):
                 with_hostile.append(_p99_ms(_triggers_during_connects(node)))
         grown = node.peak_mib() - before
     alone, beside = statistics.median(quiet), statistics.median(with_hostile)

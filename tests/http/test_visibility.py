@@ -151,17 +151,17 @@ async def internal_client(tmp_path) -> AsyncIterator[Client]:
         yield client
 
 
-def as_caller(insider: Client, caller: Caller) -> Client:
-    return Client(insider.port, insider.stop, validated=True, address=caller.address)
+def as_caller(client: Client, caller: Caller) -> Client:
+    return Client(client.port, client.stop, validated=True, address=caller.address)
 
 
-async def names_of(insider: Client, job: str) -> Mapping[str, str]:
+async def names_of(client: Client, job: str) -> Mapping[str, str]:
     """The name of the job, a running run of it, and a schedule of it."""
-    run = (await insider.post(f"/job/{job}")).json["Id"]
+    run = (await client.post(f"/job/{job}")).json["Id"]
     with trio.fail_after(10):
-        while (await insider.get(f"/job/{job}/{run}?wait=0.05")).json["Status"] != "Running":
+        while (await client.get(f"/job/{job}/{run}?wait=0.05")).json["Status"] != "Running":
             pass
-    return {"job": job, "run": run, "schedule": (await insider.post(f"/job-schedules/{job}", PLAN.encode())).json["Id"]}
+    return {"job": job, "run": run, "schedule": (await client.post(f"/job-schedules/{job}", PLAN.encode())).json["Id"]}
 
 
 async def send_case(client: Client, case: RouteCase, caller: Caller, names: Mapping[str, str]) -> Response:

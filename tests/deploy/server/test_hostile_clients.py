@@ -11,7 +11,7 @@ from typing import Final
 import pytest
 
 from tests.deploy.support.nodes import Node, node
-from tests.http.hostile.support.crowd import BEHAVIOURS, crowd
+from tests.http.hostile.support.clients import BEHAVIOURS, hostile_clients
 
 CLIENTS: Final = 300
 TRIGGERS: Final = 30
@@ -29,7 +29,7 @@ def test_node_serves_among_hostile_clients(tmp_path: Path) -> None:
     with node(tmp_path, JOBS) as served:
         first = served.trigger("fibonacci")
         before = resident_mib(served)
-        with crowd(served.port, CLIENTS):
+        with hostile_clients(served.port, CLIENTS):
             runs = {served.trigger("fibonacci") for _ in range(TRIGGERS)}
             listed = served.client.request("GET", "/job/fibonacci").body
             assert {run["Id"] for run in listed} == runs | {first}

@@ -69,7 +69,7 @@ async def client() -> AsyncIterator[Client]:
         yield client
 
 
-async def answers(client: Client, sent: Sequence[bytes]) -> list[int]:
+async def send_all_raw(client: Client, sent: Sequence[bytes]) -> list[int]:
     """The statuses of these requests on one connection. Fails if the server logs a warning or an error."""
     with structlog.testing.capture_logs() as logged:
         received = statuses(await send_raw(client, b"".join(sent)))
@@ -82,7 +82,7 @@ async def answers(client: Client, sent: Sequence[bytes]) -> list[int]:
 async def test_fuzzed_path_and_query_change_nothing(client: Client, bad: bytes) -> None:
     gets = [request(b"GET %s HTTP/1.1" % target.replace(b"%s", bad)) for target in GETS]
     posts = [request(b"POST %s HTTP/1.1" % target.replace(b"%s", bad), b"content-length: 0") for target in POSTS]
-    received = await answers(client, gets + posts)
+    received = await send_all_raw(client, gets + posts)
     assert len(received) == len(gets) + len(posts)
     assert set(received) <= {200, 400, 404, 405}
     assert set(received[len(gets) :]) <= {400, 404, 405}
@@ -93,15 +93,15 @@ async def test_fuzzed_path_and_query_change_nothing(client: Client, bad: bytes) 
 async def test_body_must_be_text_without_nul(client: Client, body: bytes) -> None:
     length = b"content-length: %d" % len(body)
     targets = (b"/job/fibonacci", b"/jobs", b"/job-schedules/fibonacci", b"/cluster/transfer", b"/cluster/restore")
-    assert await answers(client, [request(b"POST %s HTTP/1.1" % each, length, body=body) for each in targets]) == [
+    assert await send_all_raw(client, [request(b"POST %s HTTP/1.1" % each, length, body=body) for each in targets]) == [
         400 for _ in targets
     ]
 
 
 async def test_unused_headers_may_be_non_ascii(client: Client) -> None:
     odd = (b"x: \xff\xfe", b"accept: \xff", b"x-request-id: \xff", b"traceparent: \xff", b"x-forwarded-for: \xff")
-    assert await answers(client, [request(b"GET /health HTTP/1.1", *odd)]) == [200]
-    assert await answers(client, [request(b"POST /job/fibonacci HTTP/1.1", b"idempotency-key: \xff")]) == [400]
+    assert await send_all_raw(client, [request(b"GET /health HTTP/1.1", *odd)]) == [200]
+    assert await send_all_raw(client, [request(b"POST /job/fibonacci HTTP/1.1", b"idempotency-key: \xff")]) == [400]
 
 
 OVERSIZE = {

@@ -28,7 +28,7 @@ from tests.http.support.memory_service import MemoryService
 PUBLIC = Definition(image="a:1", visibility=Visibility.PUBLIC, number_parallel_job=2)
 SECRET = Definition(image="a:1")
 LIMITED = Limits(queued_jobs=3)
-INSIDE = ApiSettings(trusted_networks=LOOPBACK)
+TRUSTING = ApiSettings(trusted_networks=LOOPBACK)
 
 Values = Mapping[tuple[str, frozenset[tuple[str, str]]], float]
 
@@ -63,7 +63,7 @@ async def live() -> AsyncIterator[LiveNode]:
 
 
 async def test_run_metrics_by_definition(live: LiveNode) -> None:
-    async with running(live.node, INSIDE, ProcessMetrics(LIMITED)) as client:
+    async with running(live.node, TRUSTING, ProcessMetrics(LIMITED)) as client:
         assert [(await client.post("/job/fibonacci")).status for _ in range(6)] == [202] * 5 + [429]
         values = await scrape(client)
         of_fibonacci = {"definition": "fibonacci"}
@@ -82,7 +82,7 @@ async def test_run_metrics_by_definition(live: LiveNode) -> None:
 
 
 async def test_external_caller_sees_private_jobs_merged(live: LiveNode) -> None:
-    async with running(live.node, INSIDE) as client, running(live.node, ApiSettings()) as external:
+    async with running(live.node, TRUSTING) as client, running(live.node, ApiSettings()) as external:
         for name in ("secret", "secret", "unheard-of", "fibonacci"):
             await client.post(f"/job/{name}")
         assert b"secret" in (await client.get("/metrics")).body
@@ -95,7 +95,7 @@ async def test_external_caller_sees_private_jobs_merged(live: LiveNode) -> None:
 
 
 async def test_all_limits_are_present_from_the_start(live: LiveNode) -> None:
-    async with running(live.node, INSIDE) as client:
+    async with running(live.node, TRUSTING) as client:
         values = await scrape(client)
     refusals = {dict(labels)["limit"] for name, labels in values if name == "limit_refusals_total"}
     assert refusals == set(LIMITS) - {"finished_jobs"}
@@ -106,7 +106,7 @@ async def test_all_limits_are_present_from_the_start(live: LiveNode) -> None:
 async def test_all_metrics_are_in_the_table(service: MemoryService, tmp_path: Path) -> None:
     calls = {("get", "2xx"): histogram((1,))}
     metrics = ProcessMetrics(syncs=histogram((1,)), calls=calls, directory=tmp_path)
-    async with running(service, INSIDE, metrics) as client:
+    async with running(service, TRUSTING, metrics) as client:
         await scrape(client)
         values = await scrape(client)
     known = {metric.name for metric in METRICS}
@@ -119,7 +119,7 @@ async def test_all_metrics_are_in_the_table(service: MemoryService, tmp_path: Pa
 
 
 async def test_log_counters_never_decrease(service: MemoryService) -> None:
-    async with running(service, INSIDE) as client:
+    async with running(service, TRUSTING) as client:
         service.index, service.not_ready = 5, "this node is catching up"
         assert "problems" not in names(await scrape(client))
         assert not any(isinstance(query, ShowGauges) for query in service.queries)
@@ -134,14 +134,14 @@ async def test_log_counters_never_decrease(service: MemoryService) -> None:
 
 async def test_node_metrics_survive_log_query_failure(service: MemoryService) -> None:
     service.gauges = NoLeader()
-    async with running(service, INSIDE) as client:
+    async with running(service, TRUSTING) as client:
         values = await scrape(client)
     assert "problems" not in names(values)
     assert value(values, "raft_term") == 3
 
 
 async def test_route_labels_are_bounded(service: MemoryService) -> None:
-    async with running(service, INSIDE) as client:
+    async with running(service, TRUSTING) as client:
         for path in ("/nowhere", "/%00", "/metrics/1", "/job//"):
             await client.get(path)
         values = await scrape(client)
@@ -181,14 +181,14 @@ async def test_connection_count_and_refusals(service: MemoryService) -> None:
 
 # Nine hundred at once took 36 MiB, where the whole node has 76.
 async def test_concurrent_scrapes_share_one_page(service: MemoryService) -> None:
-    async with running(service, INSIDE) as client, trio.open_nursery() as nursery:
+    async with running(service, TRUSTING) as client, trio.open_nursery() as nursery:
         for _ in range(30):
             nursery.start_soon(scrape, client)
     assert len(service.queries) < 10  # who comes while it is written gets the next one
 
 
 async def test_scrape_checks_accept_and_ignores_query(service: MemoryService) -> None:
-    async with running(service, INSIDE) as client:
+    async with running(service, TRUSTING) as client:
         prometheus = "application/openmetrics-text;version=1.0.0;q=0.5,text/plain;version=0.0.4;q=0.3,*/*;q=0.1"
         assert (await client.get("/metrics?format=text", headers={"accept": prometheus})).status == 200
         assert (await client.get("/metrics", headers={"accept": "application/json"})).status == 406

@@ -73,8 +73,8 @@ async def test_request_id_comes_from_caller(
 
 async def test_generated_request_ids_are_unique(internal_client: Client) -> None:
     responses = [
-        await ask("/job/fibonacci")
-        for ask in (internal_client.get, internal_client.post, internal_client.get, internal_client.post)
+        await send("/job/fibonacci")
+        for send in (internal_client.get, internal_client.post, internal_client.get, internal_client.post)
     ]
     assert len({response.headers["x-request-id"] for response in responses}) == len(responses)
 

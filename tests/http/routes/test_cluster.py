@@ -81,7 +81,7 @@ async def test_transfer_to_named_node(service: MemoryService, internal_client: C
 
 
 @pytest.mark.parametrize(
-    ("body", "pointer", "said"),
+    ("body", "pointer", "message"),
     [
         (b"{", "", "not JSON"),
         (b'["b"]', "", "the body must be an object, not an array"),
@@ -92,13 +92,13 @@ async def test_transfer_to_named_node(service: MemoryService, internal_client: C
     ],
 )
 async def test_invalid_body_is_400(
-    service: MemoryService, internal_client: Client, body: bytes | Any, pointer: str, said: str
+    service: MemoryService, internal_client: Client, body: bytes | Any, pointer: str, message: str
 ) -> None:
     response = await internal_client.post("/cluster/transfer", body)
     assert response.status == 400
     [error] = response.json["errors"]
     assert error["pointer"] == pointer
-    assert said in error["detail"]
+    assert message in error["detail"]
     assert not service.commands
 
 

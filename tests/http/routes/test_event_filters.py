@@ -13,23 +13,23 @@ from tests.http.support.event_client import open_event_stream
 __all__ = ["client", "external", "node"]
 
 
-async def ask(client, query):
+async def get_events(client, query):
     return events_of(await client.get(f"/events?{query}"))
 
 
 async def test_type_filter_takes_a_list_in_any_case(client):
     await trigger(client)
-    assert types(await ask(client, "type=runenqueued,ClusterFounded")) == ["ClusterFounded", "RunEnqueued"]
+    assert types(await get_events(client, "type=runenqueued,ClusterFounded")) == ["ClusterFounded", "RunEnqueued"]
 
 
 async def test_run_filter_respects_visibility(client, external):
     public, private = await trigger(client), await trigger(client, "secret")
     for run in (public, private):
-        events = await ask(client, f"run={run}")
+        events = await get_events(client, f"run={run}")
         assert events[0]["Type"] == "RunEnqueued"
         assert {event["Id"] for event in events} == {run}
-    assert types(await ask(external, f"run={public}&type=RunEnqueued")) == ["RunEnqueued"]
-    assert await ask(external, f"run={private}") == []
+    assert types(await get_events(external, f"run={public}&type=RunEnqueued")) == ["RunEnqueued"]
+    assert await get_events(external, f"run={private}") == []
 
 
 async def test_time_filters_equal_a_scan_and_read_less(client, monkeypatch):
@@ -37,16 +37,16 @@ async def test_time_filters_equal_a_scan_and_read_less(client, monkeypatch):
     monkeypatch.setattr(feed, "SEARCH_PRECISION_ENTRIES", 2)
     for _ in range(40):
         await trigger(client)
-    everything = await ask(client, "type=RunEnqueued")
+    everything = await get_events(client, "type=RunEnqueued")
     times = [event["At"] for event in everything]
     for since, until in [(0, times[3]), (times[0], times[-1] + 1), (times[-1], times[-1]), (times[-1] + 1, 2 * 10**13)]:
         expected = [event for event in everything if since <= event["At"] < until]
-        assert await ask(client, f"type=RunEnqueued&since={since}&until={until}") == expected
+        assert await get_events(client, f"type=RunEnqueued&since={since}&until={until}") == expected
     since, until = times[20], times[20] + 1
     expected = [event for event in everything if event["At"] == since]
     reads, read = [], PageReader._read
     monkeypatch.setattr(PageReader, "_read", lambda *arguments: reads.append(arguments) or read(*arguments))
-    assert await ask(client, f"type=RunEnqueued&since={since}&until={until}") == expected
+    assert await get_events(client, f"type=RunEnqueued&since={since}&until={until}") == expected
     assert len(reads) < 20
 
 

@@ -25,7 +25,7 @@ from slimjobs.projections.runs import tables
 from tests.http.support.client import Client, running, until_closed
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
 
-INSIDE = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
+TRUSTING = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))
 DEFINITIONS = [
     ("default", Definition()),
     ("brief", Definition(image="a:1", visibility=Visibility.PUBLIC, ttl_seconds_after_finished=0)),
@@ -36,20 +36,20 @@ NDJSON = {"accept": "application/x-ndjson"}
 
 
 @pytest.fixture
-def objects():
+def orchestrator():
     return FakeOrchestrator()
 
 
 @pytest.fixture
-async def node(tmp_path, objects, monkeypatch):
+async def node(tmp_path, orchestrator, monkeypatch):
     monkeypatch.setattr(tables, "MIN_LISTED_SECONDS", 0)  # a TTL of 0 then takes effect at once
-    async with node_with_history(tmp_path / "data", DEFINITIONS, objects) as started:
+    async with node_with_history(tmp_path / "data", DEFINITIONS, orchestrator) as started:
         yield started
 
 
 @pytest.fixture
 async def client(node):
-    async with running(node, INSIDE) as started:
+    async with running(node, TRUSTING) as started:
         yield started
 
 
@@ -66,9 +66,9 @@ async def running_run(client, job, *args):
     return run
 
 
-async def expired_run(client, objects, exit_code, *args):
+async def expired_run(client, orchestrator, exit_code, *args):
     run = await running_run(client, "brief", *args)
-    objects.end(parse_run_id(run), exit_code)
+    orchestrator.end(parse_run_id(run), exit_code)
     await until(client, f"/job/brief/{run}", lambda response: response.status == 404)
     return run
 
@@ -100,8 +100,8 @@ class FaultyHistory:
         return await self.fault(self.reads, await self.real.read(query, **options))
 
 
-async def test_expired_run_stays_in_history(client, objects):
-    run = await expired_run(client, objects, 3, "x")
+async def test_expired_run_stays_in_history(client, orchestrator):
+    run = await expired_run(client, orchestrator, 3, "x")
     listed = await client.get("/runs?status=failed")
     assert listed.headers["x-slimfaas-history-from"] == "0"
     [item] = listed.json
@@ -127,8 +127,8 @@ async def test_live_runs_have_the_values_of_the_job_list(client):
     assert [(each["Kind"], each["Until"]) for each in waiting["Waits"]] == [("Cap", -1)]
 
 
-async def test_old_routes_point_to_history(client, objects):
-    run = await expired_run(client, objects, 1)
+async def test_old_routes_point_to_history(client, orchestrator):
+    run = await expired_run(client, orchestrator, 1)
     path = f"/job/brief/{run}"
     for response in (await client.get(path), await client.get(f"{path}/logs"), await client.delete(path)):
         assert (response.status, response.json["History"]) == (404, f"/runs/{run}")
@@ -137,18 +137,18 @@ async def test_old_routes_point_to_history(client, objects):
         assert "History" not in (await client.get(target)).json
 
 
-async def test_last_ended_stays_after_ttl(client, objects, node):
-    await expired_run(client, objects, 0)
-    run = await expired_run(client, objects, 1)
+async def test_last_ended_stays_after_ttl(client, orchestrator, node):
+    await expired_run(client, orchestrator, 0)
+    run = await expired_run(client, orchestrator, 1)
     [brief] = [each for each in (await client.get("/jobs/status")).json["Definitions"] if each["Name"] == "brief"]
     assert (brief["LastEnded"]["Id"], brief["LastEnded"]["Status"]) == (run, "Failed")
     node.history = NoHistory()
     assert (await client.get("/jobs/status")).status == 200
 
 
-async def test_filters(client, objects):
-    failed = await expired_run(client, objects, 1, "100%_sure")
-    succeeded = await expired_run(client, objects, 0, "100 is sure")
+async def test_filters(client, orchestrator):
+    failed = await expired_run(client, orchestrator, 1, "100%_sure")
+    succeeded = await expired_run(client, orchestrator, 0, "100 is sure")
     schedule = (await client.post("/job-schedules/slow", {"Schedule": "0 0 1 1 *"})).json["Id"]
     scheduled = (await client.post(f"/job-schedules/slow/{schedule}/run")).json["Id"]
     first = (await client.get(f"/runs/{failed}")).json
@@ -171,8 +171,8 @@ async def test_filters(client, objects):
         assert await ids(client, query) == expected, query
 
 
-async def test_pages_keep_filters_and_skip_newer_runs(client, objects):
-    await expired_run(client, objects, 0)
+async def test_pages_keep_filters_and_skip_newer_runs(client, orchestrator):
+    await expired_run(client, orchestrator, 0)
     expected, found, target = await queue(client, 7), [], "/runs?job=slow&limit=3"
     while target:
         response = await client.get(target)
@@ -340,39 +340,39 @@ async def test_unknown_run_says_where_history_begins(client, node):
     assert "16 characters" in (await client.get("/runs/none")).json["detail"]
 
 
-async def test_output_is_live_then_kept(client, objects):
+async def test_output_is_live_then_kept(client, orchestrator):
     run = await running_run(client, "brief")
     live = await client.get(f"/runs/{run}/logs?tail=5&attempt=1")
     assert (live.headers["x-slimfaas-output"], live.body.split()[1:]) == ("live", [b"1", b"5", b"False"])
-    objects.written = b"x" * 5000 + b"\nwhy\n"
-    objects.end(parse_run_id(run), 1)
+    orchestrator.written = b"x" * 5000 + b"\nwhy\n"
+    orchestrator.end(parse_run_id(run), 1)
     kept = await until(
         client, f"/runs/{run}/logs", lambda response: response.headers.get("x-slimfaas-output") == "kept"
     )
-    assert objects.written.endswith(kept.body)
+    assert orchestrator.written.endswith(kept.body)
     assert (kept.headers["x-slimfaas-attempt"], kept.headers["x-slimfaas-truncated"]) == ("1", "true")
     assert (await client.get(f"/runs/{run}/logs?tail=1")).body == b"why\n"
     assert "no attempt 2" in (await client.get(f"/runs/{run}/logs?attempt=2")).json["detail"]
 
 
-async def test_kept_output_replaces_unreachable_output(client, objects, monkeypatch):
+async def test_kept_output_replaces_unreachable_output(client, orchestrator, monkeypatch):
     failed = await running_run(client, "slow")
-    objects.written = b"why\n"
-    objects.end(parse_run_id(failed), 1)
+    orchestrator.written = b"why\n"
+    orchestrator.end(parse_run_id(failed), 1)
     await until(client, f"/runs/{failed}", lambda response: response.json["AttemptList"][0]["OutputKept"])
     active = await running_run(client, "slow")
 
     def unreachable(*_):
         raise OutputUnavailable("the kubelet is down")
 
-    monkeypatch.setattr(objects, "output", unreachable)
+    monkeypatch.setattr(orchestrator, "output", unreachable)
     assert (await client.get(f"/runs/{failed}/logs")).body == b"why\n"
     assert f"/runs/{failed}/logs" in (await client.get(f"/job/slow/{failed}/logs")).json["detail"]
     assert (await client.get(f"/runs/{active}/logs")).status == 503
 
 
-async def test_missing_output_says_why(client, objects):
-    succeeded = await expired_run(client, objects, 0)
+async def test_missing_output_says_why(client, orchestrator):
+    succeeded = await expired_run(client, orchestrator, 0)
     deleted, queued, _ = await queue(client, 3)
     await client.delete(f"/job/slow/{deleted}")
     for run, text in {succeeded: "KeepFailedOutputBytes", queued: "is Queued", deleted: "never started"}.items():
@@ -381,9 +381,9 @@ async def test_missing_output_says_why(client, objects):
         assert text in response.json["detail"]
 
 
-async def test_stats(client, objects):
+async def test_stats(client, orchestrator):
     for exit_code in (0, 0, 1):
-        await expired_run(client, objects, exit_code)
+        await expired_run(client, orchestrator, exit_code)
     for query, step in (("", 3_600_000), ("step=5m&job=brief", 300_000), ("from=0&step=1d", 86_400_000)):
         steps = (await client.get(f"/stats?{query}")).json
         assert [sum(each[key] for each in steps) for key in ("Succeeded", "Failed", "Deleted")] == [2, 1, 0]
@@ -408,9 +408,9 @@ async def test_changes(client):
     assert page.json + (await client.get(page.headers["link"][1:].partition(">")[0])).json == changes
 
 
-async def test_external_caller_sees_no_actor_and_no_secret(client, objects):
+async def test_external_caller_sees_no_actor_and_no_secret(client, orchestrator):
     run = await running_run(client, "brief")
-    objects.end(parse_run_id(run), 1, detail='secret "db-password" not found')
+    orchestrator.end(parse_run_id(run), 1, detail='secret "db-password" not found')
     await until(client, f"/job/brief/{run}", lambda response: response.status == 404)
     await client.post("/job-schedules/brief", {"Schedule": "0 0 1 1 *"})
     external = Client(client.port, client.stop, validated=True, address="127.0.0.9")

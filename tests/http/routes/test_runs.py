@@ -218,41 +218,41 @@ async def test_external_bodies_have_a_separate_budget(service: MemoryService) ->
             assert (await client.post("/jobs", LONG_BATCH)).status == 202
 
 
-class Slow(MemoryService):
+class BlockingService(MemoryService):
     """Answers queries only once the door is open."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.door, self.waiting = trio.Event(), 0
+        self.unblocked, self.waiting = trio.Event(), 0
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
         self.waiting += 1
-        await self.door.wait()
+        await self.unblocked.wait()
         return await super().query(query, stale)
 
 
 # When a thousand strangers asked for lists at once, that took half a gigabyte, and a leader lost its leadership.
 @pytest.mark.parametrize("target", ["/job/fibonacci", "/jobs/status", f"/job/fibonacci/{UNKNOWN}"])
 async def test_view_limit_is_per_caller_kind(target: str) -> None:
-    service, statuses = Slow(), list[int]()
+    service, statuses = BlockingService(), list[int]()
 
-    async def ask(client: Client) -> None:
+    async def list_runs(client: Client) -> None:
         statuses.append((await client.get(target)).status)
 
     async with running(service, ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))) as client:
         external = Client(client.port, client.stop, address="127.0.0.2")
         async with trio.open_nursery() as nursery:
             for each in (client, external) * (MAX_CONCURRENT_VIEWS + 5):
-                nursery.start_soon(ask, each)
+                nursery.start_soon(list_runs, each)
             await trio.testing.wait_all_tasks_blocked(0.05)
             assert service.waiting == 2 * MAX_CONCURRENT_VIEWS
-            service.door.set()
+            service.unblocked.set()
     assert len(statuses) == 2 * (MAX_CONCURRENT_VIEWS + 5)
     assert 503 not in statuses
 
 
 async def test_view_queue_times_out(clock: trio.abc.Clock) -> None:
-    service = Slow()
+    service = BlockingService()
     async with running(service, ApiSettings(trusted_networks=LOOPBACK)) as client, trio.open_nursery() as nursery:
         for _ in range(MAX_CONCURRENT_VIEWS):
             nursery.start_soon(client.get, "/job/fibonacci")
@@ -260,11 +260,11 @@ async def test_view_queue_times_out(clock: trio.abc.Clock) -> None:
         refused = await client.get("/job/fibonacci")
         assert is_problem(refused, 503, "/job/fibonacci")
         assert refused.headers["retry-after"] == "1"
-        service.door.set()
+        service.unblocked.set()
 
 
 async def test_stale_reads_do_not_queue_behind_linearizable() -> None:
-    service = Slow()
+    service = BlockingService()
     async with running(service, ApiSettings(trusted_networks=LOOPBACK)) as client, trio.open_nursery() as nursery:
         for _ in range(MAX_CONCURRENT_VIEWS + 1):
             nursery.start_soon(client.get, "/job/fibonacci")
@@ -273,7 +273,7 @@ async def test_stale_reads_do_not_queue_behind_linearizable() -> None:
         nursery.start_soon(client.get, "/job/fibonacci?consistency=stale")
         await trio.testing.wait_all_tasks_blocked(0.05)
         assert service.waiting == requests + 1
-        service.door.set()
+        service.unblocked.set()
 
 
 async def test_unread_bodies_use_no_budget(service: MemoryService, internal_client: Client) -> None:
@@ -403,8 +403,8 @@ async def test_idempotency_key_scope_and_digest(service: MemoryService, internal
         0
     ] != key
     assert (await digests(service, internal_client, target, b"", "k")) != (key, body)
-    async with running(service, ApiSettings()) as outside:
-        assert (await digests(service, outside, target, b'{"Args": ["1"], "BackoffLimit": 2}', "k"))[0] != key
+    async with running(service, ApiSettings()) as external_client:
+        assert (await digests(service, external_client, target, b'{"Args": ["1"], "BackoffLimit": 2}', "k"))[0] != key
 
 
 async def test_replayed_response_has_header(service: MemoryService, internal_client: Client) -> None:

@@ -112,7 +112,7 @@ async def test_json_array_is_the_same_in_chunks(items):
 
 
 @asynccontextmanager
-async def streaming(meters):
+async def streaming(metrics):
     """A server whose `/stream` never ends. Yields a function that opens one, and a client."""
 
     async def app(scope, receive, send):
@@ -130,7 +130,7 @@ async def streaming(meters):
     listeners = await listen("127.0.0.1", 0)
     client = Client(port_of(listeners), trio.Event())
     async with trio.open_nursery() as nursery, AsyncExitStack() as stack:
-        nursery.start_soon(serve, app, listeners, ConnectionLimits(), client.stop, meters)
+        nursery.start_soon(serve, app, listeners, ConnectionLimits(), client.stop, metrics)
         yield open_stream, client
         nursery.cancel_scope.cancel()
 

@@ -48,7 +48,7 @@ def leave(client: socket.socket) -> None:
 
 
 @contextmanager
-def crowd(port: int, count: int) -> Iterator[None]:
+def hostile_clients(port: int, count: int) -> Iterator[None]:
     """This many clients, of every kind, until the block ends."""
     with ExitStack() as stack:
         for number, data in enumerate(islice(cycle(BEHAVIOURS.values()), count)):

@@ -1,6 +1,7 @@
-"""The event vocabulary, and the replicated log that stores it: the first of five packages, which all others import.
+"""The event types, and the replicated log that stores it: the first of five packages, which all others import.
 
-In reading order: `events/` is the vocabulary and its codec, `raft/` is consensus as a pure library, `storage/` the
-disk, and `transport/` the network between nodes. The node program (in `core`) puts them together. Of jobs, this package
-knows only the events. It imports none of the other packages, which share `histogram`.
+In reading order: `events/` has the event types and their codec, `raft/` is consensus as a pure library, `storage/` the
+disk, and `transport/` the network between nodes. `slimjobs.core.node` puts them together. The events are all that this
+package knows about jobs. It may not import any other slimjobs package; `histogram` is here so that all of them can use
+it.
 """

@@ -14,7 +14,7 @@ import msgspec
 class Histogram(msgspec.Struct, array_like=True):
     """`counts[i]` is how many values are at most `bounds[i]` and above the bound before; the last has all larger ones.
 
-    Values are whole numbers in the unit of whoever measures. `total` is their sum.
+    Values are integers in a unit that the caller chooses. `total` is their sum.
     """
 
     bounds: tuple[int, ...]

@@ -274,7 +274,7 @@ def test_pre_vote_rejection_raises_term() -> None:
     assert (node.raft.role, node.raft.term) == (Role.FOLLOWER, 6)
 
 
-# Thesis §6.2 and §4.2.3: check-quorum, and followers that ignore candidates while they hear a leader.
+# Thesis §6.2 and §4.2.3: check-quorum, and followers that ignore candidates during a leader's lease.
 
 
 def test_leader_steps_down_without_quorum() -> None:

@@ -1,4 +1,4 @@
-"""How a log begins, and the calls with which a caller that knows more than consensus can help it."""
+"""Founding a log, replaying it, and the hints `leader_gone` and `ticks_until_due`."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def test_replay_returns_committed_entries_again() -> None:
 
 
 def follower() -> Raft:
-    """One of three voters, which hears a leader."""
+    """One of three voters, which follows a leader."""
     start = Start(id=ME, seed=7, membership=Membership((ME, A, NodeId(3))), hard_state=HardState(Term(2), A))
     raft = Raft(start, FINE_TICKS)
     raft.step(Heartbeat(A, ME, Term(2), Index(0)))

@@ -100,7 +100,7 @@ def test_committed_entries_are_applied_once_in_order() -> None:
     assert node.applied == [b"1@1", b"2@1", b"3@1"]
 
 
-# §5.3, end: a refusal skips a whole term at a time.
+# §5.3, end: a rejection skips a whole term at a time.
 
 
 @pytest.mark.parametrize(

@@ -29,7 +29,7 @@ TWO_AND_A_LEARNER = Membership((A, B), (ME,))
 
 
 def offer_snapshot(node: Node, index: int, term: int, membership: Membership = THREE) -> list[AppendResponse]:
-    """The node's answers to the offer of this snapshot, which it can fetch."""
+    """The node's responses to the offer of this snapshot, which it can fetch."""
     node.fetch = lambda _: Snapshot(Index(index), Term(term), membership, (b"state",))
     return only(AppendResponse, step(node, SnapshotOffer(A, ME, Term(9), Index(index), Term(term), membership)))
 

@@ -1,4 +1,4 @@
-"""Handing leadership to a named voter (thesis §3.10)."""
+"""Leadership transfer to a named voter (thesis §3.10)."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ from tests.eventlog.storage.support.entries import entries, state
 
 STORED = 5
 SNAPSHOT_TERM = 0
-"""The term that marks the entries for which a snapshot stands."""
+"""The term that marks the entries that a snapshot covers."""
 
 
 def after(log: list[Entry], request: Persist) -> list[Entry]:

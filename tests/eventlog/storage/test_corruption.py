@@ -1,6 +1,6 @@
-"""Every byte of every file is flipped, and every file is cut at every length.
+"""Every byte of every file is flipped, and every file is truncated at every length.
 
-What comes back is either the undamaged part or a clear refusal, never a wrong state.
+Opening gives either the undamaged part or a clear error, never a wrong state.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ def expected_log() -> list[Entry]:
 
 
 def open_and_check(files: SimulatedFiles) -> Storage | StorageError:
-    """Open the directory, and check that it holds a part of the truth. Returns the storage, or the refusal."""
+    """Open the directory, and check that it holds a prefix of the expected log. Returns the storage, or the error."""
     try:
         storage = opened(files)
     except StorageError as refusal:
@@ -125,5 +125,5 @@ def test_damage_names_file_offset_and_remedy() -> None:
     assert refused.value.file.endswith(segment)
     assert refused.value.offset == 0
     assert "checksum" in refused.value.found
-    assert "surely written" in refused.value.expected
+    assert "known to be durable" in refused.value.expected
     assert "slimjobs log verify" in str(refused.value)

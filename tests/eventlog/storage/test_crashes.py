@@ -1,7 +1,7 @@
 """The power fails, the process is killed, or a sync fails, at any step of any work.
 
 Nothing that was reported as durable is lost, votes never regress, the log comes back in a state in which it really was,
-and nothing of that is taken for damage.
+and no crash is reported as damage.
 
 Takes four seconds; with `SLIMJOBS_SOAK=1`, 12,000 seeds in three minutes.
 """
@@ -144,7 +144,7 @@ class CrashModel:
             self.restart(storage, restarted)
 
     # By log matching, a term has only one entry at an index, so no snapshot contains an entry that this log had and
-    # cut. The disk relies on that: until a log has begun anew, its old entries are there, and count if a snapshot
+    # truncated. The disk relies on that: until a log has restarted, its old entries are there, and count if a snapshot
     # agrees with them.
     def term_of_a_snapshot(self, index: int, current: int) -> int:
         log = self.logs[-1]
@@ -155,7 +155,7 @@ class CrashModel:
         return self.rng.choice(terms)
 
     def fetch(self, storage: Storage, index: int, term: int) -> None:
-        """Save the pieces as they may arrive: repeated, after a gap, or from the beginning again."""
+        """Save the chunks as they may arrive: repeated, after a gap, or from the beginning again."""
         content, received = snapshot_file(index, term), 0
         while received < len(content):
             offset = self.rng.choice((received, received, received, 0, 100, received + 50))
@@ -164,7 +164,7 @@ class CrashModel:
             received = response.received
 
     def restart(self, storage: Storage, restarted: list[Entry]) -> None:
-        """Begin the log anew, with or without first entries. If the disk is full, try again with more room."""
+        """Restart the log, with or without first entries. If the disk is full, try again with more space."""
         storage.write_hard_state(self.next_state(storage))
         self.states = [storage.hard_state]
         first = len(restarted) + 1
@@ -190,7 +190,9 @@ class CrashModel:
         return following
 
     def after_snapshot(self, log: list[Entry], index: int) -> list[Entry]:
-        """The log once this snapshot is published: the same if both agree, otherwise what the snapshot stands for."""
+        """The log once this snapshot is published: the same if both agree, otherwise the entries that the snapshot
+        covers.
+        """
         if index == 0 or (len(log) >= index and log[index - 1].term == self.terms[index]):
             return log
         return [entry(at, self.terms[index]) for at in range(1, index + 1)]

@@ -1,4 +1,4 @@
-"""A directory that never held anything is blank, and a damaged one is moved into a subfolder and created anew.
+"""A directory that never held anything is blank, and a damaged one is moved into a subfolder and created again.
 
 A directory whose cluster is lost gets new entries while no node runs.
 """

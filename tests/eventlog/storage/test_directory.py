@@ -151,7 +151,7 @@ storage.close()
     child = subprocess.run(
         [sys.executable, "-c", program], check=True, capture_output=True, text=True, env=child_path()
     )
-    assert "no room for a segment of 100000 bytes" in child.stdout
+    assert "no space for a segment of 100000 bytes" in child.stdout
     assert "the snapshot could not be written: File too large" in child.stdout
     storage = opened(DirectoryOnDisk(tmp_path))
     assert storage.hard_state == state(2)

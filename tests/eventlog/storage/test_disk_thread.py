@@ -1,4 +1,4 @@
-"""The disk thread: many requests share a sync, and answers come in order.
+"""The disk thread: many requests share a sync, and responses come in order.
 
 A failing disk ends it, a full one does not.
 """
@@ -85,7 +85,7 @@ class Gate:
 
 
 class Node:
-    """A disk thread on a simulated disk, with its answers."""
+    """A disk thread on a simulated disk, with its responses."""
 
     def __init__(self) -> None:
         self.files = SimulatedFiles()
@@ -103,7 +103,7 @@ class Node:
                 self.responses.put(response)
 
     def next_response(self) -> DiskResponse:
-        """The next answer that does not only report room."""
+        """The next response other than `FreeSpace`."""
         while isinstance(response := self.responses.get(timeout=TIMEOUT_SECONDS), FreeSpace):
             pass
         return response
@@ -236,7 +236,7 @@ def test_downloaded_snapshot_restarts_log(node: Node) -> None:
     assert node.next_response() == Loaded(entries(101, 102))
 
 
-@pytest.mark.usefixtures("retries_at_once")
+@pytest.mark.usefixtures("fast_retries")
 def test_restart_frees_space_and_drops_pending(node: Node) -> None:
     install(node.storage, 5000)
     node.storage.append(None, entries(1, 300))
@@ -306,7 +306,7 @@ def until(condition: Callable[[], bool]) -> bool:
     return True
 
 
-@pytest.mark.usefixtures("retries_at_once")
+@pytest.mark.usefixtures("fast_retries")
 def test_writable_bytes_recover_after_full_disk(node: Node) -> None:
     node.started()
     node.files.capacity = 0
@@ -323,7 +323,7 @@ def test_writable_bytes_recover_after_full_disk(node: Node) -> None:
     assert node.responses.get(timeout=TIMEOUT_SECONDS) == FreeSpace(OPTIONS.segment_bytes)
 
 
-@pytest.mark.usefixtures("retries_at_once")
+@pytest.mark.usefixtures("fast_retries")
 def test_full_disk_blocks_only_appends(node: Node) -> None:
     node.storage.append(None, entries(1, 50))
     node.files.capacity = 0

@@ -1,4 +1,4 @@
-"""Reading the log forward while the disk thread writes it: readers get only settled entries, whatever happens."""
+"""Reading the log forward while the disk thread writes it: readers get only committed entries, whatever happens."""
 
 from __future__ import annotations
 
@@ -128,6 +128,6 @@ def test_unreadable_committed_entry_is_damage() -> None:
     files.flip("segment-000000000001.log", 300)
     reader = Reader(storage)
     read: list[Entry] = []
-    with pytest.raises(Damage, match="the entry at index 4, which was surely written"):
+    with pytest.raises(Damage, match="the entry at index 4, which is known to be durable"):
         read.extend(reader.read(6))
     assert read == entries(1, 3)

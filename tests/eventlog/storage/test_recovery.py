@@ -1,4 +1,4 @@
-"""Starting from a log with an unexpected end: a torn tail is cut and reported, everything else is refused."""
+"""Starting from a log with an unexpected end: a torn tail is truncated and reported, everything else is refused."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def test_corrupt_synced_batch_is_damage() -> None:
     files.kill()
     start, end = end_of_batch(files, FIRST, 1), end_of_batch(files, FIRST, 2)
     files.flip(FIRST, end - 1)
-    with pytest.raises(Damage, match=r"batch 2 of 2 \(from index 4 on\), which was surely written") as refused:
+    with pytest.raises(Damage, match=r"batch 2 of 2 \(from index 4 on\), which is known to be durable") as refused:
         opened(files, LARGE_SEGMENTS)
     assert refused.value.offset == start
 
@@ -106,7 +106,7 @@ def test_overwritten_batch_is_damage() -> None:
     one, two, three = (end_of_batch(files, FIRST, number) for number in (1, 2, 3))
     assert two - one == three - two
     files.replace(FIRST, content[:two] + content[one:two] + content[three:])
-    with pytest.raises(Damage, match="batch 2 in a wrong place"):
+    with pytest.raises(Damage, match="batch 2 out of order"):
         opened(files, LARGE_SEGMENTS)
 
 

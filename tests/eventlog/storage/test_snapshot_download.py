@@ -1,4 +1,4 @@
-"""Another node's snapshot is fetched in pieces, verified and published. Then the log begins anew behind it."""
+"""Another node's snapshot is fetched in chunks, verified and published. Then the log restarts after it."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def names(files: Files, kind: str) -> list[str]:
     return [name for name in files.names() if name.startswith(kind)]
 
 
-# Pieces -------------------------------------------------------------------------------------------------------------
+# Chunks -------------------------------------------------------------------------------------------------------------
 
 
 def test_snapshot_is_copied_in_chunks(tmp_path: Path) -> None:
@@ -119,7 +119,7 @@ def test_full_disk_discards_download() -> None:
     storage = opened(files)
     storage.save_chunk(HUNDRED, 0, bytes(100))
     files.capacity = files.used + 50
-    refused = SnapshotRefused(HUNDRED, "a piece of the snapshot could not be written: No space left on device")
+    refused = SnapshotRefused(HUNDRED, "a chunk of the snapshot could not be written: No space left on device")
     assert storage.save_chunk(HUNDRED, 100, bytes(51)) == refused
     assert names(files, "snapshot") == []
     assert storage.save_chunk(HUNDRED, 100, bytes(10)) == ChunkSaved(HUNDRED, 0)
@@ -136,7 +136,7 @@ def test_corrupt_download_is_rejected() -> None:
         storage.save_chunk(HUNDRED, 0, damaged)
         response = storage.install(HUNDRED)
         assert isinstance(response, SnapshotRefused)
-        assert response.reason.startswith("what was fetched is not a whole snapshot: simulated/snapshot-")
+        assert response.reason.startswith("the fetched snapshot is invalid: simulated/snapshot-")
         assert names(files, "snapshot") == []
 
 
@@ -192,7 +192,7 @@ def test_loaded_frames_outlive_file(tmp_path: Path) -> None:
     storage.close()
 
 
-# The log begins anew ------------------------------------------------------------------------------------------------
+# Restarting the log -------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("new", [0, 3])
@@ -334,7 +334,7 @@ def test_publish_works_after_restart() -> None:
     assert len(names(files, "snapshot")) == 2
 
 
-# Room ---------------------------------------------------------------------------------------------------------------
+# Space --------------------------------------------------------------------------------------------------------------
 
 LARGE_SEGMENTS = StorageOptions(segment_bytes=8192)
 
@@ -358,7 +358,7 @@ def test_restart_without_space_can_be_retried() -> None:
     storage = written(files, last=8)
     install(storage, 5, term=2)
     files.capacity = files.used
-    with pytest.raises(OutOfSpace, match="no room for a segment"):
+    with pytest.raises(OutOfSpace, match="no space for a segment"):
         storage.append(None, entries(6, 6, size=5000), Index(5))
     assert list(storage.entries(Index(1))) == entries(1, 8)
     copy = files.copy()

@@ -194,5 +194,5 @@ def test_full_disk_drops_only_history() -> None:
         except OutOfSpace:
             break
         append(storage, entries(last - 14, last))
-    assert segments(files)[0] == before[3], "all that is behind the older snapshot is gone"
+    assert segments(files)[0] == before[3], "everything before the older snapshot is gone"
     assert next(iter(storage.entries(Index(51)))).index == 51

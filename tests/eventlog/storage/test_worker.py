@@ -1,4 +1,4 @@
-"""The work of the disk, on a simulated clock: what it does without a request, and what requests get meanwhile."""
+"""The disk worker's background work, on a simulated clock."""
 
 from __future__ import annotations
 

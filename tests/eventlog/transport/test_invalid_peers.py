@@ -1,4 +1,4 @@
-"""Connections from strangers: garbage, other protocols, silence, wrong greetings. They only lose their connection."""
+"""Invalid connections (garbage, other protocols, silence, a wrong `Hello`) are closed and affect nothing else."""
 
 from __future__ import annotations
 
@@ -50,14 +50,14 @@ def warnings(caplog: pytest.LogCaptureFixture) -> list[str]:
         (b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", "a frame of 1,195,725,856 bytes, where 2,048 are the limit"),
         (b"\x16\x03\x01\x02\x00\x01\x00\x01", "a frame of 369,295,618 bytes, where 2,048 are the limit"),
         (bytes(4), "an empty frame"),
-        (frame(b"\xc1"), "no greeting: "),
-        (frame(msgspec.msgpack.encode({"name": "b"})), "no greeting: "),
-        (frame(b"\x91" * 2000), "no greeting: "),
-        (frame(msgspec.msgpack.encode("no")), "a refusal where a greeting was due"),
-        (HELLO + frame(b"\xc1"), "no message: "),
+        (frame(b"\xc1"), "invalid hello: "),
+        (frame(msgspec.msgpack.encode({"name": "b"})), "invalid hello: "),
+        (frame(b"\x91" * 2000), "invalid hello: "),
+        (frame(msgspec.msgpack.encode("no")), "expected a hello, got a rejection"),
+        (HELLO + frame(b"\xc1"), "invalid message: "),
         (HELLO + b"\xff\xff\xff\xff", "a frame of 4,294,967,295 bytes, where 8,388,608 are the limit"),
     ],
-    ids=["HTTP", "TLS", "empty", "no MessagePack", "no greeting", "nested", "refusal", "no message", "too long"],
+    ids=["HTTP", "TLS", "empty", "no MessagePack", "no hello", "nested", "refusal", "no message", "too long"],
 )
 async def test_garbage_closes_connection_with_one_warning(
     data: bytes, reason: str, caplog: pytest.LogCaptureFixture
@@ -100,7 +100,7 @@ async def test_slow_handshake_times_out(
                 await send_slowly(stream)
             assert trio.current_time() - started < 1
             await stream.aclose()
-    assert warnings(caplog) == ["a connection from 127.0.0.1 was closed: no greeting within 0.2 s"]
+    assert warnings(caplog) == ["a connection from 127.0.0.1 was closed: no handshake within 0.2 s"]
 
 
 async def test_oldest_handshake_is_evicted() -> None:
@@ -114,7 +114,7 @@ async def test_oldest_handshake_is_evicted() -> None:
             for stream in silent[3:]:
                 with trio.move_on_after(0.1) as waited:
                     await stream.receive_some()
-                assert waited.cancelled_caught, "there is room for three, and these are the latest"
+                assert waited.cancelled_caught, "the limit is three, and these are the newest"
             for stream in silent:
                 await stream.aclose()
 
@@ -141,8 +141,8 @@ async def test_other_cluster_is_rejected_and_logged_once(
     assert set(warnings(caplog)) == {
         "no connection from a at 127.0.0.1: it belongs to cluster c, not to d",
         "no connection from b at 127.0.0.1: it belongs to cluster d, not to c",
-        f"no connection to {there.address}: it says 'it belongs to cluster c, not to d'",
-        f"no connection to {here.address}: it says 'it belongs to cluster d, not to c'",
+        f"no connection to {there.address}: the peer rejected it: 'it belongs to cluster c, not to d'",
+        f"no connection to {here.address}: the peer rejected it: 'it belongs to cluster d, not to c'",
     }
     assert len(warnings(caplog)) == 4
 
@@ -153,7 +153,7 @@ async def test_other_protocol_is_rejected(caplog: pytest.LogCaptureFixture) -> N
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
             await logged(caplog, f"'b' speaks protocol {PROTOCOL + 1}, 'a' {PROTOCOL}")
-            await logged(caplog, f"no connection to {here.address}: it says ")
+            await logged(caplog, f"no connection to {here.address}: the peer rejected it: ")
     assert a.events == b.events == []
 
 
@@ -163,7 +163,7 @@ async def test_dialer_rejects_unexpected_name(caplog: pytest.LogCaptureFixture) 
     a, b = TransportNode("a", 1, [mistaken]), TransportNode("b", 2, [here.address])
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
-            await logged(caplog, f"no connection to {mistaken}: 'b' answers there")
+            await logged(caplog, f"no connection to {mistaken}: the node at that address is 'b'")
     assert a.events == []
 
 
@@ -172,7 +172,7 @@ async def test_unknown_name_is_rejected(caplog: pytest.LogCaptureFixture) -> Non
     a, x = TransportNode("a", 1, []), TransportNode("x", 9, [here.address])
     with trio.fail_after(5):
         async with running((a, here.listeners), (x, [])):
-            await logged(caplog, f"no connection to {here.address}: it says \"no peer is named 'x'\"")
+            await logged(caplog, f"no connection to {here.address}: the peer rejected it: \"no peer is named 'x'\"")
     assert x.events == []
 
 
@@ -218,7 +218,7 @@ def test_address_warnings_are_rate_limited(caplog: pytest.LogCaptureFixture) -> 
     assert warnings(caplog) == [
         "a connection from 10.0.0.1 was closed: garbage",
         "a connection from 10.0.0.1 was closed: garbage?of two lines"
-        " (and 999 more from there since the last such message)",
+        " (and 999 more from this address since the last warning)",
     ]
 
 

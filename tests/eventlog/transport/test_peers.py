@@ -1,4 +1,4 @@
-"""Peers on loopback: they meet, exchange messages in order, lose each other, and meet again."""
+"""Peers on loopback: they connect, exchange messages in order, disconnect and reconnect."""
 
 from __future__ import annotations
 
@@ -126,7 +126,7 @@ async def test_added_peer_is_dialed_and_accepted() -> None:
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, there.listeners)):
             await trio.sleep(3 * SHORT_TIMEOUTS.max_redial_seconds)
-            assert (a.events, b.events) == ([], []), "strangers do not meet"
+            assert (a.events, b.events) == ([], []), "unknown nodes do not connect"
             a.transport.set_peers([here.address, there.address])
             await a.connected(b)
             await b.connected(a)

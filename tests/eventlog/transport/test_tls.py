@@ -103,7 +103,7 @@ async def test_guest_hello_is_rejected_with_certificate(a_files, b_files, caplog
     b.hello = msgspec.structs.replace(b.hello, guest=True)
     with trio.fail_after(5):
         async with running((a, here.listeners), (b, [])):
-            await logged(caplog, "it says 'this port is for peers only; clients use HTTP'")
+            await logged(caplog, "the peer rejected it: 'this port is for peers only; clients use HTTP'")
     assert b.events == []
 
 
@@ -172,7 +172,7 @@ async def test_certificates_reload_once_consistent(
         async with running((a, here.listeners), (b, there.listeners)):
             await logged(caplog, "its certificate is not for 'b'")
             os.replace(right.certificate, wrong.certificate)
-            await logged(caplog, "the files as they were before are used")
+            await logged(caplog, "the previous files stay in use")
             assert a.events == b.events == []
             os.replace(right.key, wrong.key)
             await a.connected(b)

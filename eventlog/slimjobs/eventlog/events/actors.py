@@ -69,6 +69,6 @@ def is_valid_actor(actor: Actor) -> bool:
 
 
 def actor_text(text: str) -> str:
-    """Make outside text fit for an actor: cut it to `MAX_ACTOR_TEXT` and replace unprintable characters by U+FFFD."""
+    """Sanitizes external text: truncates it to `MAX_ACTOR_TEXT` and replaces unprintable characters by U+FFFD."""
     text = text[:MAX_ACTOR_TEXT]
     return text if text.isprintable() else "".join(each if each.isprintable() else "\ufffd" for each in text)

@@ -25,14 +25,14 @@ class Checkpoint(msgspec.Struct, frozen=True, array_like=True, tag=2):
 
 
 class MemberNamed(msgspec.Struct, frozen=True, array_like=True, tag=3):
-    """The name belongs to this node from here on. Its previous owner is to leave, and can never vote again."""
+    """The name belongs to this node from here on. Its previous owner is to be removed, and can never vote again."""
 
     name: str
     node: NodeId
 
 
 class MemberDropped(msgspec.Struct, frozen=True, array_like=True, tag=4):
-    """The name belongs to no node any more. Its previous owner is to leave."""
+    """The name belongs to no node any more. Its previous owner is to be removed."""
 
     name: str
 
@@ -100,13 +100,13 @@ class DiscoveryRefused(msgspec.Struct, frozen=True, array_like=True, tag=13):
 
 
 class SightLost(msgspec.Struct, frozen=True, array_like=True, tag=14):
-    """The leader cannot observe this part of the world, and why. An empty detail means that it can again."""
+    """The leader cannot watch the resource `what`, and why. An empty detail means that the watch has recovered."""
 
     what: str
     detail: str
 
 
 class EffectsFailing(msgspec.Struct, frozen=True, array_like=True, tag=15):
-    """Requests to the orchestrator fail again and again, and why. An empty detail means that none does any more."""
+    """Requests to the orchestrator keep failing, and why. An empty detail means that they succeed again."""
 
     detail: str

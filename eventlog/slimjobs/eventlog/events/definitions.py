@@ -1,6 +1,6 @@
 """Job definitions as the log stores them, and the overrides that a trigger may contain.
 
-Whoever proposes these structs has already checked and normalised them: quantities are canonical text, names are lower
+These structs are validated and normalised before they are proposed: quantities are canonical text, names are lower
 case, and defaults are filled in. The fold and the audits read them without knowing the rules.
 
 Structs are encoded as arrays. A new field is appended with a default and declared with `levels.added`.

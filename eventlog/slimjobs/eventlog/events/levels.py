@@ -40,7 +40,7 @@ _added_members: Final[dict[type, dict[str, Addition]]] = {}
 
 
 def added(level: int, *members: str, optional: bool = False, name: str = "") -> Callable[[_Class], _Class]:
-    """Declare that a level added these fields of a struct or members of an enum; without any, the whole struct.
+    """Declares that a level added these fields of a struct or members of an enum; without any, the whole struct.
 
     Added fields come last and have a default that means the old behaviour. An `optional` field only adds information,
     such as who made a request: below its level it is left out, and the request still succeeds. `name` is
@@ -139,7 +139,7 @@ _encoder: Final = msgspec.msgpack.Encoder()
 
 
 def encode(value: object) -> bytes:
-    """Encode a value as MessagePack. Use this for everything that is stored, sent or hashed."""
+    """Encodes a value as MessagePack. Use this for everything that is stored, sent or hashed."""
     kind: type = type(value)
     return _encoder.encode(value if _is_plain_struct(kind) else canonical(value))
 
@@ -162,7 +162,7 @@ def blocking(value: object, level: int) -> list[Addition]:
 
 
 def needs_level(missing: Sequence[Addition], level: int) -> str:
-    """Say which additions are not available at this level, as the start of an error message."""
+    """Names the additions that are not available at this level, as the start of an error message."""
     names, needed = ", ".join(addition.name for addition in missing), max(addition.level for addition in missing)
     return f"Event level {needed} is required for {names}, but the cluster is at level {level}"
 

@@ -115,9 +115,9 @@ _EMPTY_HASH = hashlib.blake2b(digest_size=len(CHAIN_START))
 
 @added(2, "actors", optional=True)
 class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """`at` is Unix ms, stamped by the leader, and decreases only with `ClockReset`. `cause` is who or what asked.
+    """`at` is Unix ms, stamped by the leader, and decreases only with `ClockReset`. `cause` is the kind of requester.
 
-    `actors` is empty at event level 1, and for what the leader records unasked.
+    `actors` is empty at event level 1, and for events that the leader records by itself.
     """
 
     at: int
@@ -145,7 +145,7 @@ class UnreadableRecord(Exception):
 
 
 # Release 0.1.0 reads every record as an array of exactly three items before it looks at the event level. With a
-# fourth it would crash instead of asking for a newer version. So the actors are stored behind the last event.
+# fourth it would crash instead of asking for a newer version. So the actors are stored after the last event.
 class _StoredActors(msgspec.Struct, frozen=True, array_like=True, tag=82, gc=False):
     actors: RecordActors
 

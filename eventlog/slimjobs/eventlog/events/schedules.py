@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId, run_id_text
 
 ScheduleId = NewType("ScheduleId", bytes)
-"""10 bytes, shown like a run's id. Minted for schedules from the API, derived for those from the configuration."""
+"""10 bytes, shown like a run's id. Random for schedules from the API, derived for those from the configuration."""
 
 
 def schedule_id_text(schedule: ScheduleId) -> str:
@@ -40,7 +40,7 @@ class SkipReason(enum.StrEnum):
     """Why a schedule did not fire at an instant."""
 
     DEADLINE = "Deadline"  # noticed later than its starting deadline allows
-    NO_LEADER = "NoLeader"  # nobody led when it was due, and a later instant fired instead, or none in time
+    NO_LEADER = "NoLeader"  # there was no leader when it was due, and a later instant fired instead, or none in time
     OVERLAP = "Overlap"  # an earlier run had not ended (Forbid)
     PAUSED = "Paused"
     REFUSED = "Refused"  # its trigger was refused, as anyone's would have been

@@ -8,7 +8,8 @@ Structure and terms are those of the paper and of etcd's raft (`step`, `tick`, `
 with check-quorum). Writes are asynchronous: a message that depends on the disk is held back until `persisted`.
 
 Read `types`, `messages`, `options` and `ready` first. Then read `state`, `election`, `follower`, `leader` and
-`replication` beside the paper's figure 2, and `core` last. The other modules are their tools.
+`replication` beside the paper's figure 2, and `core` last. The other modules are their data structures. The package may
+not import `events`, `storage` or `transport`.
 """
 
 from slimjobs.eventlog.raft.core import Raft

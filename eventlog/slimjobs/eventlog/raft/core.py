@@ -80,7 +80,7 @@ class Raft(RaftState):
         """The last entry of the log, durable or not."""
         return self.log.last_index
 
-    # A leader streams entries before it announces their commit, so a follower lacks some only if it was away, or
+    # A leader streams entries before it announces their commit, so a follower lacks some only if it was offline, or
     # if its disk is a whole window of appends behind.
     @property
     def is_caught_up(self) -> bool:
@@ -89,7 +89,7 @@ class Raft(RaftState):
 
     @property
     def applied(self) -> Index:
-        """How far committed entries were handed out."""
+        """The last committed index that `ready()` has returned for applying."""
         return self.log.applied
 
     def tick(self) -> None:
@@ -101,7 +101,7 @@ class Raft(RaftState):
             election.tick(self)
 
     def tick_without_campaign(self) -> None:
-        """Call this instead of `tick` while this follower must not stand for election, whatever its log says."""
+        """Call this instead of `tick` while this follower must not campaign, even if it is a voter."""
         self._dirty = True
         election.tick_without_campaign(self)
 
@@ -120,9 +120,9 @@ class Raft(RaftState):
             return until_election
         return min(until_election, self.options.heartbeat_ticks - self.heartbeat_elapsed)
 
-    # The first entry has the first membership, so that the log contains all of them. Nobody leads in its term.
+    # The first entry has the first membership, so that the log contains all of them. Its term has no leader.
     def found(self) -> None:
-        """Starts an empty log with this node as its only voter, which can stand for election once that is durable."""
+        """Starts an empty log with this node as its only voter, which can campaign once that is durable."""
         self._dirty = True
         if self.last_index or self.term > FOUNDING_TERM:
             raise AssertionError("a log is founded once")
@@ -131,18 +131,18 @@ class Raft(RaftState):
         self.append([Entry(Index(1), FOUNDING_TERM, EntryKind.CONFIGURATION, payload)])
 
     def campaign(self) -> None:
-        """Stands for election now, without waiting for the timeout."""
+        """Starts an election now, without waiting for the timeout."""
         self._dirty = True
         election.campaign(self)
 
     def resign(self) -> None:
-        """Stops leading, without a successor."""
+        """Steps down without transferring leadership."""
         self._dirty = True
         if self.role is Role.LEADER:
             self.become_follower(self.term, NOBODY)
 
     def transfer(self, to: NodeId) -> bool:
-        """Hands leadership to that voter. Returns False if this node does not lead, or that one cannot."""
+        """Starts a leadership transfer. Returns False if this node is not the leader, or `to` is not another voter."""
         self._dirty = True
         return leader.transfer(self, to)
 
@@ -161,9 +161,9 @@ class Raft(RaftState):
         return leader.change_membership(self, change)
 
     def read(self, token: int) -> bool:
-        """Asks which index a read must see. False: no leader is known, or it does not know yet what is committed.
+        """Requests a read index. Returns False if no leader is known, or this leader has not committed in its term.
 
-        The answer comes in `Ready.reads` or `Ready.lost_reads`, or is lost with a message, so ask again after a while.
+        The result comes in `Ready.reads` or `Ready.lost_reads`. A message may be lost, so retry after a timeout.
         """
         self._dirty = True
         if self.role is Role.LEADER and leader.has_committed_in_term(self):
@@ -180,8 +180,8 @@ class Raft(RaftState):
         if message.to == self.id and self._check_term(message) and type(message) in MESSAGES_BY_ROLE[self.role]:
             _HANDLERS[type(message)](self, message)
 
-    # Figure 2, all servers: a node adopts a higher term, and answers a lower one with its own, so that the sender
-    # learns of it. The term of a pre-vote is one that nobody has entered yet (thesis §9.6).
+    # Figure 2, all servers: a node adopts a higher term, and responds to a lower one with its own, so that the sender
+    # learns of it. The term of a pre-vote is one that no node has entered yet (thesis §9.6).
     def _check_term(self, message: Message) -> bool:
         """Compares the terms, and adopts a higher one. Returns whether to handle the message."""
         if message.term < self.term:
@@ -198,7 +198,7 @@ class Raft(RaftState):
         return True
 
     def _reject_stale_term(self, message: Message) -> None:
-        """Tells a candidate or leader of an older term about the current one."""
+        """Sends the current term to a candidate or leader of an older one."""
         if isinstance(message, PreVoteRequest):
             self.send(PreVoteResponse(self.id, message.sender, self.term, granted=False))
         elif isinstance(message, VoteRequest):
@@ -220,25 +220,25 @@ class Raft(RaftState):
                 self.disk.outbox.append(message)
 
     def loaded(self, entries: Sequence[Entry]) -> None:
-        """Answers `Ready.load` with entries from its low index on, maybe not all; none if they are gone."""
+        """Delivers the result of `Ready.load`: a prefix of the range, empty if it has been compacted."""
         self._dirty = True
         self.loading = False
         self.log.loaded(entries)
 
     def replay(self, after: Index) -> None:
-        """Hands out the committed entries after `after` again, for a caller with the state of a snapshot of there."""
+        """Returns the committed entries after `after` again, for a caller that has reloaded that snapshot."""
         self._dirty = True
         self.log.applied = after
 
     def reconnected(self, node: NodeId) -> None:
-        """This node may have restarted with less than it had. A leader then asks where its log ends."""
+        """Reports a new connection to `node`, which may have restarted and lost entries. A leader probes it again."""
         progress = self.progress.get(node)
         if progress is not None:
             progress.reset_match()
             self._dirty = True
 
     def leader_gone(self) -> None:
-        """The process of the current leader has ended."""
+        """Reports that the leader's process has exited, so that an election can start early."""
         self._dirty = True
         if self.role is Role.FOLLOWER and self.leader != NOBODY:
             election.shorten_election_timeout(self)
@@ -292,7 +292,8 @@ class Raft(RaftState):
         )
 
     def _next_load(self) -> tuple[Index, Index] | None:
-        """The next range to read from the disk, one at a time: first what is to be applied, then the lowest wanted."""
+        """The next range to read from the disk, one at a time: first what is to be applied, then the lowest requested.
+        """
         ranges, self.pending_loads = self.pending_loads, []
         if self.log.has_loaded:
             needed_from = min([Index(self.applied + 1), *(progress.next for progress in self.progress.values())])

@@ -14,7 +14,7 @@ SENT_WITHOUT_SYNC: Final = frozenset({PreVoteRequest, PreVoteResponse})
 class Durability:
     """Writes are numbered by tickets and done in order. Several may be outstanding.
 
-    `ticket` is the last one handed out. Everything up to `durable` is on the disk.
+    `ticket` is the last one issued. Everything up to `durable` is on the disk.
     """
 
     def __init__(self, hard_state: HardState) -> None:
@@ -45,7 +45,7 @@ class Durability:
         if needed <= self.durable:
             self.outbox.append(message)
         else:
-            # Keep only the latest of equivalent answers. A disk may accept nothing for hours, and the leader asks at
+            # Keep only the latest of equivalent responses. A disk may be stalled for hours, and the leader probes at
             # each heartbeat.
             self._held = [each for each in self._held if not (each[0] == needed and _supersedes(message, each[1]))]
             self._held.append((needed, message))
@@ -87,7 +87,7 @@ class Durability:
 
 
 def _supersedes(later: Message, earlier: Message) -> bool:
-    """Whether the later answer makes the earlier one to the same node redundant."""
+    """Whether the later response makes the earlier one to the same node redundant."""
     if later.to != earlier.to:
         return False
     if isinstance(later, AppendResponse) and isinstance(earlier, AppendResponse):

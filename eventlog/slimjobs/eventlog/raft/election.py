@@ -1,4 +1,4 @@
-"""Elections: standing for election, voting and winning (Raft §5.2, §5.4.1; thesis §4.2.3, §9.6)."""
+"""Elections: campaigning, voting and winning (Raft §5.2, §5.4.1; thesis §4.2.3, §9.6)."""
 
 from __future__ import annotations
 
@@ -22,18 +22,18 @@ def tick(state: RaftState) -> None:
         resend_requests(state)
 
 
-# Another node may need this vote. So the loyalty to a silent leader must still end, or nobody could be elected.
+# Another node may need this vote. So the lease of a silent leader must still expire, or no node could be elected.
 def tick_without_campaign(state: RaftState) -> None:
-    """Counts a tick without standing for election. Once this node may stand again, a whole timeout passes first."""
+    """Counts a tick without campaigning. Once this node may campaign again, a whole timeout passes first."""
     state.election_elapsed += 1
     if state.leader == NOBODY or state.election_elapsed >= state.options.election_ticks:
         state.become_follower(state.term, NOBODY)
 
 
-# A timeout only suggests that the leader is gone. Voters that know it owe no loyalty and need not wait. All learn it at
-# once, so they stand one after the other, a heartbeat apart: two at the same time might split the vote.
+# A timeout only suggests that the leader is gone. Voters that know it for certain end the lease and need not wait.
+# All learn it at once, so they campaign a heartbeat apart: two at the same time might split the vote.
 def shorten_election_timeout(state: RaftState) -> None:
-    """Stands for election within some heartbeats, unless a leader is heard."""
+    """Campaigns within a few heartbeat intervals, unless a message from a leader arrives first."""
     successors = sorted(voter for voter in state.membership.voters if voter != state.leader)
     rank = successors.index(state.id) if state.id in successors else len(successors)
     wait = 1 + rank * state.options.heartbeat_ticks + state.random.below(2)
@@ -42,7 +42,7 @@ def shorten_election_timeout(state: RaftState) -> None:
 
 
 def campaign(state: RaftState) -> None:
-    """Stands for election, unless this node leads or may not stand."""
+    """Starts an election, unless this node is the leader or is not promotable."""
     if state.role is Role.LEADER or not promotable(state):
         return
     if state.options.pre_vote:
@@ -51,7 +51,7 @@ def campaign(state: RaftState) -> None:
         become_candidate(state, forced=False)
 
 
-# Raft §5.2: voters stand for election; thesis §4.2.1: learners do not. Thesis §4.2.2: a removed voter still stands
+# Raft §5.2: voters campaign; thesis §4.2.1: learners do not. Thesis §4.2.2: a removed voter still campaigns
 # until it knows that its removal is committed, since only its log may be able to win. It does not count its own vote.
 def promotable(state: RaftState) -> bool:
     """Whether this node is a voter in any membership that may be the last committed one."""
@@ -60,7 +60,7 @@ def promotable(state: RaftState) -> bool:
     return any(state.id in each.voters for each in state.memberships.since(state.log.commit))
 
 
-# Thesis §9.6: only a node that could win raises the term, so one that was cut off deposes no leader when it returns.
+# Thesis §9.6: only a node that could win raises the term, so a partitioned one deposes no leader when it returns.
 def become_pre_candidate(state: RaftState) -> None:
     """Asks the voters whether they would vote for this node in the next term."""
     state.set_role(Role.PRE_CANDIDATE, NOBODY)
@@ -87,14 +87,14 @@ def become_candidate(state: RaftState, *, forced: bool) -> None:
 
 
 def request_votes(state: RaftState, requests: Sequence[PreVoteRequest | VoteRequest]) -> None:
-    """Sends the requests of this election, and keeps them to repeat them."""
+    """Sends the requests of this election, and keeps them for resending."""
     state.requests = requests
     for request in requests:
         state.send(request)
 
 
-# Raft §5.5: requests are repeated until they are answered. This also shortens elections: a voter that heard the old
-# leader a moment later than this node is still loyal at first, and does not answer.
+# Raft §5.5: requests are repeated until they are answered. This also shortens elections: a voter that heard from the
+# old leader a moment later than this node is still in its lease at first, and does not respond.
 def resend_requests(state: RaftState) -> None:
     for request in state.requests:
         if request.to not in state.votes:
@@ -106,16 +106,16 @@ def other_voters(state: RaftState) -> tuple[NodeId, ...]:
     return tuple(voter for voter in state.membership.voters if voter != state.id)
 
 
-# Thesis §4.2.3, §6.4.1: a node that heard a leader within the shortest election timeout does not help to depose it,
-# unless the leader itself asked for the election.
+# Thesis §4.2.3, §6.4.1: a node that heard from a leader within the shortest election timeout does not help to depose
+# it, unless the leader itself asked for the election.
 def in_lease(state: RaftState) -> bool:
-    """Whether this node hears its leader, and so ignores elections."""
+    """Whether this node has heard from its leader recently, and so ignores vote requests."""
     leader_is_recent = state.role is Role.LEADER or state.election_elapsed < state.options.election_ticks
     return state.options.check_quorum and state.leader != NOBODY and leader_is_recent
 
 
 def on_pre_vote_request(state: RaftState, request: PreVoteRequest) -> None:
-    """Answers as it would to a vote request in that term, but promises nothing."""
+    """Responds as it would to a vote request in that term, but promises nothing."""
     may_vote = request.term > state.term or can_vote(state, request.sender)
     granted = may_vote and state.log.is_up_to_date(request.last_index, request.last_term)
     term = request.term if granted else state.term

@@ -16,7 +16,7 @@ from slimjobs.eventlog.raft.state import RaftState
 from slimjobs.eventlog.raft.types import Index, Membership, NodeId, Role, Term
 
 
-# Figure 2, candidates: a candidate that hears the leader of its own term becomes its follower.
+# Figure 2, candidates: a candidate that hears from the leader of its own term becomes its follower.
 def follow_leader(state: RaftState, leader: NodeId, commit: Index) -> None:
     """Follows this term's leader, which has committed at least so far, and restarts the election timeout."""
     if state.role is not Role.FOLLOWER or state.leader != leader:
@@ -26,7 +26,7 @@ def follow_leader(state: RaftState, leader: NodeId, commit: Index) -> None:
 
 
 # Figure 2, AppendEntries 2-5. Entries that are committed here equal the leader's (leader completeness). So an append
-# that begins before them is not examined, and answered with the commit index.
+# that begins before them is not examined, and the response has the commit index.
 def on_append(state: RaftState, append: Append) -> None:
     """Appends the entries if the logs agree before them."""
     follow_leader(state, append.sender, append.commit)
@@ -42,7 +42,8 @@ def on_append(state: RaftState, append: Append) -> None:
         reject(state, append)
 
 
-# Figure 2, AppendEntries 3-4: truncate only at a conflict. A late append may contain entries that are long known.
+# Figure 2, AppendEntries 3-4: truncate only at a conflict. A late append may contain entries that are already in the
+# log.
 def append_missing(state: RaftState, append: Append) -> None:
     """Appends the entries that are missing, and removes those that conflict."""
     missing = state.log.missing(append.entries)
@@ -60,7 +61,7 @@ def accept(state: RaftState, leader: NodeId, index: Index) -> None:
 
 
 def reject(state: RaftState, append: Append) -> None:
-    """Answers that the logs differ, and where they may agree."""
+    """Responds that the logs differ, with a hint of where they may match."""
     hint_index, hint_term = state.log.terms.last_at_most(append.prev_index, append.prev_term)
     prev_index = append.prev_index
     state.send(AppendResponse(state.id, append.sender, state.term, False, prev_index, hint_index, hint_term))

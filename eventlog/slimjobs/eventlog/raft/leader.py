@@ -16,7 +16,7 @@ from slimjobs.eventlog.raft.types import Entry, EntryKind, Index, MembershipChan
 # Thesis §6.4, step 1 (Raft §8): a new leader appends an empty entry at once, because it knows what is committed only
 # when an entry of its own term is.
 def become_leader(state: RaftState) -> None:
-    """Becomes leader."""
+    """Takes the leader role, and appends the empty entry of the new term."""
     state.set_role(Role.LEADER, state.id)
     sync_progress(state)
     append(state, [(EntryKind.NO_OP, b"")])
@@ -55,7 +55,7 @@ def change_membership(state: RaftState, change: MembershipChange) -> Index | Non
 
 
 def has_committed_in_term(state: RaftState) -> bool:
-    """Whether an entry of this leader's term is committed, so that it knows what is."""
+    """Whether an entry of this leader's term is committed, so that its commit index is current."""
     return state.log.term_at(state.log.commit) == state.term
 
 
@@ -76,17 +76,17 @@ def match_index(state: RaftState, voter: NodeId) -> Index:
 
 
 def on_read_request(state: RaftState, request: ReadRequest) -> None:
-    """Notes a follower's read. Only a leader that knows what is committed can answer it."""
+    """Queues a follower's read. Only a leader that has committed in its term can serve it."""
     if state.role is Role.LEADER and has_committed_in_term(state):
         state.reads.add(request.sender, request.read, state.log.commit)
     else:
         state.send(ReadResponse(state.id, request.sender, state.term, request.read, Index(0)))
 
 
-# Thesis §6.4, step 3: a leader may have been deposed without knowing it. If a majority answers a later heartbeat of its
-# term, it still led when the read arrived.
+# Thesis §6.4, step 3: a leader may have been deposed without knowing it. If a majority acknowledges a later heartbeat
+# of its term, it was still the leader when the read arrived.
 def confirm_reads(state: RaftState) -> None:
-    """Answers the reads whose round of heartbeats a majority has answered."""
+    """Completes the reads whose heartbeat round a majority has acknowledged."""
     if not state.reads.has_pending:
         return
     rounds = [
@@ -99,10 +99,10 @@ def confirm_reads(state: RaftState) -> None:
             state.send(ReadResponse(state.id, pending.origin, state.term, pending.read, pending.index))
 
 
-# Thesis §6.2: a leader that a majority does not answer within an election timeout steps down, so that its callers go
-# elsewhere. The voters' loyalty lasts at least as long.
+# Thesis §6.2: a leader that does not hear from a majority within an election timeout steps down, so that its
+# clients go elsewhere. The voters' lease lasts at least as long.
 def has_quorum(state: RaftState) -> bool:
-    """Whether a majority of the voters answered within the shortest election timeout."""
+    """Whether a majority of the voters responded within the shortest election timeout."""
     limit = state.options.election_ticks
     active = [v == state.id or state.progress[v].silent_ticks < limit for v in state.membership.voters]
     return sum(active) >= majority(len(active))
@@ -117,9 +117,9 @@ def is_disk_stalled(state: RaftState) -> bool:
     return state.stalled_ticks >= state.options.election_ticks and len(state.membership.voters) > 1
 
 
-# Thesis §3.10: accept no new entries until the target has the whole log, then let it stand for election at once.
+# Thesis §3.10: accept no new entries until the target has the whole log, then let it campaign at once.
 def transfer(state: RaftState, to: NodeId) -> bool:
-    """Hands leadership to that voter. Returns whether it began to; gives up after an election timeout."""
+    """Starts a transfer to that voter, and returns whether it could. It is aborted after an election timeout."""
     if state.role is not Role.LEADER or to == state.id or to not in state.membership.voters:
         return False
     state.transferee, state.transfer_elapsed = to, 0
@@ -128,7 +128,7 @@ def transfer(state: RaftState, to: NodeId) -> bool:
 
 
 def transfer_if_caught_up(state: RaftState) -> None:
-    """Tells the target to stand for election, if it has the whole log."""
+    """Sends `TimeoutNow` to the target, if it has the whole log."""
     if state.progress[state.transferee].match == state.log.last_index:
         state.send(TimeoutNow(state.id, state.transferee, state.term))
 

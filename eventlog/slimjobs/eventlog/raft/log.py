@@ -26,7 +26,7 @@ class Log:
     """The indices are ordered: `first_index - 1 <= snapshot_index <= applied <= commit <= last_index`.
 
     Entries up to `submitted` were given to the disk, and those up to `persisted` are durable. Committed entries up to
-    `applied` were handed out.
+    `applied` were returned for applying.
     """
 
     def __init__(self, start: Start, max_cached_bytes: int) -> None:
@@ -88,7 +88,7 @@ class Log:
     def truncate(self, after: Index) -> None:
         """Removes every entry after `after`. Committed entries cannot be removed."""
         if after < self.commit:
-            raise AssertionError(f"a committed entry would be cut: after {after}, committed {self.commit}")
+            raise AssertionError(f"a committed entry would be truncated: after {after}, committed {self.commit}")
         self.terms.truncate(after)
         keep = max(0, after + 1 - self._cached_from)
         self._cached_bytes -= memory_size(self._cached[keep:])
@@ -165,7 +165,7 @@ class Log:
         return low, min(high, Index(self._cached_from - 1))
 
     def take_committed(self) -> Sequence[Entry]:
-        """Committed entries that are in memory and were not handed out yet."""
+        """Committed entries that are in memory and were not returned for applying yet."""
         taken: list[Entry] = []
         while self.applied < self.commit:
             entries = self.in_memory(Index(self.applied + 1), self.commit)

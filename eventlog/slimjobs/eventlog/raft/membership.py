@@ -1,4 +1,4 @@
-"""The memberships that the log contains, and the changes from one to the next (thesis, chapter 4)."""
+"""Memberships in the log, the changes between them (thesis, chapter 4), and majorities of their voters."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from slimjobs.eventlog.raft.types import ChangeKind, Entry, EntryKind, Index, Me
 
 
 class VoteResult(enum.Enum):
-    """How an election stands."""
+    """The state of an election."""
 
     WON = "won"
     LOST = "lost"
@@ -24,7 +24,7 @@ def majority(voters: int) -> int:
 
 
 def quorum_value(values: Sequence[int]) -> int:
-    """The highest mark that a majority has reached, given one mark per voter; 0 without voters."""
+    """The highest value that a majority has reached, given one value per voter; 0 without voters."""
     return sorted(values, reverse=True)[len(values) // 2] if values else 0
 
 

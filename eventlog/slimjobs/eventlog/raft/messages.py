@@ -1,6 +1,6 @@
 """The messages between nodes: a tagged union, encoded as arrays. Fields are only ever appended, with defaults.
 
-Every message names its sender, its addressee and the sender's term. A pre-vote names the term that it asks about.
+Every message names its sender, its recipient and the sender's term. A pre-vote names the term that it asks about.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class BaseMessage(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class PreVoteRequest(BaseMessage, frozen=True, tag=1):
-    """Would you vote for me in `term`? This changes nobody's term (thesis §9.6)."""
+    """Asks whether the recipient would vote for the sender in `term`. It changes no term (thesis §9.6)."""
 
     last_index: Index
     last_term: Term
@@ -40,7 +40,7 @@ class VoteRequest(BaseMessage, frozen=True, tag=3):
 
 
 class VoteResponse(BaseMessage, frozen=True, tag=4):
-    """The answer to a `VoteRequest`."""
+    """The response to a `VoteRequest`."""
 
     granted: bool
 
@@ -55,10 +55,10 @@ class Append(BaseMessage, frozen=True, tag=5):
 
 
 class AppendResponse(BaseMessage, frozen=True, tag=6):
-    """Accepted: the log is durable and equal up to `index`. Refused: `index` is the `prev_index` that did not match.
+    """Accepted: the log is durable and equal up to `index`. Rejected: `index` is the `prev_index` that did not match.
 
-    A refusal hints at the last place where the logs may agree: the follower has no entry in `hint_index+1..index` whose
-    term the leader's log could have there (§5.3, end).
+    A rejection hints at the last index where the logs may match: the follower has no entry in `hint_index+1..index`
+    whose term the leader's log could have there (§5.3, end).
     """
 
     accepted: bool
@@ -68,9 +68,9 @@ class AppendResponse(BaseMessage, frozen=True, tag=6):
 
 
 class Heartbeat(BaseMessage, frozen=True, tag=7):
-    """I still lead, and what you have up to `commit` is committed. An answer to `round` confirms reads.
+    """Keeps the leader's lease, and commits the follower's log up to `commit`. A response to `round` confirms reads.
 
-    `leader_commit` is my own commit index. It commits nothing at your end, but tells whether you are behind.
+    `leader_commit` is the leader's own commit index. It commits nothing, but shows a follower whether it is behind.
     """
 
     commit: Index
@@ -79,19 +79,19 @@ class Heartbeat(BaseMessage, frozen=True, tag=7):
 
 
 class HeartbeatResponse(BaseMessage, frozen=True, tag=8):
-    """As far as I know, you still lead."""
+    """The follower knows of no newer term."""
 
     round: Natural = 0
 
 
 class CommitNotice(BaseMessage, frozen=True, tag=9):
-    """What you have up to `commit` is committed. This needs no answer."""
+    """Commits the follower's log up to `commit`. It has no response."""
 
     commit: Index
 
 
 class SnapshotOffer(BaseMessage, frozen=True, tag=10):
-    """InstallSnapshot (§7) without its bytes: fetch the snapshot of `index`, the log that you need is gone."""
+    """InstallSnapshot (§7) without its bytes: the entries are compacted, so the follower must fetch this snapshot."""
 
     index: Index
     snapshot_term: Term
@@ -99,17 +99,17 @@ class SnapshotOffer(BaseMessage, frozen=True, tag=10):
 
 
 class TimeoutNow(BaseMessage, frozen=True, tag=11):
-    """Stand for election now; your log is as long as mine (thesis §3.10)."""
+    """Makes a follower that has the leader's whole log campaign immediately (thesis §3.10)."""
 
 
 class ReadRequest(BaseMessage, frozen=True, tag=12):
-    """Which index must I have applied to answer this read? `read` is unique over all starts of the sender."""
+    """Requests a read index from the leader. `read` is unique across restarts of the sender."""
 
     read: Natural
 
 
 class ReadResponse(BaseMessage, frozen=True, tag=13):
-    """The index for that read; 0: ask again."""
+    """The read index, or 0 if the read must be retried."""
 
     read: Natural
     index: Index

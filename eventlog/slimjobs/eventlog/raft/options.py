@@ -1,4 +1,4 @@
-"""What the core gets once: its options, and what was on the disk when the node started."""
+"""The arguments of `Raft`: its options, and the durable state at startup."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ class Options(msgspec.Struct, frozen=True):
     """Times are in ticks, whose length the caller chooses; short ticks give finer random election timeouts.
 
     An election timeout is random, from `election_ticks` up to twice that. `max_cached_bytes` limits the durable entries
-    kept in memory. `check_quorum` also makes voters loyal to a leader that they hear (thesis §4.2.3, §6.2). With
-    `one_notice_a_tick`, a follower gets at most one `CommitNotice` per tick, not one for every commit: under load,
+    kept in memory. `check_quorum` also makes voters ignore vote requests during a leader's lease (thesis §4.2.3, §6.2).
+    With `one_notice_a_tick`, a follower gets at most one `CommitNotice` per tick, not one for every commit: under load,
     the next append carries the commit index anyway.
     """
 

@@ -13,7 +13,7 @@ from slimjobs.eventlog.raft.types import Index
 class ProgressState(enum.Enum):
     """How a leader sends entries to a follower."""
 
-    PROBE = "one append at a time, until the place where the logs agree is found"
+    PROBE = "one append at a time, until the index where the logs match is found"
     REPLICATE = "a stream of appends, within the window"
     SNAPSHOT = "none, until it has restored a snapshot"
 
@@ -23,7 +23,7 @@ TRANSITIONS: Final = {
     ProgressState.REPLICATE: frozenset({ProgressState.PROBE, ProgressState.SNAPSHOT}),
     ProgressState.SNAPSHOT: frozenset({ProgressState.REPLICATE}),
 }
-"""The transitions between ways of sending."""
+"""The allowed transitions, as in etcd's `tracker.Progress`."""
 
 
 class Progress:
@@ -48,12 +48,12 @@ class Progress:
         self._inflight_bytes = 0
 
     def tick(self) -> None:
-        """Counts a tick without an answer from this follower."""
+        """Counts a tick without a response from this follower."""
         self.silent_ticks += 1
         self.notice_sent = False
 
     def become(self, state: ProgressState) -> None:
-        """Changes the way of sending, and forgets the appends in flight."""
+        """Changes the state, and forgets the appends in flight."""
         if state not in TRANSITIONS[self.state]:
             raise AssertionError(f"{self.state.name} cannot become {state.name}")
         self.state = state
@@ -66,7 +66,7 @@ class Progress:
     # The follower may have restarted with less than it had, or with an old copy of its directory. A copy may have
     # entries that others have replaced, and the follower must not be told that those are committed.
     def reset_match(self) -> None:
-        """Ignores earlier acknowledgements until the follower says again where its log ends."""
+        """Ignores earlier acknowledgements until the follower reports again where its log ends."""
         if self.state is ProgressState.REPLICATE:
             self.become(ProgressState.PROBE)
         self.previous_match, self.match = max(self.previous_match, self.match), Index(0)
@@ -97,10 +97,10 @@ class Progress:
         while self._inflight and self._inflight[0][0] <= self.match:
             self._inflight_bytes -= self._inflight.popleft()[1]
 
-    # Figure 2, leaders: a refusal lowers nextIndex, unless it is stale, below what is known to match. If a follower was
-    # asked anew and refuses entries that it had, its disk lost them, or it has another disk.
+    # Figure 2, leaders: a rejection lowers nextIndex, unless it is stale, below what is known to match. If a follower
+    # was probed again and rejects entries that it had, its disk lost them, or it has another disk.
     def rejected(self, prev_index: Index, hint: Index) -> None:
-        """The logs differ at `prev_index`, and can agree up to `hint` at most."""
+        """The logs differ at `prev_index`, and can match up to `hint` at most."""
         if self.state is ProgressState.REPLICATE and prev_index > self.match:
             self.become(ProgressState.PROBE)
             self.next = max(Index(self.match + 1), min(prev_index, Index(hint + 1)))

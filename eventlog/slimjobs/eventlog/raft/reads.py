@@ -1,6 +1,6 @@
 """Linearizable reads without a log entry: ReadIndex (thesis §6.4).
 
-Reads that arrive together share a round of heartbeats. An answer to a round that began after a read arrived shows that
+Reads that arrive together share a round of heartbeats. A response to a round that began after a read arrived shows that
 its sender knew of no newer leader at that time.
 """
 
@@ -27,7 +27,7 @@ class ReadIndexQueue:
     """The reads of this node's callers and, on a leader, those of followers."""
 
     def __init__(self, first_number: int) -> None:
-        """`first_number` differs at every start, so that answers to reads before a restart match none."""
+        """`first_number` differs at every start, so that responses from before a restart match no read."""
         self.round = 0
         self.done: list[tuple[int, Index]] = []
         self.lost: list[int] = []
@@ -55,7 +55,7 @@ class ReadIndexQueue:
         self._waiting.append(PendingRead(self.round + 1, commit, origin, read))
 
     def take_confirmed(self, reached: int) -> Sequence[PendingRead]:
-        """Removes and returns the reads whose round a majority has answered."""
+        """Removes and returns the reads whose round a majority has acknowledged."""
         confirmed = []
         while self._waiting and self._waiting[0].round <= reached:
             confirmed.append(self._waiting.popleft())

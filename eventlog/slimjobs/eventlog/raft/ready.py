@@ -27,7 +27,7 @@ class Ready(msgspec.Struct, frozen=True, kw_only=True):
 
     - `messages` can be sent.
     - `committed_entries` can be applied; a majority has them durably.
-    - `reads` can be answered once the state has applied their index. `lost_reads` have to be asked again.
+    - `reads` can be served once the state has applied their index. `lost_reads` have to be retried.
     - `load` is a range to read from the log, for `Raft.loaded`.
     - `snapshot` is to be fetched from its sender and, once durable, reported to `Raft.restored`. The leader repeats the
       offer until then.

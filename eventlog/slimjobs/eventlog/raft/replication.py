@@ -1,4 +1,4 @@
-"""How a leader replicates its log (Raft §5.3, §7): appends, snapshots, heartbeats, and the answers to them."""
+"""How a leader replicates its log (Raft §5.3, §7): appends, snapshots, heartbeats, and their responses."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def send_append(state: RaftState, node: NodeId, progress: Progress, entries: tup
 
 
 def offer_snapshot(state: RaftState, node: NodeId, progress: Progress) -> None:
-    """Offers the newest snapshot. This repeats with every answered heartbeat until the follower has it."""
+    """Offers the newest snapshot. This repeats with every heartbeat response until the follower has it."""
     if progress.state is not ProgressState.SNAPSHOT:
         progress.become(ProgressState.SNAPSHOT)
     progress.probe_due = False
@@ -122,7 +122,7 @@ def on_append_response(state: RaftState, response: AppendResponse) -> None:
 
 
 def find_conflict(state: RaftState, rejection: AppendResponse) -> Index:
-    """The last place where both logs may agree.
+    """The last index where both logs may match.
 
     If the follower knows no term there, its log is compacted up to there, and so committed.
     """
@@ -141,10 +141,10 @@ def on_accepted(state: RaftState, response: AppendResponse, progress: Progress) 
         leader.transfer_if_caught_up(state)
 
 
-# An append may be lost, and all that were streamed after it are then useless. So a follower that answers and is behind
+# An append may be lost, and all that were streamed after it are then useless. So a follower that responds and is behind
 # gets a probe. If it is only slow, the probe does no harm.
 def on_heartbeat_response(state: RaftState, response: HeartbeatResponse) -> None:
-    """The follower still follows. A majority of such answers confirms reads."""
+    """Marks the follower as active, probes it if it is behind, and confirms reads."""
     progress = state.progress.get(response.sender)
     if progress is None:
         return

@@ -27,7 +27,7 @@ ROLE_CHANGES: Final[Mapping[Role, frozenset[Role]]] = {
 
 
 class RaftState:
-    """The state of figure 2, the clocks in ticks, and what waits for the disk or for peers."""
+    """The state of figure 2, the timers in ticks, and what waits for the disk or for peers."""
 
     def __init__(self, start: Start, options: Options) -> None:
         self.id = start.id
@@ -74,7 +74,7 @@ class RaftState:
 
     # Raft §5.2: each election timeout is random, so that split votes are rare and do not repeat.
     def reset_timers(self) -> None:
-        """Restarts the clocks, with a new random election timeout."""
+        """Restarts the timers, with a new random election timeout."""
         self.election_elapsed = self.heartbeat_elapsed = self.transfer_elapsed = 0
         self.election_timeout = self.options.election_ticks + self.random.below(self.options.election_ticks)
 
@@ -111,5 +111,6 @@ class RaftState:
         self.disk.truncate(after)
 
     def commit_to(self, index: Index) -> None:
-        """Marks everything up to `index` as committed, as far as it is here. This never goes back."""
+        """Marks everything up to `index` as committed, at most up to the last entry. The commit index never decreases.
+        """
         self.log.commit = max(self.log.commit, min(index, self.log.last_index))

@@ -17,7 +17,7 @@ Term = NewType("Term", Natural)
 """The number of a term; 0 means "none yet"."""
 
 NodeId = NewType("NodeId", Natural)
-"""A node as consensus knows it, which is one incarnation of one name; 0 means "nobody"."""
+"""A node as consensus knows it, which is one incarnation of one name; 0 means "no node"."""
 
 
 class EntryKind(enum.IntEnum):
@@ -38,7 +38,7 @@ class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class HardState(msgspec.Struct, frozen=True, array_like=True):
-    """What a node must have on disk before it answers anybody (Raft, figure 2: persistent state)."""
+    """What a node must have on disk before it responds to any message (Raft, figure 2: persistent state)."""
 
     term: Term = Term(0)
     vote: NodeId = NodeId(0)

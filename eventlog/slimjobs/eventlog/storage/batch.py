@@ -4,8 +4,8 @@
 
 - `checksum` covers everything after it. Its key is the incarnation of the directory, so no payload can imitate a batch,
   and batches of other directories are invalid.
-- `number` counts the batches of a directory. An index can be written twice, when a suffix was cut, but a number never.
-  So numbers, not indices, say what is durable.
+- `number` counts the batches of a directory. An index can be written twice, after a truncation, but a number never is.
+  So durability is tracked by number, not by index.
 - `synced` is the number of the newest batch that was known to be durable when this one was written.
 - `previous` is the checksum of the batch written before. A batch that was lost, repeated or moved breaks this chain.
 - The body is the list of entries in MessagePack.

@@ -74,7 +74,7 @@ def set_aside_folders(files: Files) -> list[str]:
 # If a crash interrupts this, there is an identity without a hard state, which is damage, so the next start sets the
 # rest aside. If the log were moved first, the rest could look like a directory that never had a log.
 def set_aside(files: Files) -> str:
-    """Moves all files of a damaged directory, which this process holds, into a new folder in it. Returns its name.
+    """Moves all files of a damaged directory, which this process has locked, into a new folder in it. Returns its name.
 
     Nothing is deleted. The lock stays, because it is held, and so do folders, which are not part of the log.
     """

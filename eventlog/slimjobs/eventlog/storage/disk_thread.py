@@ -1,7 +1,7 @@
 """The disk thread, which owns the storage of a running node, so that no fdatasync blocks the event loop.
 
-`worker` does the work itself. Answers are delivered in lists by a callback in this thread, which passes them to the
-loop. If the disk fails, `on_failure` is called once, and every later request is refused.
+`worker` does the work itself. Responses are delivered in lists by a callback in this thread, which passes them to the
+loop. If the disk fails, `on_failure` is called once, and every later request raises `DiskFailed`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ logger: Final = logging.getLogger(__name__)
 
 
 class DiskThread:
-    """Takes requests from any thread and carries them out in order. Create it in the loop, then call `start`."""
+    """Takes requests from any thread and executes them in order. Create it in the loop, then call `start`."""
 
     def __init__(
         self,
@@ -45,7 +45,7 @@ class DiskThread:
         self._queue.put(request)
 
     def stop(self, timeout_seconds: float | None = None) -> bool:
-        """Carries out queued requests, marks them as durable and releases the directory. Returns False after a timeout.
+        """Executes queued requests, marks them as durable and releases the directory. Returns False after a timeout.
 
         Blocks. After the timeout the thread is left alone, and the process may end without it.
         """
@@ -58,7 +58,7 @@ class DiskThread:
         try:
             self._serve()
             self._storage.close()
-        except Exception as error:  # the outermost handler: whatever failed, nobody knows what the disk has now
+        except Exception as error:  # the outermost handler: after any failure, the state of the disk is unknown
             logger.exception("the disk failed")
             self._error = DiskFailed(f"the disk failed: {error}")
             self._error.__cause__ = error

@@ -1,4 +1,4 @@
-"""The errors of storage. Each says what a person needs to act on it."""
+"""Storage errors. Each message has what an operator needs to act on it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class StorageError(Exception):
 
 
 class Damage(StorageError):
-    """Something that was certainly written cannot be read. No crash does this: the disk or a person changed it."""
+    """Durable data cannot be read. A crash cannot cause this: the disk corrupted it, or it was edited."""
 
     def __init__(self, file: str, offset: int, found: str, expected: str, remedy: str = REMEDY) -> None:
         self.finding = f"{file} is damaged at byte {offset}: found {found}, expected {expected}"
@@ -60,8 +60,8 @@ class NotALog(StorageError):
 
 
 class OutOfSpace(StorageError):
-    """The disk has no space for a write, and nothing of it was written. It may be tried again."""
+    """The disk has no space for a write, and nothing of it was written. It may be retried."""
 
 
 class DiskFailed(StorageError):
-    """A disk operation failed, so nobody knows what the disk contains. The node must stop, and never retry."""
+    """A disk operation failed, so the state of the disk is unknown. The node must stop, and never retry."""

@@ -1,4 +1,4 @@
-"""The port between storage and the operating system: one directory of flat files.
+"""The interface between storage and the operating system: one directory of flat files.
 
 Callers use `sync` to make a file's contents durable, and `sync_names` for creations, renames and removals. A simulated
 implementation may lose or tear whatever was not synced. `DirectoryOnDisk` is the real one.
@@ -18,10 +18,11 @@ from typing import Final, NamedTuple, Protocol
 from slimjobs.eventlog.storage.errors import DirectoryLocked
 
 OUT_OF_SPACE: Final = frozenset({errno.ENOSPC, errno.EDQUOT, errno.EFBIG})
-"""A full disk, an exhausted quota, or a limit on file sizes. These may pass; the disk has not failed."""
+"""A full disk, an exhausted quota, or a limit on file sizes. These are transient; the disk has not failed."""
 
 OUT_OF_DESCRIPTORS: Final = frozenset({errno.EMFILE, errno.ENFILE})
-"""No file descriptors left, in this process or the system. This may pass too."""
+"""No file descriptors left, in this process or the system. This is transient too."""
+TRANSIENT_ERRORS: Final = OUT_OF_SPACE | OUT_OF_DESCRIPTORS
 
 TEMPORARY_SUFFIX: Final = ".new"
 """The suffix of a file that `write_atomically` has not renamed yet."""
@@ -52,7 +53,7 @@ class Files(Protocol):
 
     @property
     def location(self) -> str:
-        """The path of the directory, for people."""
+        """The path of the directory, for messages."""
 
     def prepare(self) -> None:
         """Creates the directory if it is missing, durably."""
@@ -92,7 +93,7 @@ class Files(Protocol):
     def truncate(self, file: int, size: int) -> None: ...
 
     def sync(self, file: int) -> None:
-        """Returns when the file's contents and size are durable. After an error, nobody knows what is."""
+        """Returns when the file's contents and size are durable. After an error, their state is unknown."""
 
     def sync_names(self) -> None:
         """Returns when creations, renames and removals are durable."""

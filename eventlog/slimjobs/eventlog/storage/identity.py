@@ -1,4 +1,4 @@
-"""Identifies a data directory by its format and by the incarnation minted when it was created.
+"""Identifies a data directory by its format and by the incarnation generated when it was created.
 
 The file has one line of text for people and programs: `slimjobs-log FORMAT INCARNATION CHECKSUM`. It is the last file
 to appear, by a rename, so its presence shows that the directory is complete. Later formats keep the first two words, so
@@ -17,7 +17,7 @@ from slimjobs.eventlog.storage.files import Files
 IDENTITY: Final = "identity"
 FORMAT: Final = 1
 TEMPORARY: Final = ".tmp"
-"""The suffix of an unfinished file, which is worthless after a crash."""
+"""The suffix of an unfinished file, which is removed after a crash."""
 
 _MAX_BYTES: Final = 4096
 _LINE: Final = re.compile(rb"(slimjobs-log (\d{1,6})(?: .*)?) ([0-9a-f]{16})\n")

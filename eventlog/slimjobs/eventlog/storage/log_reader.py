@@ -1,8 +1,8 @@
 """Reads a directory that may belong to a running node, without its lock. Used by `log cat|verify|stat`.
 
 Nothing is written. The node may append, create and remove segments meanwhile. So apparent damage is reported only if a
-second look finds it in the same place: a half-written batch changes between looks, real damage does not. A tail that is
-just being written is ignored.
+second read finds it at the same offset: a half-written batch changes between reads, real damage does not. A tail that
+is just being written is ignored.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from slimjobs.eventlog.storage.slots import HARD_STATE, MARKER, read_slots
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 
 READ_ATTEMPTS: Final = 3
-"""How often to look when apparent damage is in another place each time."""
+"""The most reads if apparent damage is at another offset each time."""
 
 
 class LogStat(msgspec.Struct, frozen=True):
@@ -51,7 +51,7 @@ class RetainedRange(NamedTuple):
 
 
 class VerifyResult(msgspec.Struct, frozen=True):
-    """All damage that was found, and what a node would cut from the end of the log when it starts."""
+    """All damage that was found, and the torn tail that a node would truncate at startup."""
 
     damage: tuple[Damage, ...]
     torn: TornTail | None
@@ -175,7 +175,7 @@ class LogReader:
 
 
 def _persistent_damage(check: Callable[[], object]) -> Damage | None:
-    """Returns damage that two looks find in the same place. Retention removed a file that is missing."""
+    """Returns damage that two checks find at the same offset. A missing file was removed by retention."""
     before: Damage | None = None
     for _ in range(READ_ATTEMPTS):
         try:

@@ -1,8 +1,8 @@
-"""Reads the log forward, a page at a time, beside the thread that writes it. Used by those who follow the events.
+"""Reads the log forward, a page at a time, while the disk thread writes it. The event feed uses this.
 
 The caller says where to read from, and up to which index the log is committed and durable, so that it cannot change.
-What follows on disk may be half written, or another leader may yet cut it, and is never read. At any time retention may
-remove segments, and another node's snapshot may replace all of them.
+What follows on disk may be half written, or another leader may yet truncate it, and is never read. At any time
+retention may remove segments, and another node's snapshot may replace all of them.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ from slimjobs.eventlog.storage.segments import (
 )
 
 READ_ATTEMPTS: Final = 3
-"""How often to look for a page when retention removes the file that should have it."""
+"""The most attempts to read a page if retention removes the file that should have it."""
 
 
 class BatchPosition(NamedTuple):
-    """The place of a batch at or before the next entry, which saves a search."""
+    """The position of a batch at or before the next entry, which saves a search."""
 
     segment: str
     offset: int
@@ -72,7 +72,8 @@ class PageReader:
         """
         if index < self._first:
             return Compacted(self._first, True)
-        # A reader that is under way gets dropped entries while their segment exists: a snapshot should not overtake it.
+        # A reader that has already started gets dropped entries while their segment exists: a snapshot should not
+        # overtake it.
         if index == 1 and (start := read_log_start(self._files)).dropped:
             self._refresh_segments()
             oldest = max(start.dropped + 1, self._segments.first_index or 1)
@@ -139,5 +140,5 @@ class PageReader:
         if entries:
             return Page(entries, BatchPosition(segment.name, scan.offset))
         found_text = scan.error.found if scan.error is not None else "the end of what was written"
-        expected = f"the entry at index {index}, which was surely written"
+        expected = f"the entry at index {index}, which is known to be durable"
         raise Damage(f"{self._files.location}/{segment.name}", scan.offset, found_text, expected)

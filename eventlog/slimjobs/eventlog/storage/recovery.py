@@ -1,15 +1,16 @@
-"""Finds the end of the log after a crash, and tells a torn tail from damage.
+"""Finds the end of the log after a crash, and distinguishes a torn tail from damage.
 
 Only what was written since the last fdatasync can be missing or torn. This is what a crash can leave, and how it is
 repaired:
 
 - Nothing torn: the log ends at zeros or at the end of a file, and continues there.
 - The last batch, or several that waited for the same fdatasync, are missing or torn in any of their sectors, perhaps
-  with a whole batch after a torn one. None was acknowledged. Everything from the first bad byte on is cut and reported.
+  with a whole batch after a torn one. None was acknowledged. Everything from the first bad byte on is truncated and
+  reported.
 - A segment that was preallocated and not used, or is incomplete: it is removed, and a new one is allocated.
 - A new segment whose first batch is torn: handled like a torn batch, so the previous segment is the last one again. If
-  the new segment was to cut a suffix, the suffix is still there; nobody was told that it was cut.
-- A file that a cut (here, after an earlier crash) was about to remove or shorten: judged and cut again the same way.
+  the new segment was to truncate a suffix, the suffix is still there; the truncation was never acknowledged.
+- A file that an interrupted recovery was about to remove or shorten: it is checked and truncated again.
 - A new segment that restarts the log after an installed snapshot, beside older ones: those are superseded, and removed.
   If the new segment is torn or missing, `recovery_point` restarts the log again.
 - A closed segment that was not yet shortened: zeros after its last batch mean nothing.
@@ -17,14 +18,14 @@ repaired:
   removed, they are history until retention removes them.
 - Hard state or marker with one torn slot: the other one counts (see `slots`).
 - Batches that can be read but are not on the disk. An fdatasync failed, which ended the process. The operating system
-  takes their pages for clean now, so no later fdatasync writes them. So a segment with batches that are not proven to
+  now considers their pages clean, so no later fdatasync writes them. So a segment with batches that are not proven to
   be durable (see below) is copied to a new file, which replaces it. Overwriting it in place might tear what is on the
   disk after all.
 
-Everything else is damage. No crash causes it, and it is never cut: something is missing or unreadable that is *proven*
-to have been durable. The proof is a batch number beyond the last good batch, in the marker or in the `synced` of any
-whole batch after the bad place. In what is not proven, a flipped bit looks like a torn write, so it is cut and
-reported. After a clean stop or a second without writes, everything is proven.
+Everything else is damage. No crash causes it, and it is never truncated: something is missing or unreadable that is
+*proven* to have been durable. The proof is a batch number beyond the last good batch, in the marker or in the `synced`
+of any whole batch after the bad one. In what is not proven, a flipped bit looks like a torn write, so it is truncated
+and reported. After a clean stop or a second without writes, everything is proven.
 """
 
 from __future__ import annotations
@@ -50,7 +51,7 @@ from slimjobs.eventlog.storage.segments import (
 
 
 class TornTail(NamedTuple):
-    """What was cut from the log: `dropped_bytes` from this place on, which began with the entry at `first_index`."""
+    """The truncated tail: `dropped_bytes` from this offset on, which began with the entry at `first_index`."""
 
     file: str
     offset: int
@@ -74,7 +75,7 @@ class Chain:
         if not self._started:
             return None
         if header.number != self.number + 1 or header.previous != self.checksum:
-            return BatchError(f"batch {header.number} in a wrong place", f"batch {self.number + 1} of the chain")
+            return BatchError(f"batch {header.number} out of order", f"batch {self.number + 1} of the chain")
         if header.first != self.next_index and not starts_segment:
             return BatchError(f"a batch from index {header.first} on", f"one from index {self.next_index} on")
         return None
@@ -86,7 +87,7 @@ class Chain:
 
 
 class ScannedLog(NamedTuple):
-    """The good part of the log. `torn` must be cut before anything is written.
+    """The good part of the log. `torn` must be truncated before anything is written.
 
     Batches up to the number `proven` are certainly on the disk.
     """
@@ -206,7 +207,7 @@ class _Scan:
         self._bad_batches: dict[str, _BadBatch] = {}
 
     def list_unread(self, name: str) -> None:
-        """Adds an old segment by its first batch. The rest of it is read when somebody asks for it."""
+        """Adds an old segment by its first batch. The rest of it is read on demand."""
         scan = SegmentScan(self._files, name, self._key)
         first = next(iter(scan), None)
         if first is None:
@@ -233,7 +234,7 @@ class _Scan:
         return segment is not None
 
     def first_bad_batch(self, leftovers: list[str]) -> _BadBatch | None:
-        """The first place after the good part that is not zeros."""
+        """The first position after the good part that is not zeros."""
         last = self.segments.last
         regions = [(last.name, last.size)] if last is not None else []
         for name, offset in regions + [(name, 0) for name in leftovers]:
@@ -254,10 +255,12 @@ class _Scan:
         else:
             end = bad
         missing = f"batch {self.chain.number + 1} of {proven} (from index {self.chain.next_index} on)"
-        return self._damage(end.name, end.offset, BatchError(end.error.found, f"{missing}, which was surely written"))
+        return self._damage(
+            end.name, end.offset, BatchError(end.error.found, f"{missing}, which is known to be durable")
+        )
 
     def torn_tail(self, bad: _BadBatch, leftovers: list[str]) -> TornTail:
-        """Describes what is to be cut."""
+        """Describes the tail to truncate."""
         dropped = sum(
             _written_bytes(self._files, name, offset)
             for name, offset in _tail_regions(bad, self.segments.last, leftovers)
@@ -287,7 +290,7 @@ def _proven_by(files: Files, key: bytes, name: str, offset: int) -> int:
 
 
 def _magic_offsets(files: Files, file: int, offset: int, size: int) -> list[int]:
-    """The offsets at which a batch could start, judged only by its magic bytes."""
+    """The offsets at which a batch could start, based only on its magic bytes."""
     found = []
     overlap = batch.HEADER_BYTES
     for base in range(offset, size, READ_BYTES):

@@ -1,7 +1,7 @@
-"""The requests of the node machine to its disk, and the answers: plain structs, no I/O.
+"""The state machine's requests to the disk, and their responses: plain structs, no I/O.
 
-Requests are carried out in order. `Persisted` covers every request up to its ticket, since one fdatasync may answer
-many. Nothing that depends on a request may leave the node before its answer.
+Requests are executed in order. `Persisted` covers every request up to its ticket, since one fdatasync may cover many.
+Nothing that depends on a request may leave the node before its response.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ class LoadChunk(msgspec.Struct, frozen=True):
 
 
 class SaveChunk(msgspec.Struct, frozen=True):
-    """Writes a piece of another node's snapshot file beside the log. Pieces come in order, the first at offset 0."""
+    """Writes a chunk of another node's snapshot file beside the log. Chunks come in order, the first at offset 0."""
 
     index: Index
     offset: int
@@ -75,21 +75,19 @@ class SaveChunk(msgspec.Struct, frozen=True):
 
 
 class InstallSnapshot(msgspec.Struct, frozen=True):
-    """Verifies and publishes the snapshot whose pieces were all saved. `Persist` restarts the log afterwards."""
+    """Verifies and publishes the snapshot whose chunks were all saved. `Persist` restarts the log afterwards."""
 
     index: Index
 
 
 class Reserve(msgspec.Struct, frozen=True):
-    """Preallocates until `writable_bytes` is at least this size, if possible. `VolumeUsage` answers it, also for a size
-    of 0.
-    """
+    """Preallocates until `writable_bytes` is at least `size`, if possible. The response is always `VolumeUsage`."""
 
     size: int
 
 
 class ApplyRetention(msgspec.Struct, frozen=True):
-    """Drops the history that the retention settings no longer keep. It is answered only if that changes the log."""
+    """Drops the history that the retention settings no longer keep. It has a response only if the log changes."""
 
 
 def retention_step_seconds(days: float) -> float:
@@ -127,12 +125,12 @@ class FreeSpace(msgspec.Struct, frozen=True):
 class VolumeUsage(msgspec.Struct, frozen=True):
     """The space of the volume in bytes, sent after enough was written or removed to change it.
 
-    - `total`: the size of the volume; `free`: what is free, or is history that storage removes before it is in the way
+    - `total`: the size of the volume; `free`: what is free, or is history that storage removes when space gets low
     - `preallocated`: what the current and the next segment have not used yet
     - `stored`: the snapshot and the log after it; `replaceable`: the part of them that a new snapshot would free
     - `margin`: two segments of the largest size for this volume
     - `writable_bytes`: as in `FreeSpace`; `headroom`: the part of it that new work must leave for existing runs
-    - `reserved`: the size of the `Reserve` that this answers, if any
+    - `reserved`: the size of the `Reserve` that this responds to, if any
     """
 
     total: int
@@ -147,7 +145,7 @@ class VolumeUsage(msgspec.Struct, frozen=True):
 
 
 class Loaded(msgspec.Struct, frozen=True):
-    """The answer to `Load`: entries from its `low` on."""
+    """The response to `Load`: entries from its `low` on."""
 
     entries: Sequence[Entry]
 
@@ -183,7 +181,7 @@ class StateLoaded(msgspec.Struct, frozen=True):
 
 
 class ChunkLoaded(msgspec.Struct, frozen=True):
-    """A piece of a snapshot's file. `size` is that of the whole file, or 0 if the snapshot no longer exists."""
+    """A chunk of a snapshot's file. `size` is that of the whole file, or 0 if the snapshot no longer exists."""
 
     index: Index
     offset: int

@@ -87,7 +87,7 @@ class RetainedLog:
         self._has_published = False
 
     def published(self, index: Index) -> None:
-        """Takes in a new snapshot of this node, and applies the settings."""
+        """Registers a new snapshot of this node, and applies the settings."""
         self.base, self._has_published = max(self.base, index), True
         if not self._is_marked and self._segments.first_index == 1 and snapshot_indices(self._files) == [index]:
             self._move_start(LogStart())
@@ -96,7 +96,7 @@ class RetainedLog:
         self.apply_settings()
 
     def apply_settings(self) -> None:
-        """Drops what is too old or takes too much space, and removes the snapshots that are no use as a start."""
+        """Drops what is too old or takes too much space, and removes the snapshots that are redundant."""
         first = self._segments.locate(self._segments.first_index or 0)
         if first is not None and first[0].restarts and first[0].first - 1 > self.start.dropped:
             self._move_start(LogStart(Index(first[0].first - 1), DropReason.REPLACED))

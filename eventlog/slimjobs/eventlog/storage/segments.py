@@ -1,8 +1,8 @@
 """Which file contains which entries, and reading them.
 
 A segment is a file of batches, named by a sequence number. Within a segment, indices only increase. When a suffix of
-the log is cut, a new segment starts at the index after the cut. So the entry at an index is in the *newest* segment
-that starts at or before it, and the first batches of the segments show all cuts.
+the log is truncated, a new segment starts at the next index. So the entry at an index is in the *newest* segment
+that starts at or before it, and the first batches of the segments show all truncations.
 
 When the log is restarted after a snapshot of another node, the first batch of a new segment says so. Older segments are
 then superseded, and removed.
@@ -60,7 +60,7 @@ class FoundBatch(NamedTuple):
 class SegmentScan:
     """The verified batches of a segment from an offset on. Afterwards, `offset` is where they ended and `error` why.
 
-    No problem means the end of the file, or zeros. At any time, memory holds one batch and up to 256 KiB after it.
+    No error means the end of the file, or zeros. At any time, memory holds one batch and up to 256 KiB after it.
     """
 
     def __init__(self, files: Files, name: str, key: bytes, offset: int = 0, end: int | None = None) -> None:
@@ -217,7 +217,7 @@ def _entries_of(files: Files, key: bytes, segment: Segment, low: int, following:
 
 
 def entries_in(files: Files, name: str, found: FoundBatch) -> list[Entry]:
-    """The entries of a verified batch. Raises `Damage` if other code wrote it, so that it cannot be decoded."""
+    """The entries of a verified batch. Raises `Damage` if it cannot be decoded."""
     try:
         return batch.decode(found.view)
     except msgspec.DecodeError as error:

@@ -5,8 +5,8 @@ higher number wins. The file has its full size from the start, so a full disk ne
 
 **The hard state is written and synced in one slot, then in the other, and only then acknowledged.** So if one slot is
 unreadable, the other is never older than what was acknowledged. Either the unreadable slot was being written, and its
-value was not acknowledged yet; or it rotted, and the other has the same value. Opening the file repairs a slot that a
-crash left behind. No crash leaves both slots unreadable.
+value was not acknowledged yet; or it was corrupted later, and the other has the same value. Opening the file repairs a
+slot that a crash left behind. No crash leaves both slots unreadable.
 
 The marker may be old, which only weakens what it proves. Its slots are written in turn, with one sync each.
 
@@ -99,7 +99,7 @@ class Slots:
 
 
 def create_slots(files: Files, name: str, key: bytes) -> None:
-    """Creates the file with zeros in both slots, durably except for its name, and takes its space for good."""
+    """Creates the file with zeros in both slots, durably except for its name, and allocates all its space."""
     file = files.open_writable(name)
     try:
         files.write(file, bytes(SLOT_OFFSETS[1] + _SLOT.size), 0)
@@ -148,7 +148,7 @@ class HardStateFile:
 
     # Slot 1 is normally written last. If it is older, the last write was to slot 0, and is repeated first.
     def repair(self) -> None:
-        """Makes both slots durable with the newest value, after a crash, a failed sync or rot."""
+        """Makes both slots durable with the newest value, after a crash, a failed sync or corruption."""
         newest, behind = self._slots.newest, self._slots.stale if self._slots.differ else 1
         if self._slots.differ and behind == 1 and self._slots.both_readable:
             self._slots.write(0, newest)

@@ -1,6 +1,6 @@
-"""A snapshot that is fetched from another node: written piece by piece beside the log, verified, then published.
+"""A snapshot that is fetched from another node: written chunk by chunk beside the log, verified, then published.
 
-Progress is the number of bytes saved. A piece that does not continue them changes nothing, and the answer says where to
+Progress is the number of bytes saved. A chunk at any other offset is ignored, and the response says where to
 continue. The file is temporary until it is published, so a restart loses it.
 """
 
@@ -20,7 +20,7 @@ _TRANSIENT_ERRORS: Final = OUT_OF_SPACE | OUT_OF_DESCRIPTORS
 
 
 class SnapshotDownload:
-    """The pieces of one snapshot; there is at most one such file at a time."""
+    """The chunks of one snapshot; there is at most one such file at a time."""
 
     def __init__(self, files: Files) -> None:
         self._files = files
@@ -28,7 +28,7 @@ class SnapshotDownload:
         self._received = 0
 
     def save(self, index: Index, offset: int, content: bytes) -> ChunkSaved | SnapshotRefused:
-        """Writes a piece at its offset, the first one into a new file. Returns a refusal if there is no space."""
+        """Writes a chunk at its offset, the first one into a new file. Returns a refusal if there is no space."""
         if offset == 0:
             self._discard()
         elif offset != self._received_for(index):
@@ -40,12 +40,12 @@ class SnapshotDownload:
                 raise
             self._index = index
             self._discard()
-            return SnapshotRefused(index, f"a piece of the snapshot could not be written: {error.strerror}")
+            return SnapshotRefused(index, f"a chunk of the snapshot could not be written: {error.strerror}")
         self._index, self._received = index, offset + len(content)
         return ChunkSaved(index, self._received)
 
     def install(self, index: Index) -> SnapshotInstalled | SnapshotRefused:
-        """Publishes the fetched snapshot if it is valid, otherwise removes it and says why. This may be repeated."""
+        """Publishes the fetched snapshot if it is valid, otherwise removes it and says why. Idempotent."""
         if snapshot_name(index) in self._files.names():
             self._discard()
             return SnapshotInstalled(SnapshotReader(self._files, index).header)
@@ -56,7 +56,7 @@ class SnapshotDownload:
             fetched.verify()
         except Damage as damage:
             self._discard()
-            return SnapshotRefused(index, f"what was fetched is not a whole snapshot: {damage.finding}")
+            return SnapshotRefused(index, f"the fetched snapshot is invalid: {damage.finding}")
         refused = publish_file(self._files, _name(index), index)
         self._index = None
         return refused or SnapshotInstalled(fetched.header)

@@ -8,7 +8,7 @@ covers every byte, though each is hashed once. The digest is made of it and the 
 write and a hash, since both release the GIL, and a busy disk thread may take a while to return it.
 
 The writer runs where the frames are made (in the loop, between two batches), and only fills a temporary file. The disk
-thread makes it durable and publishes it. The file has nothing of its own node, so nodes that agree write equal bytes.
+thread makes it durable and publishes it. The file has nothing node-specific, so equal states give equal bytes.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ class SnapshotWriter:
         return _digest(self._checksum, self._count)
 
     def write(self, frame: bytes) -> None:
-        """Add a frame of at most 64 KiB."""
+        """Adds a frame of at most 64 KiB."""
         if len(frame) > FRAME_BYTES:
             raise ValueError(f"a frame of {len(frame)} bytes, at most {FRAME_BYTES}")
         if self._file is None:
@@ -132,7 +132,7 @@ class SnapshotWriter:
 
     @contextlib.contextmanager
     def _abort_on_error(self) -> Iterator[None]:
-        """Gives up this snapshot on a temporary error: a full disk, or no free descriptor. Others are fatal."""
+        """Aborts this snapshot on a transient error: a full disk, or no free descriptor. Others are fatal."""
         try:
             yield
         except OSError as error:
@@ -232,7 +232,7 @@ class SnapshotReader:
 
 
 def publish_snapshot(files: Files, index: Index) -> SnapshotRefused | None:
-    """Publishes the finished snapshot of `index`, durably, or returns why there is none. This may be repeated."""
+    """Publishes the finished snapshot of `index`, durably, or returns why there is none. Idempotent."""
     name = snapshot_name(index)
     if name in (names := files.names()):
         return None

@@ -1,6 +1,6 @@
 """Fits the log to its volume: sizes the segments, removes history when space is low, and reports what is left.
 
-Only the base snapshot and the log after it are needed. Everything older is history, and `retention` gives it up
+Only the base snapshot and the log after it are needed. Everything older is history, and `retention` drops it
 from snapshot to snapshot, the oldest first. Making the needed part smaller takes a new snapshot, which the machine
 decides on from the `VolumeUsage` reported here.
 """
@@ -75,7 +75,7 @@ class SpaceManager:
         self._choose_segment_size(Volume(volume.total, free), snapshots)
 
     def measure(self, reserved: int | None) -> VolumeUsage:
-        """The space at this moment, or as last measured if that fails. `reserved`: the `Reserve` that this answers."""
+        """The space at this moment, or as last measured if that fails. `reserved`: the `Reserve` to respond to."""
         if self._last is None:
             self._last = self._measure()
         else:
@@ -128,7 +128,7 @@ class SpaceManager:
 # Listing a directory takes a descriptor. An append takes none, and must not end the node while there is none.
 @contextmanager
 def unless_out_of_descriptors() -> Iterator[None]:
-    """Gives up the block if the process has no free file descriptor."""
+    """Aborts the block if the process has no free file descriptor."""
     try:
         yield
     except OSError as error:

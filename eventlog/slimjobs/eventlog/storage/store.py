@@ -66,11 +66,11 @@ class StorageOptions(msgspec.Struct, frozen=True):
 DEFAULTS: Final = StorageOptions()
 
 SYNC_BOUNDS_US: Final = (100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 250_000, 1_000_000, 5_000_000)
-"""A good disk takes 0.1 ms. One that takes an election timeout costs its node leadership."""
+"""A good disk takes 0.1 ms. One that takes an election timeout makes a leader step down."""
 
 
 class RecoveryReport(msgspec.Struct, frozen=True):
-    """Findings of `open` that a person may want to know."""
+    """Findings of `open`, for the node's log messages."""
 
     created: bool
     torn: TornTail | None
@@ -109,7 +109,7 @@ class Storage:
         self._download = SnapshotDownload(files)
         self.incarnation = key.hex()
         self.syncs = histogram(SYNC_BOUNDS_US)
-        """The duration of syncs that somebody waited for, in us. The caller measures them."""
+        """The duration of syncs that a request waited for, in microseconds. The caller measures them."""
         self._writer = LogWriter(files, key, start.scanned, context.options.segment_bytes)
         self._superseded_before = self.first_index if start.restarts else Index(1)
         if start.restarts:
@@ -237,7 +237,7 @@ class Storage:
     def append(
         self, truncate_after: Index | None, entries: Sequence[Entry], restart_after: Index | None = None
     ) -> None:
-        """Cuts the log after `truncate_after`, if given, then writes the entries. This is durable after `sync`.
+        """Truncates the log after `truncate_after`, if given, then writes the entries. This is durable after `sync`.
 
         `restart_after` drops the whole log first, so that the next entry is the one after the installed snapshot of
         that index. All of this is then durable at the return. Raises `OutOfSpace`; in this case nothing was written.
@@ -296,7 +296,7 @@ class Storage:
         return self._files.volume()
 
     def space(self, reserved: int | None = None) -> VolumeUsage:
-        """Measures the volume. `reserved` is the size of the `Reserve` that the result answers."""
+        """Measures the volume. `reserved` is the size of the `Reserve` that the result responds to."""
         return self._space.measure(reserved)
 
     def update_marker(self) -> None:
@@ -309,7 +309,7 @@ class Storage:
         return SnapshotWriter(self._files, header)
 
     def pages(self) -> PageReader:
-        """A reader of the log for those who follow it, in their own thread."""
+        """A reader of the log, for use in another thread."""
         return PageReader(self._files, self._key, self._superseded_before)
 
     def publish(self, index: Index) -> SnapshotPublished | SnapshotRefused:
@@ -341,11 +341,11 @@ class Storage:
         return StateLoaded(newest.header, newest.frames())
 
     def load_chunk(self, index: Index, offset: int, max_bytes: int) -> ChunkLoaded:
-        """Reads a piece of a published snapshot's file, for another node."""
+        """Reads a chunk of a published snapshot's file, for another node."""
         return load_chunk(self._files, index, offset, max_bytes)
 
     def save_chunk(self, index: Index, offset: int, content: bytes) -> ChunkSaved | SnapshotRefused:
-        """Saves a piece of another node's snapshot. A restart loses it."""
+        """Saves a chunk of another node's snapshot. A restart loses it."""
         return self._download.save(index, offset, content)
 
     def install(self, index: Index) -> SnapshotInstalled | SnapshotRefused:
@@ -359,7 +359,7 @@ class Storage:
         self.abandon()
 
     def abandon(self) -> None:
-        """Releases the directory without writing anything, because the disk failed or was refused."""
+        """Releases the directory without writing anything, after a disk failure or a failed startup."""
         self._writer.close()
         self._hard_state.close()
         self._marker.close()
@@ -367,7 +367,7 @@ class Storage:
 
     def _restart(self, index: Index, entries: Sequence[Entry]) -> None:
         if index not in snapshot_indices(self._files):
-            raise AssertionError(f"the log cannot begin anew behind {index}: no such snapshot is installed")
+            raise AssertionError(f"the log cannot restart after {index}: no such snapshot is installed")
         self._check_follows(index, entries)
         size = footprint_of(entries) + RESTART_BYTES
         try:

@@ -1,12 +1,12 @@
-"""The work of a node's disk, run by the thread of `disk_thread` or by a simulator: requests in order, answers in lists.
+"""Executes disk requests in order and delivers the responses in lists. `disk_thread` or a simulator runs it.
 
 All requests that wait share one write and one fdatasync. In between, the next segment is preallocated, so that the
 available space is known in advance, and the marker is updated once a second. The volume is measured after writes, the
 more often the less is free; an idle disk does nothing.
 
-A full disk is not fatal. Writes without space are held and tried again every second, while reads, snapshots and hard
-states continue. (A machine that respects `writable_bytes` never gets there.) Any other error is fatal: nobody knows
-what the disk contains, and nothing here may be called again.
+A full disk is not fatal. Writes without space stay pending and are retried every second, while reads, snapshots and
+hard states continue. (A machine that respects `writable_bytes` never gets there.) Any other error is fatal: the state
+of the disk is unknown, and nothing here may be called again.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ from slimjobs.eventlog.storage.store import Storage
 
 
 class Write(msgspec.Struct, frozen=True):
-    """The combined effect of several `Persist`, except hard states. Written in this order: restart or cut, entries."""
+    """The combined effect of several `Persist`, except hard states. In order: restart, truncate, append."""
 
     restart_after: Index | None
     truncate_after: Index | None
@@ -84,7 +84,7 @@ MEASURE_SHARE: Final = 64
 
 
 class DiskWorker:
-    """`deliver` gets the answers as they are produced. `clock` is monotonic, in seconds."""
+    """`deliver` gets the responses as they are produced. `clock` is monotonic, in seconds."""
 
     def __init__(
         self,
@@ -102,7 +102,7 @@ class DiskWorker:
         self._reported_start = LogStart()
 
     def serve(self, requests: Sequence[DiskRequest]) -> None:
-        """Does what is due of `run_background`, then these requests, which waited together."""
+        """Runs the background work that is due, then executes these requests as one batch."""
         self.run_background()
         for request in requests:
             self._handle(request)
@@ -127,7 +127,8 @@ class DiskWorker:
         """The seconds until `run_background` has something to do, if no request comes; None if never."""
         return None if self._due_at == math.inf else max(0.0, self._due_at - self._clock())
 
-    # This runs before answers are delivered. After that the loop is busy, and two Python threads slow each other down.
+    # This runs before responses are delivered. After that the loop is busy, and two Python threads slow each other
+    # down.
     def _schedule_background(self) -> None:
         """Computes when `run_background` will have something to do."""
         self._due_at = math.inf
@@ -157,7 +158,7 @@ class DiskWorker:
                 self._responses.append(self._storage.save_chunk(index, offset, content))
             case Reserve(size):
                 self._reclaim(size)
-                with contextlib.suppress(OutOfSpace):  # the answer shows how much room there is
+                with contextlib.suppress(OutOfSpace):  # the response shows how much space there is
                     self._storage.reserve(size)
                 self._report_space(size)
             case ApplyRetention():
@@ -168,7 +169,7 @@ class DiskWorker:
                 self._responses.append(self._storage.install(index))
 
     def _persist(self) -> None:
-        """Writes the requests that wait, makes them durable and answers them."""
+        """Writes and syncs the pending requests, and responds to them."""
         self._write_pending()
         if self._persisted < self._written:
             started = self._clock()
@@ -214,7 +215,7 @@ class DiskWorker:
             while self._pending:
                 self._write_group(_group(self._pending))
         except OutOfSpace:
-            # New requests do not postpone this, since `run_background` has to make room.
+            # New requests do not postpone this, since `run_background` has to free space.
             now = self._clock()
             if now >= self._retry_at:
                 self._retry_at = now + RETRY_SECONDS

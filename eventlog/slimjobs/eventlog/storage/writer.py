@@ -76,7 +76,7 @@ class LogWriter:
         return self._spare is not None and self._spare.capacity >= self._remaining_bytes
 
     def reserve(self, size: int, new_segment: bool) -> None:
-        """Reserves space for this many bytes, with `new_segment` in a new segment. Raises `OutOfSpace`."""
+        """Reserves space for this many bytes, optionally in a new segment. Raises `OutOfSpace`."""
         if self._restarting:
             size += RESTART_BYTES
         if not new_segment and size <= self._remaining_bytes:
@@ -104,7 +104,7 @@ class LogWriter:
         self.last_segment_bytes = self.segment_bytes
 
     def truncate_after(self, index: int) -> None:
-        """Cuts the log after `index`. This is durable with the next batch, which begins a new segment."""
+        """Truncates the log after `index`. This is durable with the next batch, which begins a new segment."""
         self.close_segment()
         self.next_index = index + 1
 
@@ -190,6 +190,6 @@ class LogWriter:
             if error.errno not in OUT_OF_SPACE:
                 raise
             raise OutOfSpace(
-                f"no room for a segment of {size} bytes in {self._files.location}: {error.strerror}"
+                f"no space for a segment of {size} bytes in {self._files.location}: {error.strerror}"
             ) from error
         return size

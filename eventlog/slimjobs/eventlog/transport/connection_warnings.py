@@ -35,7 +35,7 @@ class ConnectionWarnings:
             return
         self._logged_at[host] = now
         suppressed = self._suppressed.pop(host, 0)
-        more = f" (and {suppressed:,} more from there since the last such message)" if suppressed else ""
+        more = f" (and {suppressed:,} more from this address since the last warning)" if suppressed else ""
         logger.warning("a connection from %s was closed: %s%s", host, _printable(reason), more)
 
     def _forget_old(self, now: float) -> None:
@@ -44,7 +44,7 @@ class ConnectionWarnings:
             self._suppressed.pop(host, None)
 
     def warn_peer(self, peer: str, reason: str, level: int = logging.WARNING) -> None:
-        """Warns once for each reason until `forget`, since a peer is dialed again and again."""
+        """Warns once for each reason until `forget`, since a peer is redialed continually."""
         if peer not in self._reasons and len(self._reasons) >= MAX_ADDRESSES:  # any address can claim a peer's name
             self.warn_address(OTHER_ADDRESSES, f"{peer}: {reason}")
             return
@@ -54,10 +54,10 @@ class ConnectionWarnings:
             logger.log(level, "no connection %s: %s", peer, _printable(reason))
 
     def forget(self, peer: str) -> None:
-        """The connection works now."""
+        """Resets the warnings about a peer, after a successful connection."""
         self._reasons.pop(peer, None)
 
 
 def _printable(reason: str) -> str:
-    """Replaces unprintable characters, so that a stranger cannot forge lines of the log."""
+    """Replaces unprintable characters, so that a remote host cannot forge log messages."""
     return "".join(character if character.isprintable() else "?" for character in reason)

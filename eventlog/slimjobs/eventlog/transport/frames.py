@@ -30,7 +30,7 @@ def frame(body: bytes) -> bytes:
 class FrameReader:
     """Splits a stream into bodies: `feed` the bytes received, then `take` until it returns None.
 
-    Whoever takes everything after each feed never holds more than one frame and one feed.
+    If the caller takes all bodies after each feed, at most one frame and one feed are buffered.
     """
 
     def __init__(self, max_bytes: int = MAX_FRAME_BYTES) -> None:

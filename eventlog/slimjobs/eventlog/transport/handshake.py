@@ -1,7 +1,7 @@
-"""The start of every connection: TLS if configured, then the dialer's greeting, then the other side's.
+"""The start of every connection: TLS if configured, then the dialer's `Hello`, then the acceptor's.
 
-A frame's body is a `Hello`. The answer may instead be a string, the reason for a refusal, so that both nodes can log
-why they do not talk.
+A frame's body is a `Hello`. The response may instead be a string, the reason for a rejection, so that both nodes can
+log it.
 """
 
 from __future__ import annotations
@@ -22,19 +22,19 @@ from slimjobs.eventlog.transport.sockets import PeerAddress, remote_host
 from slimjobs.eventlog.transport.tls import Certificate, TlsContexts, certificate_of, certifies, secure, starts_with_tls
 
 MAX_REASON_LENGTH: Final = 500
-"""The most characters of a reason that are sent, so that it fits into a greeting's frame."""
+"""The most characters of a reason that are sent, so that it fits into a handshake frame."""
 
 _decoder: Final[msgspec.msgpack.Decoder[Hello | str]] = msgspec.msgpack.Decoder(Hello | str)
 
 PeerCheck = Callable[[Hello], str]
-"""Returns why a node with this greeting is refused, or an empty text if it is accepted."""
+"""Returns why a node with this `Hello` is rejected, or an empty string if it is accepted."""
 
 AddressCheck = Callable[[PeerAddress, str], Awaitable[str]]
-"""Returns why this peer may not connect from this IP address, or an empty text if it may."""
+"""Returns why this peer may not connect from this IP address, or an empty string if it may."""
 
 
 class HandshakeRejected(Exception):
-    """One side refuses the other; the message says why. `name` is what the other side calls itself."""
+    """One side rejected the other; the message says why. `name` is the name that the other side claimed."""
 
     def __init__(self, reason: str, name: str = "") -> None:
         super().__init__(reason)
@@ -42,9 +42,9 @@ class HandshakeRejected(Exception):
 
 
 class Handshake:
-    """Finds out who is at the other end of a connection, and whether to talk to it.
+    """Identifies the other side of a connection, and decides whether to accept it.
 
-    Both methods return a link after greetings in both directions, or raise `HandshakeRejected`, `ProtocolError` (also
+    Both methods return a link after both sides have sent a `Hello`, or raise `HandshakeRejected`, `ProtocolError` (also
     after a timeout) or `ConnectionLost`. The caller closes the socket.
     """
 
@@ -64,13 +64,13 @@ class Handshake:
         self.is_tls_optional = contexts is not None and allow_plaintext
 
     async def connect(self, socket: trio.SocketStream, check_target: PeerCheck, plaintext: bool) -> tuple[Link, Hello]:
-        """Greets first, on a connection that this node dialed. `plaintext`: without TLS, even if it is configured."""
+        """Runs the dialer's side of the handshake. `plaintext`: without TLS, even if it is configured."""
         with _handshake_timeout(self._limits.handshake_seconds):
             link, certificate = await self._open_link(socket, plaintext, server_side=False)
             await link.send_frame(_encode_frame(self._own_hello()))
             response = await _receive_hello(link)
             if isinstance(response, str):
-                raise HandshakeRejected(f"it says {response!r}")
+                raise HandshakeRejected(f"the peer rejected it: {response!r}")
             if (
                 reason := self._check_hello(response, certificate)
                 or check_target(response)
@@ -80,13 +80,13 @@ class Handshake:
         return link, response
 
     async def accept(self, socket: trio.SocketStream) -> tuple[Link, Hello]:
-        """Waits for the dialer's greeting, then greets back or says why not."""
+        """Waits for the dialer's `Hello`, then responds with this node's, or with the reason for a rejection."""
         with _handshake_timeout(self._limits.handshake_seconds):
             plaintext = self.is_tls_optional and not await starts_with_tls(socket)
             link, certificate = await self._open_link(socket, plaintext, server_side=True)
             dialer = await _receive_hello(link)
             if isinstance(dialer, str):
-                raise ProtocolError("a refusal where a greeting was due")
+                raise ProtocolError("expected a hello, got a rejection")
             if reason := await self._check_dialer(dialer, certificate, remote_host(socket)):
                 await link.send_frame(_encode_frame(reason[:MAX_REASON_LENGTH]))
                 raise HandshakeRejected(reason, dialer.name)
@@ -113,7 +113,7 @@ class Handshake:
                 return f"its certificate is not for {hello.name!r}"
         return ""
 
-    # The node's own objections come last, since they reveal the cluster's id and its members.
+    # `check_peer` comes last, since its reasons reveal the cluster's id and its members.
     async def _check_dialer(self, hello: Hello, certificate: Certificate | None, source: str) -> str:
         if reason := self._check_hello(hello, certificate):
             return reason
@@ -131,7 +131,7 @@ def _handshake_timeout(seconds: float) -> Iterator[None]:
         with trio.fail_after(seconds):
             yield
     except trio.TooSlowError:
-        raise ProtocolError(f"no greeting within {seconds:g} s") from None
+        raise ProtocolError(f"no handshake within {seconds:g} s") from None
 
 
 def _encode_frame(message: Hello | str) -> bytes:
@@ -144,4 +144,4 @@ async def _receive_hello(link: Link) -> Hello | str:
     try:
         return _decoder.decode(body)
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
-        raise ProtocolError(f"no greeting: {error}") from error
+        raise ProtocolError(f"invalid hello: {error}") from error

@@ -1,4 +1,4 @@
-"""How nodes introduce themselves at the start of a connection, and how the machine learns of connections."""
+"""The handshake message, and the connection events that the state machine receives."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ NO_VOTE: Final = (0, 0)
 @added(2, "checks_addresses")
 @added(2, "backup_cluster", optional=True)
 class Hello(msgspec.Struct, frozen=True, array_like=True):
-    """A node introduces itself. It is sent before any level is known: older nodes drop appended fields.
+    """A node's identity and status. It is sent before any level is known: older nodes drop appended fields.
 
     - `cluster` is empty as long as the node belongs to none.
     - `empty`: its directory never had any data, not even damaged.
-    - `guest`: always false. Release 0.1.0 accepted clients that set it; such a greeting is refused.
+    - `guest`: always false. Release 0.1.0 accepted clients that set it; they are now rejected.
     - `level` is the highest event level that it understands.
     - `has_log`: its log has entries, so it belongs to a cluster.
     - `backup` is the time (Unix ms) and index, in any log, of the backup that it could restore.

@@ -1,7 +1,7 @@
 """Accepted connections: peers send messages on them.
 
-Everything has a limit: connections that have not introduced themselves, and one connection per peer, of which
-the newest counts. Invalid data costs a stranger its connection, and the log at most one line a minute.
+The number of unfinished handshakes is limited, and a peer's new connection replaces its old one. Invalid data closes
+the connection, and causes at most one warning a minute for each address.
 """
 
 from __future__ import annotations
@@ -64,8 +64,8 @@ class InboundConnections(Generic[M]):
             self._warnings.forget(_describe_peer(hello.name, host))
             await self._serve_peer(link, hello)
 
-    # A peer introduces itself at once. So when too many connections are silent, the one silent for longest is closed,
-    # and strangers cannot keep a peer out.
+    # A real peer sends its `Hello` immediately. So at the limit the oldest handshake is cancelled, and idle
+    # connections cannot lock a peer out.
     async def _accept(self, socket: trio.SocketStream) -> tuple[Link, Hello]:
         while len(self._handshakes) >= self._limits.handshakes:
             self._handshakes.pop(next(iter(self._handshakes))).cancel()
@@ -77,7 +77,7 @@ class InboundConnections(Generic[M]):
                 return await self._handshake.accept(socket)
             finally:
                 self._handshakes.pop(number, None)
-        raise ProtocolError(f"{self._limits.handshakes} newer connections arrived before it introduced itself")
+        raise ProtocolError(f"{self._limits.handshakes} newer connections arrived before its handshake finished")
 
     def _warn_rejected(self, rejection: HandshakeRejected, host: str) -> None:
         if rejection.name in self._names:

@@ -1,4 +1,4 @@
-"""All limits of the transport: what connections may cost, and how long to wait for them."""
+"""All limits of the transport: buffer sizes, connection counts and timeouts."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ READ_BYTES: Final = 256 * 1024
 """The size of one read, whose messages are delivered together."""
 
 MAX_HELLO_BYTES: Final = 2048
-"""The longest frame from a node that has not introduced itself."""
+"""The longest frame before the handshake has finished."""
 
 
 class TransportLimits(msgspec.Struct, frozen=True):
@@ -20,10 +20,10 @@ class TransportLimits(msgspec.Struct, frozen=True):
 
     frame_bytes: int = MAX_FRAME_BYTES
     buffered_bytes: int = 8 * 1024 * 1024
-    """The size of what waits to be sent to a peer. Further messages are dropped."""
+    """The size of the send buffer for each peer. Further messages are dropped."""
 
     handshakes: int = 64
-    """The number of accepted connections that have not introduced themselves."""
+    """The number of accepted connections with an unfinished handshake."""
 
     connect_seconds: float = 2.0
     handshake_seconds: float = 5.0
@@ -32,9 +32,9 @@ class TransportLimits(msgspec.Struct, frozen=True):
 
     initial_redial_seconds: float = 0.05
     max_redial_seconds: float = 1.0
-    """The pause between two dials doubles from the first value to the last.
+    """The delay between two dials doubles from the first value to the last.
 
-    After a connection that lasted longer than the last value, the next dial follows at once, and pauses start over.
+    After a connection that lasted longer than the last value, the next dial follows at once, and the delay is reset.
     """
 
 

@@ -53,7 +53,7 @@ class Link:
         self.frames.max_bytes, self._buffer_limit = frame_bytes, buffered_bytes
 
     def offer(self, frames: Sequence[bytes]) -> int:
-        """Sends these frames, and returns how many were dropped. If nothing waits, one may exceed the limit."""
+        """Sends these frames, and returns how many were dropped. If the queue is empty, one may exceed the limit."""
         if self._closed:
             return len(frames)
         accepted: list[bytes] = []
@@ -66,7 +66,7 @@ class Link:
         return len(frames) - len(accepted)
 
     def _send(self, chunk: bytes) -> None:
-        # Write directly only if nothing waits, to keep the order. `_queued_bytes` includes the chunk that is being
+        # Write directly only if the queue is empty, to keep the order. `_queued_bytes` includes the chunk that is being
         # written.
         if chunk and self._direct and not self._queued_bytes:
             chunk = chunk[self._try_write(chunk) :]
@@ -85,7 +85,7 @@ class Link:
             return len(chunk)  # the connection has ended, which its reader is about to notice
 
     async def write_forever(self) -> None:
-        """Writes what waits, until the connection ends."""
+        """Writes the queued data until the connection ends."""
         try:
             while not self._closed:
                 await self._wake.wait()
@@ -117,9 +117,7 @@ class Link:
             raise classify_error(error) from error
 
     async def read(self) -> None:
-        """Waits for bytes and adds them to `frames`. Raises `LinkClosed` at the end, or `ProtocolError` for a TLS
-        error.
-        """
+        """Reads more bytes into `frames`. Raises `LinkClosed` at the end, or `ProtocolError` for a TLS error."""
         try:
             chunk = await self._receive()
         except (OSError, trio.BrokenResourceError, trio.ClosedResourceError) as error:
@@ -138,7 +136,7 @@ class Link:
                 return bytes(_READ[: os.readv(self._socket.fileno(), [_READ])])
 
     def close(self) -> None:
-        """Ends the connection now, and wakes the tasks that use it. This may be repeated."""
+        """Ends the connection now, and wakes the tasks that use it. Idempotent."""
         self._closed = True
         self._socket.close()
         self._queue.clear()
@@ -146,7 +144,7 @@ class Link:
 
 
 def classify_error(error: BaseException) -> LinkClosed | ProtocolError:
-    """Tells a TLS error of the other side from a plain end of the connection."""
+    """Distinguishes a TLS error from a plain end of the connection."""
     cause = error.__cause__ or error
     if isinstance(cause, ssl.SSLCertVerificationError):
         return ProtocolError(f"TLS: {cause.verify_message}")

@@ -1,4 +1,4 @@
-"""The connection to one peer: dials it, greets, reports when the link begins and ends, and dials again."""
+"""The connection to one peer: dials it, runs the handshake, reports connects and disconnects, and redials."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class OutboundConnection(Generic[M]):
         self._peer, self._handshake, self._router = peer, handshake, router
         self._warnings, self._limits = warnings, limits
         self._last_hello: Hello | None = None
-        """The last greeting of a peer whose connection was lost, until its process is known to have ended."""
+        """The last `Hello` of a peer whose connection was lost, until its process is known to have ended."""
 
     async def run(self, nursery: trio.Nursery, peers: Mapping[str, PeerAddress]) -> None:
         """Dials as long as the peer is among `peers`. Links write in tasks of the nursery."""
@@ -88,7 +88,7 @@ class OutboundConnection(Generic[M]):
 
     def _check_target(self, hello: Hello) -> str:
         if hello.name != self._peer.name:
-            return f"{hello.name!r} answers there"
+            return f"the node at that address is {hello.name!r}"
         if self._router.is_connected(hello.node):
             return f"its node id {hello.node} is that of another peer"
         return ""

@@ -1,4 +1,4 @@
-"""Puts messages on the links to their addressees, and delivers those that links receive."""
+"""Puts messages on the links to their recipients, and delivers those that links receive."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ logger: Final = logging.getLogger(__name__)
 
 
 class Addressed(Protocol):
-    """A message names its addressee."""
+    """A message names its recipient."""
 
     @property
     def to(self) -> NodeId: ...
@@ -51,7 +51,7 @@ class MessageRouter(Generic[M]):
         """The number of messages since the start that had no link or no space, or were too long."""
 
     def send(self, messages: Sequence[M]) -> None:
-        """Sends messages, in order for each addressee. Never blocks; what cannot be sent is dropped and counted."""
+        """Sends messages, in order for each recipient. Never blocks; what cannot be sent is dropped and counted."""
         frames: defaultdict[NodeId, list[bytes]] = defaultdict(list)
         for message in messages:
             if message.to in self._peers:
@@ -93,4 +93,4 @@ class MessageRouter(Generic[M]):
         try:
             return self._codec.decode(body, sender)
         except (msgspec.MsgspecError, ValueError, RecursionError) as error:
-            raise ProtocolError(f"no message: {error}") from error
+            raise ProtocolError(f"invalid message: {error}") from error

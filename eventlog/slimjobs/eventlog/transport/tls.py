@@ -1,9 +1,9 @@
-"""Mutual TLS between nodes: one authority signs the certificates of both sides, which say who they may be.
+"""Mutual TLS between nodes: one authority signs the certificates of both sides, which limit the names they may use.
 
 A node may use a name if its certificate has that name, or the host that the peers' addresses have for it, among its
-subject alternative names (DNS, with `*` for the first label, or IP). A certificate without any of them is judged by its
-common name. So one certificate for `*.jobs.default.svc` can serve a whole cluster, and one per node keeps nodes apart.
-The address that a connection comes from plays no role.
+subject alternative names (DNS, with `*` for the first label, or IP). A certificate without any of them is matched by
+its common name. So one certificate for `*.jobs.default.svc` can serve a whole cluster, and one per node keeps nodes
+apart. The address that a connection comes from plays no role.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from slimjobs.eventlog.transport.frames import ProtocolError
 from slimjobs.eventlog.transport.link import classify_error
 
 HANDSHAKE_RECORD: Final = b"\x16"
-"""The first byte of a TLS connection (RFC 8446, 5.1). That of a greeting's frame is 0."""
+"""The first byte of a TLS connection (RFC 8446, 5.1). That of a handshake frame is 0."""
 
 Certificate = Mapping[str, tuple[tuple[object, ...], ...]]
 """The format of `ssl.SSLSocket.getpeercert`."""
@@ -67,7 +67,7 @@ class TlsContexts:
             self._file_versions = versions
             self._warnings.forget(ROTATION)
         except TlsUnusable as error:
-            self._warnings.warn_peer(ROTATION, f"{error}; the files as they were before are used")
+            self._warnings.warn_peer(ROTATION, f"{error}; the previous files stay in use")
 
 
 ROTATION: Final = "with the changed certificate files"
@@ -91,7 +91,7 @@ def _read(files: TlsFiles) -> tuple[ssl.SSLContext, ssl.SSLContext]:
 def _context(files: TlsFiles, protocol: int) -> ssl.SSLContext:
     context = ssl.SSLContext(protocol)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.check_hostname = False  # pods have no lasting addresses; `certifies` checks the name in the greeting
+    context.check_hostname = False  # pod addresses change; `certifies` checks the name in the `Hello`
     context.verify_mode = ssl.CERT_REQUIRED
     try:
         context.load_verify_locations(cafile=files.authority)
@@ -140,7 +140,7 @@ def certificate_of(stream: trio.SSLStream[trio.SocketStream]) -> Certificate:
 
 
 def certifies(certificate: Certificate, name: str, host: str) -> bool:
-    """Whether the owner of this certificate may greet as `name`, whose address has this host."""
+    """Whether the owner of this certificate may use `name`, whose address has this host."""
     accepted = {name.lower(), host.lower().rstrip(".")}
     return any(_matches(pattern.lower(), each) for pattern in _names(certificate) for each in accepted)
 

@@ -1,7 +1,7 @@
 """The entry point of this package: dials every peer to send, and accepts every peer to receive.
 
 A node sends to a peer on the connection that it dialed itself, so the two never have to agree on which connection to
-keep. Messages arrive in order on a connection, but may be lost with it, or in a full buffer. Consensus repeats them.
+keep. Messages arrive in order on a connection, but may be lost with it, or in a full buffer. Raft resends them.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ class Transport(Generic[M]):
     """All connections of a node.
 
     `peers` are the initial peers; the one called `own_name` is skipped. `own_hello` is called for every connection.
-    `check_peer` returns why a node with this greeting is refused, or an empty text. `deliver` gets the messages of one
-    read together. With `tls` and `allow_plaintext`, connections without TLS are made and accepted too. `check_address`
-    judges the origin of accepted connections without TLS. Raises `TlsUnusable`.
+    `check_peer` returns why a node with this `Hello` is rejected, or an empty string. `deliver` gets the messages of
+    one read together. With `tls` and `allow_plaintext`, connections without TLS are made and accepted too.
+    `check_address` checks the source address of accepted connections without TLS. Raises `TlsUnusable`.
     """
 
     def __init__(
@@ -65,7 +65,7 @@ class Transport(Generic[M]):
         self._peers_changed.unpark_all()
 
     def send(self, messages: Sequence[M]) -> None:
-        """Sends messages, in order for each addressee, in this pass of the loop if the socket accepts them.
+        """Sends messages, in order for each recipient, in this pass of the loop if the socket accepts them.
 
         Never blocks. A message to a node without a link, or for which there is no space, is dropped and counted.
         """

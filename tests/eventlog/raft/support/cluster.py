@@ -84,7 +84,7 @@ class Cluster:
                 progressed = True
                 delivered += 1
                 self.deliver(message)
-            assert delivered < limit, "the nodes talk without end"
+            assert delivered < limit, "the cluster does not settle"
 
     def _reachable(self, only: Collection[int]) -> list[Node]:
         return [node for node in self.live() if node.id not in self.stalled and (not only or node.id in only)]
@@ -96,7 +96,7 @@ class Cluster:
                 yield self.links[link].popleft()
 
     def elect(self, node: int) -> None:
-        """The node's election timeout passes, and everyone does what follows from it."""
+        """The node's election timeout passes, and the cluster settles."""
         self.nodes[NodeId(node)].raft.campaign()
         self.settle()
 
@@ -104,7 +104,7 @@ class Cluster:
         return self.nodes[NodeId(node)].raft.propose([(EntryKind.RECORD, data.encode())]) is not None
 
     def tick(self, count: int = 1, nodes: Collection[int] = (), *, settle: bool = True) -> None:
-        """Tick these nodes, or all, this many times. With `settle`, everyone does what follows from each tick."""
+        """Tick these nodes, or all, this many times. With `settle`, the cluster settles after each tick."""
         for _ in range(count):
             for node in self.live():
                 if not nodes or node.id in nodes:

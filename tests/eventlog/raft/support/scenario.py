@@ -1,4 +1,4 @@
-"""Plays the scenarios of `scenarios.json`: black-box stories about a cluster, independent of any implementation.
+"""Plays the scenarios of `scenarios.json`: black-box tests of a cluster, independent of any implementation.
 
 A scenario says who votes and what the disks hold, and then, step by step, what happens and what must be seen. The steps
 are the functions in `STEPS`, and what can be expected is in `FACTS`. A `SafetyChecker` checks the safety properties
@@ -71,7 +71,7 @@ IMMEDIATE_FACTS: Final = {"not_applied", "commit_at_most", "inflight_entries_max
 
 
 class Scenario:
-    """A cluster, and what the story has to remember of it."""
+    """A cluster, and the state of the scenario that runs on it."""
 
     def __init__(self, spec: Json) -> None:
         config = spec["config"]
@@ -249,7 +249,7 @@ def compact(scenario: Scenario, step: Json) -> None:
 
 
 def inject(scenario: Scenario, step: Json) -> None:
-    """Deliver a message that the scenario writes out, and check the answer, which nobody gets."""
+    """Deliver a message that the scenario writes out, and check the response, which is not delivered."""
     node, spec = scenario.node(step["node"]), step["msg"]
     if spec["kind"] == "snap_req":
         snapshot = Snapshot(spec["index"], spec["last_term"], Membership(tuple(spec["voters"])), tuple(spec["applied"]))
@@ -284,7 +284,7 @@ def build_message(spec: Json, to: NodeId) -> Message:
 def expect_reply(expected: Json, responses: list[Message]) -> None:
     if not responses:
         refused = expected.get("granted") is False or expected.get("success") is False
-        assert expected.get("none") or (expected.get("silence_ok") and refused), "no answer"
+        assert expected.get("none") or (expected.get("silence_ok") and refused), "no response"
         return
     assert not expected.get("none"), f"unexpected {responses}"
     match responses[-1]:
@@ -294,7 +294,7 @@ def expect_reply(expected: Json, responses: list[Message]) -> None:
             assert response.accepted == expected["success"], response
             assert response.index == expected.get("match", response.index), response
         case other:
-            raise AssertionError(f"answered by {other}")
+            raise AssertionError(f"unexpected response {other}")
 
 
 def expect(scenario: Scenario, step: Json) -> None:
@@ -365,7 +365,7 @@ def leader(scenario: Scenario, expected: int | None) -> None:
 
 def leader_in(scenario: Scenario, expected: list[int]) -> None:
     found = scenario.cluster.leader()
-    assert found, "nobody leads"
+    assert found, "no leader"
     assert found.id in expected, f"{found.id} leads"
 
 

@@ -66,7 +66,7 @@ class Disk:
             self.entries += ready.entries
 
     def tear(self, ready: Ready, parts: int) -> None:
-        """A crash in the middle of a write, after so many parts: the hard state, the cuts, and each entry."""
+        """A crash in the middle of a write, after so many parts: the hard state, the truncations, and each entry."""
         done = msgspec.structs.replace(
             ready,
             hard_state=ready.hard_state if parts > 0 else None,
@@ -90,7 +90,7 @@ class Disk:
         return self.entries[low - self.first_index :][: min(limit, high + 1 - low)]
 
     def start(self, node: NodeId, seed: int) -> Start:
-        """What a node that starts from this disk tells its core."""
+        """The startup state of a node with this disk."""
         runs: list[tuple[Index, Term]] = []
         for entry in self.entries:
             if not runs or runs[-1][1] != entry.term:
@@ -148,7 +148,7 @@ class Node:
         assert self.raft.ready() is None
 
     def drain(self) -> None:
-        """Take everything that the core has to give. Work for the disk waits for `sync`."""
+        """Process all outputs of the core. Work for the disk waits for `sync`."""
         while ready := self.raft.ready():
             self._assert_drained()
             self.outbox += ready.messages

@@ -1,4 +1,4 @@
-"""One node without a cluster. The test writes its disk and the messages that it gets, and reads its answers."""
+"""One node without a cluster. The test writes its disk and the messages that it gets, and reads its responses."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def node_with(
 
 
 def step(node: Node, *messages: Message) -> list[Message]:
-    """Give the node these messages. Returns its answers once everything is durable."""
+    """Give the node these messages. Returns its responses once everything is durable."""
     for message in messages:
         node.raft.step(message)
     node.settle()
@@ -76,13 +76,13 @@ def vote(term: int, sender: NodeId, *, granted: bool = True) -> VoteResponse:
 
 
 def ack(node: Node, sender: NodeId, index: int | None = None) -> AppendResponse:
-    """The follower's answer that it holds everything up to that index, or up to the end."""
+    """The follower's acknowledgement of everything up to that index, or up to the end."""
     held = node.raft.last_index if index is None else Index(index)
     return AppendResponse(sender, ME, node.raft.term, accepted=True, index=held)
 
 
 def heartbeat_response(node: Node, sender: NodeId) -> HeartbeatResponse:
-    """The follower's answer to the newest heartbeat."""
+    """The follower's response to the newest heartbeat."""
     return HeartbeatResponse(sender, ME, node.raft.term, node.raft.reads.round)
 
 

@@ -40,7 +40,7 @@ Delivery = Note | PeerConnected | PeerDisconnected
 
 
 class TransportNode:
-    """A node, and what its transport has told it."""
+    """A node, and the events that its transport has delivered."""
 
     def __init__(
         self,
@@ -130,7 +130,7 @@ async def rebind(address: PeerAddress) -> Listener:
 
 
 async def accept_with_hello(listener: trio.SocketListener, hello: Hello) -> trio.SocketStream:
-    """Accept the next connection and send a greeting on it, and nothing more."""
+    """Accept the next connection and send a `Hello` on it, and nothing more."""
     async with listener:
         stream = await listener.accept()
     reader = FrameReader()

@@ -64,15 +64,10 @@ def has_committed_in_term(state: RaftState) -> bool:
 # counts like any other (thesis §10.2.1), and not at all if the leader is not a voter (§4.2.2).
 def advance_commit(state: RaftState) -> None:
     """Commits what a majority has durably."""
-    matches = [match_index(state, voter) for voter in state.membership.voters]
+    matches = [state.log.persisted if v == state.id else state.progress[v].match for v in state.membership.voters]
     index = Index(quorum_value(matches))
     if index > state.log.commit and state.log.term_at(index) == state.term:
         state.commit_to(index)
-
-
-def match_index(state: RaftState, voter: NodeId) -> Index:
-    """How far that voter's log is known to be durable and equal to this one."""
-    return state.log.persisted if voter == state.id else state.progress[voter].match
 
 
 def on_read_request(state: RaftState, request: ReadRequest) -> None:

@@ -23,7 +23,7 @@ TRANSITIONS: Final = {
     ProgressState.REPLICATE: frozenset({ProgressState.PROBE, ProgressState.SNAPSHOT}),
     ProgressState.SNAPSHOT: frozenset({ProgressState.REPLICATE}),
 }
-"""The allowed transitions, as in etcd's `tracker.Progress`."""
+"""The allowed transitions between these states."""
 
 
 class Progress:

@@ -115,10 +115,15 @@ def on_append_response(state: RaftState, response: AppendResponse) -> None:
     if progress is None:
         return
     progress.silent_ticks = 0
-    if response.accepted:
-        on_accepted(state, response, progress)
-    else:
+    if not response.accepted:
         progress.rejected(response.index, find_conflict(state, response))
+        return
+    progress.accepted(response.index)
+    if progress.state is not ProgressState.REPLICATE and state.log.term_at(progress.match) is not None:
+        progress.become(ProgressState.REPLICATE)
+    leader.advance_commit(state)
+    if response.sender == state.transferee:
+        leader.transfer_if_caught_up(state)
 
 
 def find_conflict(state: RaftState, rejection: AppendResponse) -> Index:
@@ -129,16 +134,6 @@ def find_conflict(state: RaftState, rejection: AppendResponse) -> Index:
     if rejection.hint_term == 0:
         return rejection.hint_index
     return state.log.terms.last_at_most(rejection.hint_index, rejection.hint_term)[0]
-
-
-def on_accepted(state: RaftState, response: AppendResponse, progress: Progress) -> None:
-    """The follower has everything up to that index durably."""
-    progress.accepted(response.index)
-    if progress.state is not ProgressState.REPLICATE and state.log.term_at(progress.match) is not None:
-        progress.become(ProgressState.REPLICATE)
-    leader.advance_commit(state)
-    if response.sender == state.transferee:
-        leader.transfer_if_caught_up(state)
 
 
 # An append may be lost, and all that were streamed after it are then useless. So a follower that responds and is behind

@@ -56,7 +56,10 @@ class DiskThread:
 
     def _run(self) -> None:
         try:
-            self._serve()
+            running = True
+            while running:
+                requests, running = self._wait()
+                self._worker.serve(requests)
             self._storage.close()
         except Exception as error:  # the outermost handler: after any failure, the state of the disk is unknown
             logger.exception("the disk failed")
@@ -64,12 +67,6 @@ class DiskThread:
             self._error.__cause__ = error
             self._on_failure(self._error)
             self._storage.abandon()
-
-    def _serve(self) -> None:
-        running = True
-        while running:
-            requests, running = self._wait()
-            self._worker.serve(requests)
 
     def _wait(self) -> tuple[list[DiskRequest], bool]:
         """Returns all waiting requests, and whether more may follow. Waits for one until other work is due."""

@@ -6,12 +6,13 @@ implementation may lose or tear whatever was not synced. `DirectoryOnDisk` is th
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import fcntl
 import os
 import sys
 import time
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final, NamedTuple, Protocol
 
@@ -112,6 +113,16 @@ class Files(Protocol):
         """The time since the file was last written."""
 
 
+@contextlib.contextmanager
+def open_file(files: Files, name: str, *, writable: bool = False) -> Iterator[int]:
+    """Opens a file for the duration of the block. A writable one is created if it is missing."""
+    file = files.open_writable(name) if writable else files.open(name)
+    try:
+        yield file
+    finally:
+        files.close(file)
+
+
 class DirectoryOnDisk:
     """A directory of a local file system."""
 
@@ -127,10 +138,12 @@ class DirectoryOnDisk:
 
     def lock(self) -> int:
         descriptor = os.open(self._directory / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
-        if not _flock(descriptor):
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
             holder = os.pread(descriptor, 20, 0).strip()
             os.close(descriptor)
-            raise DirectoryLocked(self.location, int(holder) if holder.isdigit() else None)
+            raise DirectoryLocked(self.location, int(holder) if holder.isdigit() else None) from None
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, b"%d\n" % os.getpid(), 0)
         return descriptor
@@ -203,14 +216,6 @@ class DirectoryOnDisk:
 
     def age_seconds(self, name: str) -> float:
         return max(0.0, time.time() - os.stat(self._directory / name).st_mtime)
-
-
-def _flock(descriptor: int) -> bool:
-    try:
-        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return False
-    return True
 
 
 def make_directory(directory: Path, mode: int = 0o777) -> None:

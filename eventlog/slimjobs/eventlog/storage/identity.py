@@ -12,7 +12,7 @@ import re
 from typing import Final, NamedTuple
 
 from slimjobs.eventlog.storage.errors import Damage, NewerFormat
-from slimjobs.eventlog.storage.files import Files
+from slimjobs.eventlog.storage.files import Files, open_file
 
 IDENTITY: Final = "identity"
 FORMAT: Final = 1
@@ -39,24 +39,18 @@ def write_identity(files: Files, identity: Identity) -> None:
     if not _INCARNATION.fullmatch(identity.incarnation):
         raise ValueError(f"an incarnation is 32 hexadecimal digits, not {identity.incarnation!r}")
     content = f"slimjobs-log {FORMAT} {identity.incarnation}".encode()
-    file = files.open_writable(IDENTITY + TEMPORARY)
-    try:
+    with open_file(files, IDENTITY + TEMPORARY, writable=True) as file:
         files.truncate(file, 0)
         files.write(file, content + b" " + _checksum(content) + b"\n", 0)
         files.sync(file)
-    finally:
-        files.close(file)
     files.rename(IDENTITY + TEMPORARY, IDENTITY)
     files.sync_names()
 
 
 def read_identity(files: Files) -> Identity:
     """Reads the identity. Raises `FileNotFoundError` if there is none, `NewerFormat`, or `Damage`."""
-    file = files.open(IDENTITY)
-    try:
+    with open_file(files, IDENTITY) as file:
         content = files.read(file, _MAX_BYTES, 0)
-    finally:
-        files.close(file)
     line = _LINE.fullmatch(content)
     if line is None or _checksum(line[1]) != line[3]:
         found, expected = repr(content[:80].decode("ascii", "replace")), "the line that names format and incarnation"

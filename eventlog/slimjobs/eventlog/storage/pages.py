@@ -15,7 +15,7 @@ from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.raft.types import Entry, Index
 from slimjobs.eventlog.storage.batch import HEADER_BYTES
 from slimjobs.eventlog.storage.errors import Damage
-from slimjobs.eventlog.storage.files import Files
+from slimjobs.eventlog.storage.files import Files, open_file
 from slimjobs.eventlog.storage.log_start import read_log_start
 from slimjobs.eventlog.storage.segments import (
     Segment,
@@ -111,12 +111,9 @@ class PageReader:
 
     def _read_segment_start(self, name: str) -> Segment | None:
         """The segment in this file; None if it is only preallocated, or its first batch is still being written."""
-        file = self._files.open(name)
-        try:
+        with open_file(self._files, name) as file:
             if not any(self._files.read(file, HEADER_BYTES, 0)):
                 return None
-        finally:
-            self._files.close(file)
         first = next(iter(SegmentScan(self._files, name, self._key)), None)
         return None if first is None else Segment(sequence_of(name), first.header.first, 0, first.header.restarts)
 

@@ -35,12 +35,11 @@ from typing import NamedTuple
 from slimjobs.eventlog.storage import batch
 from slimjobs.eventlog.storage.batch import BatchHeader
 from slimjobs.eventlog.storage.errors import Damage
-from slimjobs.eventlog.storage.files import OUT_OF_SPACE, Files
+from slimjobs.eventlog.storage.files import OUT_OF_SPACE, Files, open_file
 from slimjobs.eventlog.storage.identity import TEMPORARY
 from slimjobs.eventlog.storage.segments import (
     READ_BYTES,
     BatchError,
-    FoundBatch,
     Segment,
     Segments,
     SegmentScan,
@@ -136,13 +135,10 @@ def truncate_torn_tail(files: Files, scanned: ScannedLog) -> None:
         files.remove(name)
     files.sync_names()
     if (last := scanned.segments.last) is not None:
-        file = files.open_writable(last.name)
-        try:
+        with open_file(files, last.name, writable=True) as file:
             if scanned.torn is not None:
                 files.truncate(file, last.size)
             files.sync(file)
-        finally:
-            files.close(file)
         if scanned.chain.number > scanned.proven:
             _rewrite_segment(files, last)
     remove_superseded(files, scanned.segments)
@@ -154,7 +150,11 @@ def _rewrite_segment(files: Files, segment: Segment) -> None:
     """Replaces the segment with a synced copy, since syncs of the original may have failed."""
     name = segment.name + TEMPORARY
     try:
-        _copy(files, segment, name)
+        with open_file(files, segment.name) as source, open_file(files, name, writable=True) as copy:
+            files.allocate(copy, files.size(source))
+            for offset in range(0, segment.size, READ_BYTES):
+                files.write(copy, files.read(source, min(READ_BYTES, segment.size - offset), offset), offset)
+            files.sync(copy)
     except OSError as error:
         if error.errno not in OUT_OF_SPACE:
             raise
@@ -162,18 +162,6 @@ def _rewrite_segment(files: Files, segment: Segment) -> None:
     else:
         files.rename(name, segment.name)
         files.sync_names()
-
-
-def _copy(files: Files, segment: Segment, name: str) -> None:
-    source, copy = files.open(segment.name), files.open_writable(name)
-    try:
-        files.allocate(copy, files.size(source))
-        for offset in range(0, segment.size, READ_BYTES):
-            files.write(copy, files.read(source, min(READ_BYTES, segment.size - offset), offset), offset)
-        files.sync(copy)
-    finally:
-        files.close(source)
-        files.close(copy)
 
 
 def remove_superseded(files: Files, segments: Segments) -> None:
@@ -189,14 +177,10 @@ def _segment_to_start_with(files: Files, key: bytes, names: list[str], low: int)
     Only a verified first batch says where a segment starts.
     """
     for position in range(len(names) - 1, 0, -1):
-        first = _first_batch(files, key, names[position])
+        first = next(iter(SegmentScan(files, names[position], key)), None)
         if first is not None and first.header.first <= low:
             return position
     return 0
-
-
-def _first_batch(files: Files, key: bytes, name: str) -> FoundBatch | None:
-    return next(iter(SegmentScan(files, name, key)), None)
 
 
 class _Scan:
@@ -213,7 +197,7 @@ class _Scan:
         if first is None:
             raise self._damage(name, 0, scan.error or BatchError("zeros", "a batch"))
         restarts = first.header.restarts
-        self.segments.append(Segment(sequence_of(name), first.header.first, _size(self._files, name), restarts))
+        self.segments.append(Segment(sequence_of(name), first.header.first, self._files.size_of(name), restarts))
 
     def read(self, name: str) -> bool:
         """Accepts the batches of this segment as far as they are good. Returns whether there were any."""
@@ -235,9 +219,7 @@ class _Scan:
 
     def first_bad_batch(self, leftovers: list[str]) -> _BadBatch | None:
         """The first position after the good part that is not zeros."""
-        last = self.segments.last
-        regions = [(last.name, last.size)] if last is not None else []
-        for name, offset in regions + [(name, 0) for name in leftovers]:
+        for name, offset in _tail_regions(self.segments.last, leftovers):
             if _written_bytes(self._files, name, offset):
                 unknown = BatchError("bytes without the start of a batch", "a batch, or zeros")
                 return self._bad_batches.get(name, _BadBatch(name, offset, unknown))
@@ -246,7 +228,7 @@ class _Scan:
     def find_damage(self, bad: _BadBatch | None, leftovers: list[str], proven: int) -> Damage | None:
         """Returns damage if something that is bad or missing is proven to have been durable."""
         last = self.segments.last
-        for name, offset in _tail_regions(bad, last, leftovers):
+        for name, offset in _tail_regions(last, leftovers) if bad is not None else ():
             proven = max(proven, _proven_by(self._files, self._key, name, offset))
         if proven <= self.chain.number:
             return None
@@ -262,8 +244,7 @@ class _Scan:
     def torn_tail(self, bad: _BadBatch, leftovers: list[str]) -> TornTail:
         """Describes the tail to truncate."""
         dropped = sum(
-            _written_bytes(self._files, name, offset)
-            for name, offset in _tail_regions(bad, self.segments.last, leftovers)
+            _written_bytes(self._files, name, offset) for name, offset in _tail_regions(self.segments.last, leftovers)
         )
         return TornTail(bad.name, bad.offset, dropped, self.chain.next_index, bad.error.found)
 
@@ -271,22 +252,18 @@ class _Scan:
         return Damage(f"{self._files.location}/{name}", offset, *error)
 
 
-def _tail_regions(bad: _BadBatch | None, last: Segment | None, leftovers: list[str]) -> list[tuple[str, int]]:
-    if bad is None:
-        return []
+def _tail_regions(last: Segment | None, leftovers: list[str]) -> list[tuple[str, int]]:
+    """The files and offsets after the good part of the log."""
     return ([(last.name, last.size)] if last is not None else []) + [(name, 0) for name in leftovers]
 
 
 def _proven_by(files: Files, key: bytes, name: str, offset: int) -> int:
     """The highest `synced` of all whole batches in this file after `offset`."""
-    file = files.open(name)
-    try:
+    with open_file(files, name) as file:
         size = files.size(file)
         return max(
             (_synced_at(files, file, key, at, size) for at in _magic_offsets(files, file, offset, size)), default=0
         )
-    finally:
-        files.close(file)
 
 
 def _magic_offsets(files: Files, file: int, offset: int, size: int) -> list[int]:
@@ -316,21 +293,10 @@ def _synced_at(files: Files, file: int, key: bytes, offset: int, size: int) -> i
 
 def _written_bytes(files: Files, name: str, offset: int) -> int:
     """The number of bytes from `offset` up to the last one that is not zero."""
-    file = files.open(name)
-    try:
+    with open_file(files, name) as file:
         last = offset
         for base in range(offset, files.size(file), READ_BYTES):
             block = files.read(file, READ_BYTES, base)
             if block.count(0) != len(block):
                 last = base + len(block.rstrip(b"\0"))
         return last - offset
-    finally:
-        files.close(file)
-
-
-def _size(files: Files, name: str) -> int:
-    file = files.open(name)
-    try:
-        return files.size(file)
-    finally:
-        files.close(file)

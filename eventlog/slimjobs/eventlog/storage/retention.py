@@ -19,7 +19,7 @@ import msgspec
 
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.raft.types import Index
-from slimjobs.eventlog.storage.files import OUT_OF_DESCRIPTORS, OUT_OF_SPACE, Files
+from slimjobs.eventlog.storage.files import TRANSIENT_ERRORS, Files
 from slimjobs.eventlog.storage.identity import IDENTITY
 from slimjobs.eventlog.storage.log_start import log_start_names, read_log_start, write_log_start
 from slimjobs.eventlog.storage.requests import LogStart, retention_step_seconds
@@ -170,7 +170,7 @@ class RetainedLog:
         try:
             write_log_start(self._files, start)
         except OSError as error:
-            if error.errno not in OUT_OF_SPACE | OUT_OF_DESCRIPTORS:
+            if error.errno not in TRANSIENT_ERRORS:
                 raise
             return False
         return True

@@ -22,7 +22,7 @@ from slimjobs.eventlog.raft.types import Entry, Index
 from slimjobs.eventlog.storage import batch
 from slimjobs.eventlog.storage.batch import HEADER_BYTES, BatchHeader
 from slimjobs.eventlog.storage.errors import Damage
-from slimjobs.eventlog.storage.files import Files
+from slimjobs.eventlog.storage.files import Files, open_file
 
 READ_BYTES: Final = 256 * 1024
 INDEX_INTERVAL_BYTES: Final = 64 * 1024
@@ -69,12 +69,9 @@ class SegmentScan:
         self.error: BatchError | None = None
 
     def __iter__(self) -> Iterator[FoundBatch]:
-        file = self._files.open(self._name)
-        try:
+        with open_file(self._files, self._name) as file:
             size = self._files.size(file)
             yield from self._batches(file, size if self._end is None else min(size, self._end))
-        finally:
-            self._files.close(file)
 
     def _batches(self, file: int, size: int) -> Iterator[FoundBatch]:
         block, base = b"", self.offset

@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 
 from slimjobs.eventlog.raft.types import HardState, NodeId, Term
 from slimjobs.eventlog.storage.errors import Damage
-from slimjobs.eventlog.storage.files import Files
+from slimjobs.eventlog.storage.files import Files, open_file
 
 HARD_STATE: Final = "hard-state"
 MARKER: Final = "marker"
@@ -100,14 +100,11 @@ class Slots:
 
 def create_slots(files: Files, name: str, key: bytes) -> None:
     """Creates the file with zeros in both slots, durably except for its name, and allocates all its space."""
-    file = files.open_writable(name)
-    try:
+    with open_file(files, name, writable=True) as file:
         files.write(file, bytes(SLOT_OFFSETS[1] + _SLOT.size), 0)
         slots = Slots(files, name, key, file)
         for position in range(len(SLOT_OFFSETS)):
             slots.write(position, Slot(0, 0, 0))
-    finally:
-        files.close(file)
 
 
 def open_slots(files: Files, name: str, key: bytes) -> Slots:
@@ -130,11 +127,8 @@ def open_slots(files: Files, name: str, key: bytes) -> Slots:
 
 def read_slots(files: Files, name: str, key: bytes) -> Slot:
     """The newest slot of a file that another process may use. Raises `Damage` if it is unreadable."""
-    file = files.open(name)
-    try:
+    with open_file(files, name) as file:
         return Slots(files, name, key, file).newest
-    finally:
-        files.close(file)
 
 
 class HardStateFile:

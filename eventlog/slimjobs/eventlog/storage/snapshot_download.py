@@ -10,13 +10,12 @@ from typing import Final
 
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import Damage
-from slimjobs.eventlog.storage.files import OUT_OF_DESCRIPTORS, OUT_OF_SPACE, Files
+from slimjobs.eventlog.storage.files import TRANSIENT_ERRORS, Files, open_file
 from slimjobs.eventlog.storage.identity import TEMPORARY
 from slimjobs.eventlog.storage.requests import ChunkSaved, SnapshotInstalled, SnapshotRefused
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, publish_file, snapshot_name
 
 _FETCHED: Final = ".fetched" + TEMPORARY
-_TRANSIENT_ERRORS: Final = OUT_OF_SPACE | OUT_OF_DESCRIPTORS
 
 
 class SnapshotDownload:
@@ -34,9 +33,10 @@ class SnapshotDownload:
         elif offset != self._received_for(index):
             return ChunkSaved(index, self._received_for(index))
         try:
-            self._write(_name(index), offset, content)
+            with open_file(self._files, _name(index), writable=True) as file:
+                self._files.write(file, content, offset)
         except OSError as error:
-            if error.errno not in _TRANSIENT_ERRORS:
+            if error.errno not in TRANSIENT_ERRORS:
                 raise
             self._index = index
             self._discard()
@@ -68,13 +68,6 @@ class SnapshotDownload:
 
     def _received_for(self, index: Index) -> int:
         return self._received if self._index == index else 0
-
-    def _write(self, name: str, offset: int, content: bytes) -> None:
-        file = self._files.open_writable(name)
-        try:
-            self._files.write(file, content, offset)
-        finally:
-            self._files.close(file)
 
     def _discard(self) -> None:
         if self._index is not None and _name(self._index) in self._files.names():

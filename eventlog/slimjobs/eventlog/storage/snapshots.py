@@ -24,7 +24,7 @@ import msgspec
 
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import Damage, DiskFailed
-from slimjobs.eventlog.storage.files import OUT_OF_DESCRIPTORS, OUT_OF_SPACE, Buffer, Files
+from slimjobs.eventlog.storage.files import TRANSIENT_ERRORS, Buffer, Files, open_file
 from slimjobs.eventlog.storage.identity import TEMPORARY
 from slimjobs.eventlog.storage.requests import ChunkLoaded, SnapshotHeader, SnapshotRefused
 
@@ -136,7 +136,7 @@ class SnapshotWriter:
         try:
             yield
         except OSError as error:
-            if error.errno not in OUT_OF_SPACE | OUT_OF_DESCRIPTORS:
+            if error.errno not in TRANSIENT_ERRORS:
                 raise DiskFailed(f"{self._name} could not be written: {error}") from error
             self._refused = SnapshotRefused(self._index, f"the snapshot could not be written: {error.strerror}")
             with contextlib.suppress(OSError):  # the next start removes what is left
@@ -179,11 +179,8 @@ class SnapshotReader:
             pass
 
     def _frames(self) -> Generator[bytes, None, None]:
-        file = self._files.open(self._name)
-        try:
+        with open_file(self._files, self._name) as file:
             yield from self._verified_frames(file, self._files.size(file))
-        finally:
-            self._files.close(file)
 
     def _verified_frames(self, file: int, size: int) -> Iterator[bytes]:
         checksum = self._files.read(file, len(_MAGIC), 0)
@@ -244,9 +241,10 @@ def publish_snapshot(files: Files, index: Index) -> SnapshotRefused | None:
 def publish_file(files: Files, name: str, index: Index) -> SnapshotRefused | None:
     """Publishes this complete file as the snapshot of `index`, durably, or removes it and says why."""
     try:
-        _sync(files, name)
+        with open_file(files, name, writable=True) as file:
+            files.sync(file)
     except OSError as error:
-        if error.errno not in OUT_OF_SPACE | OUT_OF_DESCRIPTORS:
+        if error.errno not in TRANSIENT_ERRORS:
             raise
         files.remove(name)
         return SnapshotRefused(index, f"the snapshot could not be made durable: {error.strerror}")
@@ -258,21 +256,10 @@ def publish_file(files: Files, name: str, index: Index) -> SnapshotRefused | Non
 def load_chunk(files: Files, index: Index, offset: int, max_bytes: int) -> ChunkLoaded:
     """Reads up to `max_bytes` of a published snapshot's file, unverified. The receiver verifies the whole file."""
     try:
-        file = files.open(snapshot_name(index))
+        with open_file(files, snapshot_name(index)) as file:
+            return ChunkLoaded(index, offset, files.size(file), files.read(file, max_bytes, offset))
     except FileNotFoundError:
         return ChunkLoaded(index, offset, 0, b"")
-    try:
-        return ChunkLoaded(index, offset, files.size(file), files.read(file, max_bytes, offset))
-    finally:
-        files.close(file)
-
-
-def _sync(files: Files, name: str) -> None:
-    file = files.open_writable(name)
-    try:
-        files.sync(file)
-    finally:
-        files.close(file)
 
 
 def discard_snapshot(files: Files, index: Index) -> None:

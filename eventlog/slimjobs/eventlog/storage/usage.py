@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -27,19 +28,13 @@ def usage_of(directory: Path, volume: Callable[[], Volume] | None = None) -> Usa
     log = snapshots = 0
     with os.scandir(directory) as entries:
         for entry in entries:
-            if entry.name.endswith(".log"):
-                log += _size(entry)
-            elif entry.name.endswith(".snap"):
-                snapshots += _size(entry)
+            with suppress(FileNotFoundError):
+                if entry.name.endswith(".log"):
+                    log += entry.stat().st_size
+                elif entry.name.endswith(".snap"):
+                    snapshots += entry.stat().st_size
     if volume is not None:
         total, free, allowance = volume()
         return Usage(log, snapshots, total - allowance, max(0, free - allowance))
     system = os.statvfs(directory)
     return Usage(log, snapshots, system.f_blocks * system.f_frsize, system.f_bavail * system.f_frsize)
-
-
-def _size(entry: os.DirEntry[str]) -> int:
-    try:
-        return entry.stat().st_size
-    except FileNotFoundError:
-        return 0

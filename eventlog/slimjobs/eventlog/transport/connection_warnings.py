@@ -28,7 +28,9 @@ class ConnectionWarnings:
         """Warns once a minute for each address, with the number of warnings that were suppressed."""
         now = self._clock()
         if host not in self._logged_at and len(self._logged_at) >= MAX_ADDRESSES:
-            self._forget_old(now)
+            for expired in [each for each, at in self._logged_at.items() if now - at >= REPEAT_SECONDS]:
+                del self._logged_at[expired]
+                self._suppressed.pop(expired, None)
             host = host if len(self._logged_at) < MAX_ADDRESSES else OTHER_ADDRESSES
         if now - self._logged_at.get(host, -REPEAT_SECONDS) < REPEAT_SECONDS:
             self._suppressed[host] = self._suppressed.get(host, 0) + 1
@@ -37,11 +39,6 @@ class ConnectionWarnings:
         suppressed = self._suppressed.pop(host, 0)
         more = f" (and {suppressed:,} more from this address since the last warning)" if suppressed else ""
         logger.warning("a connection from %s was closed: %s%s", host, _printable(reason), more)
-
-    def _forget_old(self, now: float) -> None:
-        for host in [host for host, logged_at in self._logged_at.items() if now - logged_at >= REPEAT_SECONDS]:
-            del self._logged_at[host]
-            self._suppressed.pop(host, None)
 
     def warn_peer(self, peer: str, reason: str, level: int = logging.WARNING) -> None:
         """Warns once for each reason until `forget`, since a peer is redialed continually."""

@@ -56,7 +56,10 @@ class FrameReader:
         if len(self._bytes) < begin:
             return None
         (length,) = _LENGTH.unpack_from(self._bytes, self._position)
-        self._check_length(length)
+        if length == 0:
+            raise ProtocolError("an empty frame")
+        if length > self.max_bytes:
+            raise FrameTooLarge(f"a frame of {length:,} bytes, where {self.max_bytes:,} are the limit")
         if len(self._bytes) < begin + length:
             return None
         self._position = begin + length
@@ -78,9 +81,3 @@ class FrameReader:
     def buffered_bytes(self) -> int:
         """The number of bytes that wait for the rest of their frame."""
         return len(self._bytes) - self._position
-
-    def _check_length(self, length: int) -> None:
-        if length == 0:
-            raise ProtocolError("an empty frame")
-        if length > self.max_bytes:
-            raise FrameTooLarge(f"a frame of {length:,} bytes, where {self.max_bytes:,} are the limit")

@@ -45,7 +45,7 @@ class Handshake:
     """Identifies the other side of a connection, and decides whether to accept it.
 
     Both methods return a link after both sides have sent a `Hello`, or raise `HandshakeRejected`, `ProtocolError` (also
-    after a timeout) or `ConnectionLost`. The caller closes the socket.
+    after a timeout) or `LinkClosed`. The caller closes the socket.
     """
 
     def __init__(
@@ -71,11 +71,8 @@ class Handshake:
             response = await _receive_hello(link)
             if isinstance(response, str):
                 raise HandshakeRejected(f"the peer rejected it: {response!r}")
-            if (
-                reason := self._check_hello(response, certificate)
-                or check_target(response)
-                or self._check_peer(response)
-            ):
+            reason = self._check_hello(response, certificate) or check_target(response) or self._check_peer(response)
+            if reason:
                 raise HandshakeRejected(reason, response.name)
         return link, response
 

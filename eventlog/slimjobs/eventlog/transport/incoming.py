@@ -46,23 +46,20 @@ class InboundConnections(Generic[M]):
         host = remote_host(socket)
         enable_keepalive(socket, self._limits)
         try:
-            await self._serve(socket, host)
+            link, hello = await self._accept(socket)
+            self._warnings.forget(f"from {hello.name} at {host}")
+            await self._serve_peer(link, hello)
+        except HandshakeRejected as rejection:
+            if rejection.name in self._names:
+                self._warnings.warn_peer(f"from {rejection.name} at {host}", str(rejection))
+            else:
+                self._warnings.warn_address(host, str(rejection))
         except LinkClosed as error:
             logger.debug("a connection from %s ended: %s", host, error)
         except ProtocolError as error:
             self._warnings.warn_address(host, str(error))
         finally:
             socket.socket.close()
-
-    async def _serve(self, socket: trio.SocketStream, host: str) -> None:
-        try:
-            met = await self._accept(socket)
-        except HandshakeRejected as rejection:
-            self._warn_rejected(rejection, host)
-        else:
-            link, hello = met
-            self._warnings.forget(_describe_peer(hello.name, host))
-            await self._serve_peer(link, hello)
 
     # A real peer sends its `Hello` immediately. So at the limit the oldest handshake is cancelled, and idle
     # connections cannot lock a peer out.
@@ -79,12 +76,6 @@ class InboundConnections(Generic[M]):
                 self._handshakes.pop(number, None)
         raise ProtocolError(f"{self._limits.handshakes} newer connections arrived before its handshake finished")
 
-    def _warn_rejected(self, rejection: HandshakeRejected, host: str) -> None:
-        if rejection.name in self._names:
-            self._warnings.warn_peer(_describe_peer(rejection.name, host), str(rejection))
-        else:
-            self._warnings.warn_address(host, str(rejection))
-
     async def _serve_peer(self, link: Link, hello: Hello) -> None:
         older = self._peers.get(hello.name)
         if older is not None:
@@ -97,7 +88,3 @@ class InboundConnections(Generic[M]):
             if self._peers.get(hello.name) is link:
                 del self._peers[hello.name]
             link.close()
-
-
-def _describe_peer(name: str, host: str) -> str:
-    return f"from {name} at {host}"

@@ -62,7 +62,10 @@ class OutboundConnection(Generic[M]):
         try:
             socket = await dial(self._peer, self._limits)
         except DialError as error:
-            await self._on_unreachable(error)
+            self._warnings.warn_peer(self._description, str(error), logging.INFO)
+            if error.refused and self._last_hello is not None:
+                lost, self._last_hello = self._last_hello, None
+                self._router.deliver([PeerDisconnected(lost.name, lost.node, refused=True)])
             return 0.0
         try:
             link, hello = await self._handshake.connect(socket, self._check_target, plaintext=bool(tls_error))
@@ -79,12 +82,6 @@ class OutboundConnection(Generic[M]):
             return await self._connect(nursery, tls_error=reason)
         self._warnings.warn_peer(self._description, reason)
         return 0.0
-
-    async def _on_unreachable(self, error: DialError) -> None:
-        self._warnings.warn_peer(self._description, str(error), logging.INFO)
-        if error.refused and self._last_hello is not None:
-            lost, self._last_hello = self._last_hello, None
-            self._router.deliver([PeerDisconnected(lost.name, lost.node, refused=True)])
 
     def _check_target(self, hello: Hello) -> str:
         if hello.name != self._peer.name:

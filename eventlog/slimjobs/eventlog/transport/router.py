@@ -54,20 +54,16 @@ class MessageRouter(Generic[M]):
         """Sends messages, in order for each recipient. Never blocks; what cannot be sent is dropped and counted."""
         frames: defaultdict[NodeId, list[bytes]] = defaultdict(list)
         for message in messages:
-            if message.to in self._peers:
-                self._add(frames[message.to], message)
+            if message.to not in self._peers:
+                self.dropped += 1
+            elif len(body := self._codec.encode(message)) <= self._frame_bytes:
+                frames[message.to].append(frame(body))
             else:
                 self.dropped += 1
+                size, kind = f"{len(body):,}", type(message).__name__
+                logger.error("a message of %s bytes is too long to be sent: %s", size, kind)
         for to, addressed in frames.items():
             self.dropped += self._peers[to].offer(addressed)
-
-    def _add(self, frames: list[bytes], message: M) -> None:
-        body = self._codec.encode(message)
-        if len(body) <= self._frame_bytes:
-            frames.append(frame(body))
-            return
-        self.dropped += 1
-        logger.error("a message of %s bytes is too long to be sent: %s", f"{len(body):,}", type(message).__name__)
 
     def is_connected(self, node: NodeId) -> bool:
         """Whether there is an open link to a peer with this id."""
@@ -83,7 +79,7 @@ class MessageRouter(Generic[M]):
             del self._peers[node]
 
     async def receive(self, link: Link, sender: Hello) -> None:
-        """Delivers received messages, all of one read together. Raises `ConnectionLost` or `ProtocolError`."""
+        """Delivers received messages, all of one read together. Raises `LinkClosed` or `ProtocolError`."""
         while True:
             if messages := [self._decode(body, sender) for body in link.frames.take_all()]:
                 self.deliver(messages)

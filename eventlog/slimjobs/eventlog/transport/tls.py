@@ -25,6 +25,9 @@ from slimjobs.eventlog.transport.link import classify_error
 HANDSHAKE_RECORD: Final = b"\x16"
 """The first byte of a TLS connection (RFC 8446, 5.1). That of a handshake frame is 0."""
 
+ROTATION: Final = "with the changed certificate files"
+"""The key and the subject of warnings about a failed reload."""
+
 Certificate = Mapping[str, tuple[tuple[object, ...], ...]]
 """The format of `ssl.SSLSocket.getpeercert`."""
 
@@ -70,9 +73,6 @@ class TlsContexts:
             self._warnings.warn_peer(ROTATION, f"{error}; the previous files stay in use")
 
 
-ROTATION: Final = "with the changed certificate files"
-
-
 def _versions(files: TlsFiles) -> list[tuple[int, int, int]]:
     versions = []
     for path in (files.certificate, files.key, files.authority):
@@ -112,7 +112,7 @@ def _error_reason(error: OSError) -> str:
 
 
 async def starts_with_tls(stream: trio.SocketStream) -> bool:
-    """Waits for the first byte of an accepted connection, and leaves it unread. Raises `ConnectionLost`."""
+    """Waits for the first byte of an accepted connection, and leaves it unread. Raises `LinkClosed`."""
     try:
         return await stream.socket.recv(1, socket.MSG_PEEK) == HANDSHAKE_RECORD
     except OSError as error:
@@ -122,7 +122,7 @@ async def starts_with_tls(stream: trio.SocketStream) -> bool:
 async def secure(
     stream: trio.SocketStream, context: ssl.SSLContext, server_side: bool
 ) -> trio.SSLStream[trio.SocketStream]:
-    """Starts TLS. Raises `ProtocolError` if the other side has no valid certificate or no TLS, or `ConnectionLost`."""
+    """Starts TLS. Raises `ProtocolError` if the other side has no valid certificate or no TLS, or `LinkClosed`."""
     secured = trio.SSLStream(stream, context, server_side=server_side, https_compatible=True)
     try:
         await secured.do_handshake()

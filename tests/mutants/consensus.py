@@ -102,8 +102,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "learner-counts-as-a-voter",
         "eventlog/raft/leader.py",
-        "for voter in state.membership.voters]\n    index",
-        "for voter in (*state.membership.voters, *state.membership.learners)]\n    index",
+        "for v in state.membership.voters]\n    index",
+        "for v in (*state.membership.voters, *state.membership.learners)]\n    index",
         ("eventlog/raft/test_membership.py::test_learner_replicates_without_counting",),
     ),
     Mutant(
@@ -116,8 +116,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "leader-counts-its-own-disk-before-it-has-written",
         "eventlog/raft/leader.py",
-        "return state.log.persisted if voter == state.id",
-        "return state.log.last_index if voter == state.id",
+        "[state.log.persisted if v == state.id",
+        "[state.log.last_index if v == state.id",
         ("eventlog/raft/test_durability.py::test_leader_counts_itself_after_sync",),
     ),
     Mutant(

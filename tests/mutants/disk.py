@@ -119,8 +119,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "snapshot-is-renamed-before-sync",
         "eventlog/storage/snapshots.py",
-        "        _sync(files, name)\n    except",
-        "        pass\n    except",
+        "            files.sync(file)\n    except",
+        "            pass\n    except",
         ("eventlog/storage/test_crashes.py::test_power_loss_keeps_durable_data[0]",),
     ),
     Mutant(
@@ -128,10 +128,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "eventlog/storage/worker.py",
         "            if now >= self._retry_at:",
         "            if True:",
-        (
-            "eventlog/storage/test_worker.py::"
-            "test_history_gives_way_to_what_found_no_room_though_something_else_is_asked_all_the_time",
-        ),
+        ("eventlog/storage/test_worker.py::test_requests_do_not_postpone_reclaim",),
     ),
     Mutant(
         "snapshot-without-the-chain",
@@ -161,7 +158,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "        if index < self._first:",
         "        if False:",
         (
-            f"{PAGES}::test_what_a_snapshot_stands_for_is_not_read_though_the_log_does_not_say_so_yet",
+            f"{PAGES}::test_superseded_entries_are_not_read",
             f"{DISKS}[1]",
         ),
     ),
@@ -170,6 +167,6 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "eventlog/storage/pages.py",
         "last = through if following is None else min(through, Index(following - 1))",
         "last = through",
-        (f"{PAGES}::test_what_is_not_settled_is_not_looked_at_and_what_took_its_place_is",),
+        (f"{PAGES}::test_uncommitted_entries_are_not_read",),
     ),
 )

@@ -292,7 +292,7 @@ class Raft(RaftState):
         )
 
     def _next_load(self) -> tuple[Index, Index] | None:
-        """The next range to read from the disk, one at a time: first what is to be applied, then the lowest requested."""
+        """The next range to read from the disk, one at a time: entries to apply first, then the lowest requested."""
         ranges, self.pending_loads = self.pending_loads, []
         if self.log.has_loaded:
             needed_from = min([Index(self.applied + 1), *(progress.next for progress in self.progress.values())])

@@ -111,5 +111,5 @@ class RaftState:
         self.disk.truncate(after)
 
     def commit_to(self, index: Index) -> None:
-        """Marks everything up to `index` as committed, at most up to the last entry. The commit index never decreases."""
+        """Raises the commit index to `index`, at most to the last entry. It never decreases."""
         self.log.commit = max(self.log.commit, min(index, self.log.last_index))

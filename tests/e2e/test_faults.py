@@ -110,7 +110,7 @@ def test_restart_creates_job_of_committed_run(one: World) -> None:
 
 
 def _kill_between_create_and_record(service: World) -> tuple[str, str]:
-    """Kill the leader when a Job exists, but neither the response nor a watch has reported it. Returns the run and uid."""
+    """Kill the leader when a Job exists, but no response or watch has reported it. Returns the run and uid."""
     service.until_status("Succeeded", service.trigger("quick"))  # so it watches
     leader = service.leader()
     service.proxy.silence_watches()

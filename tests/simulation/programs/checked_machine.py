@@ -21,11 +21,9 @@ from slimjobs.eventlog.storage.requests import Persist
 from slimjobs.eventlog.transport.hello import NO_BACKUP, BackupMark
 from slimjobs.projections.state import State
 from tests.core.machine.support.cluster_disk import ClusterDisk, Snapshot
+from tests.core.machine.support.cluster_world import ROUND_TRIP_NS
 from tests.core.machine.support.consistency_checker import raft_of
 from tests.simulation.programs.process import current_process
-
-ROUND_TRIP_NS = 5 * 10**9
-"""How much longer than its timeout a caller may wait: an election, and a slow round trip."""
 
 MAX_TURNS_PER_INSTANT = 20_000
 

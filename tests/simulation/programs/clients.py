@@ -11,17 +11,13 @@ from slimjobs.core.machine.requests.queries import ListRuns, Query, ShowCluster,
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId
+from tests.core.machine.support.chaos import run_of
 from tests.simulation.programs.cluster import CAPS, Cluster
 
 KEYS: Final = 8
 MAX_ARGUMENT_LENGTH: Final = 6_000
 TIMEOUT_SECONDS: Final = 60.0
 """Longer than any node lets a caller wait. A caller that waits this long was forgotten."""
-
-
-def run_of(number: int) -> RunId:
-    """The id of the run with this number."""
-    return RunId(number.to_bytes(10, "big"))
 
 
 class Clients:

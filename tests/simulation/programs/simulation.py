@@ -21,7 +21,8 @@ from slimjobs.core.event_feed.cursor import EventQuery
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.eventlog.raft import Index
 from slimjobs.eventlog.storage.store import Storage
-from slimjobs.projections.views import RunDetail, RunStatus
+from slimjobs.projections.views import RunDetail
+from tests.core.machine.support.chaos import EXPECTED_OUTCOMES
 from tests.core.machine.support.stored_disk import OPTIONS
 from tests.simulation.programs.clients import Clients
 from tests.simulation.programs.cluster import Cluster
@@ -34,7 +35,6 @@ from tests.simulation.scenario import Scenario, ScenarioResult
 FAULT_SECONDS = 10
 TIMEOUT_SECONDS = 120
 EVENT_QUERIES = (EventQuery(None, internal=True), EventQuery("web", internal=True))
-EXPECTED_OUTCOMES = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
 
 
 def play(scenario: Scenario) -> ScenarioResult:

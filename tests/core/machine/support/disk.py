@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections import deque
 
-import msgspec
-
 from slimjobs.core.machine.outputs import SaveSnapshot
 from slimjobs.eventlog.raft import (
     Entry,
@@ -29,21 +27,14 @@ from slimjobs.eventlog.storage.requests import (
     Persist,
     Persisted,
     PublishSnapshot,
-    SnapshotHeader,
     SnapshotPublished,
     SnapshotRefused,
 )
 from slimjobs.projections.snapshot import restore
 from slimjobs.projections.state import State
+from tests.core.machine.support.cluster_disk import Snapshot
 
 NODE = NodeId(1)
-
-
-class Snapshot(msgspec.Struct, frozen=True):
-    """A snapshot file."""
-
-    header: SnapshotHeader
-    frames: tuple[bytes, ...]
 
 
 class SimulatedDisk:

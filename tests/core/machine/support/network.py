@@ -39,7 +39,7 @@ HEALTHY = NetworkConditions()
 
 
 class Endpoint(msgspec.Struct, frozen=True):
-    """How to reach a process: its hello, its inbox, and its check of a peer's hello, which returns a rejection or ""."""
+    """How to reach a process: its hello, its inbox, and its check of a peer, which returns the rejection, if any."""
 
     hello: Callable[[], Hello]
     deliver: Callable[[Input], None]

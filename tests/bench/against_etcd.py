@@ -27,7 +27,7 @@ GOAL_RATIO: Final = 0.25
 """The goal for the rate with `GOAL_CALLERS`, as a multiple of etcd's."""
 
 
-class Disk:
+class BareDisk:
     """The disk that all contenders write to, as a contender for a single caller."""
 
     name = "fdatasync"
@@ -62,7 +62,7 @@ def alone() -> list[Row]:
 
 def beside_the_disk(ours: Slimjobs, directory: Path) -> list[Row]:
     """A trigger on three nodes, as a multiple of a synced write at the same moment."""
-    writers: list[Writer] = [ours, Baseline(directory), Disk(directory)]
+    writers: list[Writer] = [ours, Baseline(directory), BareDisk(directory)]
     measured = in_rounds(writers, partial(_puts, 1), ROUNDS, "beside the disk")
     commits, baselines, writes = ([each.p50_us for each in slices] for slices in measured.values())
 

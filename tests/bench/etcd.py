@@ -21,7 +21,7 @@ from tests.bench.contenders import (
 )
 from tests.bench.outages import MAX_OUTAGE_SECONDS, outage_seconds
 from tests.cluster.binary import built
-from tests.cluster.etcd import Members, three_members
+from tests.cluster.etcd import EtcdCluster, three_members
 
 
 class Etcd:
@@ -47,7 +47,7 @@ class Etcd:
             return outage_seconds(command, members.leader.component.pid, how)
 
     @contextmanager
-    def _members(self) -> Iterator[Members]:
+    def _members(self) -> Iterator[EtcdCluster]:
         with tempfile.TemporaryDirectory(dir=self._directory) as directory, three_members(Path(directory)) as members:
             yield members
 

@@ -61,8 +61,8 @@ def measure_size(runs):
         "one caller": RunFilter(caller="api-7"),
         "a text in the oldest run only": RunFilter(text="--customer=0"),
     }
-    with tempfile.TemporaryDirectory(dir=".") as place:
-        directory = Path(place)
+    with tempfile.TemporaryDirectory(dir=".") as folder:
+        directory = Path(folder)
         sample = write_month(directory, runs)
         rows = [
             Row("rebuild", f"{runs / rebuild(directory):,.0f} runs/s", "at least 20,000"),

@@ -55,7 +55,7 @@ REQUEST: Final = post_request(f"/job/{JOB}", msgspec.json.encode({"Args": [PADDI
 
 
 @dataclass
-class Caller:
+class HttpCaller:
     """`node` selects its port. It has no connection after a failure."""
 
     node: int
@@ -70,7 +70,7 @@ class Callers:
     def __init__(self, ports: Sequence[int], count: int, timeout_seconds: float, marks: bool) -> None:
         self._ports = ports
         self._timeout_ns = int(timeout_seconds * 1e9)
-        self._callers = [Caller(number) for number in range(count)]
+        self._callers = [HttpCaller(number) for number in range(count)]
         self._selector = selectors.DefaultSelector()
         if marks:
             self._selector.register(sys.stdin, selectors.EVENT_READ)
@@ -108,7 +108,7 @@ class Callers:
                 self._connect(caller, wait=False)
                 self._send(caller)
 
-    def _connect(self, caller: Caller, wait: bool) -> None:
+    def _connect(self, caller: HttpCaller, wait: bool) -> None:
         """On loopback a connection is usually made at once. If it is not, the next send fails."""
         caller.connection = socket.socket()
         caller.connection.setblocking(wait)
@@ -116,14 +116,14 @@ class Callers:
         caller.connection.setblocking(False)
         self._selector.register(caller.connection, selectors.EVENT_READ, caller)
 
-    def _send(self, caller: Caller) -> None:
+    def _send(self, caller: HttpCaller) -> None:
         caller.begun_ns, caller.received = time.time_ns(), b""
         try:
             caller.connection.sendall(REQUEST)
         except OSError:
             self._fail(caller)
 
-    def _receive(self, caller: Caller) -> None:
+    def _receive(self, caller: HttpCaller) -> None:
         try:
             chunk = caller.connection.recv(65536)
         except OSError:
@@ -141,7 +141,7 @@ class Callers:
             print(now_ns, flush=True)
         self._send(caller)
 
-    def _fail(self, caller: Caller) -> None:
+    def _fail(self, caller: HttpCaller) -> None:
         self._failed += 1
         self._selector.unregister(caller.connection)
         caller.connection.close()

@@ -17,8 +17,8 @@ BATCH = 100
 
 def main() -> list[Row]:
     """Measure with default settings and limits, except for more frequent snapshots."""
-    with tempfile.TemporaryDirectory(dir=".") as place:
-        directory = Path(place) / "data"
+    with tempfile.TemporaryDirectory(dir=".") as folder:
+        directory = Path(folder) / "data"
         # A snapshot every 25 batches: several are written while the queue fills, the last with nearly all of it.
         frequent = {"SlimData__SnapshotIntervalEntries": "25"}
         with served_node(directory, **frequent) as node:

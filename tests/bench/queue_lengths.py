@@ -24,7 +24,7 @@ SHORT, LONG, TURN = 1_000, 1_000_000, 64
 FREE_BYTES = 1 << 50
 
 
-class Queue:
+class QueueMachine:
     """A machine whose disk is ready at once, and the ids of its queued runs."""
 
     def __init__(self) -> None:
@@ -71,7 +71,7 @@ class Queue:
 
 
 def main() -> list[Row]:
-    queue = Queue()
+    queue = QueueMachine()
     queue.trigger(SHORT)
     short_trigger, short_look_up = queue.trigger(TURN * 20), queue.look_up()
     queue.trigger(LONG)

@@ -30,8 +30,8 @@ BATCH = 64
 
 def main() -> list[Row]:
     """Measure with a log of single triggers that were written 64 at a time."""
-    with tempfile.TemporaryDirectory(dir=".") as place:
-        directory = Path(place) / "data"
+    with tempfile.TemporaryDirectory(dir=".") as folder:
+        directory = Path(folder) / "data"
         _write(directory)
         scan_seconds = _scan(directory)
         start_seconds = trio.run(_start, directory)

@@ -71,7 +71,7 @@ DEFINITIONS: Mapping[str, Any] = {
 @contextmanager
 def served_node(directory: Path | None = None, **settings: str) -> Iterator[Served]:
     """A node in this directory, or in a temporary one. The settings are environment variables."""
-    with tempfile.TemporaryDirectory(dir=".") as place:
+    with tempfile.TemporaryDirectory(dir=".") as folder:
         given = {
             "SlimFaas__Orchestrator": "Process",
             "SlimFaas__HttpPort": "0",
@@ -80,7 +80,7 @@ def served_node(directory: Path | None = None, **settings: str) -> Iterator[Serv
             "SlimFaas__MaxQueuedJobs": "10000000",
             "SlimFaas__MaxQueuedBytes": "1Gi",
             "SlimFaas__JobsConfiguration": json.dumps({"Configurations": DEFINITIONS}),
-            "SlimData__Directory": str(directory or place),
+            "SlimData__Directory": str(directory or folder),
         }
         process = subprocess.Popen(
             [sys.executable, "-c", "from slimjobs.deploy.entry import main; main()", "serve"],

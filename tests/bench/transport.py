@@ -62,7 +62,7 @@ class PacketCodec:
 Delivery = Sequence[Packet | PeerConnected | PeerDisconnected]
 
 
-class Endpoint:
+class EchoPeer:
     """One of the two processes. It replies where needed, and counts the replies that it gets."""
 
     def __init__(self, name: str, node: NodeId, other: NodeId, peer: PeerAddress, tls: TlsFiles | None) -> None:
@@ -110,7 +110,7 @@ class Endpoint:
 
 
 @asynccontextmanager
-async def two_ends(tls: TlsFiles | None) -> AsyncIterator[Endpoint]:
+async def two_ends(tls: TlsFiles | None) -> AsyncIterator[EchoPeer]:
     """This process, connected to the other one."""
     listeners = await listen("127.0.0.1", 0)
     own_port = listeners[0].socket.getsockname()[1]
@@ -121,7 +121,7 @@ async def two_ends(tls: TlsFiles | None) -> AsyncIterator[Endpoint]:
         there: trio.Process = await nursery.start(start)
         assert there.stdout is not None
         port = int(await there.stdout.receive_some())
-        end = Endpoint("here", HERE, THERE, PeerAddress("there", "127.0.0.1", port), tls)
+        end = EchoPeer("here", HERE, THERE, PeerAddress("there", "127.0.0.1", port), tls)
         await nursery.start(end.transport.run, listeners)
         await end.connected.wait()
         await trio.sleep(0.3)  # until the other direction is connected too
@@ -133,7 +133,7 @@ async def two_ends(tls: TlsFiles | None) -> AsyncIterator[Endpoint]:
 async def _there(port: int, tls: TlsFiles | None) -> None:
     listeners = await listen("127.0.0.1", 0)
     print(listeners[0].socket.getsockname()[1], flush=True)
-    await Endpoint("there", THERE, HERE, PeerAddress("here", "127.0.0.1", port), tls).transport.run(listeners)
+    await EchoPeer("there", THERE, HERE, PeerAddress("here", "127.0.0.1", port), tls).transport.run(listeners)
 
 
 async def measure(tls: TlsFiles | None) -> list[Row]:

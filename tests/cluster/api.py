@@ -20,33 +20,33 @@ Exchange = Callable[[str, str, str | None, dict[str, str]], tuple[int, str, byte
 """Sends method, path, body and headers. Returns status, content type and body."""
 
 
-class ApiResponse(NamedTuple):
+class AdminResponse(NamedTuple):
     """A status and a body: an object, or text if the API responds with text."""
 
     status: int
     body: Any
 
 
-class Api:
+class AdminApi:
     """Calls an API server."""
 
     def __init__(self, exchange: Exchange) -> None:
         self._exchange = exchange
 
-    def get(self, path: str) -> ApiResponse:
+    def get(self, path: str) -> AdminResponse:
         return self.request("GET", path)
 
-    def post(self, path: str, given: Mapping[str, object]) -> ApiResponse:
+    def post(self, path: str, given: Mapping[str, object]) -> AdminResponse:
         return self.request("POST", path, given)
 
-    def request(self, method: str, path: str, given: Mapping[str, object] | None = None) -> ApiResponse:
+    def request(self, method: str, path: str, given: Mapping[str, object] | None = None) -> AdminResponse:
         """Send a request. A PATCH is a merge patch (RFC 7386)."""
         headers = {"Content-Type": MERGE_PATCH if method == "PATCH" else JSON}
         status, kind, body = self._exchange(method, path, None if given is None else json.dumps(given), headers)
-        return ApiResponse(status, json.loads(body) if kind.startswith(JSON) else body.decode())
+        return AdminResponse(status, json.loads(body) if kind.startswith(JSON) else body.decode())
 
 
-def on_loopback(port: int, certificate: Path, user: str) -> Api:
+def on_loopback(port: int, certificate: Path, user: str) -> AdminApi:
     """The server with this certificate, as this user. Calls raise OSError or HTTPException if there is no response."""
 
     def exchange(method: str, path: str, body: str | None, headers: dict[str, str]) -> tuple[int, str, bytes]:
@@ -56,11 +56,11 @@ def on_loopback(port: int, certificate: Path, user: str) -> Api:
             response = connection.getresponse()
             return response.status, response.headers.get_content_type(), response.read()
 
-    return Api(exchange)
+    return AdminApi(exchange)
 
 
 @contextmanager
-def by_kubeconfig(kubeconfig: Path) -> Iterator[Api]:
+def by_kubeconfig(kubeconfig: Path) -> Iterator[AdminApi]:
     """The server and the user of its current context, through the connections of the official client."""
     configuration = KubeconfigAccess(str(kubeconfig)).load()
     from kubernetes.client.rest import RESTClientObject
@@ -73,4 +73,4 @@ def by_kubeconfig(kubeconfig: Path) -> Iterator[Api]:
             response = pool.request(method, configuration.host + path, body=body, headers=headers, timeout=SECONDS)
             return response.status, response.headers.get("Content-Type", ""), response.data
 
-        yield Api(exchange)
+        yield AdminApi(exchange)

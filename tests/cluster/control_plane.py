@@ -22,7 +22,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from tests.cluster.api import Api, on_loopback
+from tests.cluster.api import AdminApi, on_loopback
 from tests.cluster.binary import built
 from tests.cluster.components import Component, free_ports
 
@@ -75,7 +75,7 @@ class ControlPlane:
         """The file with which this user reaches the API server."""
         return self.layout.kubeconfig(user)
 
-    def api(self, user: str) -> Api:
+    def api(self, user: str) -> AdminApi:
         return on_loopback(self.layout.api_port, self.layout.certificate, user)
 
     def audit(self) -> list[Mapping[str, Any]]:

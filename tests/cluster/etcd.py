@@ -16,7 +16,7 @@ HEARTBEAT_MS: Final = 100
 ELECTION_MS: Final = 1000
 
 
-class Member(NamedTuple):
+class EtcdMember(NamedTuple):
     """One of the members: its process, and its address."""
 
     component: Component
@@ -33,10 +33,10 @@ class Member(NamedTuple):
             return None
 
 
-class Members:
+class EtcdCluster:
     """The three members. All run, unless one was killed."""
 
-    def __init__(self, members: tuple[Member, ...]) -> None:
+    def __init__(self, members: tuple[EtcdMember, ...]) -> None:
         self.all = members
 
     @property
@@ -44,7 +44,7 @@ class Members:
         return tuple(member.endpoint for member in self.all)
 
     @property
-    def leader(self) -> Member:
+    def leader(self) -> EtcdMember:
         """The leader, once all three follow it and have caught up. Raises RuntimeError if that takes too long."""
         deadline = time.monotonic() + START_SECONDS
         while (found := self._agreed_leader()) is None:
@@ -53,7 +53,7 @@ class Members:
             time.sleep(0.05)
         return found
 
-    def _agreed_leader(self) -> Member | None:
+    def _agreed_leader(self) -> EtcdMember | None:
         statuses = [status for member in self.all if (status := member.status())]
         leaders = {status.get("leader", "0") for status in statuses}
         applied = [int(status.get("raftAppliedIndex", 0)) for status in statuses]
@@ -64,7 +64,7 @@ class Members:
 
 
 @contextmanager
-def three_members(directory: Path) -> Iterator[Members]:
+def three_members(directory: Path) -> Iterator[EtcdCluster]:
     """Three members with a leader, and with their files in this directory. They end with the block."""
     directory.mkdir(parents=True, exist_ok=True)
     urls = [f"http://127.0.0.1:{port}" for port in free_ports(6)]
@@ -73,7 +73,7 @@ def three_members(directory: Path) -> Iterator[Members]:
     try:
         for member in members:
             member.component.start()
-        three = Members(members)
+        three = EtcdCluster(members)
         assert three.leader.component.is_running
         yield three
     finally:
@@ -81,11 +81,11 @@ def three_members(directory: Path) -> Iterator[Members]:
             member.component.kill()
 
 
-def _member(directory: Path, name: str, endpoint: str, peers: Mapping[str, str]) -> Member:
+def _member(directory: Path, name: str, endpoint: str, peers: Mapping[str, str]) -> EtcdMember:
     peer = peers[name]
     everyone = ",".join(f"{each}={url}" for each, url in peers.items())
     urls = ["--listen-client-urls", endpoint, "--advertise-client-urls", endpoint]
     peer_urls = ["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", everyone]
     pace = [f"--heartbeat-interval={HEARTBEAT_MS}", f"--election-timeout={ELECTION_MS}", "--log-level=error"]
     files = ["--name", name, "--data-dir", str(directory / name)]
-    return Member(Component(["etcd", *files, *urls, *peer_urls, *pace], directory / f"{name}.log"), endpoint)
+    return EtcdMember(Component(["etcd", *files, *urls, *peer_urls, *pace], directory / f"{name}.log"), endpoint)

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane, control_plane
 from tests.cluster.tls_sockets import ClosedOnReset
 from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, apply, built, one
@@ -34,13 +34,13 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
 
 
 @pytest.fixture
-def admin(plane: ControlPlane) -> Api:
+def admin(plane: ControlPlane) -> AdminApi:
     """Its API server, as a user that may do everything."""
     return plane.api("admin")
 
 
 @pytest.fixture
-def demo(admin: Api) -> Iterator[list[Manifest]]:
+def demo(admin: AdminApi) -> Iterator[list[Manifest]]:
     """The objects of the demonstration, applied, with one pod in the StatefulSet."""
     objects = built(DEMO)
     one(objects, "StatefulSet", "slimfaas")["spec"]["replicas"] = 1

@@ -18,7 +18,7 @@ from typing import Any, Final
 import pytest
 
 from slimjobs.projections.runs.tables import MIN_LISTED_SECONDS
-from tests.cluster.api import Api, by_kubeconfig
+from tests.cluster.api import AdminApi, by_kubeconfig
 from tests.core.orchestrators.kubernetes.test_cron_jobs import FIBONACCI
 from tests.deploy.support.nodes import Node, node, slimjobs, until
 from tests.e2e.support.namespaces import temporary_namespace
@@ -42,7 +42,7 @@ ABSENT: Final = {**BATCH, "Image": "localhost:1/nobody/has:this", "Command": []}
 class Namespace:
     """A namespace, as an administrator sees it."""
 
-    def __init__(self, kubeconfig: Path, api: Api, name: str) -> None:
+    def __init__(self, kubeconfig: Path, api: AdminApi, name: str) -> None:
         self.kubeconfig = kubeconfig
         self.api = api
         self.name = name

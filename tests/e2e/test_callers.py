@@ -14,7 +14,7 @@ import pytest
 
 from slimjobs.core.orchestrators.kubernetes.tokens import AUDIENCE, REVIEWS_PATH, TokenReview, is_accepted
 from slimjobs.deploy.cli.client import RequestRefused
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.support.nodes import Node, configuration, until
 from tests.e2e.support.manifests import KUSTOMIZATIONS, Manifest, apply, built, one, path_of
@@ -49,10 +49,10 @@ print(status)
 """A pod that calls as soon as it starts may not be known yet, so it retries."""
 
 
-class Cluster:
+class CallersNamespace:
     """A namespace with our Role, an administrator, and a node whose only job is private."""
 
-    def __init__(self, admin: Api, name: str, rights: list[Manifest], node: Node) -> None:
+    def __init__(self, admin: AdminApi, name: str, rights: list[Manifest], node: Node) -> None:
         self.admin = admin
         self.name = name
         self.rights = rights
@@ -105,7 +105,7 @@ class Cluster:
 
 
 @pytest.fixture
-def cluster(plane: ControlPlane, tmp_path: Path) -> Iterator[Cluster]:
+def cluster(plane: ControlPlane, tmp_path: Path) -> Iterator[CallersNamespace]:
     admin, name = plane.api("admin"), next(NAMES)
     overlay = {
         "namespace": name,
@@ -125,13 +125,13 @@ def cluster(plane: ControlPlane, tmp_path: Path) -> Iterator[Cluster]:
         "SlimData__Peers": "slimfaas-0=127.0.0.1:3262",
     }
     with only_pod(plane, name, settings, tmp_path / "pod") as node:
-        yield Cluster(admin, name, rights, node)
+        yield CallersNamespace(admin, name, rights, node)
     for each in rights[-2:]:
         admin.request("DELETE", f"{path_of(each)}/{TOKENS}")
     admin.request("DELETE", f"/api/v1/namespaces/{name}")
 
 
-def test_running_pod_is_internal(plane: ControlPlane, cluster: Cluster) -> None:
+def test_running_pod_is_internal(plane: ControlPlane, cluster: CallersNamespace) -> None:
     address = cluster.start("caller", "python3", "-c", CALL)
     until(lambda: cluster.status("caller")["phase"] == "Succeeded", "it has called")
     output = plane.layout.directory / "pods-0" / cluster.name / "caller" / "main.log"
@@ -140,7 +140,7 @@ def test_running_pod_is_internal(plane: ControlPlane, cluster: Cluster) -> None:
     assert cluster.status("caller")["podIP"] == address, "its address stays written down"
 
 
-def test_deleted_or_untrusted_pod_is_external(cluster: Cluster) -> None:
+def test_deleted_or_untrusted_pod_is_external(cluster: CallersNamespace) -> None:
     ending, suspect = cluster.start("ending"), cluster.start("suspect")
     for address in (ending, suspect):
         cluster.until_status_from(address, ALLOWED)
@@ -151,14 +151,14 @@ def test_deleted_or_untrusted_pod_is_external(cluster: Cluster) -> None:
         cluster.until_status_from(address, FORBIDDEN)
 
 
-def test_untrusted_and_host_network_pods_are_external(cluster: Cluster) -> None:
+def test_untrusted_and_host_network_pods_are_external(cluster: CallersNamespace) -> None:
     untrusted = {"annotations": {"SlimFaas/DefaultTrust": "Untrusted"}}
     foreign = [cluster.start("untrusted", metadata=untrusted), cluster.start("of-the-host", hostNetwork=True)]
     cluster.until_status_from(cluster.start("known"), ALLOWED)  # so the pods that were started before are known too
     assert [cluster.status_from(address) for address in foreign] == [FORBIDDEN] * 2
 
 
-def test_token_needs_our_namespace_and_audience(cluster: Cluster) -> None:
+def test_token_needs_our_namespace_and_audience(cluster: CallersNamespace) -> None:
     shown = {
         cluster.token(): ALLOWED,
         cluster.token("https://kubernetes.default.svc"): FORBIDDEN,
@@ -175,7 +175,7 @@ def test_token_needs_our_namespace_and_audience(cluster: Cluster) -> None:
         assert is_accepted(review.status, cluster.name) is (status == ALLOWED)
 
 
-def test_missing_review_permission_affects_only_tokens(cluster: Cluster) -> None:
+def test_missing_review_permission_affects_only_tokens(cluster: CallersNamespace) -> None:
     binding = cluster.rights[-1]
     first = cluster.token()
     assert cluster.status_with_token(first) == ALLOWED
@@ -190,7 +190,7 @@ def test_missing_review_permission_affects_only_tokens(cluster: Cluster) -> None
     until(lambda: cluster.status_with_token(cluster.token()) == ALLOWED, "the right is back")
 
 
-def test_logs_contain_no_tokens_or_variable_values(cluster: Cluster) -> None:
+def test_logs_contain_no_tokens_or_variable_values(cluster: CallersNamespace) -> None:
     token = cluster.token()
     assert cluster.status_with_token(token) == ALLOWED
     variables = [{"name": "SECRET", "value": VALUE}]
@@ -205,7 +205,7 @@ def test_logs_contain_no_tokens_or_variable_values(cluster: Cluster) -> None:
     assert VALUE not in logged
 
 
-def test_actor_names_pod_and_service_account(cluster: Cluster) -> None:
+def test_actor_names_pod_and_service_account(cluster: CallersNamespace) -> None:
     address = cluster.start("caller")
     cluster.until_status_from(address, ALLOWED)
     bound = {"apiVersion": "v1", "kind": "Pod", "name": "caller"}

@@ -19,7 +19,7 @@ from typing import Any, Final
 import pytest
 import yaml
 
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.cluster.binary import HELM, built
 from tests.cluster.control_plane import ControlPlane
 from tests.e2e.support.manifests import KINDS, KUSTOMIZATIONS, Manifest, apply, identity, one, path_of, post
@@ -80,7 +80,7 @@ def test_other_release_differs_only_in_names() -> None:
     assert [now for _, _, now in changes] == [was.replace("slimfaas", "reports-slimfaas", 1) for _, was, _ in changes]
 
 
-def test_releases_coexist(admin: Api) -> None:
+def test_releases_coexist(admin: AdminApi) -> None:
     releases = [("jobs", "first"), ("reports", "first"), ("jobs", "second")]
     for namespace in ("first", "second"):
         new_namespace(admin, namespace)
@@ -99,7 +99,7 @@ def test_every_value_changes_something(value: str) -> None:
     assert release("jobs", "jobs", **others, **{value: CHOSEN[value]}) != release("jobs", "jobs", **others)
 
 
-def test_api_server_accepts_all_values(admin: Api) -> None:
+def test_api_server_accepts_all_values(admin: AdminApi) -> None:
     assert set(CHOSEN) == set(yaml.safe_load((CHART / "values.yaml").read_text()))
     objects = release("jobs", "default", **{**CHOSEN, "peersTls": "enabled"})
     for each in objects:
@@ -142,7 +142,7 @@ def test_notes_name_existing_objects() -> None:
     assert named <= there
 
 
-def test_release_forms_tls_cluster_and_runs_job(plane: ControlPlane, admin: Api, tmp_path: Path) -> None:
+def test_release_forms_tls_cluster_and_runs_job(plane: ControlPlane, admin: AdminApi, tmp_path: Path) -> None:
     definition = {"Image": "axaguildev/fibonacci-batch:latest", "Args": ["10"], "Visibility": "Public"}
     configuration = {"Configurations": {"fibonacci": definition}}
     objects = release("reports", "jobs", connected(plane, "install"), configuration=configuration)

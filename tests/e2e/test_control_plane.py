@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane, control_plane
 from tests.deploy.support.nodes import until
 
@@ -18,7 +18,7 @@ PODS: Final = "/api/v1/namespaces/default/pods"
 NAMES: Final = (f"job-{number}" for number in itertools.count())
 
 
-def create(api: Api, **container: object) -> str:
+def create(api: AdminApi, **container: object) -> str:
     """Create a Job with one pod, which is never retried. Returns its name."""
     name = next(NAMES)
     pod = {"restartPolicy": "Never", "containers": [{"name": "main", "image": "none", **container}]}
@@ -28,12 +28,12 @@ def create(api: Api, **container: object) -> str:
     return name
 
 
-def conditions(api: Api, name: str) -> set[str]:
+def conditions(api: AdminApi, name: str) -> set[str]:
     job = api.get(f"{JOBS}/{name}").body
     return {each["type"] for each in job["status"].get("conditions", ())}
 
 
-def pod_of(api: Api, name: str) -> Mapping[str, Any]:
+def pod_of(api: AdminApi, name: str) -> Mapping[str, Any]:
     """The pod of a Job, as soon as its containers have a status."""
     found: list[Mapping[str, Any]] = []
 
@@ -46,11 +46,11 @@ def pod_of(api: Api, name: str) -> Mapping[str, Any]:
     return found[0]
 
 
-def is_running(api: Api, name: str) -> bool:
+def is_running(api: AdminApi, name: str) -> bool:
     return bool(pod_of(api, name)["status"]["phase"] == "Running")
 
 
-def output(api: Api, name: str, query: str = "") -> str:
+def output(api: AdminApi, name: str, query: str = "") -> str:
     pod = pod_of(api, name)["metadata"]["name"]
     return str(api.get(f"{PODS}/{pod}/log?container=main{query}").body)
 
@@ -69,30 +69,30 @@ def _commands() -> Iterator[tuple[int, str]]:
                 continue
 
 
-def test_job_completes_with_output(admin: Api) -> None:
+def test_job_completes_with_output(admin: AdminApi) -> None:
     name = create(admin, image="axaguildev/fibonacci-batch:1.0.1", args=["30"])
     until(lambda: "Complete" in conditions(admin, name), "the job is complete")
     assert output(admin, name) == "832040\n"
 
 
-def test_failing_container_fails_job(admin: Api) -> None:
+def test_failing_container_fails_job(admin: AdminApi) -> None:
     name = create(admin, command=["sh", "-c", "exit 3"])
     until(lambda: "Failed" in conditions(admin, name), "the job has failed")
     (container,) = pod_of(admin, name)["status"]["containerStatuses"]
     assert container["state"]["terminated"]["exitCode"] == 3
 
 
-def test_output_is_followed_until_exit(admin: Api) -> None:
+def test_output_is_followed_until_exit(admin: AdminApi) -> None:
     name = create(admin, command=["sh", "-c", "echo begun; sleep 1; echo ended"])
     assert output(admin, name, "&follow=true") == "begun\nended\n"
 
 
-def test_unknown_image_is_not_pulled(admin: Api) -> None:
+def test_unknown_image_is_not_pulled(admin: AdminApi) -> None:
     (container,) = pod_of(admin, create(admin, image="nobody/has:this"))["status"]["containerStatuses"]
     assert container["state"]["waiting"]["reason"] == "ImagePullBackOff"
 
 
-def test_container_ends_with_job(admin: Api) -> None:
+def test_container_ends_with_job(admin: AdminApi) -> None:
     mark = "3600.25"
     name = create(admin, command=["sleep", mark])
     until(lambda: is_running(admin, name) and processes(mark) != [], "the container runs")
@@ -107,7 +107,7 @@ def test_unauthorized_user_is_rejected(plane: ControlPlane) -> None:
     assert plane.api("nobody").get(PODS).status == 401
 
 
-def test_jobs_survive_api_server_restart(plane: ControlPlane, admin: Api) -> None:
+def test_jobs_survive_api_server_restart(plane: ControlPlane, admin: AdminApi) -> None:
     name = create(admin, command=["sh", "-c", "sleep 1; echo done"])
     until(lambda: is_running(admin, name), "the container runs")
     plane.components["kube-apiserver"].kill()
@@ -119,7 +119,7 @@ def test_jobs_survive_api_server_restart(plane: ControlPlane, admin: Api) -> Non
     until(lambda: "Complete" in conditions(admin, second), "a job created afterwards is complete")
 
 
-def test_dead_node_kills_containers(plane: ControlPlane, admin: Api) -> None:
+def test_dead_node_kills_containers(plane: ControlPlane, admin: AdminApi) -> None:
     mark = "3600.5"
     name = create(admin, command=["sleep", mark])
     until(lambda: is_running(admin, name) and processes(mark) != [], "the container runs")

@@ -16,7 +16,7 @@ import pytest
 
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.support.nodes import until
-from tests.e2e.support.fault_world import SECONDS, TEMPLATE, World, after, world
+from tests.e2e.support.fault_world import SECONDS, TEMPLATE, FaultWorld, after, world
 from tests.e2e.support.namespaces import await_account
 from tests.e2e.support.proxy import RETRY_AFTER_SECONDS, DropResponse, Hold, HoldResponse, Refuse, Rule
 from tests.e2e.support.recorder import RUN
@@ -28,18 +28,18 @@ RELEASE: Final = '"suspend":false'
 
 
 @pytest.fixture
-def one(plane: ControlPlane, tmp_path: Path) -> Iterator[World]:
+def one(plane: ControlPlane, tmp_path: Path) -> Iterator[FaultWorld]:
     with world(plane, tmp_path, ALONE) as made:
         yield made
 
 
 @pytest.fixture
-def three(plane: ControlPlane, tmp_path: Path) -> Iterator[World]:
+def three(plane: ControlPlane, tmp_path: Path) -> Iterator[FaultWorld]:
     with world(plane, tmp_path, THREE) as made:
         yield made
 
 
-def _trigger_and_hold(service: World, job: str, method: str, body: str = "") -> tuple[str, Hold]:
+def _trigger_and_hold(service: FaultWorld, job: str, method: str, body: str = "") -> tuple[str, Hold]:
     """Trigger a run, and hold back its first such request."""
     held = service.proxy.rule(Hold(), method, "/jobs", body)
     run = service.trigger(job)
@@ -50,7 +50,7 @@ def _trigger_and_hold(service: World, job: str, method: str, body: str = "") -> 
 # The connection to the API server -------------------------------------------------------------------------------------
 
 
-def test_runs_survive_api_server_restart(plane: ControlPlane, one: World) -> None:
+def test_runs_survive_api_server_restart(plane: ControlPlane, one: FaultWorld) -> None:
     runs = [one.trigger("brief") for _ in range(5)]
     one.until_status("Running", *runs[:2])
     plane.components["kube-apiserver"].kill()
@@ -60,7 +60,7 @@ def test_runs_survive_api_server_restart(plane: ControlPlane, one: World) -> Non
     one.until_status("Succeeded", *runs)
 
 
-def test_node_accepts_runs_without_api_server(plane: ControlPlane, one: World) -> None:
+def test_node_accepts_runs_without_api_server(plane: ControlPlane, one: FaultWorld) -> None:
     plane.components["kube-apiserver"].kill()
     one.kill("node-0")
     one.start("node-0")
@@ -70,7 +70,7 @@ def test_node_accepts_runs_without_api_server(plane: ControlPlane, one: World) -
     one.until_status("Succeeded", run)
 
 
-def test_silent_watch_is_replaced(one: World) -> None:
+def test_silent_watch_is_replaced(one: FaultWorld) -> None:
     silence = one.proxy.silence_watches()
     run = one.trigger("quick")
     assert silence.matched.wait(SECONDS)
@@ -80,7 +80,7 @@ def test_silent_watch_is_replaced(one: World) -> None:
 
 
 @pytest.mark.parametrize(("status", "pause_seconds"), [(429, RETRY_AFTER_SECONDS), (500, 1)])
-def test_transient_error_is_retried_after_pause(one: World, status: int, pause_seconds: int) -> None:
+def test_transient_error_is_retried_after_pause(one: FaultWorld, status: int, pause_seconds: int) -> None:
     refusals = [one.proxy.rule(Refuse(status, 2), method, "/jobs") for method in ("POST", "PATCH")]
     one.until_status("Succeeded", one.trigger("quick"))
     for refusal in refusals:
@@ -89,7 +89,7 @@ def test_transient_error_is_retried_after_pause(one: World, status: int, pause_s
 
 
 @pytest.mark.parametrize("method", ["POST", "PATCH"])
-def test_lost_response_has_one_effect(one: World, method: str) -> None:
+def test_lost_response_has_one_effect(one: FaultWorld, method: str) -> None:
     lost = one.proxy.rule(DropResponse(), method, "/jobs")
     run = one.trigger("brief")
     one.until_status("Succeeded", run)
@@ -99,7 +99,7 @@ def test_lost_response_has_one_effect(one: World, method: str) -> None:
 # A node dies ----------------------------------------------------------------------------------------------------------
 
 
-def test_restart_creates_job_of_committed_run(one: World) -> None:
+def test_restart_creates_job_of_committed_run(one: FaultWorld) -> None:
     run, held = _trigger_and_hold(one, "brief", "POST")
     one.kill("node-0")
     one.start("node-0")
@@ -109,7 +109,7 @@ def test_restart_creates_job_of_committed_run(one: World) -> None:
     assert held.status == 409, "its name is taken"
 
 
-def _kill_between_create_and_record(service: World) -> tuple[str, str]:
+def _kill_between_create_and_record(service: FaultWorld) -> tuple[str, str]:
     """Kill the leader when a Job exists, but no response or watch has reported it. Returns the run and uid."""
     service.until_status("Succeeded", service.trigger("quick"))  # so it watches
     leader = service.leader()
@@ -124,13 +124,13 @@ def _kill_between_create_and_record(service: World) -> tuple[str, str]:
     return run, uid
 
 
-def _uid(service: World, run: str) -> str:
+def _uid(service: FaultWorld, run: str) -> str:
     job = service.job(run)
     assert job is not None
     return str(job["metadata"]["uid"])
 
 
-def test_restart_adopts_created_job(one: World) -> None:
+def test_restart_adopts_created_job(one: FaultWorld) -> None:
     run, uid = _kill_between_create_and_record(one)
     one.start("node-0")
     one.until_status("Succeeded", run)
@@ -138,7 +138,7 @@ def test_restart_adopts_created_job(one: World) -> None:
 
 
 @contextmanager
-def _policy(one: World, field: str, value: object, condition: str = "true") -> Iterator[None]:
+def _policy(one: FaultWorld, field: str, value: object, condition: str = "true") -> Iterator[None]:
     """Let the API server write this into the `spec` of all Jobs for which the condition holds."""
     path, metadata = "/apis/admissionregistration.k8s.io/v1/mutatingadmissionpol", {"metadata": {"name": "own-ideas"}}
     rule = {"apiGroups": ["batch"], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "resources": ["jobs"]}
@@ -163,14 +163,14 @@ def _policy(one: World, field: str, value: object, condition: str = "true") -> I
 
 
 @pytest.fixture
-def _jobs_without_time_to_live_get_one(one: World) -> Iterator[None]:
+def _jobs_without_time_to_live_get_one(one: FaultWorld) -> Iterator[None]:
     """Many clusters have such a policy."""
     with _policy(one, "ttlSecondsAfterFinished", 0, "!has(object.spec.ttlSecondsAfterFinished)"):
         yield
 
 
 @pytest.mark.usefixtures("_jobs_without_time_to_live_get_one")
-def test_short_ttl_loses_no_outcome_in_outage(one: World) -> None:
+def test_short_ttl_loses_no_outcome_in_outage(one: FaultWorld) -> None:
     run = one.trigger("fleeting")
     one.until_status("Running", run)
     one.kill("node-0")
@@ -189,7 +189,7 @@ def test_short_ttl_loses_no_outcome_in_outage(one: World) -> None:
 # Another leader -------------------------------------------------------------------------------------------------------
 
 
-def test_next_leader_creates_missing_job(three: World) -> None:
+def test_next_leader_creates_missing_job(three: FaultWorld) -> None:
     run, held = _trigger_and_hold(three, "brief", "POST")
     three.kill(three.leader())
     three.until_status("Succeeded", run)
@@ -198,13 +198,13 @@ def test_next_leader_creates_missing_job(three: World) -> None:
     assert held.status == 409
 
 
-def test_next_leader_adopts_created_job(three: World) -> None:
+def test_next_leader_adopts_created_job(three: FaultWorld) -> None:
     run, uid = _kill_between_create_and_record(three)
     three.until_status("Succeeded", run)
     assert _uid(three, run) == uid
 
 
-def test_late_release_after_delete_starts_nothing(three: World) -> None:
+def test_late_release_after_delete_starts_nothing(three: FaultWorld) -> None:
     run, held = _trigger_and_hold(three, "long", "PATCH", RELEASE)
     # The next leader must not release it before it is deleted.
     three.proxy.rule(Refuse(500, 1 << 30), "PATCH", "/jobs", RELEASE)
@@ -219,7 +219,7 @@ def test_late_release_after_delete_starts_nothing(three: World) -> None:
 # Requests that arrive late --------------------------------------------------------------------------------------------
 
 
-def test_late_requests_of_dead_leader_change_nothing(three: World) -> None:
+def test_late_requests_of_dead_leader_change_nothing(three: FaultWorld) -> None:
     running, ended, deleted = (
         dict([_trigger_and_hold(three, job, "POST"), _trigger_and_hold(three, job, "PATCH", RELEASE)])
         for job in ("long", "quick", "brief")
@@ -244,7 +244,7 @@ def test_late_requests_of_dead_leader_change_nothing(three: World) -> None:
     assert found == 2 * [("Running", 1)] + 2 * [("Succeeded", 1)]
 
 
-def test_delete_waits_for_pod_in_creation(one: World) -> None:
+def test_delete_waits_for_pod_in_creation(one: FaultWorld) -> None:
     one.until_status("Running", one.trigger("long"))
     with silent_webhook(one.admin, one.namespace, "pods", 30) as webhook:
         run, following = one.trigger("long"), one.trigger("long")
@@ -256,7 +256,7 @@ def test_delete_waits_for_pod_in_creation(one: World) -> None:
     until(lambda: one.is_cleaned_up(run), "nothing of it is there", SECONDS)
 
 
-def test_release_during_delete_starts_nothing(one: World) -> None:
+def test_release_during_delete_starts_nothing(one: FaultWorld) -> None:
     run, release = _trigger_and_hold(one, "long", "PATCH", RELEASE)
     one.proxy.rule(Refuse(500, 1 << 30), "PATCH", "/jobs", RELEASE)
     deletion = one.proxy.rule(Hold(), "DELETE", "/jobs")
@@ -272,7 +272,7 @@ def test_release_during_delete_starts_nothing(one: World) -> None:
     one.deleted[run] = one.recorder.revision()
 
 
-def test_delete_works_despite_deadline_policy(one: World) -> None:
+def test_delete_works_despite_deadline_policy(one: FaultWorld) -> None:
     with _policy(one, "activeDeadlineSeconds", 3600):
         run = one.trigger("long")
         one.until_status("Running", run)
@@ -280,7 +280,7 @@ def test_delete_works_despite_deadline_policy(one: World) -> None:
         until(lambda: one.is_cleaned_up(run), "nothing of it is there", SECONDS)
 
 
-def test_create_after_delete_is_cleaned_up(one: World) -> None:
+def test_create_after_delete_is_cleaned_up(one: FaultWorld) -> None:
     run, held = _trigger_and_hold(one, "long", "POST")
     one.delete(run)
     held.release()
@@ -288,7 +288,7 @@ def test_create_after_delete_is_cleaned_up(one: World) -> None:
     until(lambda: one.is_cleaned_up(run), "nothing of it is there", SECONDS)
 
 
-def test_create_after_run_ended_is_cleaned_up(one: World) -> None:
+def test_create_after_run_ended_is_cleaned_up(one: FaultWorld) -> None:
     run, held = _trigger_and_hold(one, "quick", "POST")
     one.until_status("Succeeded", run)  # through another request, after this one had timed out
     assert one.admin.request("DELETE", f"{one.job_path(run)}?propagationPolicy=Background").status == 200
@@ -300,7 +300,7 @@ def test_create_after_run_ended_is_cleaned_up(one: World) -> None:
     assert one.status(run) == "Succeeded"
 
 
-def test_release_after_run_ended_finds_nothing(one: World) -> None:
+def test_release_after_run_ended_finds_nothing(one: FaultWorld) -> None:
     run, held = _trigger_and_hold(one, "quick", "PATCH", RELEASE)
     one.until_status("Succeeded", run)
     assert one.admin.request("DELETE", f"{one.job_path(run)}?propagationPolicy=Background").status == 200
@@ -313,7 +313,7 @@ def test_release_after_run_ended_finds_nothing(one: World) -> None:
 # Changes by others ----------------------------------------------------------------------------------------------------
 
 
-def test_externally_deleted_job_fails_run(one: World) -> None:
+def test_externally_deleted_job_fails_run(one: FaultWorld) -> None:
     run, other = one.trigger("long"), one.trigger("long")
     one.until_status("Running", run, other)
     assert one.admin.request("DELETE", f"{one.job_path(run)}?propagationPolicy=Background").status == 200
@@ -326,7 +326,7 @@ def test_externally_deleted_job_fails_run(one: World) -> None:
     assert one.is_cleaned_up(run)
 
 
-def test_recreated_job_keeps_slot_until_pods_end(one: World) -> None:
+def test_recreated_job_keeps_slot_until_pods_end(one: FaultWorld) -> None:
     run, other, third = (one.trigger("stubborn") for _ in range(3))
     one.until_status("Running", run, other)
     job = one.job(run)
@@ -340,7 +340,7 @@ def test_recreated_job_keeps_slot_until_pods_end(one: World) -> None:
     assert one.is_cleaned_up(run)
 
 
-def test_externally_suspended_job_stays_suspended(one: World) -> None:
+def test_externally_suspended_job_stays_suspended(one: FaultWorld) -> None:
     run = one.trigger("long")
     one.until_status("Running", run)
     assert one.admin.request("PATCH", one.job_path(run), {"spec": {"suspend": True}}).status == 200
@@ -353,7 +353,7 @@ def test_externally_suspended_job_stays_suspended(one: World) -> None:
     assert one.pods(run) == []
 
 
-def test_modified_job_is_still_released(one: World) -> None:
+def test_modified_job_is_still_released(one: FaultWorld) -> None:
     one.proxy.rule(Refuse(500, 3), "PATCH", "/jobs", RELEASE)
     run = one.trigger("quick")
     until(lambda: one.job(run) is not None, "there is a Job", SECONDS)
@@ -362,13 +362,13 @@ def test_modified_job_is_still_released(one: World) -> None:
     one.until_status("Succeeded", run)
 
 
-def test_job_suspended_by_policy_is_reported(one: World) -> None:
+def test_job_suspended_by_policy_is_reported(one: FaultWorld) -> None:
     with _policy(one, "suspend", True):
         run = one.trigger("quick")
         until(lambda: "suspended from outside" in one.why(run), "the wait reason is shown", SECONDS)
 
 
-def test_suspension_during_downtime_is_noticed(one: World) -> None:
+def test_suspension_during_downtime_is_noticed(one: FaultWorld) -> None:
     run = one.trigger("long")
     one.until_status("Running", run)
 
@@ -385,7 +385,7 @@ def test_suspension_during_downtime_is_noticed(one: World) -> None:
         one.until_status("Running", run)
 
 
-def test_job_without_labels_keeps_its_run(one: World) -> None:
+def test_job_without_labels_keeps_its_run(one: FaultWorld) -> None:
     run = one.trigger("long")
     one.until_status("Running", run)
     labels = dict.fromkeys(("slimfaas-cluster", "slimfaas-job-element-id", "slimfaas-job-name"))
@@ -400,7 +400,7 @@ def test_job_without_labels_keeps_its_run(one: World) -> None:
     assert one.status(run) == "Running"
 
 
-def test_evicted_pod_counts_as_attempt(one: World) -> None:
+def test_evicted_pod_counts_as_attempt(one: FaultWorld) -> None:
     run = one.trigger("brief")
     one.until_status("Running", run)
     [pod] = one.pods(run)
@@ -414,7 +414,7 @@ def test_evicted_pod_counts_as_attempt(one: World) -> None:
     assert row["Attempts"] == 2
 
 
-def test_job_quota_delays_run(one: World) -> None:
+def test_job_quota_delays_run(one: FaultWorld) -> None:
     quotas = f"/api/v1/namespaces/{one.namespace}/resourcequotas"
     metadata = {"name": "none", "namespace": one.namespace}
     quota = {"metadata": metadata, "spec": {"hard": {"count/jobs.batch": "3"}}}  # three Jobs of others exist
@@ -431,7 +431,7 @@ def test_job_quota_delays_run(one: World) -> None:
     one.until_status("Succeeded", run)
 
 
-def test_pod_quota_is_reported(one: World) -> None:
+def test_pod_quota_is_reported(one: FaultWorld) -> None:
     quotas = f"/api/v1/namespaces/{one.namespace}/resourcequotas"
     quota = {"metadata": {"name": "no-pods", "namespace": one.namespace}, "spec": {"hard": {"pods": "0"}}}
     assert one.admin.post(quotas, quota).status == 201
@@ -443,7 +443,7 @@ def test_pod_quota_is_reported(one: World) -> None:
     one.until_status("Succeeded", run)
 
 
-def test_namespace_deletion_fails_active_runs_only(one: World) -> None:
+def test_namespace_deletion_fails_active_runs_only(one: FaultWorld) -> None:
     path = f"/api/v1/namespaces/{one.namespace}"
     one.namespace_deleted = True
     kept = {"metadata": {"name": "kept", "finalizers": ["example.org/held"]}}

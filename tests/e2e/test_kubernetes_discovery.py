@@ -29,7 +29,7 @@ from slimjobs.core.orchestrators.ports import (
     ServiceVanished,
     Unavailable,
 )
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.core.orchestrators.kubernetes.test_cron_jobs import FIBONACCI
 from tests.e2e.support.namespaces import temporary_namespace
@@ -37,10 +37,10 @@ from tests.e2e.support.namespaces import temporary_namespace
 SECONDS: Final = 60.0
 
 
-class World:
+class DiscoveryWorld:
     """A namespace, a discovery watch on it, and an administrator."""
 
-    def __init__(self, admin: Api, name: str, discovery: KubernetesDiscovery) -> None:
+    def __init__(self, admin: AdminApi, name: str, discovery: KubernetesDiscovery) -> None:
         self.admin = admin
         self.name = name
         self.discovery = discovery
@@ -90,10 +90,10 @@ def namespace(plane: ControlPlane) -> Iterator[str]:
 
 
 @asynccontextmanager
-async def watching(plane: ControlPlane, namespace: str, user: str = "admin") -> AsyncIterator[World]:
+async def watching(plane: ControlPlane, namespace: str, user: str = "admin") -> AsyncIterator[DiscoveryWorld]:
     access = find_access({"KUBECONFIG": str(plane.kubeconfig(user))}, Path("/nowhere"))
     async with open_api(access) as api, open_discovery(api, namespace) as discovery:
-        yield World(plane.api("admin"), namespace, discovery)
+        yield DiscoveryWorld(plane.api("admin"), namespace, discovery)
 
 
 def cron_job(namespace: str) -> dict[str, Any]:

@@ -33,7 +33,7 @@ from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable
 from slimjobs.eventlog.events.runs import run_id_text
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.support.nodes import until
-from tests.e2e.support.kubernetes_jobs import World, jobs_in, shell, world_of
+from tests.e2e.support.kubernetes_jobs import JobsWorld, jobs_in, shell, world_of
 from tests.e2e.support.webhooks import silent_webhook
 
 NO_UID: Final = "00000000-0000-0000-0000-000000000000"
@@ -42,7 +42,7 @@ FOREGROUND: Final = {"apiVersion": "v1", "kind": "DeleteOptions", "propagationPo
 
 
 @pytest.fixture
-async def world(plane: ControlPlane, tmp_path: Path) -> AsyncIterator[World]:
+async def world(plane: ControlPlane, tmp_path: Path) -> AsyncIterator[JobsWorld]:
     async with world_of(plane, tmp_path) as running:
         yield running
 
@@ -50,7 +50,7 @@ async def world(plane: ControlPlane, tmp_path: Path) -> AsyncIterator[World]:
 # From creation to the end ---------------------------------------------------------------------------------------------
 
 
-async def test_job_is_created_released_and_expired(world: World) -> None:
+async def test_job_is_created_released_and_expired(world: JobsWorld) -> None:
     job = await world.create(shell("echo done"))
     assert job.phase is Phase.SUSPENDED
     await world.phase(job, Phase.SUSPENDED)
@@ -70,7 +70,7 @@ async def test_job_is_created_released_and_expired(world: World) -> None:
         await world.output(job)
 
 
-async def test_run_takes_three_writes_without_polling(world: World) -> None:
+async def test_run_takes_three_writes_without_polling(world: JobsWorld) -> None:
     await trio.to_thread.run_sync(until, lambda: world.requests["watch", "events"] > 1, "all watches have begun")
     before = world.requests
     job = await world.start(shell("true"))
@@ -80,14 +80,14 @@ async def test_run_takes_three_writes_without_polling(world: World) -> None:
     assert world.requests - before == {("create", "jobs"): 1, ("patch", "jobs"): 2}
 
 
-async def test_success_is_reported_before_job_condition(world: World) -> None:
+async def test_success_is_reported_before_job_condition(world: JobsWorld) -> None:
     job = await world.start(shell("true"))
     await world.phase(job, Phase.SUCCEEDED)
     conditions = (await world.object(job))["status"].get("conditions", ())
     assert "Complete" not in {condition["type"] for condition in conditions}
 
 
-async def test_released_job_has_no_managed_fields(world: World) -> None:
+async def test_released_job_has_no_managed_fields(world: JobsWorld) -> None:
     job = await world.create(shell("true"))
     assert (await world.object(job))["metadata"]["managedFields"]
     assert await world.jobs.carry_out(Release(job.run, job.name, job.uid)) == Accepted()
@@ -95,7 +95,7 @@ async def test_released_job_has_no_managed_fields(world: World) -> None:
     assert "managedFields" not in (await world.object(job))["metadata"]
 
 
-async def test_name_is_taken_once(world: World) -> None:
+async def test_name_is_taken_once(world: JobsWorld) -> None:
     requested = world.job(shell("true"))
     first = await world.jobs.carry_out(Create(requested))
     again = await world.jobs.carry_out(Create(requested))
@@ -111,7 +111,7 @@ async def test_name_is_taken_once(world: World) -> None:
     )
 
 
-async def test_name_is_taken_until_job_is_gone(world: World) -> None:
+async def test_name_is_taken_until_job_is_gone(world: JobsWorld) -> None:
     requested = world.job(shell("true"))
     job = job_of(await world.jobs.carry_out(Create(requested)))
     await add_finalizer(world, f"{world.path}/{job.name}")
@@ -124,7 +124,7 @@ async def test_name_is_taken_until_job_is_gone(world: World) -> None:
     assert uid_of(await world.jobs.carry_out(Create(requested))) != job.uid
 
 
-async def test_container_gets_definition_and_identity(world: World) -> None:
+async def test_container_gets_definition_and_identity(world: JobsWorld) -> None:
     await world.admin("POST", "secrets", {"metadata": {"name": "s"}, "stringData": {"k": "hidden"}})
     reference = msgspec.json.encode({"secretKeyRef": {"name": "s", "key": "k"}})
     variables = (EnvironmentVariable("A", "1"), EnvironmentVariable("SECRET", value_from=reference))
@@ -144,7 +144,7 @@ async def test_container_gets_definition_and_identity(world: World) -> None:
     assert container["securityContext"] == {"allowPrivilegeEscalation": False}
 
 
-async def test_invalid_job_is_rejected_with_api_message(world: World) -> None:
+async def test_invalid_job_is_rejected_with_api_message(world: JobsWorld) -> None:
     no_image = await world.jobs.carry_out(Create(world.job(Definition())))
     assert isinstance(no_image, Rejected)
     assert "spec.template.spec.containers[0].image: Required value" in no_image.detail
@@ -154,7 +154,7 @@ async def test_invalid_job_is_rejected_with_api_message(world: World) -> None:
     assert isinstance(await world.jobs.carry_out(Create(world.job(unreadable))), Rejected)
 
 
-async def test_oversized_job_is_rejected(world: World) -> None:
+async def test_oversized_job_is_rejected(world: JobsWorld) -> None:
     variables = tuple(EnvironmentVariable(f"V{number}", "x" * 100_000) for number in range(16))
     too_large = await world.jobs.carry_out(Create(world.job(shell("true", environments=variables))))
     assert isinstance(too_large, Rejected)
@@ -164,7 +164,7 @@ async def test_oversized_job_is_rejected(world: World) -> None:
 # Uids -----------------------------------------------------------------------------------------------------------------
 
 
-async def test_effects_require_matching_uid(world: World) -> None:
+async def test_effects_require_matching_uid(world: JobsWorld) -> None:
     job = await world.create(shell("true"))
     for name, uid in ((job.name, NO_UID), ("nothing-of-this-name", job.uid)):
         for effect in (
@@ -180,7 +180,7 @@ async def test_effects_require_matching_uid(world: World) -> None:
     assert "activeDeadlineSeconds" not in spec
 
 
-async def test_release_after_delete_starts_nothing(world: World) -> None:
+async def test_release_after_delete_starts_nothing(world: JobsWorld) -> None:
     job = await world.create(shell("true"))
     await add_finalizer(world, f"{world.path}/{job.name}")
     assert await world.jobs.carry_out(Delete(job.run, job.name, job.uid)) == Accepted()
@@ -196,7 +196,7 @@ async def test_release_after_delete_starts_nothing(world: World) -> None:
 # Ends -----------------------------------------------------------------------------------------------------------------
 
 
-async def test_job_fails_after_numbered_attempts(world: World) -> None:
+async def test_job_fails_after_numbered_attempts(world: JobsWorld) -> None:
     job = await world.start(shell("echo $HOSTNAME; exit 3", backoff_limit=1))
     failed = await world.phase(job, Phase.FAILED)
     assert failed.reason == "BackoffLimitExceeded"
@@ -210,7 +210,7 @@ async def test_job_fails_after_numbered_attempts(world: World) -> None:
         await world.output(job, 3)
 
 
-async def test_attempt_number_survives_lost_pod(world: World) -> None:
+async def test_attempt_number_survives_lost_pod(world: JobsWorld) -> None:
     job = await world.start(shell("exit 3", backoff_limit=1))
     await world.wait_for(
         lambda seen: any(attempt.exit_code == 3 for each in jobs_in(seen) for attempt in each.attempts)
@@ -226,7 +226,7 @@ async def test_attempt_number_survives_lost_pod(world: World) -> None:
         await world.output(job, 1)
 
 
-async def test_eviction_ends_attempt_with_reason(world: World) -> None:
+async def test_eviction_ends_attempt_with_reason(world: JobsWorld) -> None:
     job = await world.start(shell("sleep 60", backoff_limit=1))
     await world.phase(job, Phase.RUNNING)
     (pod,) = await world.pods(job)
@@ -239,7 +239,7 @@ async def test_eviction_ends_attempt_with_reason(world: World) -> None:
     assert (second.number, second.ended_at_ms) == (2, None)
 
 
-async def test_deadline_ends_run(world: World) -> None:
+async def test_deadline_ends_run(world: JobsWorld) -> None:
     job = await world.start(shell("trap 'exit 0' TERM; sleep 60 & wait", active_deadline_seconds=1))
     failed = await world.phase(job, Phase.FAILED)
     assert failed.reason == "DeadlineExceeded"
@@ -248,7 +248,7 @@ async def test_deadline_ends_run(world: World) -> None:
     )
 
 
-async def test_missing_image_is_given_up(world: World) -> None:
+async def test_missing_image_is_given_up(world: JobsWorld) -> None:
     job = await world.start(Definition(image="nobody/has:this"))
     waiting = await world.phase(job, Phase.WAITING_FOR_IMAGE)
     assert (waiting.reason, waiting.detail) == ("ImagePullBackOff", "no such image: nobody/has:this")
@@ -260,7 +260,7 @@ async def test_missing_image_is_given_up(world: World) -> None:
     assert await world.pods(job) == []
 
 
-async def test_container_restart_is_new_attempt(world: World) -> None:
+async def test_container_restart_is_new_attempt(world: JobsWorld) -> None:
     script = "echo $SLIMFAAS_JOB_ID; test -e $0 && exec sleep 60; touch $0; exit 3"
     mark = str(world.directory / "was-here")
     job = await world.start(shell(script, args=(mark,), backoff_limit=2, restart_policy=RestartPolicy.ON_FAILURE))
@@ -271,7 +271,7 @@ async def test_container_restart_is_new_attempt(world: World) -> None:
     assert await world.output(job, 1) == await world.output(job, 2) == f"{run_id_text(job.run)}\n".encode()
 
 
-async def test_repeated_crashes_fail_job(world: World) -> None:
+async def test_repeated_crashes_fail_job(world: JobsWorld) -> None:
     job = await world.start(shell("exit 3", backoff_limit=2, restart_policy=RestartPolicy.ON_FAILURE))
     failed = await world.phase(job, Phase.FAILED)
     assert failed.reason == "BackoffLimitExceeded"
@@ -280,7 +280,7 @@ async def test_repeated_crashes_fail_job(world: World) -> None:
     assert all(attempt.ended_at_ms is not None for attempt in failed.attempts)
 
 
-async def test_mount_failure_is_reported(world: World) -> None:
+async def test_mount_failure_is_reported(world: JobsWorld) -> None:
     template = {"spec": {"schedulerName": "nobody"}}  # the test reports the pod's status in place of a kubelet
     job = await world.start(shell("true", pod_template=msgspec.json.encode(template)))
     pods, api = f"/api/v1/namespaces/{world.namespace}/pods", world.plane.api("admin")
@@ -295,7 +295,7 @@ async def test_mount_failure_is_reported(world: World) -> None:
     )
 
 
-async def test_blocking_containers_are_named(world: World) -> None:
+async def test_blocking_containers_are_named(world: JobsWorld) -> None:
     template = {"spec": {"schedulerName": "nobody"}}  # the test reports the pod's status in place of a kubelet
     job = await world.start(shell("true", pod_template=msgspec.json.encode(template)))
     pods, api = f"/api/v1/namespaces/{world.namespace}/pods", world.plane.api("admin")
@@ -325,7 +325,7 @@ async def test_blocking_containers_are_named(world: World) -> None:
 # Deletions ------------------------------------------------------------------------------------------------------------
 
 
-async def test_deleted_job_vanishes_after_its_pods(world: World) -> None:
+async def test_deleted_job_vanishes_after_its_pods(world: JobsWorld) -> None:
     job = await world.start(shell("trap '' TERM; sleep 3600.5 & wait; wait"))
     await world.phase(job, Phase.RUNNING)
     for _ in range(2):
@@ -337,7 +337,7 @@ async def test_deleted_job_vanishes_after_its_pods(world: World) -> None:
     assert gone.attempts[0].ended_at_ms is not None
 
 
-async def test_externally_deleted_job_vanishes_after_pods(world: World) -> None:
+async def test_externally_deleted_job_vanishes_after_pods(world: JobsWorld) -> None:
     job = await world.start(shell("trap '' TERM; sleep 2 & wait; sleep 2"))
     await world.phase(job, Phase.RUNNING)
     await world.admin("DELETE", f"{world.path}/{job.name}", BACKGROUND)
@@ -353,7 +353,7 @@ async def test_externally_deleted_job_vanishes_after_pods(world: World) -> None:
     assert all(pod["status"]["phase"] != "Running" for pod in await world.pods(job))
 
 
-async def test_orphaned_pods_are_named(world: World) -> None:
+async def test_orphaned_pods_are_named(world: JobsWorld) -> None:
     job = await world.start(shell("sleep 3600.75"))
     await world.phase(job, Phase.RUNNING)
     (pod,) = await world.pods(job)
@@ -367,7 +367,7 @@ async def test_orphaned_pods_are_named(world: World) -> None:
     await world.vanishes(job)
 
 
-async def test_deleted_suspended_job_vanishes_at_once(world: World) -> None:
+async def test_deleted_suspended_job_vanishes_at_once(world: JobsWorld) -> None:
     job = await world.create(shell("true"))
     await world.admin("DELETE", f"{world.path}/{job.name}", FOREGROUND)
     assert (await world.vanishes(job)).phase is Phase.SUSPENDED
@@ -376,7 +376,7 @@ async def test_deleted_suspended_job_vanishes_at_once(world: World) -> None:
 # Refusals and outages -------------------------------------------------------------------------------------------------
 
 
-async def test_quota_error_has_api_message(world: World) -> None:
+async def test_quota_error_has_api_message(world: JobsWorld) -> None:
     quota = {"metadata": {"name": "few"}, "spec": {"hard": {"count/jobs.batch": "0"}}}
     await world.admin("POST", "resourcequotas", quota)
     status = f"/api/v1/namespaces/{world.namespace}/resourcequotas/few"
@@ -387,12 +387,12 @@ async def test_quota_error_has_api_message(world: World) -> None:
     assert "exceeded quota: few, requested: count/jobs.batch=1" in outcome.detail
 
 
-async def test_dead_optional_webhook_does_not_block_create(world: World) -> None:
+async def test_dead_optional_webhook_does_not_block_create(world: JobsWorld) -> None:
     with silent_webhook(world.plane.api("admin"), world.namespace, "jobs", 12):
         await world.create(shell("true"))
 
 
-async def test_terminating_namespace_rejects_create(world: World) -> None:
+async def test_terminating_namespace_rejects_create(world: JobsWorld) -> None:
     held = {"metadata": {"name": "held", "finalizers": ["example.com/held"]}}
     await world.admin("POST", "configmaps", held)
     await world.admin("DELETE", f"/api/v1/namespaces/{world.namespace}")
@@ -402,7 +402,7 @@ async def test_terminating_namespace_rejects_create(world: World) -> None:
     await remove_finalizers(world, f"/api/v1/namespaces/{world.namespace}/configmaps/held")
 
 
-async def test_watch_survives_api_server_restart(plane: ControlPlane, world: World) -> None:
+async def test_watch_survives_api_server_restart(plane: ControlPlane, world: JobsWorld) -> None:
     may_end = world.directory / "may-end"
     ends = await world.start(shell(f"until test -e {may_end}; do sleep 0.05; done"))
     runs = await world.start(shell("sleep 60"))
@@ -428,7 +428,7 @@ async def test_watch_survives_api_server_restart(plane: ControlPlane, world: Wor
 # Output ---------------------------------------------------------------------------------------------------------------
 
 
-async def test_output_is_followed_until_attempt_ends(world: World) -> None:
+async def test_output_is_followed_until_attempt_ends(world: JobsWorld) -> None:
     job = await world.start(shell("echo begun; sleep 1; echo ended"))
     await world.phase(job, Phase.RUNNING)
     chunks = [chunk async for chunk in world.jobs.output(job.name, job.uid, None, None, follow=True)]
@@ -436,7 +436,7 @@ async def test_output_is_followed_until_attempt_ends(world: World) -> None:
     assert await world.output(job, tail_lines=1) == b"ended\n"
 
 
-async def test_cancelled_follow_leaks_nothing(world: World) -> None:
+async def test_cancelled_follow_leaks_nothing(world: JobsWorld) -> None:
     job = await world.start(shell("echo begun; sleep 60"))
     await world.phase(job, Phase.RUNNING)
     chunks = world.jobs.output(job.name, job.uid, None, None, follow=True)
@@ -458,7 +458,7 @@ def uid_of(outcome: Any) -> str:
     return str(outcome.job.uid)
 
 
-async def fresh_list(world: World) -> Listed:
+async def fresh_list(world: JobsWorld) -> Listed:
     """The list that a new observer gets."""
     observations = world.jobs.observe()
     assert await anext(observations) == Unobserved("")
@@ -467,16 +467,16 @@ async def fresh_list(world: World) -> Listed:
     return listed
 
 
-async def add_finalizer(world: World, path: str) -> None:
+async def add_finalizer(world: JobsWorld, path: str) -> None:
     """Keep this object from being removed."""
     await _finalizers(world, path, ["example.com/held"])
 
 
-async def remove_finalizers(world: World, path: str) -> None:
+async def remove_finalizers(world: JobsWorld, path: str) -> None:
     await _finalizers(world, path, [])
 
 
-async def _finalizers(world: World, path: str, finalizers: list[str]) -> None:
+async def _finalizers(world: JobsWorld, path: str, finalizers: list[str]) -> None:
     written = (await world.admin("GET", path)).body
     written["metadata"]["finalizers"] = finalizers
     del written["metadata"]["resourceVersion"]  # write it whatever others have changed

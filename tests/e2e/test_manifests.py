@@ -11,7 +11,7 @@ from typing import Any, Final
 import pytest
 import yaml
 
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.support.nodes import Node, configuration, slimjobs, until
 from tests.e2e.support.manifests import (
@@ -37,7 +37,7 @@ CAP: Final = 2
 """Of the demonstration's job."""
 
 
-def test_api_server_accepts_manifests(admin: Api) -> None:
+def test_api_server_accepts_manifests(admin: AdminApi) -> None:
     objects = built(DEMO)
     new_namespace(admin, NAMESPACE)
     for each in objects:
@@ -69,7 +69,7 @@ def test_security_context_is_restrictive() -> None:
     assert container["resources"]["limits"] == {"memory": "76Mi", "cpu": "400m"}
 
 
-def test_restricted_pod_security_admits_nodes(admin: Api) -> None:
+def test_restricted_pod_security_admits_nodes(admin: AdminApi) -> None:
     new_namespace(admin, NAMESPACE, {"pod-security.kubernetes.io/enforce": "restricted"})
     objects = built(DEMO)
     apply(admin, [one(objects, "ServiceAccount", ACCOUNT)])
@@ -88,7 +88,9 @@ def test_restricted_pod_security_admits_nodes(admin: Api) -> None:
     remove_namespace(admin, NAMESPACE)
 
 
-def test_role_has_exactly_the_used_verbs(plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path) -> None:
+def test_role_has_exactly_the_used_verbs(
+    plane: ControlPlane, admin: AdminApi, demo: list[Manifest], tmp_path: Path
+) -> None:
     started = len(plane.audit())
     add_a_dependency_of_the_other_kind(admin)
     with demonstration(plane, demo, tmp_path) as node:
@@ -104,7 +106,7 @@ def test_role_has_exactly_the_used_verbs(plane: ControlPlane, admin: Api, demo: 
 
 
 def test_three_nodes_pass_probes_and_survive_one_loss(
-    plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path
+    plane: ControlPlane, admin: AdminApi, demo: list[Manifest], tmp_path: Path
 ) -> None:
     started = len(plane.audit())
     [container] = one(demo, "StatefulSet", "slimfaas")["spec"]["template"]["spec"]["containers"]
@@ -126,7 +128,7 @@ def test_three_nodes_pass_probes_and_survive_one_loss(
 
 @pytest.mark.parametrize("verb", ["create", "patch"])
 def test_lost_write_permission_is_reported_and_recovers(
-    plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path, verb: str
+    plane: ControlPlane, admin: AdminApi, demo: list[Manifest], tmp_path: Path, verb: str
 ) -> None:
     role = one(demo, "Role", ACCOUNT)
     path = f"{path_of(role)}/{ACCOUNT}"
@@ -146,7 +148,7 @@ def test_lost_write_permission_is_reported_and_recovers(
 
 
 def test_lost_watch_permission_is_reported_and_recovers(
-    plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path
+    plane: ControlPlane, admin: AdminApi, demo: list[Manifest], tmp_path: Path
 ) -> None:
     role = one(demo, "Role", ACCOUNT)
     path = f"{path_of(role)}/{ACCOUNT}"
@@ -200,7 +202,7 @@ def problems(node: Node) -> list[str]:
     return list(node.client.request("GET", "/jobs/status").body["Problems"])
 
 
-def may(admin: Api, verb: str) -> bool:
+def may(admin: AdminApi, verb: str) -> bool:
     """Whether the API server lets the nodes do this to Jobs."""
     about = {"namespace": NAMESPACE, "verb": verb, "group": "batch", "resource": "jobs"}
     spec = {"user": f"system:serviceaccount:{NAMESPACE}:{ACCOUNT}", "resourceAttributes": about}
@@ -220,7 +222,7 @@ def claimed(*names: str) -> list[Mapping[str, Any]]:
     return [{"name": name, "persistentVolumeClaim": {"claimName": f"{name}-slimfaas-0"}} for name in names]
 
 
-def add_a_dependency_of_the_other_kind(admin: Api) -> None:
+def add_a_dependency_of_the_other_kind(admin: AdminApi) -> None:
     """Create a StatefulSet with no replicas."""
     template = {
         "metadata": {"labels": {"app": "database"}, "annotations": {"SlimFaas/Function": "true"}},

@@ -15,7 +15,7 @@ from slimjobs.core.configuration.stateful_set import StatefulSet, peers_of
 from slimjobs.core.orchestrators.kubernetes.access import PodAccess
 from slimjobs.core.orchestrators.kubernetes.api import open_api
 from slimjobs.core.orchestrators.kubernetes.stateful_sets import LookupTimeout, Timeouts, find_stateful_set
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.support.nodes import until
 from tests.deploy.support.pods import pod
@@ -26,11 +26,11 @@ SHORT: Final = Timeouts(total_seconds=2, attempt_seconds=5, pause_seconds=0.1)
 LONG: Final = Timeouts(total_seconds=20, attempt_seconds=5, pause_seconds=0.1)
 
 
-class Namespace:
+class PeersNamespace:
     """A new namespace with a service account `slimjobs`, which may do nothing yet, and the files of that account."""
 
     def __init__(self, plane: ControlPlane, service_account: Path) -> None:
-        self.api: Api = plane.api("admin")
+        self.api: AdminApi = plane.api("admin")
         self.name = next(NAMESPACES)
         self.files = service_account
         self.environment = {
@@ -84,16 +84,16 @@ class Namespace:
 
 
 @pytest.fixture
-def namespace(plane: ControlPlane, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Namespace]:
+def namespace(plane: ControlPlane, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[PeersNamespace]:
     monkeypatch.setenv("no_proxy", "127.0.0.1")
     files = tmp_path / "serviceaccount"
     files.mkdir()
-    made = Namespace(plane, files)
+    made = PeersNamespace(plane, files)
     yield made
     assert made.api.request("DELETE", f"/api/v1/namespaces/{made.name}").status == 200
 
 
-async def test_lookup_returns_service_and_replicas(namespace: Namespace) -> None:
+async def test_lookup_returns_service_and_replicas(namespace: PeersNamespace) -> None:
     namespace.create(3)
     namespace.grant_role()
     found = await namespace.found()
@@ -103,7 +103,7 @@ async def test_lookup_returns_service_and_replicas(namespace: Namespace) -> None
     ]
 
 
-async def test_lookup_follows_scaling(namespace: Namespace) -> None:
+async def test_lookup_follows_scaling(namespace: PeersNamespace) -> None:
     namespace.create(3, ordinals={"start": 2})
     namespace.grant_role()
     namespace.scale(5)
@@ -112,18 +112,18 @@ async def test_lookup_follows_scaling(namespace: Namespace) -> None:
     assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "nodes", 0, first=2)
 
 
-async def test_stateful_set_may_have_no_service(namespace: Namespace) -> None:
+async def test_stateful_set_may_have_no_service(namespace: PeersNamespace) -> None:
     namespace.create(3, serviceName="")
     namespace.grant_role()
     assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "", 3)
 
 
-async def test_missing_stateful_set_is_none(namespace: Namespace) -> None:
+async def test_missing_stateful_set_is_none(namespace: PeersNamespace) -> None:
     namespace.grant_role()
     assert await namespace.found() is None
 
 
-async def test_forbidden_lookup_times_out(namespace: Namespace) -> None:
+async def test_forbidden_lookup_times_out(namespace: PeersNamespace) -> None:
     expected = f'status 403: statefulsets.apps "slimjobs" is forbidden: .*serviceaccount:{namespace.name}:slimjobs'
     with pytest.raises(LookupTimeout, match=expected):
         await namespace.found(SHORT)
@@ -132,7 +132,7 @@ async def test_forbidden_lookup_times_out(namespace: Namespace) -> None:
         await namespace.found(SHORT)
 
 
-async def test_lookup_waits_for_permission(namespace: Namespace) -> None:
+async def test_lookup_waits_for_permission(namespace: PeersNamespace) -> None:
     namespace.create(1)
     found: list[StatefulSet | None] = []
 
@@ -147,13 +147,13 @@ async def test_lookup_waits_for_permission(namespace: Namespace) -> None:
     assert found == [StatefulSet("slimjobs", namespace.name, "nodes", 1)]
 
 
-async def test_invalid_token_times_out(namespace: Namespace) -> None:
+async def test_invalid_token_times_out(namespace: PeersNamespace) -> None:
     (namespace.files / "token").write_text("nobody")
     with pytest.raises(LookupTimeout, match="status 401: Unauthorized"):
         await namespace.found(SHORT)
 
 
-def test_startup_waits_for_api_server(plane: ControlPlane, namespace: Namespace, tmp_path: Path) -> None:
+def test_startup_waits_for_api_server(plane: ControlPlane, namespace: PeersNamespace, tmp_path: Path) -> None:
     namespace.create(1)
     namespace.grant_role()
     plane.components["kube-apiserver"].kill()
@@ -164,7 +164,7 @@ def test_startup_waits_for_api_server(plane: ControlPlane, namespace: Namespace,
         assert node.stop() == 0
 
 
-def test_pod_without_permission_never_starts_alone(namespace: Namespace, tmp_path: Path) -> None:
+def test_pod_without_permission_never_starts_alone(namespace: PeersNamespace, tmp_path: Path) -> None:
     namespace.create(3)
     with pod("slimjobs-0", tmp_path / "data", namespace.files, namespace.environment) as node:
         until(lambda: bool(node.logged("cannot read the StatefulSet; retrying")), "the first lookup has failed")

@@ -6,23 +6,23 @@ from typing import Any, Final
 
 import pytest
 
-from tests.e2e.support.recorder import CLUSTER, JOB, RUN, Version, check_history, outcomes
+from tests.e2e.support.recorder import CLUSTER, JOB, RUN, ObjectVersion, check_history, outcomes
 
 OURS: Final = "ours"
 
 
-def job(revision: int, run: str, uid: str, *, suspend: bool, cluster: str = OURS, **more: Any) -> Version:
+def job(revision: int, run: str, uid: str, *, suspend: bool, cluster: str = OURS, **more: Any) -> ObjectVersion:
     metadata = {"uid": uid, "labels": {CLUSTER: cluster, RUN: run, JOB: "fibonacci"}}
     written = {"metadata": metadata, "spec": {"suspend": suspend}, "status": {}, **more}
-    return Version(revision, "Job", "MODIFIED", written)
+    return ObjectVersion(revision, "Job", "MODIFIED", written)
 
 
-def pod(revision: int, run: str, uid: str, phase: str, change: str = "MODIFIED") -> Version:
+def pod(revision: int, run: str, uid: str, phase: str, change: str = "MODIFIED") -> ObjectVersion:
     metadata = {"uid": uid, "labels": {CLUSTER: OURS, RUN: run, JOB: "fibonacci"}}
-    return Version(revision, "Pod", change, {"metadata": metadata, "status": {"phase": phase}})
+    return ObjectVersion(revision, "Pod", change, {"metadata": metadata, "status": {"phase": phase}})
 
 
-def check(*versions: Version, **deleted: int) -> None:
+def check(*versions: ObjectVersion, **deleted: int) -> None:
     check_history(list(versions), OURS, {"fibonacci": 1}, deleted)
 
 
@@ -40,7 +40,7 @@ def test_pod_may_run_until_deletion_completes() -> None:
 
 
 @pytest.mark.parametrize("late", [job(9, "a", "x", suspend=False), pod(9, "a", "p", "Pending")])
-def test_start_after_delete_is_detected(late: Version) -> None:
+def test_start_after_delete_is_detected(late: ObjectVersion) -> None:
     with pytest.raises(AssertionError, match="begun after its deletion"):
         check(job(1, "a", "x", suspend=True), late, a=5)
 

@@ -12,7 +12,7 @@ from typing import Final
 
 import pytest
 
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.support.nodes import Node
 from tests.e2e.support.manifests import NAMESPACE, Manifest, one, path_of
@@ -22,10 +22,10 @@ MAX_LATENCY_SECONDS: Final = 2.5
 """A response takes no longer than after the death of a leader."""
 
 
-class Pods:
+class ScaledPods:
     """The pods of the demonstration's StatefulSet. Each name keeps its disk."""
 
-    def __init__(self, plane: ControlPlane, admin: Api, demo: list[Manifest], directory: Path) -> None:
+    def __init__(self, plane: ControlPlane, admin: AdminApi, demo: list[Manifest], directory: Path) -> None:
         self._plane, self._admin, self._demo, self._directory = plane, admin, demo, directory
         self._settings = {**as_mounted(demo, directory), "SlimFaas__TrustedNetworks": "127.0.0.0/8"}
         self._running = ExitStack()
@@ -54,8 +54,8 @@ class Pods:
 
 
 @pytest.fixture
-def pods(plane: ControlPlane, admin: Api, demo: list[Manifest], tmp_path: Path) -> Iterator[Pods]:
-    made = Pods(plane, admin, demo, tmp_path)
+def pods(plane: ControlPlane, admin: AdminApi, demo: list[Manifest], tmp_path: Path) -> Iterator[ScaledPods]:
+    made = ScaledPods(plane, admin, demo, tmp_path)
     yield made
     made.end()
 
@@ -81,7 +81,7 @@ def continuous_triggers(node: Node) -> Iterator[list[float]]:
         thread.join()
 
 
-def test_scaling_up_and_down_loses_no_trigger(pods: Pods) -> None:
+def test_scaling_up_and_down_loses_no_trigger(pods: ScaledPods) -> None:
     pods.scale(1)
     with continuous_triggers(pods.nodes[0]) as taken:
         for replicas in (3, 5, 1, 3):

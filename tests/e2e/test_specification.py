@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import pytest
 
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.support.nodes import Node, until
 from tests.e2e.support.manifests import DEMO, NAMESPACE, Manifest, apply, built, one, read
@@ -34,7 +34,7 @@ OVERRIDES: Final = {
 
 
 @pytest.fixture
-def serving(plane: ControlPlane, admin: Api, tmp_path: Path) -> Iterator[Node]:
+def serving(plane: ControlPlane, admin: AdminApi, tmp_path: Path) -> Iterator[Node]:
     """The pod of the printed StatefulSet, as a process with the environment that the manifests define.
 
     The manifests are applied as printed. What they mention but do not print is added: a service account with our Role,
@@ -59,17 +59,17 @@ def curl(node: Node, method: str, path: str, body: object = None) -> tuple[int, 
     return int(status), json.loads(text) if text else None
 
 
-def replicas(admin: Api, name: str) -> int:
+def replicas(admin: AdminApi, name: str) -> int:
     path = f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/{name}"
     return int(admin.get(path).body["spec"]["replicas"])
 
 
-def job_of(admin: Api, run: str, name: str = "fibonacci") -> Manifest:
+def job_of(admin: AdminApi, run: str, name: str = "fibonacci") -> Manifest:
     found: Manifest = admin.get(f"/apis/batch/v1/namespaces/{NAMESPACE}/jobs/{name}-slimfaas-job-{run}").body
     return found
 
 
-def test_job_is_triggered_listed_and_deleted(serving: Node, admin: Api) -> None:
+def test_job_is_triggered_listed_and_deleted(serving: Node, admin: AdminApi) -> None:
     assert replicas(admin, "fibonacci1") == 0
     status, body = curl(serving, "POST", "/job/fibonacci", {"Args": ["42", "43"]})
     assert status == 202
@@ -89,7 +89,7 @@ def test_job_is_triggered_listed_and_deleted(serving: Node, admin: Api) -> None:
     assert curl(serving, "GET", "/job/daisy")[0] == 403, "it would be run by Default, which is private"
 
 
-def test_overrides_must_be_allowed(serving: Node, admin: Api) -> None:
+def test_overrides_must_be_allowed(serving: Node, admin: AdminApi) -> None:
     status, problem = curl(serving, "POST", "/job/fibonacci", OVERRIDES)
     assert status == 400, "the printed whitelist is empty: only the image of the definition may be run"
     assert [each["pointer"] for each in problem["errors"]] == ["/Image"]
@@ -103,7 +103,7 @@ def test_overrides_must_be_allowed(serving: Node, admin: Api) -> None:
     until(lambda: job_of(admin, run)["spec"].get("ttlSecondsAfterFinished") == 100, "it may expire")
 
 
-def test_cron_job_is_triggered_like_any_job(serving: Node, admin: Api) -> None:
+def test_cron_job_is_triggered_like_any_job(serving: Node, admin: AdminApi) -> None:
     def is_known() -> bool:
         rows = curl(serving, "GET", "/jobs/status")[1]["Definitions"]
         return any((row["Name"], row["Source"]) == ("fibonacci5", "Annotation") for row in rows)

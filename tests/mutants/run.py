@@ -25,7 +25,7 @@ from typing import Final, NamedTuple
 
 from tests.mutants.mutant import Mutant
 from tests.mutants.table import MUTANTS
-from tests.mutants.tree import PROJECT_ROOT, Run, Tree, collect
+from tests.mutants.tree import PROJECT_ROOT, FinderResult, Tree, collect
 
 DEFAULT_JOBS: Final = 2
 INTERRUPTED: Final = 130
@@ -57,7 +57,7 @@ def try_mutant(mutant: Mutant, tree: Tree, seeds: int) -> MutantResult:
     return MutantResult(mutant.name, "", seconds)
 
 
-def finder_runs(mutant: Mutant, tree: Tree, seeds: int) -> Iterator[Run]:
+def finder_runs(mutant: Mutant, tree: Tree, seeds: int) -> Iterator[FinderResult]:
     """Run the finders of a fault, or this many seeds."""
     if seeds:
         yield tree.simulate(seeds)
@@ -65,7 +65,7 @@ def finder_runs(mutant: Mutant, tree: Tree, seeds: int) -> Iterator[Run]:
         yield from (tree.run([finder]) for finder in mutant.finders)
 
 
-def baseline_run(mutants: Sequence[Mutant], tree: Tree, seeds: int) -> Run:
+def baseline_run(mutants: Sequence[Mutant], tree: Tree, seeds: int) -> FinderResult:
     """Run all finders, or the seeds, without a fault."""
     if seeds:
         return tree.simulate(seeds)
@@ -78,7 +78,7 @@ def results(mutants: Sequence[Mutant], trees: Sequence[Tree], seeds: int) -> Ite
     for tree in trees:
         free.put(tree)
 
-    def judge(mutant: Mutant) -> MutantResult:
+    def try_in_free_tree(mutant: Mutant) -> MutantResult:
         tree = free.get()
         try:
             return try_mutant(mutant, tree, seeds)
@@ -86,7 +86,7 @@ def results(mutants: Sequence[Mutant], trees: Sequence[Tree], seeds: int) -> Ite
             free.put(tree)
 
     with ThreadPoolExecutor(len(trees)) as pool:
-        waiting = [pool.submit(judge, mutant) for mutant in mutants]
+        waiting = [pool.submit(try_in_free_tree, mutant) for mutant in mutants]
         try:
             for done in as_completed(waiting):
                 yield done.result()
@@ -118,11 +118,11 @@ def try_all(mutants: Sequence[Mutant], source: Path, jobs: int, seeds: int) -> G
             trees.append(Tree(source, Path(folder)))
             cleanup.callback(trees[-1].stop)
         progress(f"running the finders of {len(mutants)} mutants without any fault ...")
-        sound = baseline_run(mutants, trees[0], seeds)
-        if sound.failed or sound.broken:
-            raise SystemExit(f"{sound.failed or sound.broken} does not pass without any fault: it can find none")
-        for count, verdict in enumerate(results(mutants, trees, seeds), 1):
-            yield verdict
+        baseline = baseline_run(mutants, trees[0], seeds)
+        if baseline.failed or baseline.broken:
+            raise SystemExit(f"{baseline.failed or baseline.broken} does not pass without any fault: it can find none")
+        for count, result in enumerate(results(mutants, trees, seeds), 1):
+            yield result
             progress(f"{count} of {len(mutants)}")
 
 
@@ -142,14 +142,14 @@ def progress(message: str) -> None:
 def report(results: Iterable[MutantResult], *, as_json: bool) -> bool:
     """Print the results as they come, or as one document at the end. Returns whether all faults were found."""
     reported = []
-    for verdict in results:
-        reported.append(verdict)
+    for result in results:
+        reported.append(result)
         if not as_json:
-            sys.stdout.write(f"{verdict}\n")
+            sys.stdout.write(f"{result}\n")
             sys.stdout.flush()
     if as_json:
-        sys.stdout.write(json.dumps([verdict._asdict() for verdict in reported], indent=2) + "\n")
-    return all(verdict.found_by for verdict in reported)
+        sys.stdout.write(json.dumps([result._asdict() for result in reported], indent=2) + "\n")
+    return all(result.found_by for result in reported)
 
 
 def main(arguments: Sequence[str], table: Sequence[Mutant] = MUTANTS, source: Path = PROJECT_ROOT) -> int:
@@ -165,7 +165,7 @@ def main(arguments: Sequence[str], table: Sequence[Mutant] = MUTANTS, source: Pa
     mutants = chosen(options.names, table)
     began = time.monotonic()
     stale = find_stale(mutants, source)
-    stale_names = {verdict.name for verdict in stale}
+    stale_names = {result.name for result in stale}
     current = [mutant for mutant in mutants if mutant.name not in stale_names]
     with closing(try_all([] if options.check else current, source, options.jobs, options.seeds)) as tried:
         all_found = report(chain(stale, tried), as_json=options.json)

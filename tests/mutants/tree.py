@@ -33,7 +33,7 @@ FAILED_SEED: Final = re.compile(r'"failed":\["[^"]*--first (\d+)')
 OPTIONS: Final = ("-x", "-q", "--no-header", "--tb=no", "-rfE", "-p", "no:cacheprovider", "--hypothesis-seed=0")
 
 
-class Run(NamedTuple):
+class FinderResult(NamedTuple):
     """The result of some tests. `failed`: the first that failed, or empty. `broken`: why they could not run."""
 
     failed: str
@@ -73,29 +73,29 @@ class Tree:
     def faulty(self, mutant: Mutant) -> Iterator[None]:
         """Insert this fault during the block."""
         path = mutant.path(self._folder)
-        sound = path.read_text(encoding="utf-8")
-        _write(path, mutant.applied(sound))
+        original = path.read_text(encoding="utf-8")
+        _write(path, mutant.applied(original))
         try:
             yield
         finally:
-            _write(path, sound)
+            _write(path, original)
 
-    def run(self, finders: Sequence[str]) -> Run:
+    def run(self, finders: Sequence[str]) -> FinderResult:
         """Run these tests until one fails, or until the timeout."""
         arguments = [str(Path("tests", finder)) for finder in finders]
         return self._run(["pytest", *OPTIONS, *arguments], BOUND_SECONDS * len(finders), arguments[0])
 
-    def simulate(self, seeds: int) -> Run:
+    def simulate(self, seeds: int) -> FinderResult:
         """Run this many seeds of the simulator until one fails, or until the timeout."""
         arguments = ["--seeds", str(seeds), "--processes", "1", "--minimise-seconds", "0", "--json"]
         return self._run(["tests.simulation.run", *arguments], BOUND_SECONDS + SEED_SECONDS * seeds, "a seed")
 
-    def _run(self, module: Sequence[str], bound_seconds: float, what: str) -> Run:
+    def _run(self, module: Sequence[str], bound_seconds: float, what: str) -> FinderResult:
         paths = [str(self._folder), *(str(self._folder / root) for root in ROOTS)]
         environment = {**os.environ, "PYTHONPATH": os.pathsep.join(paths), "PYTHONHASHSEED": "0"}
         began = time.monotonic()
         if self._is_stopped:
-            return Run("", 0.0, "stopped")
+            return FinderResult("", 0.0, "stopped")
         with subprocess.Popen(
             [sys.executable, "-m", *module],
             cwd=self._folder,
@@ -106,12 +106,12 @@ class Tree:
             start_new_session=True,
         ) as self._running:
             try:
-                told = self._running.communicate(timeout=bound_seconds)[0]
+                output = self._running.communicate(timeout=bound_seconds)[0]
             except subprocess.TimeoutExpired:
-                return Run(f"{what} (no end)", time.monotonic() - began)
+                return FinderResult(f"{what} (no end)", time.monotonic() - began)
             finally:
                 self._kill()
-        return _judged(self._running.returncode, told, time.monotonic() - began)
+        return _parse_result(self._running.returncode, output, time.monotonic() - began)
 
     def stop(self) -> None:
         """End the running process, and start no more."""
@@ -125,14 +125,14 @@ class Tree:
                 os.killpg(self._running.pid, signal.SIGKILL)
 
 
-def _judged(code: int, told: str, seconds: float) -> Run:
+def _parse_result(code: int, output: str, seconds: float) -> FinderResult:
     if code == PASSED:
-        return Run("", seconds)
-    if code == FAILED and (test := FAILED_TEST.search(told)) is not None:
-        return Run(test[1], seconds)
-    if code == FAILED and (seed := FAILED_SEED.search(told)) is not None:
-        return Run(f"seed {seed[1]}", seconds)
-    return Run("", seconds, f"ended with {code}: {told.strip()[-600:]}")
+        return FinderResult("", seconds)
+    if code == FAILED and (test := FAILED_TEST.search(output)) is not None:
+        return FinderResult(test[1], seconds)
+    if code == FAILED and (seed := FAILED_SEED.search(output)) is not None:
+        return FinderResult(f"seed {seed[1]}", seconds)
+    return FinderResult("", seconds, f"ended with {code}: {output.strip()[-600:]}")
 
 
 # Python recognises an outdated compiled file only by the time (in seconds) and the size of its source. A fault may

@@ -21,7 +21,7 @@ RANGES: Final = {"1": range(90), "2": range(60, SEEDS)}
 """The seeds of each process, by its PYTHONHASHSEED."""
 
 
-class Summary(msgspec.Struct):
+class SummaryJson(msgspec.Struct):
     """The part of the runner's JSON that is used here."""
 
     failed: list[str]
@@ -32,7 +32,7 @@ def test_first_seeds_are_clean():
     runner = start_runner("0", range(3))
     output, errors = runner.communicate()
     assert runner.returncode == 0, errors
-    summary = msgspec.json.decode(output, type=Summary)
+    summary = msgspec.json.decode(output, type=SummaryJson)
     assert (summary.failed, len(summary.traces)) == ([], 3)
 
 
@@ -42,7 +42,7 @@ def test_seeds_are_clean_and_deterministic() -> None:
     results = [(*runner.communicate(), runner.returncode) for runner in runners]
     for _, errors, code in results:
         assert code == 0, errors
-    one, two = (msgspec.json.decode(output, type=Summary) for output, _, _ in results)
+    one, two = (msgspec.json.decode(output, type=SummaryJson) for output, _, _ in results)
     assert not one.failed + two.failed
     assert len(one.traces.keys() | two.traces.keys()) == SEEDS
     both = one.traces.keys() & two.traces.keys()

@@ -27,7 +27,7 @@ from slimjobs.eventlog.storage.requests import (
 )
 from slimjobs.projections.snapshot import snapshot_frames
 from slimjobs.projections.state import State
-from tests.core.machine.support.cluster_disk import ClusterDisk, Snapshot
+from tests.core.machine.support.cluster_disk import ClusterDisk, SnapshotFile
 
 MEMBERS = Membership((NodeId(1), NodeId(2)))
 
@@ -48,10 +48,10 @@ def done(disk: ClusterDisk, *requests: DiskRequest) -> list[DiskResponse]:
     return disk.carry_out(len(requests))
 
 
-def published(disk: ClusterDisk, index: int) -> Snapshot:
+def published(disk: ClusterDisk, index: int) -> SnapshotFile:
     header = SnapshotHeader(Index(index), Term(1), MEMBERS, CHAIN_START)
     written = disk.write(SaveSnapshot(header, snapshot_frames(State())))
-    assert isinstance(written, Snapshot)
+    assert isinstance(written, SnapshotFile)
     (response,) = done(disk, PublishSnapshot(Index(index)))
     assert isinstance(response, SnapshotPublished)
     return written

@@ -12,7 +12,7 @@ from slimjobs.core.machine.requests.queries import ShowCluster
 from slimjobs.eventlog.raft import Index, NodeId, Term
 from slimjobs.eventlog.raft.messages import CommitNotice
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
-from tests.core.machine.support.network import Endpoint, Network, NetworkConditions
+from tests.core.machine.support.network import Endpoint, MessageNetwork, NetworkConditions
 from tests.core.machine.support.timeline import MILLISECOND, SECOND, Timeline
 
 
@@ -21,7 +21,7 @@ class Pair:
 
     def __init__(self) -> None:
         self.timeline = Timeline()
-        self.network = Network(self.timeline, Random(1))
+        self.network = MessageNetwork(self.timeline, Random(1))
         self.received: dict[str, list[Input]] = {}
         self.open("a", 1)
         self.open("b", 2)

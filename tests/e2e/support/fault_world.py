@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from slimjobs.deploy.exits import CommandError
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.cluster.components import free_ports
 from tests.cluster.control_plane import ControlPlane, kubeconfig
 from tests.deploy.support.nodes import Node, configuration, slimjobs, until
@@ -49,7 +49,7 @@ SECONDS: Final = 60.0
 NAMESPACES: Final = (f"faults-{number}" for number in itertools.count())
 
 
-class World:
+class FaultWorld:
     """The service, and everything around it."""
 
     def __init__(self, plane: ControlPlane, namespace: str, proxy: Proxy, recorder: Recorder, directory: Path) -> None:
@@ -163,7 +163,7 @@ class World:
     # The API server ---------------------------------------------------------------------------------------------------
 
     @property
-    def admin(self) -> Api:
+    def admin(self) -> AdminApi:
         return self.plane.api("admin")
 
     def job_path(self, run: str) -> str:
@@ -207,12 +207,12 @@ class World:
 
 
 @contextmanager
-def world(plane: ControlPlane, directory: Path, names: list[str]) -> Iterator[World]:
+def world(plane: ControlPlane, directory: Path, names: list[str]) -> Iterator[FaultWorld]:
     """A service with these nodes, ready. Everything is checked at the end."""
     namespace, admin = next(NAMESPACES), plane.api("admin")
     new_namespace(admin, namespace)
     with recording(plane, namespace) as recorder, api_proxy(plane) as proxy:
-        service = World(plane, namespace, proxy, recorder, directory)
+        service = FaultWorld(plane, namespace, proxy, recorder, directory)
         service.configure(names)
         _add_job(service, "own", {})
         _add_job_of_another_cluster(service, "a" * 16)
@@ -230,17 +230,17 @@ def world(plane: ControlPlane, directory: Path, names: list[str]) -> Iterator[Wo
             admin.request("DELETE", f"/api/v1/namespaces/{namespace}")
 
 
-def _all_vote(service: World) -> bool:
+def _all_vote(service: FaultWorld) -> bool:
     members = service.node.client.request("GET", "/cluster").body["Members"]
     return len(members) == len(service.nodes) and all(each["Voter"] for each in members)
 
 
-def _add_job_of_another_cluster(service: World, run: str) -> None:
+def _add_job_of_another_cluster(service: FaultWorld, run: str) -> None:
     """Add a Job that only the cluster's id tells from an orphan of this service."""
     _add_job(service, f"quick-slimfaas-job-{run}", {CLUSTER: "0123456789abcdef", RUN: run, JOB: "quick"})
 
 
-def _add_job(service: World, name: str, labels: Mapping[str, str]) -> None:
+def _add_job(service: FaultWorld, name: str, labels: Mapping[str, str]) -> None:
     job = {"metadata": {"name": name, "labels": labels}, "spec": {"suspend": True, "template": TEMPLATE}}
     assert service.admin.post(f"/apis/batch/v1/namespaces/{service.namespace}/jobs", job).status == 201
 

@@ -30,7 +30,7 @@ from slimjobs.core.orchestrators.ports import (
 )
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import RunId, job_object_name
-from tests.cluster.api import ApiResponse
+from tests.cluster.api import AdminResponse
 from tests.cluster.control_plane import ControlPlane
 from tests.e2e.support.namespaces import temporary_namespace
 
@@ -43,7 +43,7 @@ def shell(script: str, **fields: Any) -> Definition:
     return Definition(image="none", command=("sh", "-c", script), **fields)
 
 
-class World:
+class JobsWorld:
     """What is seen through the port, and what an administrator does beside it. Containers share the `directory`."""
 
     def __init__(
@@ -134,7 +134,7 @@ class World:
     def path(self) -> str:
         return f"/apis/batch/v1/namespaces/{self.namespace}/jobs"
 
-    async def admin(self, method: str, path: str, given: Mapping[str, object] | None = None) -> ApiResponse:
+    async def admin(self, method: str, path: str, given: Mapping[str, object] | None = None) -> AdminResponse:
         """A request by an administrator. A relative path is below the namespace."""
         whole = path if path.startswith("/") else f"/api/v1/namespaces/{self.namespace}/{path}"
         return await trio.to_thread.run_sync(self.plane.api("admin").request, method, whole, given)
@@ -157,7 +157,7 @@ def jobs_in(observation: Observation) -> tuple[ObservedJob, ...]:
 
 
 @asynccontextmanager
-async def world_of(plane: ControlPlane, directory: Path) -> AsyncIterator[World]:
+async def world_of(plane: ControlPlane, directory: Path) -> AsyncIterator[JobsWorld]:
     """A new namespace, observed through the port."""
     access = find_access({"KUBECONFIG": str(plane.kubeconfig("admin"))}, Path("/none"))
     with temporary_namespace(plane.api("admin")) as namespace:
@@ -166,7 +166,7 @@ async def world_of(plane: ControlPlane, directory: Path) -> AsyncIterator[World]
             open_jobs(api, namespace) as jobs,
             trio.open_nursery() as nursery,
         ):
-            world = World(plane, directory, namespace, api, jobs)
+            world = JobsWorld(plane, directory, namespace, api, jobs)
             nursery.start_soon(world.watch)
             await world.listed()
             yield world

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 import yaml
 
-from tests.cluster.api import Api, ApiResponse
+from tests.cluster.api import AdminApi, AdminResponse
 
 Manifest = dict[str, Any]
 
@@ -22,29 +22,29 @@ NAMESPACE: Final = "slimfaas-demo"
 """The namespace of the demonstration."""
 
 
-class Kind(NamedTuple):
+class ManifestKind(NamedTuple):
     """The name of a kind in the API's paths. `is_global`: its objects are in no namespace."""
 
     plural: str
     is_global: bool = False
 
 
-KINDS: Final[Mapping[str, Kind]] = {
-    "ClusterRole": Kind("clusterroles", is_global=True),
-    "ClusterRoleBinding": Kind("clusterrolebindings", is_global=True),
-    "ConfigMap": Kind("configmaps"),
-    "CronJob": Kind("cronjobs"),
-    "Deployment": Kind("deployments"),
-    "Namespace": Kind("namespaces", is_global=True),
-    "NetworkPolicy": Kind("networkpolicies"),
-    "Pod": Kind("pods"),
-    "PodDisruptionBudget": Kind("poddisruptionbudgets"),
-    "Role": Kind("roles"),
-    "RoleBinding": Kind("rolebindings"),
-    "Secret": Kind("secrets"),
-    "Service": Kind("services"),
-    "ServiceAccount": Kind("serviceaccounts"),
-    "StatefulSet": Kind("statefulsets"),
+KINDS: Final[Mapping[str, ManifestKind]] = {
+    "ClusterRole": ManifestKind("clusterroles", is_global=True),
+    "ClusterRoleBinding": ManifestKind("clusterrolebindings", is_global=True),
+    "ConfigMap": ManifestKind("configmaps"),
+    "CronJob": ManifestKind("cronjobs"),
+    "Deployment": ManifestKind("deployments"),
+    "Namespace": ManifestKind("namespaces", is_global=True),
+    "NetworkPolicy": ManifestKind("networkpolicies"),
+    "Pod": ManifestKind("pods"),
+    "PodDisruptionBudget": ManifestKind("poddisruptionbudgets"),
+    "Role": ManifestKind("roles"),
+    "RoleBinding": ManifestKind("rolebindings"),
+    "Secret": ManifestKind("secrets"),
+    "Service": ManifestKind("services"),
+    "ServiceAccount": ManifestKind("serviceaccounts"),
+    "StatefulSet": ManifestKind("statefulsets"),
 }
 
 
@@ -85,12 +85,12 @@ def path_of(manifest: Manifest) -> str:
     return f"{root}/{kind.plural}" if kind.is_global else f"{root}/namespaces/{_namespace(manifest)}/{kind.plural}"
 
 
-def post(api: Api, manifest: Manifest, query: str = "") -> ApiResponse:
+def post(api: AdminApi, manifest: Manifest, query: str = "") -> AdminResponse:
     """Create an object. Returns the response. Unknown fields are refused."""
     return api.post(f"{path_of(manifest)}?fieldValidation=Strict{query}", manifest)
 
 
-def apply(api: Api, objects: list[Manifest]) -> None:
+def apply(api: AdminApi, objects: list[Manifest]) -> None:
     """Create these objects."""
     for each in objects:
         response = post(api, each)

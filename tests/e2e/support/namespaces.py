@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.deploy.support.nodes import until
 
 
-def new_namespace(api: Api, name: str, labels: Mapping[str, str] | None = None) -> None:
+def new_namespace(api: AdminApi, name: str, labels: Mapping[str, str] | None = None) -> None:
     """Create a namespace in which pods can start."""
     response = api.post("/api/v1/namespaces", {"metadata": {"name": name, "labels": labels or {}}})
     assert response.status == 201, response
@@ -17,7 +17,7 @@ def new_namespace(api: Api, name: str, labels: Mapping[str, str] | None = None) 
 
 
 @contextmanager
-def temporary_namespace(api: Api) -> Iterator[str]:
+def temporary_namespace(api: AdminApi) -> Iterator[str]:
     """A new namespace with a generated name. It is deleted afterwards, without waiting for that."""
     response = api.post("/api/v1/namespaces", {"metadata": {"generateName": "slimjobs-test-"}})
     assert response.status == 201, response
@@ -29,13 +29,13 @@ def temporary_namespace(api: Api) -> Iterator[str]:
         api.request("DELETE", f"/api/v1/namespaces/{name}")
 
 
-def await_account(api: Api, namespace: str) -> None:
+def await_account(api: AdminApi, namespace: str) -> None:
     """Wait for the default service account, which the control plane creates. Pods need it."""
     path = f"/api/v1/namespaces/{namespace}/serviceaccounts/default"
     until(lambda: api.get(path).status == 200, "pods have an account", 60)
 
 
-def remove_namespace(api: Api, name: str) -> None:
+def remove_namespace(api: AdminApi, name: str) -> None:
     """Delete a namespace, and wait until it is gone."""
     path = f"/api/v1/namespaces/{name}"
     api.request("DELETE", path)

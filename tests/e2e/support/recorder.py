@@ -27,7 +27,7 @@ JOB: Final = "slimfaas-job-name"
 CLUSTER: Final = "slimfaas-cluster"
 
 
-class Version(NamedTuple):
+class ObjectVersion(NamedTuple):
     """An object at a revision. All kinds share one sequence of revisions. `change`: ADDED, MODIFIED or DELETED."""
 
     revision: int
@@ -59,12 +59,12 @@ class Recorder:
         self._plane = plane
         self._namespace = namespace
         self._lock = threading.Lock()
-        self._versions: dict[tuple[int, str], Version] = {}
+        self._versions: dict[tuple[int, str], ObjectVersion] = {}
         self._ended = threading.Event()
         self._connections: set[http.client.HTTPSConnection] = set()
         self._threads = [threading.Thread(target=self._watch, args=(kind,), daemon=True) for kind in COLLECTIONS]
 
-    def versions(self) -> list[Version]:
+    def versions(self) -> list[ObjectVersion]:
         """Everything so far, oldest first."""
         with self._lock:
             return [self._versions[key] for key in sorted(self._versions)]
@@ -72,7 +72,7 @@ class Recorder:
     def revision(self) -> int:
         return int(self._plane.api("admin").get(self._path("Job")).body["metadata"]["resourceVersion"])
 
-    def until_current(self) -> list[Version]:
+    def until_current(self) -> list[ObjectVersion]:
         """Everything, once all present objects are recorded."""
         until(self._has_all, "everything is recorded")
         return self.versions()
@@ -144,10 +144,10 @@ class Recorder:
 
     def _record(self, kind: str, change: str, item: Mapping[str, Any]) -> str:
         revision: str = item["metadata"]["resourceVersion"]
-        self._add(Version(int(revision), kind, change, item))
+        self._add(ObjectVersion(int(revision), kind, change, item))
         return revision
 
-    def _add(self, version: Version) -> None:
+    def _add(self, version: ObjectVersion) -> None:
         with self._lock:
             self._versions.setdefault((version.revision, version.uid), version)
 
@@ -166,7 +166,9 @@ def recording(plane: ControlPlane, namespace: str) -> Iterator[Recorder]:
 # Checks ---------------------------------------------------------------------------------------------------------------
 
 
-def check_history(versions: list[Version], cluster: str, caps: Mapping[str, int], deleted: Mapping[str, int]) -> None:
+def check_history(
+    versions: list[ObjectVersion], cluster: str, caps: Mapping[str, int], deleted: Mapping[str, int]
+) -> None:
     """Fail if something forbidden happened. `deleted`: each deleted run, and the revision of the acknowledgement."""
     ours = [each for each in versions if each.label(CLUSTER) == cluster]
     _check_single_release(ours)
@@ -175,7 +177,7 @@ def check_history(versions: list[Version], cluster: str, caps: Mapping[str, int]
     _check_foreign_jobs_untouched([each for each in versions if each.kind == "Job" and each.label(CLUSTER) != cluster])
 
 
-def _check_single_release(ours: list[Version]) -> None:
+def _check_single_release(ours: list[ObjectVersion]) -> None:
     released: dict[str, set[str]] = defaultdict(set)
     for each in ours:
         if each.is_released:
@@ -184,8 +186,8 @@ def _check_single_release(ours: list[Version]) -> None:
     assert not several, f"more than one Job was released: {several}"
 
 
-def _check_no_start_after_delete(ours: list[Version], deleted: Mapping[str, int]) -> None:
-    started: dict[str, Version] = {}
+def _check_no_start_after_delete(ours: list[ObjectVersion], deleted: Mapping[str, int]) -> None:
+    started: dict[str, ObjectVersion] = {}
     for each in ours:
         if each.kind == "Pod" or each.is_released:
             started.setdefault(each.uid, each)
@@ -193,7 +195,7 @@ def _check_no_start_after_delete(ours: list[Version], deleted: Mapping[str, int]
     assert not late, f"it was begun after its deletion: {late}"
 
 
-def _check_caps(ours: list[Version], caps: Mapping[str, int]) -> None:
+def _check_caps(ours: list[ObjectVersion], caps: Mapping[str, int]) -> None:
     living: dict[str, set[str]] = defaultdict(set)
     for each in ours:
         if each.kind == "Pod":
@@ -202,7 +204,7 @@ def _check_caps(ours: list[Version], caps: Mapping[str, int]) -> None:
             assert len(pods) <= caps[each.label(JOB)], f"more pods than the cap of {each.label(JOB)} at {each.revision}"
 
 
-def _check_foreign_jobs_untouched(foreign: list[Version]) -> None:
+def _check_foreign_jobs_untouched(foreign: list[ObjectVersion]) -> None:
     """No foreign Job may be changed, except for its status, which Kubernetes writes."""
     first: dict[str, object] = {}
     for each in foreign:
@@ -212,7 +214,7 @@ def _check_foreign_jobs_untouched(foreign: list[Version]) -> None:
         assert each.change != "DELETED", f"a foreign Job was deleted: {each}"
 
 
-def outcomes(versions: list[Version], cluster: str) -> Mapping[str, str]:
+def outcomes(versions: list[ObjectVersion], cluster: str) -> Mapping[str, str]:
     """The outcome of each run, if the API server ever reported one."""
     found: dict[str, str] = {}
     for each in versions:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from tests.cluster.api import Api
+from tests.cluster.api import AdminApi
 from tests.deploy.support.nodes import until
 
 PATH: Final = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
@@ -15,7 +15,7 @@ SECONDS: Final = 60.0
 
 
 @contextmanager
-def silent_webhook(admin: Api, namespace: str, resource: str, seconds: int) -> Iterator[socket.socket]:
+def silent_webhook(admin: AdminApi, namespace: str, resource: str, seconds: int) -> Iterator[socket.socket]:
     """Hold up each creation of "jobs" or "pods" for this long. Yields the webhook's listening socket.
 
     Each creation makes a connection to it, and goes on as soon as that is closed, or its TLS handshake times out.

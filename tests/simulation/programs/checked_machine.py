@@ -20,7 +20,7 @@ from slimjobs.eventlog.raft.messages import VoteRequest, VoteResponse
 from slimjobs.eventlog.storage.requests import Persist
 from slimjobs.eventlog.transport.hello import NO_BACKUP, BackupMark
 from slimjobs.projections.state import State
-from tests.core.machine.support.cluster_disk import ClusterDisk, Snapshot
+from tests.core.machine.support.cluster_disk import ClusterDisk, SnapshotFile
 from tests.core.machine.support.cluster_world import ROUND_TRIP_NS
 from tests.core.machine.support.consistency_checker import raft_of
 from tests.simulation.programs.process import current_process
@@ -117,7 +117,7 @@ class CheckedMachine(Machine):
         """The output to carry out. Snapshot frames can be read only once, so the checks read them and return a copy."""
         match output:
             case SaveSnapshot(header, frames):
-                snapshot = Snapshot(header, tuple(frames))
+                snapshot = SnapshotFile(header, tuple(frames))
                 self._process.cluster.consistency.snapshot_written(self.id, snapshot)
                 return SaveSnapshot(header, iter(snapshot.frames))
             case Persist():

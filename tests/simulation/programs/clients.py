@@ -12,7 +12,7 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId
 from tests.core.machine.support.chaos import run_of
-from tests.simulation.programs.cluster import CAPS, Cluster
+from tests.simulation.programs.cluster import CAPS, ProgramCluster
 
 KEYS: Final = 8
 MAX_ARGUMENT_LENGTH: Final = 6_000
@@ -23,7 +23,7 @@ TIMEOUT_SECONDS: Final = 60.0
 class Clients:
     """`triggered`: all requested runs, accepted or not. `keyed`: the runs that were returned for each key."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: ProgramCluster) -> None:
         self.calls = self.answered = 0
         self.triggered: list[tuple[str, RunId]] = []
         self.keyed: dict[str, set[RunId]] = {}

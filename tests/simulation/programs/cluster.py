@@ -28,8 +28,8 @@ from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedF
 from tests.simulation.programs.histories import Histories
 from tests.simulation.programs.network import SimulatedNetwork
 from tests.simulation.programs.process import NodeProcess
-from tests.simulation.programs.server import Objects, Server
-from tests.simulation.programs.trace import Trace
+from tests.simulation.programs.server import Objects, OrchestratorServer
+from tests.simulation.programs.trace import ProgramTrace
 
 NAMES: Final = ("node-0", "node-1", "node-2")
 CAPS: Final = {"fib": 2, "web": 1}
@@ -56,7 +56,7 @@ def configuration(version: int) -> bytes:
     ).encode()
 
 
-class Host:
+class ProgramHost:
     """A host with its disk and its clock. `process` is the process that runs on it now.
 
     `disk_seconds`: the shortest and longest time that the disk takes for a batch. `skew_ms`: the error of the wall
@@ -72,7 +72,7 @@ class Host:
         self.process: NodeProcess | None = None
 
 
-class Cluster:
+class ProgramCluster:
     """The hosts, the network, the orchestrator, and what checks them.
 
     `abandoned`: callers that stopped waiting. `votes`: for whom each node voted in each term. `stopping`: nothing is
@@ -82,10 +82,10 @@ class Cluster:
     def __init__(self, seed: int, nursery: trio.Nursery) -> None:
         self.histories = Histories(seed)
         self.random = Random(seed)
-        self.trace = Trace()
+        self.trace = ProgramTrace()
         self.nursery = nursery
         self.network = SimulatedNetwork(self.random, self.trace, nursery)
-        self.server = Server(Objects(dict(CAPS)), self.random, self.trace, nursery)
+        self.server = OrchestratorServer(Objects(dict(CAPS)), self.random, self.trace, nursery)
         self.consistency = ConsistencyChecker()
         self.server.objects.checked = self.consistency.checked
         self.clients = ClientChecker(self.consistency, self.server.objects)
@@ -96,11 +96,11 @@ class Cluster:
         self._process_count = 0
         interval = self.random.choice([7, 30, 50_000])
         election = self.random.choice([1000, 1000, 400])
-        self.hosts = {name: Host(name, settings_of(name, interval, election)) for name in NAMES}
+        self.hosts = {name: ProgramHost(name, settings_of(name, interval, election)) for name in NAMES}
 
     # Processes --------------------------------------------------------------------------------------------------------
 
-    def boot(self, host: Host) -> None:
+    def boot(self, host: ProgramHost) -> None:
         """Start a process on the host. It is started again when it ends."""
         assert host.process is None, f"{host.name} is already running"
         self._process_count += 1
@@ -109,7 +109,7 @@ class Cluster:
         self.network.changed()
         self.nursery.start_soon(self._live, host, host.process)
 
-    async def _live(self, host: Host, process: NodeProcess) -> None:
+    async def _live(self, host: ProgramHost, process: NodeProcess) -> None:
         try:
             await process.run()
         except* PowerLost:
@@ -123,7 +123,7 @@ class Cluster:
             await trio.sleep(self.random.uniform(0.01, self.slowest_start_seconds))
             self.boot(host)
 
-    def _on_exit(self, host: Host, process: NodeProcess) -> None:
+    def _on_exit(self, host: ProgramHost, process: NodeProcess) -> None:
         process.dead = True
         self.clients.node_died(host.name)
         self.server.objects.feeds.pop(host.name, None)
@@ -188,7 +188,7 @@ class Cluster:
         process.suspended = True
         self.network.held.add(process.name)
 
-    def resume(self, host: Host) -> None:
+    def resume(self, host: ProgramHost) -> None:
         """Let the messages of a paused host pass again."""
         self.network.held.discard(host.name)
         self.network.changed()

@@ -41,7 +41,7 @@ class Secrets:
         return self._random.getrandbits(size)
 
 
-class Run(Protocol):
+class RunSync(Protocol):
     """The signature of `trio.to_thread.run_sync`."""
 
     async def __call__(
@@ -49,7 +49,7 @@ class Run(Protocol):
     ) -> T: ...
 
 
-def no_threads(random: Random) -> Run:
+def no_threads(random: Random) -> RunSync:
     """Replaces threads: their work is done in the event loop, a moment later."""
 
     async def run_sync(

@@ -18,7 +18,7 @@ from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Snapsh
 from slimjobs.eventlog.storage.snapshots import SnapshotReader, snapshot_indices
 from slimjobs.eventlog.storage.store import Storage
 from slimjobs.eventlog.storage.worker import DiskWorker
-from tests.core.machine.support.cluster_disk import Snapshot
+from tests.core.machine.support.cluster_disk import SnapshotFile
 from tests.eventlog.storage.support.simulated_files import PowerLost
 from tests.simulation.programs.process import current_process
 
@@ -133,7 +133,7 @@ class DiskTask:
         reader = SnapshotReader(self._process.files, index)
         machine = self._process.machine
         assert machine is not None
-        self._process.cluster.consistency.snapshot_kept(machine.id, Snapshot(reader.header, tuple(reader.frames())))
+        self._process.cluster.consistency.snapshot_kept(machine.id, SnapshotFile(reader.header, tuple(reader.frames())))
 
     def _fail(self, error: Exception) -> None:
         self._process.cluster.disk_failed(self._process, error)

@@ -13,7 +13,7 @@ import trio
 from slimjobs.core.decide.commands import TransferLeadership
 from tests.core.machine.support.consistency_checker import raft_of
 from tests.eventlog.storage.support.simulated_files import SimulatedFiles
-from tests.simulation.programs.cluster import FAST, NAMES, Cluster, configuration
+from tests.simulation.programs.cluster import FAST, NAMES, ProgramCluster, configuration
 from tests.simulation.programs.network import HEALTHY
 from tests.simulation.programs.process import NodeProcess
 
@@ -24,7 +24,7 @@ STEPS: Final = 14
 class FaultInjector:
     """Injects the wanted faults of one seed. Their functions and rates are at the end of this file."""
 
-    def __init__(self, cluster: Cluster, wanted: Collection[str]) -> None:
+    def __init__(self, cluster: ProgramCluster, wanted: Collection[str]) -> None:
         self.cluster, self.random = cluster, cluster.random
         self.interval_seconds = self.random.choice([0.3, 1.0, 3.0])
         weights = {fault: weight * self.random.choice([0, 1, 1, 3]) for fault, weight in FAULTS.items()}
@@ -107,7 +107,7 @@ async def suspend(injector: FaultInjector) -> None:
             await resume(injector.cluster, process)
 
 
-async def resume(cluster: Cluster, process: NodeProcess) -> None:
+async def resume(cluster: ProgramCluster, process: NodeProcess) -> None:
     cluster.trace.record(process.name, "resumes")
     cluster.resume(process.host)
     await process.resume()
@@ -221,13 +221,13 @@ async def vanish(injector: FaultInjector) -> None:
         objects.vanish(injector.random.choice(list(objects.objects)))
 
 
-def restore_orchestrator(cluster: Cluster) -> None:
+def restore_orchestrator(cluster: ProgramCluster) -> None:
     """End all faults of the orchestrator."""
     server = cluster.server
     server.down, server.slowest_seconds, server.lost, server.late = False, 0.02, 0.0, 0.0
 
 
-async def end_faults(cluster: Cluster) -> None:
+async def end_faults(cluster: ProgramCluster) -> None:
     cluster.trace.record("the faults end")
     restore_orchestrator(cluster)
     cluster.network.cut.clear()

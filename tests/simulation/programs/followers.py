@@ -20,7 +20,7 @@ from slimjobs.core.node.program import Node
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.raft import EntryKind, Index
 from tests.core.machine.support.invariants import Invariant
-from tests.simulation.programs.cluster import NAMES, Cluster
+from tests.simulation.programs.cluster import NAMES, ProgramCluster
 from tests.simulation.programs.process import NodeProcess
 
 MAX_WAIT_SECONDS: Final = 2.0
@@ -29,7 +29,7 @@ MAX_WAIT_SECONDS: Final = 2.0
 class EventFollower:
     """`due`: the committed events that it has not got yet."""
 
-    def __init__(self, cluster: Cluster, wanted: EventQuery, seed: int) -> None:
+    def __init__(self, cluster: ProgramCluster, wanted: EventQuery, seed: int) -> None:
         self.due: deque[tuple[tuple[Index, int], str]] = deque()
         self._cluster, self._wanted, self._random = cluster, wanted, Random(seed)
         self._resolver = LogResolver()

@@ -12,13 +12,13 @@ from contextlib import contextmanager
 import structlog
 
 from tests.simulation.programs.process import current_host_name
-from tests.simulation.programs.trace import Trace
+from tests.simulation.programs.trace import ProgramTrace
 
 _LOGGER = logging.getLogger("slimjobs")
 
 
 class _TraceHandler(logging.Handler):
-    def __init__(self, trace: Trace) -> None:
+    def __init__(self, trace: ProgramTrace) -> None:
         super().__init__(logging.INFO)
         self._trace = trace
 
@@ -27,7 +27,7 @@ class _TraceHandler(logging.Handler):
 
 
 @contextmanager
-def messages_into(trace: Trace) -> Iterator[None]:
+def messages_into(trace: ProgramTrace) -> Iterator[None]:
     """Within this context, log messages go to the trace's lines."""
 
     def process(_: object, __: str, fields_of_event: structlog.typing.EventDict) -> structlog.typing.EventDict:

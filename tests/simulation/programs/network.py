@@ -17,7 +17,7 @@ import trio
 from slimjobs.eventlog.transport.limits import DEFAULT_LIMITS, TransportLimits
 from slimjobs.eventlog.transport.sockets import DialError, PeerAddress
 from tests.simulation.programs.process import current_process
-from tests.simulation.programs.trace import Trace
+from tests.simulation.programs.trace import ProgramTrace
 
 HEALTHY: Final = (0.00005, 0.0005)
 CARRIED_BYTES: Final = 64 * 1024
@@ -36,7 +36,7 @@ class SimulatedNetwork:
     number, in the order in which they were made.
     """
 
-    def __init__(self, random: Random, trace: Trace, nursery: trio.Nursery) -> None:
+    def __init__(self, random: Random, trace: ProgramTrace, nursery: trio.Nursery) -> None:
         self.latency = HEALTHY
         self.late = 0.0
         self.cut: set[Direction] = set()

@@ -24,7 +24,7 @@ from tests.eventlog.storage.support.simulated_files import SimulatedFiles
 
 if TYPE_CHECKING:
     from tests.simulation.programs.checked_machine import CheckedMachine
-    from tests.simulation.programs.cluster import Cluster, Host
+    from tests.simulation.programs.cluster import ProgramCluster, ProgramHost
     from tests.simulation.programs.disk_task import DiskTask
     from tests.simulation.programs.network import SimulatedNetwork
 
@@ -67,7 +67,7 @@ class Call(Generic[T]):
 class NodeProcess:
     """`machine` and `disk` are set while the node opens, `node` once it runs. `dead`: nothing it does counts."""
 
-    def __init__(self, cluster: Cluster, host: Host, number: int) -> None:
+    def __init__(self, cluster: ProgramCluster, host: ProgramHost, number: int) -> None:
         self.cluster, self.host = cluster, host
         self.name, self.number = host.name, number
         self.files: SimulatedFiles = host.files

@@ -24,7 +24,7 @@ from slimjobs.core.orchestrators.ports import (
     Unobserved,
 )
 from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
-from tests.simulation.programs.trace import Trace
+from tests.simulation.programs.trace import ProgramTrace
 
 if TYPE_CHECKING:
     from tests.simulation.programs.process import NodeProcess
@@ -47,13 +47,13 @@ class Objects(SharedOrchestrator):
         self.changed.set()
 
 
-class Server:
+class OrchestratorServer:
     """`down`: all requests get a 503. `lost`: the share of responses that get lost.
 
     `late`: the share of requests that take up to 20 s. `in_flight`: how many requests have not arrived yet.
     """
 
-    def __init__(self, objects: Objects, random: Random, trace: Trace, nursery: trio.Nursery) -> None:
+    def __init__(self, objects: Objects, random: Random, trace: ProgramTrace, nursery: trio.Nursery) -> None:
         self.objects = objects
         self.down = False
         self.lost = self.late = 0.0
@@ -61,9 +61,9 @@ class Server:
         self.in_flight = 0
         self._random, self._trace, self._nursery = random, trace, nursery
 
-    def client_of(self, process: NodeProcess) -> Client:
+    def client_of(self, process: NodeProcess) -> OrchestratorClient:
         """The orchestrator as this process reaches it."""
-        return Client(self, process)
+        return OrchestratorClient(self, process)
 
     # Requests ---------------------------------------------------------------------------------------------------------
 
@@ -122,10 +122,10 @@ class Request:
         self.answered = trio.Event()
 
 
-class Client:
+class OrchestratorClient:
     """Implements `Orchestrator` for one process."""
 
-    def __init__(self, server: Server, process: NodeProcess) -> None:
+    def __init__(self, server: OrchestratorServer, process: NodeProcess) -> None:
         self._server, self._process = server, process
 
     async def carry_out(self, effect: Effect) -> Outcome:
@@ -145,7 +145,7 @@ class Client:
 class Feed(AsyncIterator[Observation]):
     """A watch. Each node has at most one, the newest."""
 
-    def __init__(self, server: Server, node: str) -> None:
+    def __init__(self, server: OrchestratorServer, node: str) -> None:
         self._server, self._node = server, node
         self._ahead: deque[Observation] = deque()
         self._error = ""

@@ -25,7 +25,7 @@ from slimjobs.projections.views import RunDetail
 from tests.core.machine.support.chaos import EXPECTED_OUTCOMES
 from tests.core.machine.support.stored_disk import OPTIONS
 from tests.simulation.programs.clients import Clients
-from tests.simulation.programs.cluster import Cluster
+from tests.simulation.programs.cluster import ProgramCluster
 from tests.simulation.programs.determinism import run
 from tests.simulation.programs.faults import FAULT_NAMES, FaultInjector, end_faults
 from tests.simulation.programs.followers import EventFollower
@@ -52,7 +52,7 @@ def play(scenario: Scenario) -> ScenarioResult:
 class _Runner:
     def __init__(self, scenario: Scenario) -> None:
         self._scenario = scenario
-        self._cluster: Cluster | None = None
+        self._cluster: ProgramCluster | None = None
         self._clients: Clients | None = None
         self._followers: Sequence[EventFollower] = ()
         self._settled = Index(0)
@@ -81,7 +81,7 @@ class _Runner:
     async def run(self) -> None:
         tasks = trio.lowlevel.current_statistics().tasks_living
         async with trio.open_nursery() as nursery:
-            cluster = self._cluster = Cluster(self._scenario.seed, nursery)
+            cluster = self._cluster = ProgramCluster(self._scenario.seed, nursery)
             clients = self._clients = Clients(cluster)
             self._followers = [EventFollower(cluster, wanted, self._scenario.seed) for wanted in EVENT_QUERIES]
             with messages_into(cluster.trace):
@@ -94,7 +94,7 @@ class _Runner:
         assert left == 0, f"{left} tasks are left"
         _check_disks(cluster, self._settled)
 
-    async def _run_phases(self, cluster: Cluster, clients: Clients) -> None:
+    async def _run_phases(self, cluster: ProgramCluster, clients: Clients) -> None:
         async with trio.open_nursery() as background:
             background.start_soon(cluster.server.move_forever)
             for follower in self._followers:
@@ -107,14 +107,14 @@ class _Runner:
             background.cancel_scope.cancel()
         await _end(cluster)
 
-    async def _wait_until_settled(self, cluster: Cluster, clients: Clients) -> None:
+    async def _wait_until_settled(self, cluster: ProgramCluster, clients: Clients) -> None:
         for _ in range(TIMEOUT_SECONDS):
             await trio.sleep(1)
             if not any(True for _ in _unsettled(cluster, clients, self._followers)):
                 return
         raise AssertionError(f"the cluster does not settle: {list(_unsettled(cluster, clients, self._followers))}")
 
-    async def _run_with_faults(self, cluster: Cluster, clients: Clients) -> None:
+    async def _run_with_faults(self, cluster: ProgramCluster, clients: Clients) -> None:
         faults = self._scenario.faults
         injector = FaultInjector(cluster, FAULT_NAMES if faults is None else faults)
         for host in cluster.hosts.values():
@@ -130,7 +130,7 @@ class _Runner:
 # After the faults -----------------------------------------------------------------------------------------------------
 
 
-def _unsettled(cluster: Cluster, clients: Clients, followers: Sequence[EventFollower]) -> Iterator[str]:
+def _unsettled(cluster: ProgramCluster, clients: Clients, followers: Sequence[EventFollower]) -> Iterator[str]:
     """What should have ended, but has not."""
     consistency = cluster.consistency
     state, membership = consistency.state, consistency.membership
@@ -159,7 +159,7 @@ def _unsettled(cluster: Cluster, clients: Clients, followers: Sequence[EventFoll
             yield f"{process.name} is not ready: {reason}"
 
 
-async def _check(cluster: Cluster) -> None:
+async def _check(cluster: ProgramCluster) -> None:
     for process in cluster.serving:
         cluster.consistency.assert_matches(process.checked_machine)
         cluster.histories.check(process)
@@ -175,7 +175,7 @@ async def _check(cluster: Cluster) -> None:
 # The end --------------------------------------------------------------------------------------------------------------
 
 
-async def _end(cluster: Cluster) -> None:
+async def _end(cluster: ProgramCluster) -> None:
     """Stop the nodes one after the other. The last has no peer to hand over to."""
     cluster.stopping = True
     for process in cluster.serving:
@@ -184,7 +184,7 @@ async def _end(cluster: Cluster) -> None:
     assert not cluster.network.open_connections, "connections are left"
 
 
-def _check_disks(cluster: Cluster, settled: Index) -> None:
+def _check_disks(cluster: ProgramCluster, settled: Index) -> None:
     """Check that a node that opened any of the disks would find the common log, as far as no snapshot replaces it.
 
     Entries that were committed while the nodes stopped may be missing on those that stopped first.

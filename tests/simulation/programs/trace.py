@@ -10,7 +10,7 @@ import trio
 REPORTED_LINES = 400
 
 
-class Trace:
+class ProgramTrace:
     """`digest`: the hash. `lines`: the last lines of text. `faults`: how often each fault was injected."""
 
     def __init__(self) -> None:

@@ -60,7 +60,7 @@ NOT_APPLIED = (
 )
 
 
-class Caller(msgspec.Struct):
+class WaitingCaller(msgspec.Struct):
     """A caller that waits at a node. `until_ns`: the deadline for its response, by the clock of that node.
 
     `floor`: the highest index that any caller had received when this request began.
@@ -77,7 +77,7 @@ class ClientChecker:
     """`waiting`: the callers without a response yet. `responses`: those given, by token."""
 
     def __init__(self, consistency: ConsistencyChecker, orchestrator: SharedOrchestrator) -> None:
-        self.waiting: dict[Token, Caller] = {}
+        self.waiting: dict[Token, WaitingCaller] = {}
         self.responses: dict[Token, Response] = {}
         self.acknowledged: dict[RunId, str] = {}
         self.unknown: set[RunId] = set()
@@ -101,7 +101,7 @@ class ClientChecker:
         self, token: Token, node: str, message: Command | Query, until_ns: int, *, stale: bool = False
     ) -> None:
         """A caller sends a request to a node, which must respond by `until_ns`."""
-        self.waiting[token] = Caller(node, message, self._floor, until_ns, stale)
+        self.waiting[token] = WaitingCaller(node, message, self._floor, until_ns, stale)
         match message:
             case Trigger(runs=runs, key=key) if key is not None:
                 self._keys.update((each.run, key.key) for each in runs)
@@ -152,7 +152,7 @@ class ClientChecker:
             assert response.index >= caller.floor, f"{response} is older than an earlier response ({caller.floor})"
             self._floor = max(self._floor, response.index)
 
-    def _check_outcome(self, caller: Caller, response: Response) -> None:
+    def _check_outcome(self, caller: WaitingCaller, response: Response) -> None:
         match caller.message, response.value:
             case Trigger(runs), RunsAccepted(accepted):
                 self._accepted([each.run for each in runs], accepted, runs[0].job)
@@ -193,7 +193,7 @@ class ClientChecker:
             assert run not in self._consistency.enqueued, f"{run.hex()} was refused and enqueued"
             self._refused.add(run)
 
-    def _check_view(self, caller: Caller, response: Response) -> None:
+    def _check_view(self, caller: WaitingCaller, response: Response) -> None:
         match caller.message, response.value:
             case ShowRun(run=run), RunDetail(row):
                 assert row.status is self._consistency.status_at(run, response.index), (

@@ -52,7 +52,7 @@ from slimjobs.projections.snapshot import restore
 from slimjobs.projections.state import State
 
 
-class Snapshot(msgspec.Struct, frozen=True):
+class SnapshotFile(msgspec.Struct, frozen=True):
     """A snapshot file."""
 
     header: SnapshotHeader
@@ -60,7 +60,7 @@ class Snapshot(msgspec.Struct, frozen=True):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(Snapshot).decode
+_decode = msgspec.msgpack.Decoder(SnapshotFile).decode
 
 
 class StartupState(NamedTuple):
@@ -86,8 +86,8 @@ class ClusterDisk:
         self.view: dict[Index, Entry] = {}
         self.log: dict[Index, Entry] = {}
         self.hard_state = HardState()
-        self.published: dict[Index, Snapshot] = {}
-        self._written: dict[Index, Snapshot] = {}
+        self.published: dict[Index, SnapshotFile] = {}
+        self._written: dict[Index, SnapshotFile] = {}
         self.refused: set[Index] = set()
         self._fetched: tuple[Index, bytearray] | None = None
 
@@ -98,9 +98,9 @@ class ClusterDisk:
         if isinstance(request, Persist):
             change(self.view, request)
 
-    def write(self, saved: SaveSnapshot) -> Snapshot | SnapshotRefused:
+    def write(self, saved: SaveSnapshot) -> SnapshotFile | SnapshotRefused:
         """Write a snapshot beside the log at once. It does not count before it is published."""
-        snapshot = Snapshot(saved.header, tuple(saved.frames))
+        snapshot = SnapshotFile(saved.header, tuple(saved.frames))
         if self.refuses_snapshots:
             self.refused.add(saved.header.index)
             return SnapshotRefused(saved.header.index, "no room")
@@ -185,7 +185,7 @@ class ClusterDisk:
     # Snapshots --------------------------------------------------------------------------------------------------------
 
     @property
-    def newest(self) -> Snapshot | None:
+    def newest(self) -> SnapshotFile | None:
         """The snapshot from which a node starts."""
         return self.published[max(self.published)] if self.published else None
 
@@ -197,7 +197,7 @@ class ClusterDisk:
         assert max(self.log, default=0) >= index, "a snapshot is published of what is not in the log"
         return SnapshotPublished(index, self._enter(snapshot))
 
-    def _enter(self, snapshot: Snapshot) -> Index:
+    def _enter(self, snapshot: SnapshotFile) -> Index:
         """Publish a snapshot, and drop what no kept snapshot needs. Returns the first index kept for replication."""
         self.published[snapshot.header.index] = snapshot
         for old in sorted(self.published)[: -self.kept]:

@@ -61,7 +61,7 @@ from tests.core.machine.support.cluster_disk import ClusterDisk
 from tests.core.machine.support.consistency_checker import ConsistencyChecker, raft_of
 from tests.core.machine.support.discovery import SimulatedDiscovery
 from tests.core.machine.support.invariants import Invariant
-from tests.core.machine.support.network import Endpoint, Network
+from tests.core.machine.support.network import Endpoint, MessageNetwork
 from tests.core.machine.support.shared_orchestrator import SharedOrchestrator
 from tests.core.machine.support.timeline import MILLISECOND, SECOND, Timeline
 from tests.core.machine.support.world import DEFAULT
@@ -168,7 +168,7 @@ class ClusterWorld:
         self.definitions = {"default": DEFAULT, **definitions}
         caps = {name: each.number_parallel_job for name, each in definitions.items()}
         self.orchestrator = self.new_orchestrator(caps)
-        self.network = Network(self.timeline, self.random)
+        self.network = MessageNetwork(self.timeline, self.random)
         self.network.on_message = self._on_message
         self.consistency = ConsistencyChecker()
         self.orchestrator.checked = self.consistency.checked

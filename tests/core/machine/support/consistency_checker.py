@@ -20,7 +20,7 @@ from slimjobs.projections.snapshot import state_hash
 from slimjobs.projections.state import State
 from slimjobs.projections.views import RunStatus
 from tests.core.machine.support.audit_checker import AuditChecker
-from tests.core.machine.support.cluster_disk import ClusterDisk, Snapshot
+from tests.core.machine.support.cluster_disk import ClusterDisk, SnapshotFile
 from tests.core.machine.support.cluster_log_checker import ClusterLogChecker
 from tests.core.machine.support.invariants import CheckCounter, Invariant
 from tests.core.machine.support.schedule_checker import ScheduleChecker
@@ -55,7 +55,7 @@ class ConsistencyChecker:
         self._statuses: dict[RunId, tuple[list[Index], list[RunStatus | None]]] = {}
         self._chains: dict[Index, bytes] = {Index(0): CHAIN_START}
         self._commits: dict[tuple[NodeId, int], Index] = {}
-        self._written: dict[tuple[Index, Term], Snapshot] = {}
+        self._written: dict[tuple[Index, Term], SnapshotFile] = {}
 
     @property
     def last_index(self) -> Index:
@@ -138,7 +138,7 @@ class ConsistencyChecker:
 
     # Snapshots --------------------------------------------------------------------------------------------------------
 
-    def snapshot_written(self, node: NodeId, snapshot: Snapshot) -> None:
+    def snapshot_written(self, node: NodeId, snapshot: SnapshotFile) -> None:
         """Snapshots of the same entry must be identical on all nodes."""
         if node in self.corrupt:
             return
@@ -146,7 +146,7 @@ class ConsistencyChecker:
         at = snapshot.header.index, snapshot.header.term
         assert self._written.setdefault(at, snapshot) == snapshot, f"two snapshots of {at} differ"
 
-    def snapshot_kept(self, node: NodeId, snapshot: Snapshot) -> None:
+    def snapshot_kept(self, node: NodeId, snapshot: SnapshotFile) -> None:
         """A snapshot from which a node would start must be of committed entries."""
         if node in self.corrupt:
             return

@@ -32,7 +32,7 @@ from slimjobs.eventlog.storage.requests import (
 )
 from slimjobs.projections.snapshot import restore
 from slimjobs.projections.state import State
-from tests.core.machine.support.cluster_disk import Snapshot
+from tests.core.machine.support.cluster_disk import SnapshotFile
 
 NODE = NodeId(1)
 
@@ -45,8 +45,8 @@ class SimulatedDisk:
         self.refuses_snapshots = False
         self.pending: deque[DiskRequest] = deque()
         self.history: dict[Index, Entry] = {}
-        self.published: Snapshot | None = None
-        self._written: Snapshot | None = None
+        self.published: SnapshotFile | None = None
+        self._written: SnapshotFile | None = None
         self._hard_state = HardState()
         self._log: dict[Index, Entry] = {}
 
@@ -58,7 +58,7 @@ class SimulatedDisk:
         frames = tuple(saved.frames)
         if self.refuses_snapshots:
             return SnapshotRefused(saved.header.index, "no room")
-        self._written = Snapshot(saved.header, frames)
+        self._written = SnapshotFile(saved.header, frames)
         return None
 
     def carry_out(self) -> DiskResponse | None:

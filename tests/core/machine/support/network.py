@@ -50,7 +50,7 @@ class Endpoint(msgspec.Struct, frozen=True):
         return not self.check_peer(other.hello()) and not other.check_peer(self.hello())
 
 
-class Link:
+class SimulatedLink:
     """One direction. `peer_hello`: the hello from the far end; None without a connection. `endpoint`: the process
     there.
 
@@ -68,7 +68,7 @@ class Link:
 Direction = tuple[str, str]
 
 
-class Network:
+class MessageNetwork:
     """`on_message` is called with every message that is sent. Those for which `loses` is true do not arrive.
 
     `fault_counts` counts the lost, duplicated and late messages.
@@ -84,7 +84,7 @@ class Network:
         self._random = random
         self._endpoints: dict[str, Endpoint] = {}
         self._suspended: set[str] = set()
-        self._links: dict[Direction, Link] = {}
+        self._links: dict[Direction, SimulatedLink] = {}
 
     # Processes --------------------------------------------------------------------------------------------------------
 
@@ -93,7 +93,7 @@ class Network:
         self._endpoints[name] = endpoint
         for other in sorted(self._endpoints.keys() - {name}):
             for direction in ((name, other), (other, name)):
-                self._links.setdefault(direction, Link())
+                self._links.setdefault(direction, SimulatedLink())
                 self._dial_after(direction, self._random.randint(1, 50) * MILLISECOND)
 
     def close(self, name: str) -> None:
@@ -190,7 +190,7 @@ class Network:
             if near == sender and link.peer_hello is not None and link.peer_hello.node == message.to:
                 self._post((near, far), link, content, isinstance(message, Message))
 
-    def _post(self, direction: Direction, link: Link, content: bytes, may_double: bool) -> None:
+    def _post(self, direction: Direction, link: SimulatedLink, content: bytes, may_double: bool) -> None:
         conditions, random = self.conditions, self._random
         if direction in self.cut:
             self.fault_counts["messages cut off"] += 1

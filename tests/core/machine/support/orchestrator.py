@@ -45,7 +45,7 @@ def output_of(run: RunId, attempt: int) -> bytes:
     return f"attempt {attempt} of {run.hex()}\n".encode()
 
 
-class Watch:
+class SimulatedWatch:
     """One node's watch: first the notice that a list begins, then the list, then every change since.
 
     Every other list shows the objects of the moment at which the node gets it. An object that was created and removed
@@ -92,7 +92,7 @@ class SimulatedOrchestrator:
         self.released: dict[RunId, set[str]] = {}
         self.foreign: set[str] = set()
         self.checked = CheckCounter()
-        self.watch: Watch | None = None
+        self.watch: SimulatedWatch | None = None
         self.on_removal: Callable[[ObservedJob], None] = lambda job: None
         self._caps = caps
         self._jobs: dict[str, str] = {}
@@ -218,7 +218,7 @@ class SimulatedOrchestrator:
 
     def begin_watch(self, number: int) -> None:
         """Start a new watch, which replaces the previous one."""
-        self.watch = Watch(number)
+        self.watch = SimulatedWatch(number)
 
     def lose_watch(self) -> None:
         """Break the connection. The node is notified, and gets a new list."""

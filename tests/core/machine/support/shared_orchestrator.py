@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from slimjobs.core.orchestrators.ports import Observation
-from tests.core.machine.support.orchestrator import SimulatedOrchestrator, Watch
+from tests.core.machine.support.orchestrator import SimulatedOrchestrator, SimulatedWatch
 
 
 class SharedOrchestrator(SimulatedOrchestrator):
@@ -11,7 +11,7 @@ class SharedOrchestrator(SimulatedOrchestrator):
 
     def __init__(self, caps: dict[str, int]) -> None:
         super().__init__(caps)
-        self.watches: dict[str, Watch] = {}
+        self.watches: dict[str, SimulatedWatch] = {}
         self.silent: set[str] = set()
 
     def watch_for(self, node: str, number: int | None) -> None:
@@ -19,7 +19,7 @@ class SharedOrchestrator(SimulatedOrchestrator):
         if number is None:
             self.watches.pop(node, None)
         else:
-            self.watches[node] = Watch(number)
+            self.watches[node] = SimulatedWatch(number)
 
     def lose_watch_of(self, node: str) -> None:
         """Break the node's connection. It is notified, and gets a new list."""

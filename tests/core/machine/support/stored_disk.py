@@ -23,7 +23,7 @@ from slimjobs.eventlog.storage.snapshots import SnapshotReader
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
 from slimjobs.eventlog.storage.worker import DiskWorker
 from slimjobs.projections.snapshot import restore
-from tests.core.machine.support.cluster_disk import ClusterDisk, Snapshot, StartupState
+from tests.core.machine.support.cluster_disk import ClusterDisk, SnapshotFile, StartupState
 from tests.core.machine.support.timeline import SECOND, Timeline
 from tests.eventlog.storage.support.simulated_files import PowerLost, SimulatedFiles
 
@@ -58,11 +58,11 @@ class StoredDisk(ClusterDisk):
         assert self._storage is not None, "the disk is not open"
         return self._storage
 
-    def write(self, saved: SaveSnapshot) -> Snapshot | SnapshotRefused:
+    def write(self, saved: SaveSnapshot) -> SnapshotFile | SnapshotRefused:
         frames, writer = tuple(saved.frames), self.storage.snapshot_writer(saved.header)
         for frame in frames:
             writer.write(frame)
-        return writer.finish() or Snapshot(saved.header, frames)
+        return writer.finish() or SnapshotFile(saved.header, frames)
 
     def carry_out(self, limit: int = 1) -> list[DiskResponse]:
         """Let the disk thread serve up to `limit` pending requests as one batch, and then its own work that is due.
@@ -101,10 +101,10 @@ class StoredDisk(ClusterDisk):
             case SnapshotInstalled(header):
                 self.published[header.index] = self.read_snapshot(header.index)
 
-    def read_snapshot(self, index: Index) -> Snapshot:
+    def read_snapshot(self, index: Index) -> SnapshotFile:
         """A published snapshot, read from the disk."""
         reader = SnapshotReader(self.files, index)
-        return Snapshot(reader.header, tuple(reader.frames()))
+        return SnapshotFile(reader.header, tuple(reader.frames()))
 
     @property
     def idle_timeout_ns(self) -> int | None:

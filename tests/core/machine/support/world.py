@@ -291,10 +291,10 @@ class World:
         """Take all possible steps in a fixed order, until nothing is left to do, even after the longest wait."""
         idle = 0
         for _ in range(steps):
-            things = [item for item in self.possible() if item != self.wake]
-            if things:
+            actions = [item for item in self.possible() if item != self.wake]
+            if actions:
                 idle = 0
-                things[0]()
+                actions[0]()
             elif idle < IDLE_WAKES and self.wake_at is not None and (self.unfinished() or self.orphans()):
                 idle += 1
                 self.wake()

@@ -40,7 +40,9 @@ class ConnectionLost(Exception):
 
 
 class Load:
-    """All clients. Once `stopping` is set, they only finish what they have begun, and retry until they know the outcome."""
+    """All clients. Once `stopping` is set, they only finish what they have begun, and retry until they know the
+    outcome.
+    """
 
     def __init__(self, ports: Sequence[int], jobs: Sequence[str], seed: int, think_seconds: float) -> None:
         self.history = ClientHistory()

@@ -39,7 +39,7 @@ RUN = RunId(b"0123456789")
 
 
 @pytest.mark.parametrize(
-    "request",
+    "forwarded",
     [
         Trigger((RunRequest(RUN, "../fib"),), True),
         Trigger((RunRequest(RUN, "fib"), RunRequest(RunId(b"short"), "fib")), True),
@@ -51,8 +51,8 @@ RUN = RunId(b"0123456789")
         Trigger((RunRequest(RUN, "fib"), RunRequest(RUN, "fib")), True),
     ],
 )
-def test_invalid_forwarded_request_is_rejected(request: Command | Query) -> None:
-    message = ForwardedRequest(PEER, ME, 12, request, "")
+def test_invalid_forwarded_request_is_rejected(forwarded: Command | Query) -> None:
+    message = ForwardedRequest(PEER, ME, 12, forwarded, "")
     with pytest.raises(ValueError, match="a "):
         MessageCodec().decode(encode_message(message), hello(PEER))
 

@@ -109,7 +109,7 @@ class LoadClient:
             connection = http.client.HTTPConnection(LOOPBACK, self._ports[node], timeout=RESPONSE_TIMEOUT_SECONDS)
             self._connections[node] = connection
         content = None if body is None else json.dumps(body).encode()
-        begun = time.monotonic()
+        sent_at = time.monotonic()
         try:
             connection.request(method, path, content, dict(headers or {}))
             response = connection.getresponse()
@@ -118,7 +118,7 @@ class LoadClient:
             self._connections.pop(node).close()
             raise ConnectionLost from None
         index = int(response.headers.get("X-SlimFaas-Index", -1))
-        return response.status, result, ResponseInfo(node, begun, time.monotonic(), index)
+        return response.status, result, ResponseInfo(node, sent_at, time.monotonic(), index)
 
     def _attempts(self) -> Iterator[None]:
         """Yields before each attempt, with a pause in between. Fails if a client retries for too long."""

@@ -1,4 +1,4 @@
-"""Which job an event belongs to, as far as a node knows. Outsiders never learn more than the lists show them."""
+"""Which job an event belongs to, as far as a node knows. External callers never learn more than the lists show them."""
 
 from __future__ import annotations
 

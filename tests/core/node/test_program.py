@@ -1,4 +1,4 @@
-"""The program around the machine. Whoever delivers an input also runs the call, but does not get its errors."""
+"""The program around the machine. An error in a turn stops the node, not the task that delivered the input."""
 
 from __future__ import annotations
 

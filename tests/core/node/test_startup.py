@@ -1,4 +1,4 @@
-"""What a node knows from its own directory, before it has heard from others."""
+"""What a node knows from its own directory, before any peer has connected."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def directory(*entries: Entry) -> Storage:
 
 
 def node_in(storage: Storage) -> Machine:
-    """The node of this directory, before it has heard from others."""
+    """The node of this directory, before any peer has connected."""
     start, cluster = start_of(storage, seed=1), cluster_in_log(storage)
     return Machine(start, State(), storage.writable_bytes, "new", PEERS, storage.is_blank, cluster)
 

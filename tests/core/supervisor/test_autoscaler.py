@@ -1,4 +1,4 @@
-"""When services are woken and put to sleep, by what is seen of them and by who needs them."""
+"""Services are scaled up when a run needs them, and down when they are idle."""
 
 from __future__ import annotations
 
@@ -191,7 +191,7 @@ def test_concurrent_change_wins() -> None:
     harness = Harness(ASLEEP)
     harness.due("db")
     harness.end(Missing())
-    assert harness.due("db") == [], "of this version nothing more can be asked"
+    assert harness.due("db") == [], "no further request names this version"
     harness.observe(msgspec.structs.replace(ASLEEP, version="v2"))
     assert harness.due("db") == [Scale("db", "v2", 2)], "somebody else changed it, and it still sleeps"
 

@@ -1,4 +1,4 @@
-"""The plan as a table: what is wanted, what was seen, which step the orchestrator last accepted, and the next step."""
+"""The plan as a table: desired state, observed state, the last accepted step, and the next step."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The supervisor's bookkeeping: one effect for each run, growing pauses between attempts, 32 at once, late outcomes."""
+"""The supervisor's bookkeeping: one effect for each run, retries with backoff, 32 in flight, late outcomes."""
 
 from __future__ import annotations
 
@@ -340,7 +340,7 @@ def test_expiries_do_not_delay_new_runs() -> None:
     harness = Harness()
     ended_runs(harness, 5000)
     assert len(harness.reconcile()) == MAX_CONCURRENT_EXPIRIES < MAX_CONCURRENT_CALLS
-    assert harness.supervisor.next_due_ns() is None, "an answer comes first"
+    assert harness.supervisor.next_due_ns() is None, "a response comes first"
     harness.commit(RunAdmitted(RUN))
     assert isinstance(harness.only_effect()[1], Create)
 
@@ -370,7 +370,7 @@ def test_new_leader_does_not_repeat_expiries() -> None:
     assert [effect.run for _, effect in harness.reconcile() if isinstance(effect, Expire)] == runs[1:]
 
 
-# Turns ----------------------------------------------------------------------------------------------------------------
+# Capacity and leadership ----------------------------------------------------------------------------------------------
 
 
 def test_runs_are_not_due_without_capacity() -> None:

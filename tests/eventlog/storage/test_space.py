@@ -1,4 +1,5 @@
-"""Storage on a volume of limited size: segment sizes, the order in which history is dropped, and `SlimData__MaxBytes`."""
+"""Storage on a volume of limited size: segment sizes, the order in which history is dropped, and `SlimData__MaxBytes`.
+"""
 
 import errno
 import resource

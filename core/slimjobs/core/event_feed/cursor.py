@@ -1,4 +1,4 @@
-"""Where a client is in the events, which of them it wants, and the page that it gets."""
+"""A client's cursor in the events, its query, and the page that it gets."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Cursor(msgspec.Struct, frozen=True):
 
     @property
     def key(self) -> tuple[Index, int]:
-        """The place without the shortcut, for comparisons."""
+        """The cursor without the shortcut, for comparisons."""
         return self.index, self.position
 
     def __str__(self) -> str:
@@ -59,12 +59,12 @@ def cursor_after(last_id: str) -> Cursor | None:
 
 
 def id_before(cursor: Cursor) -> str:
-    """The id with which a client continues at this place (see `cursor_after`)."""
+    """The id with which a client continues at this cursor (see `cursor_after`)."""
     return f"{cursor.index}.{cursor.position - 1}" if cursor.position else str(cursor.index)
 
 
 class EventQuery(NamedTuple):
-    """What a client wants of the events that it may see. All filters apply together.
+    """A client's filters on the events that it may see. All filters apply together.
 
     `types` are public type names. `since` (inclusive) and `until` (exclusive) are times of records, in Unix ms.
     """
@@ -87,7 +87,7 @@ class EventQuery(NamedTuple):
 
 
 class RenderedEvent(NamedTuple):
-    """An event as a line of JSON, and its place."""
+    """An event as a line of JSON, and its cursor."""
 
     cursor: Cursor
     json: bytes

@@ -2,9 +2,9 @@
 
     wait until the log is committed there -> read it in a thread -> find each event's job -> render the events
 
-A client is only a place in the log: a slow one costs nothing, and a fast one waits until there is more. Waiting clients
-are woken together, a few times per second, however much is written. So they want the same page, which is read and
-rendered once.
+A client is only a cursor in the log: a slow one costs nothing, and a fast one waits until there is more. Waiting
+clients are woken together, a few times per second, however much is written. So they want the same page, which is read
+and rendered once.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from slimjobs.core.event_feed.filter import EventFilter, StateResolver, known_fr
 from slimjobs.core.event_feed.rendering import render_event
 from slimjobs.core.machine.machine import Machine
 from slimjobs.eventlog.events.record import Record, decode_record
-from slimjobs.eventlog.raft.types import Entry, EntryKind, Index
+from slimjobs.eventlog.raft.types import EntryKind, Index
 from slimjobs.eventlog.storage.pages import BatchPosition, Compacted, Page
 from slimjobs.projections.state import State
 
@@ -76,7 +76,7 @@ class EventFeed:
         self._cache: dict[tuple[tuple[Index, int], EventQuery], tuple[float, State, EventPage]] = {}
 
     async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
-        """See `Service.events`."""
+        """See `NodeService.events`."""
         while True:
             await self._until_settled(max(cursor.index, FIRST))
             async with self._page_lock:
@@ -102,12 +102,12 @@ class EventFeed:
         await trio.sleep_until(math.floor(trio.current_time() / WAKE_INTERVAL_SECONDS + 1) * WAKE_INTERVAL_SECONDS)
 
     def _cached_page(self, cursor: Cursor, query: EventQuery) -> EventPage | None:
-        """The page that another client has just got at this place."""
+        """The page that another client has just got at this cursor."""
         cached_at, state, page = self._cache.get((cursor.key, query), (-math.inf, None, None))
         return page if state is self._machine.state and trio.current_time() < cached_at + CACHE_SECONDS else None
 
     async def _build_page(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone | None:
-        """The page at this place; None if the state, which knows the jobs of runs, was rebuilt meanwhile."""
+        """The page at this cursor; None if the state, which knows the jobs of runs, was rebuilt meanwhile."""
         begin = Cursor(self._known_from(query)) if cursor == OLDEST else cursor
         found = await self._read_from(begin)
         if isinstance(found, Compacted) and cursor == OLDEST:
@@ -140,7 +140,7 @@ class EventFeed:
         return page
 
     async def _shortly_before(self, since: int, low: Index) -> Cursor:
-        """A place from `low` on before which all records are older than this time, by binary search."""
+        """A cursor from `low` on before which all records are older than this time, by binary search."""
         high = self._machine.settled
         while high - low > SEARCH_PRECISION_ENTRIES:
             middle = Index((low + high) // 2)
@@ -155,7 +155,7 @@ class EventFeed:
         return FIRST if query.all_jobs else known_from(self._machine.state)
 
     async def _read_from(self, cursor: Cursor) -> _Records | Compacted:
-        """The committed records from a place on; none if the log is not there yet."""
+        """The committed records from a cursor on; none if the log is not there yet."""
         settled = self._machine.settled
         if settled < cursor.index:
             return _Records([], None)
@@ -167,7 +167,13 @@ class EventFeed:
         page = self._read(cursor.index, cursor.near, through, READ_BYTES)
         if isinstance(page, Compacted):
             return page
-        return _Records([(entry.index, _record_in(entry)) for entry in page.entries], page.near)
+        return _Records(
+            [
+                (each.index, decode_record(each.payload) if each.kind is EntryKind.RECORD else None)
+                for each in page.entries
+            ],
+            page.near,
+        )
 
 
 def _complete_from(cursor: Cursor, begin: Cursor) -> Index | None:
@@ -196,7 +202,3 @@ def _page(cursor: Cursor, found: _Records, event_filter: EventFilter, query: Eve
             if len(events) == PAGE_EVENTS or size >= PAGE_BYTES:
                 return EventPage(tuple(events), Cursor(index, position + 1, cursor.near))
     return EventPage(tuple(events), Cursor(Index(found.records[-1][0] + 1), 0, found.near))
-
-
-def _record_in(entry: Entry) -> Record | None:
-    return decode_record(entry.payload) if entry.kind is EntryKind.RECORD else None

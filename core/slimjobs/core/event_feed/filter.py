@@ -101,7 +101,7 @@ def known_from(state: State) -> Index:
 
 
 class StateResolver:
-    """Asks the state. For the events of one page, in which the same runs occur again and again."""
+    """Looks jobs up in the state. For the events of one page, in which the same runs occur again and again."""
 
     def __init__(self, state: State) -> None:
         self._state = state

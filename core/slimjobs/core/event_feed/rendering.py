@@ -73,7 +73,7 @@ def actor_fields(actor: Actor) -> EventJson:
 def format_event(fields: Mapping[str, Any], *, as_json: bool) -> str:
     """An event as one line of JSON or text.
 
-    The text has the place, time, cause, type, run (`NAME/ID`, as commands accept it), and the other fields.
+    The text has the index, time, cause, type, run (`NAME/ID`, as commands accept it), and the other fields.
     """
     if as_json:
         return msgspec.json.encode(fields).decode()

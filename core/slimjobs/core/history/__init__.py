@@ -3,5 +3,5 @@
 The file is disposable. It is written from the committed log on disk, and rebuilt from it when it cannot be used.
 
 Read `api` (queries and errors), `schema`, `tables` (rows to SQL and back), `writer` (follows the log), `trimming`,
-`reader` (answers queries), then `live` (in a node) and `offline` (for commands). Only `live` imports trio.
+`reader` (queries), then `live` (in a node) and `offline` (for commands). Only `live` and `backfill` import trio.
 """

@@ -46,7 +46,7 @@ class BackfillStore(Protocol):
 
 
 class Backfill:
-    """`peers` gives the members that may ask and be asked now, in the order in which to ask them."""
+    """`peers` gives the members with which history may be exchanged now, in the order in which to try them."""
 
     def __init__(
         self,

@@ -48,7 +48,7 @@ PAGE_BYTES: Final = 512 * 1024
 
 MAX_STATS_ROWS: Final = 10_000
 MAX_DEPENDENCY_CHANGES: Final = 200
-"""For each dependency of a run, the last changes during its wait that are looked at."""
+"""For each dependency of a run, the last changes during its wait that are considered."""
 
 MAX_INDEXED_CALLERS: Final = 32
 """A name that more callers have, such as `Internal`, is found faster by a scan."""

@@ -58,7 +58,7 @@ class ChunkCursor(msgspec.Struct, frozen=True):
 
 
 class _Chunk(msgspec.Struct):
-    """Rows, where the sender's history begins, the request that this answers, and the next one if more follow."""
+    """Rows, where the sender's history begins, the request that this responds to, and the next one if more follow."""
 
     start: HistoryStart
     request: ChunkCursor

@@ -71,11 +71,8 @@ class _Backups:
         if view.expected is not None:
             self._report(await self._restore_expected(view.expected) if view.expected.node == self._name else "")
             return True
-        self._report(await trio.to_thread.run_sync(self._keep, view))
+        self._report(await trio.to_thread.run_sync(lambda: self._folder.save(head_of(view.backup), view.restored)))
         return False
-
-    def _keep(self, view: BackupView) -> str:
-        return self._folder.save(head_of(view.backup), view.restored)
 
     async def _restore_expected(self, expected: BackupExpected) -> str:
         """Restore the backup that the log waits for. Returns what is wrong with it, or an empty string."""
@@ -90,7 +87,7 @@ class _Backups:
         if isinstance(result, NotPossible):  # event level 1 has no parts
             result = await self._restore_parts([head], expected)
         if isinstance(result, Restored) and result.schedules:
-            _log.info("schedules restored", schedules=result.schedules, cluster=_was(head))
+            _log.info("schedules restored", schedules=result.schedules, cluster=f"{head.cluster} at index {head.index}")
         return ""
 
     # One record with all schedules would take several times their memory on every node. After an interruption the log
@@ -115,7 +112,3 @@ class _Backups:
         self._node.report_backup_status(problem)
         if problem:
             _log.warning("problem with the backup of schedules", cause=problem)
-
-
-def _was(head: BackupHead) -> str:
-    return f"{head.cluster} at index {head.index}"

@@ -1,6 +1,6 @@
 """Locks a directory that another process may still hold for a moment.
 
-A killed node leaves its guard behind, which ends the node's jobs and then unlocks the directory.
+A killed node leaves its guard process behind, which ends the node's jobs and then unlocks the directory.
 """
 
 from __future__ import annotations

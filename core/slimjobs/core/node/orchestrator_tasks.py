@@ -1,6 +1,6 @@
-"""The tasks between the machine and the world: they carry out its effects, and report what is observed.
+"""The tasks that call the orchestrator and service discovery: they execute effects and run the watches.
 
-The world is the orchestrator and its surroundings. These tasks run in the node's nursery, beside the machine's turns.
+They run in the node's nursery, and report to the machine through its inbox.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ class OrchestratorTasks:
 
     async def scale(self, started: StartScaling) -> None:
         """Request this many replicas of a service, and report the outcome."""
-        assert self._discovery is not None, "nothing was seen that could be scaled"
+        assert self._discovery is not None, "only discovered services are scaled"
         self._post(ScalingEnded(started.number, await self._discovery.scale(started.scale)))
 
     def watch(self, watch: int | None, nursery: trio.Nursery) -> None:
@@ -58,9 +58,9 @@ class OrchestratorTasks:
                 nursery.start_soon(self._watch_jobs, watch)
                 nursery.start_soon(self._watch_discovery, watch)
 
-    # Changes that are there already share a turn, which comes as soon as the orchestrator has to wait for more.
-    # Anything else ends the turn: a list begins only after the machine was told that it will, and the end of an object
-    # is recorded before another one takes its place.
+    # Consecutive changes are batched into one turn. After any other observation, wait for the turn: a list may begin
+    # only after the machine has handled the `Unobserved`, and an object's deletion must be recorded before another
+    # object of that name appears.
     async def _watch_jobs(self, watch: int) -> None:
         async for observation in self._orchestrator.observe():
             self._post(JobObserved(watch, observation))

@@ -1,6 +1,6 @@
 """Reads the last bytes of an attempt's output through the orchestrator's port, in bounded time and memory.
 
-The port, like Kubernetes and every released runner, counts a tail in lines. So this asks for as many lines as usually
+The port, like Kubernetes and every released runner, counts a tail in lines. So this requests as many lines as usually
 fill the limit, and once more if they were too short.
 """
 
@@ -20,7 +20,7 @@ MAX_ERROR_CHARACTERS: Final = 500
 
 
 async def read_output_tail(orchestrator: Orchestrator, request: ReadOutput) -> OutputRead:
-    """Carry out a `ReadOutput`. Failures are part of the result."""
+    """Execute a `ReadOutput`. Failures are part of the result."""
     limit, tail = request.max_bytes, b""
     try:
         with trio.fail_after(READ_SECONDS):
@@ -36,7 +36,9 @@ async def read_output_tail(orchestrator: Orchestrator, request: ReadOutput) -> O
         return OutputRead(request, error=error, may_retry=isinstance(missing, OutputUnavailable))
     if len(tail) <= limit:
         return OutputRead(request, tail)
-    return OutputRead(request, _from_next_character(tail[-limit:]), truncated=True)
+    tail = tail[-limit:]
+    # Drop the rest of a UTF-8 character that was cut: up to three continuation bytes.
+    return OutputRead(request, tail[:3].lstrip(bytes(range(0x80, 0xC0))) + tail[3:], truncated=True)
 
 
 async def _last_bytes(chunks: AsyncIterator[bytes], count: int) -> bytes:
@@ -44,8 +46,3 @@ async def _last_bytes(chunks: AsyncIterator[bytes], count: int) -> bytes:
     async for chunk in chunks:
         tail = (tail + chunk[-count:])[-count:]
     return tail
-
-
-def _from_next_character(tail: bytes) -> bytes:
-    """Drop the rest of a UTF-8 character that was cut: up to three continuation bytes."""
-    return tail[:3].lstrip(bytes(range(0x80, 0xC0))) + tail[3:]

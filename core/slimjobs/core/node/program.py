@@ -1,6 +1,6 @@
 """The trio program around the machine: it moves inputs and outputs between callers, peers, disk and orchestrator.
 
-    callers, peers' messages, observations, effects' outcomes, disk answers, time -> inbox -> machine.handle -> outputs
+    callers, peers' messages, observations, effects' outcomes, disk results, time -> inbox -> machine.handle -> outputs
 
 It decides nothing. A *turn* is one call of `machine.handle` with the whole inbox, and one task makes all turns. What
 arrives during a turn waits for the next, so many callers share one batch of records and one fsync.
@@ -83,7 +83,7 @@ class SnapshotFile(Protocol):
 
 
 class NodeDisk(Protocol):
-    """What the program needs of a disk."""
+    """The disk operations that the program uses."""
 
     def submit(self, request: DiskRequest) -> None:
         """Queue a request behind all earlier ones. Never blocks."""
@@ -97,11 +97,11 @@ class NodeDisk(Protocol):
 
 
 StartDisk = Callable[[Callable[[Sequence[DiskResponse]], None], Callable[[StorageError], None]], NodeDisk]
-"""Starts the disk with two callbacks, for answers and for its final failure. Both are called in the disk's thread."""
+"""Starts the disk with two callbacks, for responses and for its final failure. Both are called in the disk's thread."""
 
 
 class NodeStopped(Exception):
-    """The node must not go on. The message says why, and what to do."""
+    """The node must stop. The message says why, and what to do."""
 
 
 class StateDiverged(NodeStopped):
@@ -121,15 +121,11 @@ _STOPS = {
 }
 
 
-def _no_peers(_: Sequence[PeerMessage]) -> None:
-    """Drops the messages of a node without peers: at most they are for a former member, who has no use for them."""
-
-
 class Node:
-    """A running node: the service that REST and the command line use (see `service.Service`).
+    """A running node: the service that REST and the command line use (see `NodeService`).
 
-    `post` sends messages to peers; set it before `run`. Messages from peers go to `deliver`, and those
-    for the history store from there to `on_backfill`.
+    `post` sends messages to peers; set it before `run`, or they are dropped. Messages from peers go to `deliver`, and
+    those for the history store from there to `on_backfill`.
     """
 
     def __init__(
@@ -156,54 +152,54 @@ class Node:
         self._callers: dict[Token, trio.lowlevel.Task] = {}
         self._failure: BaseException | None = None
         self._feed: EventFeed | None = None
-        self.post: Callable[[Sequence[PeerMessage]], None] = _no_peers
+        self.post: Callable[[Sequence[PeerMessage]], None] = lambda _: None
         self.on_backfill: Callable[[BackfillMessage], None] = lambda _: None
         self.history: HistoryService = NoHistory()
 
     # Service --------------------------------------------------------------------------------------------------------
 
     async def command(self, command: Command, actor: Actor | None = None) -> Reply:
-        """See `Service`."""
+        """See `NodeService`."""
         cause = "internal" if getattr(command, "internal", True) else "external"
         return await self._request(lambda token: CommandRequest(token, command, cause, actor))
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
-        """See `Service`."""
+        """See `NodeService`."""
         return await self._request(lambda token: QueryRequest(token, query, stale))
 
     def output(
         self, name: str, uid: str, attempt: int | None, tail_lines: int | None, follow: bool
     ) -> AsyncIterator[bytes]:
-        """See `Service`."""
+        """See `NodeService`."""
         return self._orchestrator.output(name, uid, attempt, tail_lines, follow)
 
     async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
-        """See `Service`."""
-        assert self._feed is not None, "the node does not run yet"
+        """See `NodeService`."""
+        assert self._feed is not None, "the node is not running yet"
         return await self._feed.events(cursor, query)
 
     def queue_position(self, run: RunId) -> int:
-        """See `Service`."""
+        """See `NodeService`."""
         state = self._machine.state
         return queued_row(state, run).position_in_queue if run in state.queued else -1
 
     @property
     def settled(self) -> Index:
-        """See `Service`."""
+        """See `NodeService`."""
         return self._machine.settled
 
     @property
     def not_ready(self) -> str:
-        """See `Service`."""
+        """See `NodeService`."""
         return self._machine.not_ready
 
     @property
     def raft_status(self) -> RaftStatus:
-        """See `Service`."""
+        """See `NodeService`."""
         return self._machine.raft_status
 
     def problems(self) -> tuple[str, ...]:
-        """What is wrong now, as `/jobs/status` of this node lists it."""
+        """The current problems, as `/jobs/status` of this node lists them."""
         return self._machine.problems(self._clock.now())
 
     def configuration_refused(self, problems: tuple[str, ...]) -> None:
@@ -236,7 +232,7 @@ class Node:
 
     @property
     def hello(self) -> Hello:
-        """How this node introduces itself to its peers."""
+        """The first message that this node sends to a peer."""
         return msgspec.structs.replace(self._machine.hello, wall_ms=self._clock.now().wall_ms)
 
     @property
@@ -245,7 +241,7 @@ class Node:
         return self._machine.checks_peer_addresses
 
     def check_peer(self, hello: Hello) -> str:
-        """Why this node refuses to talk to that peer. Empty if it does not."""
+        """Why this node rejects that peer. Empty if it does not."""
         return self._machine.check_peer(hello, self._clock.now().wall_ms)
 
     def expect(self, peers: dict[str, str]) -> None:
@@ -258,18 +254,18 @@ class Node:
         self._wake()
 
     async def hand_over(self, seconds: float) -> None:
-        """If this node leads and has a peer that can, let that one lead. Gives up after `seconds`."""
+        """Transfer leadership, if this node leads and a peer can take over. Gives up after `seconds`."""
         self._post(HandOver())
         with trio.move_on_after(seconds):
             while self._machine.can_hand_over:
                 await self._turn_waiters.park()
 
-    # Turning the machine --------------------------------------------------------------------------------------------
+    # The main loop --------------------------------------------------------------------------------------------------
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Turn the machine until cancelled.
+        """Run the machine until cancelled.
 
-        Raises `StorageError` when the disk fails, and `NodeStopped` when the node must not go on.
+        Raises `StorageError` when the disk fails, and `NodeStopped` when the node must stop.
         """
         token = trio.lowlevel.current_trio_token()
 
@@ -323,7 +319,7 @@ class Node:
         self._wake()
 
     def _wake(self) -> None:
-        """Wake the task that turns the machine."""
+        """Wake the main loop."""
         if self._parked is not None:
             trio.lowlevel.reschedule(self._parked)
             self._parked = None

@@ -19,20 +19,20 @@ from slimjobs.eventlog.raft.types import Index
 
 
 class Reply(msgspec.Struct, frozen=True):
-    """An answer and the log index that it reflects: it includes everything up to there, all of it committed."""
+    """A result and the log index that it reflects: it includes everything up to there, all of it committed."""
 
     index: Index
     value: Result | View | Refusal
 
 
 class NodeService(Protocol):
-    """A running node. Every command and query ends within a bounded time, with an answer or a refusal."""
+    """A running node. Every command and query ends within a bounded time, with a result or a refusal."""
 
     async def command(self, command: Command, actor: Actor | None = None) -> Reply:
-        """Have a command decided. Returns once its record, which names the actor, is committed, or with a refusal."""
+        """Submit a command. Returns once its record, which names the actor, is committed, or with a refusal."""
 
     async def query(self, query: Query, stale: bool = False) -> Reply:
-        """Answer a query linearizably. With `stale`, answer from what this node has, without asking other nodes, so
+        """Run a query linearizably. With `stale`, use this node's state without contacting other nodes, so
         acknowledged changes may be missing. Cancellation abandons the query.
         """
 
@@ -42,8 +42,8 @@ class NodeService(Protocol):
         """The output of an attempt of a bound run, as the orchestrator keeps it. Raises `OutputMissing`."""
 
     async def events(self, cursor: Cursor, query: EventQuery) -> EventPage | EventsGone:
-        """The next events from a place on, all committed and in the order of the log. Waits for them without a limit. A
-        page is empty if none of the new events are wanted.
+        """The next events from a cursor on, all committed and in the order of the log. Waits for them without a limit.
+        A page is empty if none of the new events are wanted.
         """
 
     def queue_position(self, run: RunId) -> int:
@@ -63,4 +63,4 @@ class NodeService(Protocol):
 
     @property
     def raft_status(self) -> RaftStatus:
-        """This node's place in the cluster, as Raft has it."""
+        """This node's role, term and indices in Raft."""

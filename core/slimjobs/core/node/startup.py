@@ -8,7 +8,6 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import Final
 
-import msgspec
 import structlog
 import trio
 
@@ -35,7 +34,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.sto
 
 
 class OpenedDisk:
-    """A node's disk (see `NodeDisk`). The disk thread carries out requests. Beside it, the trio loop writes snapshot
+    """A node's disk (see `NodeDisk`). The disk thread executes requests. Beside it, the trio loop writes snapshot
     files, and readers of events read the log.
     """
 
@@ -153,15 +152,16 @@ def _log_recovery(report: RecoveryReport, last_index: Index) -> None:
         _log.info("log opened", last_index=last_index)
 
 
-class _Scan(msgspec.Struct):
-    terms: list[tuple[Index, Term]]
-    configurations: list[tuple[Index, Membership]]
-
-
 def start_of(storage: Storage, seed: int) -> Start:
-    """What Raft needs to know of the disk. Without a snapshot, the log has every membership that there ever was."""
+    """Raft's initial state, from the disk. Without a snapshot, the log has every membership that there ever was."""
     snapshot = storage.snapshot
-    scanned = _scan(storage)
+    terms: list[tuple[Index, Term]] = []
+    configurations: list[tuple[Index, Membership]] = []
+    for entry in storage.entries(storage.first_index):
+        if not terms or terms[-1][1] != entry.term:
+            terms.append((entry.index, entry.term))
+        if entry.kind is EntryKind.CONFIGURATION:
+            configurations.append((entry.index, decode_membership(entry.payload)))
     return Start(
         id=node_id(storage.incarnation),
         seed=seed,
@@ -171,14 +171,14 @@ def start_of(storage: Storage, seed: int) -> Start:
         snapshot_term=snapshot.term if snapshot is not None else Term(0),
         first_index=storage.first_index,
         last_index=storage.last_index,
-        terms=scanned.terms,
-        configurations=scanned.configurations,
+        terms=terms,
+        configurations=configurations,
         commit=snapshot.index if snapshot is not None else Index(0),
     )
 
 
-# Until it hears from a leader, a node does not know which of its entries are committed. But it must tell every peer
-# which cluster they belong to, or it would be taken for a node without any.
+# Until a leader contacts it, a node does not know which of its entries are committed. But its `Hello` must name their
+# cluster, or peers would treat it as a blank node.
 def cluster_in_log(storage: Storage) -> str:
     """The cluster that was founded last in the log, committed or not. Empty if the log names none."""
     records = (entry for entry in storage.entries(storage.first_index) if entry.kind is EntryKind.RECORD)
@@ -196,15 +196,5 @@ def _log_enables_address_check(storage: Storage) -> bool:
 
 
 def node_id(incarnation: str) -> NodeId:
-    """The node's id in Raft: the first 60 bits of its incarnation, but never 0, which means nobody."""
+    """The node's id in Raft: the first 60 bits of its incarnation, but never 0, which means no node."""
     return NodeId(int(incarnation[:15], 16) or 1)
-
-
-def _scan(storage: Storage) -> _Scan:
-    found = _Scan([], [])
-    for entry in storage.entries(storage.first_index):
-        if not found.terms or found.terms[-1][1] != entry.term:
-            found.terms.append((entry.index, entry.term))
-        if entry.kind is EntryKind.CONFIGURATION:
-            found.configurations.append((entry.index, decode_membership(entry.payload)))
-    return found

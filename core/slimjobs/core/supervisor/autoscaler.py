@@ -1,16 +1,16 @@
-"""Services that sleep until a run needs them: scaled up from zero, and down again when they have been idle.
+"""Scales a service up from zero when a run needs it, and down again when it has been idle.
 
     replicas       needed by a run    idle for             effect
     0              yes                                     Scale to its number at start; after a growing pause if
                                                            somebody has scaled it back to zero
-    above 0        yes                                     none: the number is not our concern
-    above minimum  no                 its time to sleep    Scale to its minimum
+    above 0        yes                                     none
+    above minimum  no                 its idle timeout     Scale to its minimum
     any            no                 less                 none
 
 Only services that are marked for it are scaled, and a request names the version that was seen, so any change made since
 wins. A service that no job depends on is left alone: others in the namespace (SlimFaas, another cluster of ours) may
 need it. The idle time starts again with every leader, and when somebody else has raised the number, so no service is
-put to sleep too early.
+scaled down too early.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class _Progress(msgspec.Struct):
     """The progress with one service.
 
     `handled_version`: the version for which no other request is needed. `scaled_down`: the version that was scaled to
-    zero, or soon is. `scaled_up`: how often it was woken since a run needs it.
+    zero, or soon is. `scaled_up`: how often it was scaled up since a run needs it.
     """
 
     needed_ns: int
@@ -69,7 +69,7 @@ class Autoscaler:
         self._in_flight.clear()
 
     def error(self, name: str) -> str:
-        """Why a service that a run needs could not be woken; empty if it could."""
+        """Why a service that a run needs could not be scaled up; empty if it could."""
         progress = self._progress.get(name)
         return "" if progress is None else progress.error
 
@@ -101,23 +101,18 @@ class Autoscaler:
             replicas = _desired_replicas(service, service.scaling, name in needed, now_ns - progress.needed_ns)
             if replicas is None:
                 progress.error, progress.failures = "", 0
-            elif self._may_request(progress, service, now_ns):
-                yield self._begin(progress, Scale(name, service.version, replicas))
-
-    def _may_request(self, progress: _Progress, service: ObservedService, now_ns: int) -> bool:
-        return (
-            progress.in_flight is None and progress.retry_ns <= now_ns and progress.handled_version != service.version
-        )
-
-    def _begin(self, progress: _Progress, scale: Scale) -> tuple[int, Scale]:
-        number, self._next_number = self._next_number, self._next_number + 1
-        self._in_flight[number] = scale.name, scale.version
-        progress.in_flight = number
-        progress.scaled_down = "" if scale.replicas else scale.version
-        return number, scale
+            elif (
+                progress.in_flight is None
+                and progress.retry_ns <= now_ns
+                and progress.handled_version != service.version
+            ):
+                number, self._next_number = self._next_number, self._next_number + 1
+                self._in_flight[number] = name, service.version
+                progress.in_flight, progress.scaled_down = number, "" if replicas else service.version
+                yield number, Scale(name, service.version, replicas)
 
     def ended(self, number: int, outcome: Outcome, now_ns: int) -> None:
-        """Take in the outcome of a request."""
+        """Handle the outcome of a request."""
         name, version = self._in_flight.pop(number, ("", ""))
         progress = self._progress.get(name)
         if progress is None or progress.in_flight != number:
@@ -135,7 +130,7 @@ class Autoscaler:
                     progress.scaled_up += 1
 
     def next_wake_ns(self, cache: ServiceCache, needed: Collection[str]) -> int | None:
-        """When something is due that no observation will announce, on the monotonic clock."""
+        """The next retry or idle timeout, on the monotonic clock."""
         return min(self._deadlines(cache, needed), default=None)
 
     def _deadlines(self, cache: ServiceCache, needed: Collection[str]) -> Iterator[int]:
@@ -156,12 +151,12 @@ def _may_be_scaled(service: ObservedService | None) -> bool:
 
 
 def _backoff_ns(times: int) -> int:
-    """How long to wait after something has failed, or did not last, this many times."""
+    """The pause after this many failures, or scale-ups that somebody reverted."""
     return min(INITIAL_RETRY_SECONDS << min(times, 10), MAX_RETRY_SECONDS) * SECOND_NS
 
 
 def _desired_replicas(service: ObservedService, scaling: Scaling, needed: bool, idle_ns: int) -> int | None:
-    """The number of replicas to ask for; None if nothing needs to change."""
+    """The number of replicas to request; None if nothing needs to change."""
     if needed:
         return max(scaling.replicas_at_start, scaling.replicas_min, 1) if service.replicas == 0 else None
     is_idle = idle_ns >= scaling.sleep_after_seconds * SECOND_NS

@@ -1,7 +1,6 @@
-"""Expiries that wait for a quiet moment.
+"""Delays the effects that set an object's TTL until no other effects are being started.
 
-They are the only effects that nobody waits for. An object's time to live counts from its end, so until that is over, it
-makes no difference when the object is told of it. Jobs that are to start come first.
+Nobody waits for them: a TTL counts from the object's end, whenever it is set. Jobs that are to start come first.
 """
 
 from __future__ import annotations
@@ -33,14 +32,14 @@ class ExpiryQueue:
         return (run for _, run in self._by_deadline)  # in an order that does not depend on hashes
 
     def add(self, run: RunId, ttl_seconds: int, now_ns: int) -> None:
-        """Let the expiry of a run wait, unless it does already."""
+        """Queue the expiry of a run, unless it is queued already."""
         if run not in self._waiting:
             self._waiting.add(run)
             max_wait_ns = min(ttl_seconds // 2, MAX_WAIT_SECONDS) * _SECOND_NS
             heapq.heappush(self._by_deadline, (now_ns + max_wait_ns, run))
 
     def postpone(self, now_ns: int) -> None:
-        """Another effect was started."""
+        """Restart the quiet period, because another effect was started."""
         self._quiet_at_ns = now_ns + QUIET_SECONDS * _SECOND_NS
 
     @property
@@ -49,7 +48,7 @@ class ExpiryQueue:
         return min(self._quiet_at_ns, self._by_deadline[0][0]) if self._by_deadline else None
 
     def take(self, now_ns: int) -> RunId | None:
-        """The next one that is due. It no longer waits."""
+        """Remove and return the next run whose expiry is due."""
         if self.due_ns is None or now_ns < self.due_ns:
             return None
         _, run = heapq.heappop(self._by_deadline)

@@ -53,7 +53,7 @@ _HOLD_NO_SLOT: Final = _FINAL | {Phase.SUSPENDED, Phase.WAITING_FOR_IMAGE}
 class ForeignJobs:
     """The leader's view. It shares the observed objects with the orchestrator's watch, and adds only counters.
 
-    `running`: the number of predecessors' Jobs under way, by job name. `next_scan_ns`: when to look for abandoned Jobs.
+    `running`: the number of predecessors' running Jobs, by job name. `next_scan_ns`: when to scan for abandoned Jobs.
     """
 
     def __init__(self, installation: str | None) -> None:
@@ -67,7 +67,7 @@ class ForeignJobs:
         self._has_more = False
 
     def observe(self, cluster: str, observation: Observation) -> None:
-        """Take in an observation. `cluster` is this cluster's id. While the watch is down, the last view stays."""
+        """Apply an observation. `cluster` is this cluster's id. While the watch is down, the last view stays."""
         if self.installation is None:
             return
         match observation:
@@ -125,7 +125,7 @@ class ForeignJobs:
         return rows
 
     def next_expiry(self, now_ns: int, now_ms: int) -> Expire | None:
-        """The next TTL to set. Report its outcome to `expiry_ended` before you ask again."""
+        """The next TTL to set. Report its outcome to `expiry_ended` before the next call."""
         while True:
             is_due = self.next_scan_ns is not None and self.next_scan_ns <= now_ns
             if not self._to_expire and (is_due or self._has_more):
@@ -146,7 +146,7 @@ class ForeignJobs:
         self.next_scan_ns = now_ns + SCAN_INTERVAL_NS if any_left else None
 
     def expiry_ended(self, effect: Expire, outcome: Outcome) -> None:
-        """Take in the outcome of an expiry. One that failed is tried again after the others, in a later scan."""
+        """Handle the outcome of an expiry. One that failed is tried again after the others, in a later scan."""
         job = self._by_uid.pop(effect.uid, None)
         if not isinstance(outcome, Accepted | Missing):
             self._has_more = False

@@ -1,12 +1,11 @@
-"""The last observation of each run's object. Lists are trusted about missing objects only as far as possible.
+"""The last observed state of each run's object, from the watch and from responses to requests.
 
-A list shows the moment at which it began. An object that was created later may be missing from it. So whatever appeared
-since the list began is kept, whatever the list says.
+A list shows the moment at which it began, so an object that was created later may be missing from it. Objects that
+appeared since the list began are therefore kept.
 
-The answer to a request may be ahead of the watch. Another object of the same name proves that the earlier one is gone,
-but only if it came later. So until the watch has reported the object that an answer named, any other that it reports is
-older. Pods of the earlier one may still run: somebody who deletes a Job and creates it again at once does not wait for
-them.
+A response may be ahead of the watch. Another object of the same name proves that the cached one is gone only if it is
+newer. So until the watch has reported the object from a response, any other that it reports is taken as older. Pods of
+the older one may still run, if somebody deleted a Job and created it again without waiting for them.
 """
 
 from __future__ import annotations
@@ -45,7 +44,7 @@ class JobCache:
         return self._seen.get(run, _NOT_SEEN)
 
     def observe(self, cluster: str, observation: Observation, bound: Callable[[], set[RunId]]) -> list[RunId]:
-        """Take in an observation. Returns the runs that need a look. `bound`: the runs that must have an object."""
+        """Apply an observation. Returns the runs to reconcile. `bound`: the runs that must have an object."""
         match observation:
             case Unobserved(detail):
                 self.watch_error = detail
@@ -64,7 +63,7 @@ class JobCache:
         return []
 
     def on_seen(self, job: ObservedJob) -> None:
-        """An object was seen."""
+        """Store an observed object."""
         before = self.get(job.run)
         if before.job is not None and before.job.uid != job.uid and before.job.ending and not before.gone:
             self._replaced[job.run] = before.job.uid
@@ -76,7 +75,7 @@ class JobCache:
     def has_another(self, job: ObservedJob) -> bool:
         """Whether another object of this name exists, as far as is known.
 
-        Which of the two is older is unknown, unless an answer says that this one was just created.
+        Which of the two is older is unknown, unless a response says that this one was just created.
         """
         seen = self.get(job.run)
         return seen.job is not None and not seen.gone and seen.job.uid != job.uid
@@ -86,31 +85,27 @@ class JobCache:
         return run in self._replaced
 
     def on_response(self, job: ObservedJob) -> None:
-        """The answer to a request named this object. If it is known already, the watch may have a newer state of it."""
+        """Store the object from a response, unless it is cached: the watch may have a newer state of it."""
         before = self.get(job.run).job
         if before is None or before.uid != job.uid:
             self.on_seen(job)
             self._ahead_of_watch.add(job.run)
 
     def on_missing(self, run: RunId) -> None:
-        """The answer to a request was that the object does not exist. Its last observation shows how it ended."""
+        """Mark an object as gone after a response said so. Its last observation still shows how it ended."""
         self._seen[run] = ObjectState(self.get(run).job, gone=True)
         self._ahead_of_watch.discard(run)
 
     def forget(self, run: RunId) -> None:
-        """Nothing is wanted of this run any more, and its object is gone."""
+        """Drop a run that has no desired state and no object."""
         self._seen.pop(run, None)
         self._since_list_began.discard(run)
         self._ahead_of_watch.discard(run)
         self._replaced.pop(run, None)
 
     def _is_older(self, job: ObservedJob) -> bool:
-        """Whether the watch reports an object that is older than the one that an answer named."""
+        """Whether the watch reports an object that is older than the one from a response."""
         return job.run in self._ahead_of_watch and self.has_another(job)
-
-    def _is_ending(self, run: RunId) -> bool:
-        job = self.get(run).job
-        return job is not None and job.ending
 
     def _vanished(self, job: ObservedJob) -> list[RunId]:
         if self._replaced.get(job.run) == job.uid:
@@ -136,7 +131,8 @@ class JobCache:
         self._since_list_began.clear()
         for run in (self._seen.keys() | bound) - listed.keys():
             if run in self.unlisted:
-                if not self._is_ending(run):  # its end may have gone unseen, and would be awaited for ever
+                last = self.get(run).job
+                if last is None or not last.ending:  # the watch may have missed its deletion
                     listed[run] = self.get(run)
             elif run in bound:
                 listed[run] = ObjectState(self.get(run).job, gone=True)

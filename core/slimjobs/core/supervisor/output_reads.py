@@ -22,7 +22,7 @@ MAX_READ_ATTEMPTS: Final = 3
 RETRY_SECONDS: Final = 2
 
 QUEUE_SECONDS: Final = 120
-"""A read that has had no turn by then is given up. This bounds the queue, and the delay of an object's expiry."""
+"""A read that has not started by then is given up. This bounds the queue, and the delay of an object's expiry."""
 
 _SECOND_NS: Final = 1_000_000_000
 
@@ -95,7 +95,7 @@ class OutputReads:
             yield read.request
 
     def ended(self, result: OutputRead, now_ns: int) -> None:
-        """Take in a result. One from an earlier leadership only frees its turn."""
+        """Handle a result. One from an earlier leadership only frees its capacity."""
         self._reading -= 1
         read = self._pending.get(result.request.run)
         if read is None or read.request is not result.request:
@@ -114,7 +114,7 @@ class OutputReads:
         return [result.event for result in results]
 
     def finish(self, run: RunId, attempt: int) -> None:
-        """The output of this attempt is committed or skipped."""
+        """Mark the output of this attempt as committed or skipped."""
         self.done[run] = max(attempt, self.done.get(run, 0))
         if (read := self._pending.get(run)) is not None and read.request.attempt <= attempt:
             del self._pending[run]

@@ -1,6 +1,6 @@
-"""The plan: the one effect that brings a run's object closer to what is wanted. Pure, level-based, one run at a time.
+"""The plan: the one effect that brings a run's object closer to its desired state. A pure function of one run.
 
-    wanted      object seen                     effect
+    desired     object seen                     effect
     Exists      none                            Create (suspended)
                 exists, or is ending            none: it is bound once seen; while it ends, wait
     Released    suspended or not seen yet       Release (the bound uid only)
@@ -11,8 +11,8 @@
     any, bound  another one of the same name    Delete it: only the bound one is ever released
     nothing     exists                          Delete, once a read confirms that the run is unknown or has ended
 
-Every effect is harmless however late and however often it arrives. So a plan made from an old observation may waste a
-request, but cannot break a promise.
+Every effect is idempotent and safe however late it arrives. So a plan made from a stale observation may waste a
+request, but cannot start a run twice or delete the wrong object.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The services on which runs may depend, as this leader last saw them.
 
-Nothing is concluded from a missing observation: an old picture stays as it is until there is a new one.
+While the watch is down, the cache keeps its last contents.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class ServiceCache:
         self.services: dict[str, ObservedService] = {}
 
     def observe(self, event: DiscoveryEvent) -> None:
-        """Take in an observation of services."""
+        """Apply an event of the watch."""
         match event:
             case ServicesListed(services):
                 self.services = {service.name: service for service in services}

@@ -1,8 +1,8 @@
-"""The supervisor: which runs need a look, which effects are under way, and what came of them.
+"""The supervisor: tracks the runs to reconcile, the effects in flight, and their outcomes.
 
-It joins what the committed log wants (`Desired`), what was seen (`JobCache`) and the plan. It keeps at most one effect
-per run under way, retries temporary failures, and bounds the requests to the orchestrator. It decides nothing: the node
-machine turns what it learns about runs into records.
+It combines the desired state (`Desired`), the observed state (`JobCache`) and the plan. It keeps at most one effect per
+run in flight, retries temporary failures, and bounds the requests to the orchestrator. It writes no records: the
+machine does that from the observations.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ from slimjobs.projections.views import Why
 
 MAX_CONCURRENT_EFFECTS = 32
 MAX_CONCURRENT_EXPIRIES = 4
-"""Half of the calls that the Kubernetes client makes at once, so that slow expiries leave room for runs."""
+"""Half of the calls that the Kubernetes client makes at once, so that slow expiries do not delay runs."""
 
 EXPIRY_GRACE_SECONDS = 5
 """How long after its run has left the lists an object may take to expire by itself."""
@@ -83,7 +83,7 @@ _NO_PROGRESS = EffectProgress()
 
 
 class RunLookup(msgspec.Struct, frozen=True):
-    """What the supervisor asks the state. Each returns None if the run has moved on."""
+    """Lookups in the state. Each returns None if the run is no longer in the phase that needs it."""
 
     job: Callable[[RunId], Job | None]
     ttl_seconds: Callable[[RunId], int | None]
@@ -116,10 +116,10 @@ class Supervisor:
         self._retries: list[tuple[int, RunId]] = []
         self._failing: dict[RunId, str] = {}
 
-    # What happened --------------------------------------------------------------------------------------------------
+    # Inputs ---------------------------------------------------------------------------------------------------------
 
     def commit(self, record: Record) -> None:
-        """Take in a committed record."""
+        """Apply a committed record to the desired state."""
         for run in self.desired.commit(record):
             self._dirty[run] = None
             if (progress := self._progress.get(run)) is not None:
@@ -130,13 +130,13 @@ class Supervisor:
             self._dirty[kept.run] = None
 
     def observe(self, cluster: str, observation: Observation) -> None:
-        """Take in an observation."""
+        """Apply an observation to the caches."""
         self.foreign.observe(cluster, observation)
         for run in self.cache.observe(cluster, observation, self._bound):
             self._dirty[run] = None
         if isinstance(observation, Listed):
-            # An object may have been created and deleted before the list was made, and no event will say so. So its
-            # effect is requested once more, and the answer tells.
+            # An object may have been created and deleted before the list was made, and no event will report that. So
+            # repeat its effect: the response shows whether it exists.
             for run in self.cache.unlisted:
                 self._expiring.pop(run, None)
                 if (progress := self._progress.get(run)) is not None:
@@ -146,7 +146,7 @@ class Supervisor:
         return {run for run, desired in self.desired.runs.items() if desired.uid}
 
     def ended(self, effect_id: int, outcome: Outcome, now_ns: int, now_ms: int) -> None:
-        """Take in the outcome of an effect. One that this process did not start is ignored."""
+        """Handle the outcome of an effect. One that this process did not start is ignored."""
         if self._foreign_expiry is not None and self._foreign_expiry[0] == effect_id:
             self.foreign.expiry_ended(self._foreign_expiry[1], outcome)
             self._foreign_expiry = None
@@ -158,7 +158,7 @@ class Supervisor:
         progress.in_flight = None
         self._dirty[run] = None
         if effect_id < self._first_of_term:
-            return  # from an earlier leadership: what is still wanted is requested again
+            return  # from an earlier leadership: effects that are still needed are repeated
         if (failure := self._failure(effect, outcome)) is not None:
             self._schedule_retry(run, failure, now_ns, now_ms)
             return
@@ -192,7 +192,7 @@ class Supervisor:
                 return Unavailable(f"it is not clear whose object '{job.name}' is")
         return None
 
-    # Another object may have the name. That the one that the effect was about is missing says nothing about it.
+    # Another object may have the same name, and a `Missing` for the effect's uid does not apply to that one.
     def _targets_cached_object(self, run: RunId, effect: Effect) -> bool:
         job = self.cache.get(run).job
         return job is None or isinstance(effect, Create) or job.uid == effect.uid
@@ -211,10 +211,10 @@ class Supervisor:
         progress.retry_at_ns = now_ns + int(seconds * 1_000_000_000)
         heapq.heappush(self._retries, (progress.retry_at_ns, run))
 
-    # What to do -----------------------------------------------------------------------------------------------------
+    # Reconciling ----------------------------------------------------------------------------------------------------
 
     def on_elected(self) -> None:
-        """Start to lead: every wanted object needs a look, as soon as there is a list."""
+        """Start to lead: reconcile every desired run after the first list."""
         self.cache = JobCache()
         self._first_of_term = self._next_effect
         for progress in self._progress.values():
@@ -224,7 +224,7 @@ class Supervisor:
         self._dirty.update(dict.fromkeys(self.desired.runs))
 
     def on_step_down(self) -> None:
-        """Stop leading: what was seen is out of date from now on. Effects under way still end here."""
+        """Stop leading: drop the caches. Effects in flight still end here."""
         self.cache = JobCache()
         self._expiries = ExpiryQueue()
         self.foreign = ForeignJobs(self.foreign.installation)
@@ -232,18 +232,18 @@ class Supervisor:
         self.output_reads.clear()
 
     def reset(self, desired: Desired) -> None:
-        """The state was rebuilt, and with it what is wanted. Changes went unseen, so look at all runs in progress."""
+        """Replace the desired state after the state was rebuilt, and reconcile all runs in progress."""
         self.desired = desired
         self._dirty.update(dict.fromkeys([*self._progress, *self._expiring, *self._expiries, *self.output_reads.done]))
 
     def follow(self) -> None:
-        """Forget what is over, on a follower. A new leader looks at everything anyway."""
+        """On a follower, forget the runs that are done. A new leader reconciles all runs anyway."""
         for run in self._dirty:
             self._forget_if_done(run)
         self._dirty.clear()
 
     def due(self, now_ns: int) -> Iterator[RunId]:
-        """The runs that need a look now, each once; then, while there is room, those that had to wait for it.
+        """The runs to reconcile now, each once; then, while there is capacity, those that waited for it.
 
         None before the first list, or existing objects would be requested again. Start the effect of each run before
         you take the next.
@@ -270,7 +270,7 @@ class Supervisor:
         self._dirty[run] = None
 
     def hold_back(self, runs: Mapping[RunId, Why]) -> None:
-        """Create no objects for exactly these runs. Those that were held back before get another look."""
+        """Create no objects for exactly these runs. Those that were held back before are reconciled."""
         for run in self.held_back:
             if run not in runs:
                 self._dirty[run] = None
@@ -304,14 +304,14 @@ class Supervisor:
         return min(due, default=None)
 
     def rejected(self, run: RunId) -> str:
-        """Why the creation of a run's object was rejected for good; empty if it was not."""
+        """Why the creation of a run's object was rejected permanently; empty if it was not."""
         progress = self._progress.get(run)
         return progress.rejected if progress is not None else ""
 
     def error(self, run: RunId) -> tuple[str, int]:
-        """What keeps a run from going on, and since when (Unix ms; -1 if unknown). Empty if nothing does.
+        """The error that blocks a run, or an empty string, and since when (Unix ms; -1 if unknown).
 
-        This is why the last effect for it failed, or what the orchestrator says about an object that has not ended.
+        This is why the last effect for it failed, or the orchestrator's message about an object that has not ended.
         """
         progress, job = self._progress.get(run, _NO_PROGRESS), self.cache.get(run).job
         if not (progress.error or self.cache.listed) and run in self.desired.runs:
@@ -322,7 +322,7 @@ class Supervisor:
 
     @property
     def persistent_error(self) -> str:
-        """Why an effect keeps failing, of all such the one that began first. Empty if there is none."""
+        """The error of the effect that has kept failing for longest. Empty if there is none."""
         return next(iter(self._failing.values()), "")
 
     def deletion_accepted(self, run: RunId) -> bool:
@@ -334,7 +334,7 @@ class Supervisor:
         return progress.accepted is Step.DELETE and progress.accepted_uid == desired.uid
 
     def step(self, run: RunId, now_ns: int) -> Step:
-        """The next step for a run; NOTHING while an effect is under way or a retry is not due yet."""
+        """The next step for a run; NOTHING while an effect is in flight or a retry is not due yet."""
         desired, seen = self.desired.runs.get(run), self.cache.get(run)
         progress = self._progress.get(run, _NO_PROGRESS)
         if progress.in_flight is not None:
@@ -371,7 +371,7 @@ class Supervisor:
         return True
 
     def expire_later(self, run: RunId, lookup: RunLookup, now_ns: int) -> None:
-        """Let an object's expiry wait for its turn, unless an earlier leader has seen to it."""
+        """Queue an object's expiry, unless an earlier leader has already set its TTL."""
         ttl, desired, job = lookup.ttl_seconds(run), self.desired.runs[run], self.cache.get(run).job
         if ttl is None:
             return
@@ -385,7 +385,7 @@ class Supervisor:
     # A run's time to live counts from its pod's end, and a Job's from its completion, a second later. Deleting it
     # in between would be a fourth write for nearly every run.
     def leave_to_expire(self, run: RunId, now_ns: int) -> bool:
-        """Give an unwanted object that has its time to live a moment to go by itself, once. Returns whether it did."""
+        """Delay, once, the deletion of an orphan whose TTL is set. Returns whether it was delayed."""
         job = self.cache.get(run).job
         if job is None or self._expiring.pop(run, None) != job.uid:
             return False
@@ -393,7 +393,7 @@ class Supervisor:
         return True
 
     def next_to_expire(self, now_ns: int) -> RunId | None:
-        """The next run whose expiry is due, while there is room. Start it before you take the next."""
+        """The next run whose expiry is due, while there is capacity. Start it before you take the next."""
         return self._expiries.take(now_ns) if self._has_expiry_capacity else None
 
     @property
@@ -402,7 +402,7 @@ class Supervisor:
         return self.has_capacity and in_flight < MAX_CONCURRENT_EXPIRIES
 
     def start(self, run: RunId, step: Step, lookup: RunLookup, now_ns: int) -> tuple[int, Effect] | None:
-        """Start a step. Returns its effect with a number, or None if it has to wait or the run has moved on."""
+        """Start a step. Returns its effect with a number, or None if it has to wait or is no longer needed."""
         if step is not Step.EXPIRE:
             self._expiries.postpone(now_ns)
         if not self.has_capacity:
@@ -417,16 +417,16 @@ class Supervisor:
         return effect_id, effect
 
 
-# Effects that were refused together must not come back together. The jitter follows from the run's id, which is random.
+# Jitter spreads the retries of effects that failed together. It is derived from the run's id, which is random.
 def _retry_seconds(run: RunId, failures: int, retry_after_seconds: float) -> float:
-    """The pause after this many earlier failures: doubled or as asked for, up to half longer, 30 s at most."""
+    """Exponential backoff, at least `retry_after_seconds`, plus up to 50 % jitter; 30 s at most."""
     base_seconds = max(INITIAL_RETRY_SECONDS << min(failures, 10), retry_after_seconds)
     jitter = SplitMix64(int.from_bytes(run) + failures).below(500) / 1000
     return min(base_seconds * (1 + jitter), MAX_RETRY_SECONDS)
 
 
 def _target_uid(desired: DesiredRun | None, seen: ObjectState) -> str:
-    """The object that a step would be about: the bound one, or the one that has its name."""
+    """The uid that a step targets: the bound one, or the one that has its name."""
     if desired is not None and not is_other_object(desired, seen):
         return desired.uid
     return seen.job.uid if seen.job is not None else ""

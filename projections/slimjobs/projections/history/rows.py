@@ -1,7 +1,7 @@
 """The rows of the history, as they are stored. Changing any of them needs a new `SCHEMA_VERSION` of the store.
 
-Rows are ordered by `seq`, the place of an event in the log as one number. Times cannot order them, since the clock can
-be reset.
+Rows are ordered by `seq`, the position of an event in the log as one number. Times cannot order them, since the clock
+can be reset.
 """
 
 from __future__ import annotations

@@ -106,7 +106,7 @@ class HistoryRun(msgspec.Struct, frozen=True):
 
 
 class HistoryRunEvent(msgspec.Struct, frozen=True):
-    """An event of a run, with its place in the log and the time, cause and actor of its record."""
+    """An event of a run, with its position in the log and the time, cause and actor of its record."""
 
     index: int
     position: int

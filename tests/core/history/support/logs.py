@@ -1,4 +1,4 @@
-"""A real data directory that a test fills with the records of a `Chronicle`, and a history store on it."""
+"""A real data directory that a test fills with the records of a `LogBuilder`, and a history store on it."""
 
 import secrets
 from contextlib import closing, contextmanager
@@ -82,7 +82,7 @@ class LoggedDirectory:
         return LogSource(self.files, self.storage.incarnation, pages, self.storage.last_index)
 
     def write(self):
-        """Append the chronicle's new records. Returns the last index."""
+        """Append the builder's new records. Returns the last index."""
         for each in self.builder.log[self.storage.last_index :]:
             self.storage.append(None, [Entry(each.index, 1, EntryKind.RECORD, each.payload)])
         return self.storage.last_index

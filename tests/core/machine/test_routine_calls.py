@@ -6,7 +6,7 @@ from functools import partial
 
 from slimjobs.core.machine.disk_gauge import HEADROOM_BYTES
 from slimjobs.core.machine.inputs import Input, Now, Started, Tick
-from slimjobs.core.machine.machine import APPLY_BATCH_BYTES, Machine
+from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.outputs import (
     LogMessage,
     Observe,
@@ -18,6 +18,7 @@ from slimjobs.core.machine.outputs import (
     Stop,
     WakeAt,
 )
+from slimjobs.core.machine.raft_driver import APPLY_BATCH_BYTES
 from slimjobs.core.machine.requests.dispatcher import MAX_RUNS_PER_BATCH
 from slimjobs.core.machine.requests.queries import ListRuns
 from slimjobs.core.machine.settings import MachineSettings
@@ -229,6 +230,6 @@ def test_deposed_leader_applies_own_records_at_once() -> None:
     world.network.loses = lambda message: isinstance(message, AppendResponse)
     world.run_until(lambda: deposed.raft.leader not in (0, deposed.raft.id) and deposed.raft.last_index > written)
     assert deposed.raft.commit < written
-    machine = deposed.machine
-    machine.handle([CommitNotice(deposed.raft.leader, deposed.raft.id, deposed.raft.term, written)], machine._now)
+    notice = CommitNotice(deposed.raft.leader, deposed.raft.id, deposed.raft.term, written)
+    deposed.machine.handle([notice], deposed.clock.now(world.timeline.now_ns))
     assert has_applied(deposed, written)

@@ -124,7 +124,8 @@ class MemoryGauge:
     def problems(self) -> Iterator[str]:
         """What is refused for lack of memory."""
         if short := self._short_nodes():
-            yield f"Memory is short on {', '.join(short)}: new runs, idempotency keys and schedules are refused. {REMEDY}"
+            names = ", ".join(short)
+            yield f"Memory is short on {names}: new runs, idempotency keys and schedules are refused. {REMEDY}"
         if self._measured is not None and self._measured.refuses_requests:
             yield f"Memory is short on {self._name}: connections, long bodies or long responses are refused. {REMEDY}"
 

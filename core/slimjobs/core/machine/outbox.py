@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from slimjobs.core.machine.cluster.messages import ForwardedResponse, NotLeader, PeerMessage
 from slimjobs.core.machine.inputs import Token
-from slimjobs.core.machine.outputs import Output, Response, Send
+from slimjobs.core.machine.outputs import LogMessage, Output, Response, Send
 from slimjobs.core.machine.requests.pending import Value
 from slimjobs.eventlog.events.levels import without_optional
 from slimjobs.eventlog.raft import Index, NodeId
@@ -34,6 +34,14 @@ class Outbox:
             outputs.insert(0, Send(without_optional(self.messages, level)))
             self.messages = []
         return outputs
+
+    def log(self, text: str, **fields: str | int) -> None:
+        """Write a log message."""
+        self.outputs.append(LogMessage(text, fields))
+
+    def warn(self, text: str, **fields: str | int) -> None:
+        """Write a log message as a warning."""
+        self.outputs.append(LogMessage(text, fields, warning=True))
 
     def register_forwarded(self, sender: NodeId, token: int) -> Token | None:
         """A token for a guest (they are negative); None if the same request waits here already."""

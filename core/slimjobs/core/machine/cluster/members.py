@@ -16,7 +16,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
-from slimjobs.core.decide.commands import Removed, Transferred
+from slimjobs.core.decide.commands import Removed
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import NotPossible, Refusal
 from slimjobs.core.machine.cluster.reports import CheckpointHash, MemberReports, ReceivedReport
@@ -68,7 +68,6 @@ class Members:
         self._cluster = cluster
         self._checks_addresses = checks_addresses or journal.state.checks_peer_addresses
         self._backup = backup
-        self.successor = NO_NODE
 
     # Peers ----------------------------------------------------------------------------------------------------------
 
@@ -161,7 +160,7 @@ class Members:
         if hello.name != owner and (owner in self._expected or self._is_present(hello.node, owner)):
             return f"it uses the data directory of '{owner}' or a copy; give it its own or an empty one"
         if hello.name not in self._expected:
-            expected = ", ".join(sorted(self._expected, key=_ordinal))
+            expected = ", ".join(sorted(self._expected, key=pod_ordinal))
             return f"'{hello.name}' is not among the expected nodes: {expected}"
         is_founding = not (own or hello.cluster)
         return self._check_clock(hello, wall_ms) if is_founding else ""
@@ -186,7 +185,7 @@ class Members:
     # anew. All nodes must be asked: a missing one may be what is left of an older cluster.
     def can_found(self) -> bool:
         """Whether there certainly is no cluster, and this node is the one to found it."""
-        if self._raft.last_index or not self.hello.empty or self._settings.name != min(self._expected, key=_ordinal):
+        if self._raft.last_index or not self.hello.empty or self._settings.name != min(self._expected, key=pod_ordinal):
             return False
         return self.all_connected and all(peer.empty for peer in self._connected.values())
 
@@ -230,10 +229,6 @@ class Members:
         return founded if newest is None else (*founded, BackupExpected(newest.name, *newest.backup))
 
     # As a leader ----------------------------------------------------------------------------------------------------
-
-    def on_elected(self) -> None:
-        """Forget who was to lead next."""
-        self.successor = NO_NODE
 
     @property
     def has_enough_voters(self) -> bool:
@@ -354,56 +349,6 @@ class Members:
         progress = self._raft.progress.get(node)
         return progress is not None and progress.match > 0 and self.is_connected(node)
 
-    def transfer(self, to: str) -> Transferred | NotPossible:
-        """Choose the next leader. Leadership is transferred at the end of this call of the machine."""
-        node = self._journal.state.members.get(to, NO_NODE) if to else self.best_successor()
-        if node == self._raft.id:
-            return Transferred(to)
-        if node not in self._raft.membership.voters or not self.is_connected(node):
-            subject = f"'{to}' is not a voter" if to else "There is no other voter"
-            return NotPossible(f"{subject} that can be reached; {self._settings.name} remains the leader.")
-        self.successor = node
-        return Transferred(self.name_of(node))
-
-    def best_successor(self) -> NodeId:
-        """The connected voter with the longest log; NOBODY if there is none."""
-        return max(self._connected_voters(), key=lambda each: self._raft.progress[each].match, default=NO_NODE)
-
-    # A StatefulSet ends its pods from the last to the first.
-    def last_to_leave(self) -> NodeId:
-        """The connected voter that stays longest while nodes are ended one after the other; NOBODY if there is none."""
-        return min(self._connected_voters(), key=lambda each: _ordinal(self.name_of(each)), default=NO_NODE)
-
-    # What is committed is on the disks of a majority, and each of them keeps some room for ends and deletions.
-    def successor_with_space(self) -> NodeId:
-        """The voter with the longest log and room on its disk, if a majority without this one has room; else NOBODY."""
-        candidates = self._voters_with_space()
-        enough = len(candidates) >= majority(len(self._raft.membership.voters))
-        return max(candidates, key=lambda each: self._raft.progress[each].match) if enough else NO_NODE
-
-    @property
-    def quorum_lacks_space(self) -> bool:
-        """Whether nothing can be committed without a disk that is full."""
-        voters = self._raft.membership.voters
-        return any(map(self._reports.is_full, voters)) and 1 + len(self._voters_with_space()) < majority(len(voters))
-
-    def _voters_with_space(self) -> list[NodeId]:
-        """The other voters that answer and have not reported a full disk."""
-        limit, progress = self._raft.options.election_ticks, self._raft.progress
-        responsive = (each for each in self._connected_voters() if progress[each].silent_ticks < limit)
-        return [each for each in responsive if not self._reports.is_full(each)]
-
-    def successor_by_clock(self) -> NodeId:
-        """Of the voters that keep up, the one whose clock is nearest to the median; NOBODY if none is connected."""
-        others = self._connected_voters()
-        up_to_date = [each for each in others if self._raft.progress[each].match >= self._raft.commit]
-        return min(up_to_date or others, key=self._reports.distance_from_median_ms, default=NO_NODE)
-
-    def _connected_voters(self) -> list[NodeId]:
-        return [
-            each for each in self._raft.membership.voters if each in self._raft.progress and self.is_connected(each)
-        ]
-
     # For people -----------------------------------------------------------------------------------------------------
 
     def name_of(self, node: NodeId) -> str:
@@ -446,7 +391,7 @@ class Members:
         """The names of the members, and of the nodes that there should be."""
         membership = self._raft.membership
         named = map(self.name_of, (*membership.voters, *membership.learners))
-        return sorted({*filter(None, named), *self._expected}, key=_ordinal)
+        return sorted({*filter(None, named), *self._expected}, key=pod_ordinal)
 
     def _row(self, name: str, node: NodeId) -> MemberRow:
         raft, received = self._raft, self._reports.received.get(node)
@@ -487,7 +432,7 @@ def _checkpoint_of(received: ReceivedReport | None) -> CheckpointHash:
     return CheckpointHash() if received is None else CheckpointHash(received.report.checkpoint, received.report.digest)
 
 
-def _ordinal(name: str) -> tuple[int, str]:
+def pod_ordinal(name: str) -> tuple[int, str]:
     """Sorts names by the number at their end, as a StatefulSet assigns it, then alphabetically."""
     number = re.search(r"(\d+)$", name)
     return int(number[1]) if number else 0, name

@@ -14,7 +14,7 @@ from slimjobs.core.decide.runs.deadlines import expire_due, give_up_overdue_pull
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
 from slimjobs.core.machine.cluster.compaction import Compaction
 from slimjobs.core.machine.cluster.level_gate import LevelGate
-from slimjobs.core.machine.cluster.members import NO_NODE, Members
+from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.cluster.retention import RetentionTimer
 from slimjobs.core.machine.inputs import Now
@@ -24,7 +24,7 @@ from slimjobs.core.machine.leader.reconciler import RunReconciler
 from slimjobs.core.machine.leader.scheduler import Scheduler
 from slimjobs.core.machine.leader.services import ServiceTracker
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
-from slimjobs.core.machine.leader.watch_failure import WatchFailureTimer
+from slimjobs.core.machine.leader.transfer import LeadershipTransfer
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import LogMessage, Observe
 from slimjobs.core.machine.requests.dispatcher import RequestDispatcher
@@ -34,7 +34,7 @@ from slimjobs.eventlog.events.cluster import EffectsFailing, LevelRaised, SightL
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.runs import RunFailed, RunId, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason, schedule_id_text
-from slimjobs.eventlog.raft import NodeId, Raft, Role, Term
+from slimjobs.eventlog.raft import Raft, Role, Term
 from slimjobs.projections.state import EFFECTS, Condition
 
 CLOCK_CHECK_INTERVAL_NS = 1_000_000_000
@@ -64,6 +64,7 @@ class Leader:
         journal: Journal,
         supervisor: Supervisor,
         members: Members,
+        transfer: LeadershipTransfer,
         reports: MemberReports,
         gate: LevelGate,
         dispatcher: RequestDispatcher,
@@ -78,6 +79,7 @@ class Leader:
         self._raft = raft
         self._journal = journal
         self._members = members
+        self._transfer = transfer
         self._reports = reports
         self._gate = gate
         self._dispatcher = dispatcher
@@ -98,8 +100,6 @@ class Leader:
         self._needs_catch_up = False
         self._watching = False
         self._is_clock_trusted = self._has_enough_voters = False
-        self._watch_failure = WatchFailureTimer()
-        self.is_leaving = False
         self.watch = 0
 
     # Start and end --------------------------------------------------------------------------------------------------
@@ -113,10 +113,6 @@ class Leader:
     def is_transferring(self) -> bool:
         """Whether this node led until it told another to, and may not write until the transfer succeeds or fails."""
         return bool(self._term) and not self.has_lost_leadership and bool(self._raft.transferee)
-
-    def notify_waiters(self, changed_runs: Collection[RunId], now: Now) -> None:
-        """Answer callers that wait for a run, so that nobody waits longer because of a transfer."""
-        self._dispatcher.notify_waiters(changed_runs, self.services.observed, now)
 
     @property
     def has_lost_leadership(self) -> bool:
@@ -133,10 +129,9 @@ class Leader:
         self._watching = self._is_clock_trusted = False
         self.services.on_elected()
         self.discovery.on_elected()
-        self._members.on_elected()
         self._reconciler.on_elected()
         self._scheduler.on_elected(now)
-        self._watch_failure.on_elected(now)
+        self._transfer.on_elected(now)
         self._journal.quorum_lacks_space = False  # that was about the last leadership
 
     def on_step_down(self) -> None:
@@ -158,7 +153,7 @@ class Leader:
         """
         if is_full_pass or not self._is_clock_trusted:
             has_quorum = self._reports.has_quorum(now.monotonic_ns - self._elected_ns)
-            self._is_clock_trusted = has_quorum and not self._step_down_if_skewed(now)
+            self._is_clock_trusted = has_quorum and not self._transfer.step_down_if_skewed()
         if not self._is_clock_trusted:
             self._dispatcher.notify_waiters(changed_runs, self.services.observed, now)
             return
@@ -190,9 +185,8 @@ class Leader:
                 self._scheduler.fire(self.services.observed, now)
             self.services.scale(now)
             self._record_conditions(now)
-            self._transfer_if_watch_down(now)
-            self._journal.quorum_lacks_space = self._members.quorum_lacks_space
-            self._transfer_if_disk_full()
+            self._transfer.check_watch(self._reconciler.is_synced, now)
+            self._transfer.check_disks()
             self._reconcile_members(now)
             self._retention.record_drops(now)
         if is_full_pass or self._journal.disk.is_reclaiming:
@@ -203,7 +197,7 @@ class Leader:
         self._journal.propose()
         if is_full_pass:
             self._change_membership()
-        self._transfer()
+        self._transfer.start()
 
     # All nodes must be connected, or nobody knows which has the newest backup. A founder that was interrupted meets
     # them again. If others belong to a cluster by then, none is founded.
@@ -211,19 +205,6 @@ class Leader:
         if not self._members.all_connected or self._members.peer_has_cluster:
             return False
         return self._journal.record(self._members.founding_events(self._founding_id), "founding", now.wall_ms)
-
-    # Records have the time of their leader, which goes back only by a reset. So a wrong clock must write nothing.
-    def _step_down_if_skewed(self, now: Now) -> bool:
-        if not self._reports.is_skewed:
-            return False
-        fields = {"milliseconds": self._reports.clock_skew_ms}
-        self._outbox.outputs.append(
-            LogMessage("this node's clock differs from the others'; giving up leadership", fields, True)
-        )
-        successor = self._members.successor_by_clock()
-        if successor == NO_NODE or not self._raft.transfer(successor):
-            self._raft.resign()
-        return True
 
     # An object that is missing in a list is gone only if it existed when the list began. So a leader trusts no list
     # that began before it knew every object that is bound by the log.
@@ -263,30 +244,6 @@ class Leader:
         if change is not None and self._raft.change_membership(change) is not None:
             node = self._members.name_of(change.node) or f"{change.node:x}"
             self._outbox.outputs.append(LogMessage("membership change", {"step": change.kind.value, "node": node}))
-
-    def _transfer(self) -> None:
-        if self.is_leaving and self._members.successor == NO_NODE:
-            self.is_leaving = False  # only once: if all nodes are leaving, leadership would go round for ever
-            self._members.successor = self._members.last_to_leave()
-        successor, self._members.successor = self._members.successor, NO_NODE
-        if successor != NO_NODE:
-            self._raft.transfer(successor)
-
-    def _transfer_if_watch_down(self, now: Now) -> None:
-        if self._watch_failure.should_step_down(self._reconciler.is_synced, now):
-            text = "this node cannot reach the orchestrator; transferring leadership"
-            self._choose_successor(self._members.best_successor(), text)
-
-    # New work needs room on the disks of a majority, and this node's need not be among them.
-    def _transfer_if_disk_full(self) -> None:
-        if self._journal.disk.is_full and not self._journal.disk.is_behind and self._members.successor == NO_NODE:
-            text = "this node's disk is full; transferring leadership to a node with free space"
-            self._choose_successor(self._members.successor_with_space(), text)
-
-    def _choose_successor(self, successor: NodeId, text: str) -> None:
-        self._members.successor = successor
-        if successor != NO_NODE:
-            self._outbox.outputs.append(LogMessage(text, {"to": self._members.name_of(successor)}, warning=True))
 
     # It is in the log so that every node can report it, and later readers know what could be seen at the time.
     def _record_conditions(self, now: Now) -> None:

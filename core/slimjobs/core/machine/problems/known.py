@@ -9,8 +9,7 @@ from itertools import filterfalse
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.clock import time_ahead
 from slimjobs.core.decide.runs.idempotency import key_problems
-from slimjobs.core.machine.inputs import Now
-from slimjobs.core.machine.problems.foreign_jobs import describe_foreign_jobs
+from slimjobs.core.machine.inputs import BackupStatus, ConfigurationRefused, HistoryProblem, Now
 from slimjobs.core.machine.problems.stalled_work import StalledWork
 from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
 from slimjobs.core.machine.settings import MachineSettings
@@ -35,12 +34,21 @@ class KnownProblems:
         self.stalled = StalledWork(settings)
         self._unavailable_reason = unavailable_reason
         self._memory_problems = memory_problems
-        self.of_configuration: tuple[str, ...] = ()
-        self.of_backups = self.of_history = ""
+        self._of_configuration: tuple[str, ...] = ()
+        self._of_backups = self._of_history = ""
         self.of_disks: tuple[str, ...] = ()
         self._unknown_authors = UnknownAuthors()
         self.of_foreign_jobs: tuple[ForeignCluster, ...] = ()  # what the leader cannot record at event level 1
         self._is_log_ahead = False
+
+    def on_report(self, report: ConfigurationRefused | BackupStatus | HistoryProblem, _: Now) -> None:
+        """Store or clear a problem that was found outside the machine."""
+        if isinstance(report, ConfigurationRefused):
+            self._of_configuration = report.problems
+        elif isinstance(report, BackupStatus):
+            self._of_backups = report.problem
+        else:
+            self._of_history = report.problem
 
     def check_log_ahead(self, state: State, now: Now) -> bool:
         """Compare the log's time with this node's clock. True only when the log has just got ahead."""
@@ -55,15 +63,15 @@ class KnownProblems:
     def _all(self, state: State) -> Iterator[str]:
         if reason := self._unavailable_reason():
             yield f"No run is accepted or started: {reason}"
-        yield from self.of_configuration
+        yield from self._of_configuration
         yield from self.of_disks
         yield from self._memory_problems()
         yield from self.stalled.problems(state)
-        yield from filter(None, (self.of_backups, self.of_history))
+        yield from filter(None, (self._of_backups, self._of_history))
         if (ahead := time_ahead(state, self.wall_ms)) is not None:
             yield (
-                f"The log's time is ahead of this node's clock: {_format_time(ahead)}. Until then no schedule is due and "
-                "nothing expires. If the clocks of the nodes are right now, run 'slimjobs cluster reset-clock'"
+                f"The log's time is ahead of this node's clock: {_format_time(ahead)}. Until then no schedule is due "
+                "and nothing expires. If the clocks of the nodes are right now, run 'slimjobs cluster reset-clock'"
             )
         yield from key_problems(state, self._limits, self.wall_ms)
         for zone in sorted(filterfalse(is_time_zone, state.schedules.time_zones())):
@@ -71,7 +79,7 @@ class KnownProblems:
         if (expected := state.schedules.expected) is not None:
             yield f"The schedules in the backup of {expected.node} are not restored yet"
         yield from self._unknown_authors.problems(state)
-        yield from map(describe_foreign_jobs, state.foreign_clusters or self.of_foreign_jobs)
+        yield from map(_describe_foreign_jobs, state.foreign_clusters or self.of_foreign_jobs)
         for name, problems in sorted(state.refused.items()):
             yield from (f"CronJob '{name}': {problem}" for problem in problems)
         for resource, condition in sorted(state.conditions.items()):
@@ -82,6 +90,24 @@ class KnownProblems:
                     else f"{resource} cannot be read"
                 )
                 yield f"{subject} since {_format_time(condition.since)}: {condition.detail}"
+
+
+def _describe_foreign_jobs(row: ForeignCluster) -> str:
+    """The Jobs of one cluster, what is done about them, and how to remove them."""
+    jobs = f"{row.jobs} {'Job' if row.jobs == 1 else 'Jobs'} ({row.running} running)"
+    owner = f"cluster {row.cluster}" if row.cluster else "further clusters"
+    if row.predecessor:
+        text = (
+            f"{jobs} of {owner} came from this installation before its log was lost or recovered. Running ones count "
+            "against NumberParallelJob, and ended ones expire"
+        )
+    else:
+        text = (
+            f"{jobs} of {owner} without the label slimfaas-installation may be left from a lost log, or belong to "
+            "another installation. They are neither counted nor changed"
+        )
+    remedy = f". If that cluster is gone: kubectl delete jobs -l slimfaas-cluster={row.cluster}"
+    return text + remedy if row.cluster else text
 
 
 def _format_time(at: int) -> str:

@@ -43,6 +43,7 @@ from slimjobs.core.machine.disk_gauge import DEMAND_WAIT_NS
 from slimjobs.core.machine.inputs import CommandRequest, Now, QueryRequest, Token
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.machine.leader.transfer import LeadershipTransfer
 from slimjobs.core.machine.memory_gauge import MemoryGauge
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.problems.known import KnownProblems
@@ -100,6 +101,7 @@ class RequestDispatcher:
         journal: Journal,
         supervisor: Supervisor,
         members: Members,
+        transfer: LeadershipTransfer,
         gate: LevelGate,
         memory: MemoryGauge,
         timetables: TimetableCache,
@@ -114,6 +116,7 @@ class RequestDispatcher:
         self._journal = journal
         self._supervisor = supervisor
         self._members = members
+        self._leadership = transfer
         self._gate = gate
         self._timetables = timetables
         self._outbox = outbox
@@ -276,7 +279,7 @@ class RequestDispatcher:
     # Answered at once. If the answer were held, the next leader would get the same request, and transfer leadership
     # too. Its record reaches the successor before that takes over. A full disk costs the record, not the transfer.
     def _transfer(self, request: PendingRequest, message: CommandRequest, to: str, now: Now) -> None:
-        result = self._members.transfer(to)
+        result = self._leadership.request(to)
         if isinstance(result, Transferred):
             event = LeaderTransferRequested(self._settings.name, result.to)
             if event.to != event.leader and not blocking(event, self._journal.state.level):

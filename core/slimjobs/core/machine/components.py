@@ -1,0 +1,82 @@
+"""Creates the components of a `Machine` and connects them. Each depends only on those created before it."""
+
+from __future__ import annotations
+
+from slimjobs.core.machine.cluster.checkpoints import Checkpoints
+from slimjobs.core.machine.cluster.compaction import Compaction
+from slimjobs.core.machine.cluster.level_gate import LevelGate
+from slimjobs.core.machine.cluster.members import Members
+from slimjobs.core.machine.cluster.reports import MemberReports
+from slimjobs.core.machine.cluster.retention import RetentionTimer
+from slimjobs.core.machine.cluster.snapshot_transfer import SnapshotTransfer
+from slimjobs.core.machine.cluster.ticker import ELECTION_TICKS, Ticker
+from slimjobs.core.machine.disk_gauge import DiskGauge
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.leader import Leader
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.machine.leader.transfer import LeadershipTransfer
+from slimjobs.core.machine.memory_gauge import MemoryGauge
+from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.requests.dispatcher import RequestDispatcher
+from slimjobs.core.machine.requests.forwarder import Forwarder
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.supervisor.supervisor import Supervisor
+from slimjobs.eventlog.raft import Raft, Start
+from slimjobs.eventlog.transport.hello import BackupMark
+from slimjobs.projections.runs.desired import desired_of
+from slimjobs.projections.state import State
+
+
+class Components:
+    """The components of one node. `Machine` describes the parameters."""
+
+    def __init__(
+        self,
+        start: Start,
+        state: State,
+        writable_bytes: int,
+        founding_id: str,
+        settings: MachineSettings,
+        blank: bool,
+        cluster: str,
+        backup: BackupMark,
+        checks_addresses: bool,
+    ) -> None:
+        self.settings = settings
+        self.raft = raft = Raft(start, ELECTION_TICKS)
+        self.outbox = outbox = Outbox(start.id)
+        self.disk = DiskGauge(writable_bytes, settings.request_timeout_seconds)
+        self.journal = journal = Journal(state, raft, self.disk)
+        self.supervisor = supervisor = Supervisor(desired_of(state), settings.installation)
+        self.reports = reports = MemberReports(raft, outbox, settings)
+        self.members = members = Members(raft, journal, reports, blank, cluster, backup, settings, checks_addresses)
+        self.ticker = Ticker(raft, members, settings.election_milliseconds)
+        self.gate = gate = LevelGate(raft, journal, members, settings)
+        self.memory = memory = MemoryGauge(journal, reports, members, settings.limits, settings.name)
+        self.transfer = transfer = LeadershipTransfer(raft, journal, members, reports, outbox, settings)
+        timetables = TimetableCache()
+        self.dispatcher = dispatcher = RequestDispatcher(
+            journal, supervisor, members, transfer, gate, memory, timetables, outbox, settings
+        )
+        self.forwarder = Forwarder(raft, journal, members, gate, dispatcher, outbox, settings, start.seed)
+        self.snapshot_transfer = SnapshotTransfer(outbox)
+        self.checkpoints = checkpoints = Checkpoints(raft, journal, outbox, settings)
+        self.compaction = compaction = Compaction(raft, journal, checkpoints, members, reports, outbox)
+        self.retention = retention = RetentionTimer(journal, checkpoints, reports, outbox, settings.retention_days)
+        self.leader = Leader(
+            raft,
+            journal,
+            supervisor,
+            members,
+            transfer,
+            reports,
+            gate,
+            dispatcher,
+            checkpoints,
+            compaction,
+            retention,
+            timetables,
+            outbox,
+            founding_id,
+            settings,
+        )

@@ -90,8 +90,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "request-for-old-term-is-accepted",
-        "core/machine/machine.py",
-        "message.term in (self._raft.term, 0)",
+        "core/machine/routing.py",
+        "message.term in (raft.term, 0)",
         "message.term >= 0",
         ("core/machine/test_peer_messages.py::test_request_for_earlier_term_is_rejected",),
     ),
@@ -131,9 +131,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "refused-snapshot-is-confused-with-download",
-        "core/machine/machine.py",
-        "        self._checkpoints.on_snapshot_done(refused.index)",
-        "            return\n        self._checkpoints.on_snapshot_done(refused.index)",
+        "core/machine/routing.py",
+        "        self._parts.checkpoints.on_snapshot_done(refused.index)",
+        "            return\n        self._parts.checkpoints.on_snapshot_done(refused.index)",
         (
             "core/machine/test_cluster_disk_faults.py::"
             "test_a_snapshot_that_is_refused_while_the_same_was_to_be_fetched_is_not_the_last",
@@ -179,13 +179,13 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "leader-ignores-clock-skew",
         "core/machine/leader/leader.py",
-        "self._is_clock_trusted = has_quorum and not self._step_down_if_skewed(now)",
+        "self._is_clock_trusted = has_quorum and not self._transfer.step_down_if_skewed()",
         "self._is_clock_trusted = has_quorum",
         ("core/machine/test_cluster_scenarios.py::test_skewed_leader_transfers_without_writing",),
     ),
     Mutant(
         "state-keeps-truncated-records",
-        "core/machine/machine.py",
+        "core/machine/raft_driver.py",
         "        if self._journal.has_diverged:",
         "        if False:",
         ("core/machine/test_cluster_scenarios.py::test_deposed_leader_drops_uncommitted_state",),
@@ -264,9 +264,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "leadership-goes-to-leaving-node",
-        "core/machine/leader/leader.py",
-        "self._members.successor = self._members.last_to_leave()",
-        "self._members.successor = self._members.best_successor()",
+        "core/machine/leader/transfer.py",
+        "min(voters, key=lambda each: pod_ordinal(self._members.name_of(each)), default=NO_NODE)",
+        "self.best_successor()",
         (
             "core/machine/test_cluster_scenarios.py::"
             "test_leadership_ends_with_the_one_that_stays_however_far_the_others_are",
@@ -319,15 +319,15 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "watch-failure-timeout-never-grows",
-        "core/machine/leader/watch_failure.py",
+        "core/machine/leader/transfer.py",
         "        self._timeout_seconds = min(2 * self._timeout_seconds, MAX_TIMEOUT_SECONDS)",
         "        pass",
         ("core/machine/test_watch_failure.py::test_transfers_back_off_when_all_watches_fail",),
     ),
     Mutant(
         "leader-without-watch-stays-leader",
-        "core/machine/leader/leader.py",
-        "if self._watch_failure.should_step_down(self._reconciler.is_synced, now):",
+        "core/machine/leader/transfer.py",
+        "if self._watch_failure.should_step_down(is_synced, now):",
         "if False:",
         ("core/machine/test_watch_failure.py::test_leader_with_failed_watch_transfers",),
     ),

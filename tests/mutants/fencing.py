@@ -131,8 +131,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     ),
     Mutant(
         "event-of-old-watch-is-accepted",
-        "core/machine/machine.py",
-        "if observed.watch == self._leader.watch:",
+        "core/machine/routing.py",
+        "if observed.watch == self._parts.leader.watch:",
         "if True:",
         ("core/machine/test_machine.py::test_events_of_earlier_watch_are_ignored",),
     ),

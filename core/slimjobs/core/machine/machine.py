@@ -44,10 +44,9 @@ MAX_READY_LAG: Final = 16
 
 _DISK_STALLED: Final = "the disk accepts no writes: it is full or does not respond"
 
-ROUTINE_INPUTS: Final = frozenset[type[Input]](
-    {CommandRequest, QueryRequest, ForwardedRequest, ForwardedResponse, MemoryMeasured}
-    | {Append, AppendResponse, CommitNotice, Persisted, FreeSpace}
-)
+ROUTINE_INPUTS: Final = frozenset[type](
+    (CommandRequest, QueryRequest, ForwardedRequest, ForwardedResponse, MemoryMeasured)
+).union((Append, AppendResponse, CommitNotice, Persisted, FreeSpace))
 """These arrive thousands of times a second. A call with no other input and no due tick is *routine*.
 
 A routine call skips timers, deadlines and membership, which would take most of its time. It requests a wake-up at the

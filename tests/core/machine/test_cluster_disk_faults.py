@@ -83,7 +83,7 @@ def accept(world: StoredWorld, at: Host, *runs: int, big: bool = False) -> None:
         assert world.request(at.name, trigger(run, overrides=BIG if big else None)) == RunsAccepted((run_of(run),))
 
 
-def come_to_rest(world: StoredWorld, *acknowledged: int) -> None:
+def assert_durable_and_converged(world: StoredWorld, *acknowledged: int) -> None:
     """All nodes must agree, in memory and on their disks, and every node must know the acknowledged runs."""
     assert_converged(world)
     for name in NAMES:
@@ -144,7 +144,7 @@ def test_leader_stops_on_failed_sync_and_recovers(after: int) -> None:
     world.disk_of(leader.name).fail_sync(after)
     token = world.call(receiver.name, trigger(2))
     world.run_until(lambda: leader.name in world.failures and token in world.clients.responses)
-    come_to_rest(world, 1, 2)
+    assert_durable_and_converged(world, 1, 2)
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
@@ -163,7 +163,7 @@ def test_data_read_after_failed_sync_is_durable(seed: int) -> None:
     world.run_until(lambda: one.process is not None and one.machine.is_leader)
     assert not world.set_aside
     world.boot(leader.name)
-    come_to_rest(world, 1)
+    assert_durable_and_converged(world, 1)
 
 
 def test_leader_with_stalled_disk_resigns() -> None:
@@ -177,7 +177,7 @@ def test_leader_with_stalled_disk_resigns() -> None:
     world.run_until(lambda: token in world.clients.responses)
     accept(world, receiver, 2)
     leader.disk_delay_ns = (100_000, 1_000_000)
-    come_to_rest(world, 1, 2)
+    assert_durable_and_converged(world, 1, 2)
 
 
 def test_stalled_follower_blocks_nothing() -> None:
@@ -187,7 +187,7 @@ def test_stalled_follower_blocks_nothing() -> None:
     token = world.call(leader.name, trigger(1))
     assert seconds_until(world, lambda: token in world.clients.responses) < 0.1
     slow.disk_delay_ns = (100_000, 1_000_000)
-    come_to_rest(world, 1)
+    assert_durable_and_converged(world, 1)
     assert leader_of(world) is leader
 
 
@@ -204,7 +204,7 @@ def test_acknowledged_runs_survive_power_loss(operations: int) -> None:
     for name in NAMES:
         world.crash(name, parts=operations)
     world.boot_all()
-    come_to_rest(world, 1, 2, 3)
+    assert_durable_and_converged(world, 1, 2, 3)
 
 
 @pytest.mark.parametrize("operations", range(0, 12, 3))
@@ -215,7 +215,7 @@ def test_power_loss_during_start_after_kill(operations: int) -> None:
         world.kill(name, operations)
         world.disk_of(name).files.steps_to_power_loss = operations + 1
     world.boot_all()
-    come_to_rest(world, 1, 2, 3)
+    assert_durable_and_converged(world, 1, 2, 3)
 
 
 # A full disk --------------------------------------------------------------------------------------------------------
@@ -242,7 +242,7 @@ def test_full_disks_refuse_only_new_work() -> None:
         files.capacity = None
     world.run_for(3)
     accept(world, leader, len(responses) + 1)
-    come_to_rest(world, *accepted)
+    assert_durable_and_converged(world, *accepted)
 
 
 def test_full_follower_waits_while_others_commit() -> None:
@@ -254,7 +254,7 @@ def test_full_follower_waits_while_others_commit() -> None:
     assert full.raft.log.persisted < full.raft.last_index
     assert full.process is not None
     files.capacity = None
-    come_to_rest(world, *runs[:5])
+    assert_durable_and_converged(world, *runs[:5])
 
 
 def test_snapshot_without_space_is_skipped() -> None:
@@ -269,7 +269,7 @@ def test_snapshot_without_space_is_skipped() -> None:
     files.capacity = None
     accept(world, leader, *range(12, 24))
     world.run_until(lambda: snapshot_indices(files) != before)
-    come_to_rest(world, *range(1, 24))
+    assert_durable_and_converged(world, *range(1, 24))
 
 
 def test_chunks_without_space_are_resent() -> None:
@@ -284,7 +284,7 @@ def test_chunks_without_space_are_resent() -> None:
     world.run_for(5)
     assert away.raft.commit < leader.raft.commit
     files.capacity = None
-    come_to_rest(world, 1, 59)
+    assert_durable_and_converged(world, 1, 59)
 
 
 def take_another_snapshot(world: StoredWorld, first_run: int) -> None:
@@ -363,7 +363,7 @@ def test_vote_with_failed_write_is_not_granted(slot: int, monkeypatch: pytest.Mo
     assert other.raft.role is Role.CANDIDATE
     assert not any(isinstance(each, VoteResponse) and each.term == other.raft.term for each in world.messages)
     world.boot(leader.name)
-    come_to_rest(world, 1)
+    assert_durable_and_converged(world, 1)
     assert not world.set_aside
 
 
@@ -402,7 +402,7 @@ def test_damaged_node_is_replaced(corrupt: Callable[[SimulatedFiles], None]) -> 
     world.boot(damaged.name)
     assert [name for name, _ in world.set_aside] == [damaged.name]
     assert damaged.disk.node != before
-    come_to_rest(world, *range(1, 30))
+    assert_durable_and_converged(world, *range(1, 30))
     assert damaged.disk.node in world.consistency.membership.voters
     assert before not in world.consistency.membership.voters
     assert files.folders() == ["damaged-1"]
@@ -435,7 +435,7 @@ def test_corruption_of_redundant_data_is_harmless(corrupt: Callable[[SimulatedFi
     corrupt(world.disk_of(damaged.name).files)
     world.boot(damaged.name)
     assert not world.set_aside
-    come_to_rest(world, *range(1, 30))
+    assert_durable_and_converged(world, *range(1, 30))
     assert damaged.disk.node == before
 
 
@@ -460,7 +460,7 @@ def cluster_with_stale_sole_voter() -> tuple[StoredWorld, Host]:
 def test_stale_sole_voter_does_not_lead_beside_peers() -> None:
     world, old = cluster_with_stale_sole_voter()
     world.boot(old.name)
-    come_to_rest(world, 1, 2)
+    assert_durable_and_converged(world, 1, 2)
 
 
 def test_stale_sole_voter_does_not_lead_in_isolation() -> None:
@@ -469,7 +469,7 @@ def test_stale_sole_voter_does_not_lead_in_isolation() -> None:
     world.boot(old.name)
     world.run_for(20)
     world.network.heal()
-    come_to_rest(world, 1, 2)
+    assert_durable_and_converged(world, 1, 2)
 
 
 def test_deferring_node_votes_after_leader_failure() -> None:
@@ -481,7 +481,7 @@ def test_deferring_node_votes_after_leader_failure() -> None:
     world.network.loses = lambda _: False
     world.run_until(has_new_leader(world, "node-1"))
     world.resume("node-1")
-    come_to_rest(world, 1, 2)
+    assert_durable_and_converged(world, 1, 2)
 
 
 # Random faults ------------------------------------------------------------------------------------------------------

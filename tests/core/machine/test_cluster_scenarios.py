@@ -134,10 +134,10 @@ def test_founding_waits_for_all_peers() -> None:
     world = new_world()
     world.boot("node-0")
     world.boot("node-1")
-    told = world.call("node-1", trigger(1))
+    write_token = world.call("node-1", trigger(1))
     world.run_for(20)
     assert not world.consistency.entries
-    assert isinstance(world.value_of(told), NoLeader)
+    assert isinstance(world.value_of(write_token), NoLeader)
     world.boot("node-2")
     world.run_until(lambda: all_ready(world) and is_caught_up(world))
     assert world.consistency.state.cluster.startswith("node-0"), "the lowest of them founds"
@@ -262,10 +262,10 @@ def test_cluster_grows_while_serving() -> None:
     world.run_for(5)
     assert len(world.consistency.membership.voters) == 3, "strangers are not let in"
     scale(world, 5)
-    told = world.call("node-1", trigger(1))
+    write_token = world.call("node-1", trigger(1))
     assert_converged(world)
     assert len(world.consistency.membership.voters) == 5
-    assert world.value_of(told) == RunsAccepted((run_of(1),))
+    assert world.value_of(write_token) == RunsAccepted((run_of(1),))
 
 
 def test_single_node_serves_while_growing() -> None:
@@ -589,12 +589,12 @@ def test_deletion_with_lost_response_succeeds() -> None:
 def full_disks(world: ClusterWorld, settling_seconds: float = 1.5) -> Iterator[None]:
     """Let the leader refuse new work during the block, because its followers have no room for it."""
     taken = {host.name: host.disk.writable_bytes - HEADROOM_BYTES for host in followers(world)}
-    for name, room in taken.items():
-        world.deliver(name, world.hosts[name].disk.grow(-room))
+    for name, size in taken.items():
+        world.deliver(name, world.hosts[name].disk.grow(-size))
     world.run_for(settling_seconds)
     yield
-    for name, room in taken.items():
-        world.deliver(name, world.hosts[name].disk.grow(room))
+    for name, size in taken.items():
+        world.deliver(name, world.hosts[name].disk.grow(size))
     world.run_for(settling_seconds)
 
 
@@ -614,16 +614,16 @@ def intercept_first(world: ClusterWorld, kind: type[PeerMessage]) -> list[PeerMe
 
 def test_late_copy_of_refused_trigger_is_ignored() -> None:
     world = three_nodes()
-    leader, asked = leader_of(world), followers(world)[0]
+    leader, follower = leader_of(world), followers(world)[0]
     with full_disks(world):
         held = intercept_first(world, ForwardedResponse)
-        token = world.call(asked.name, trigger(1))
+        token = world.call(follower.name, trigger(1))
         world.run_until(lambda: bool(held))
     assert isinstance(held[0], ForwardedResponse)
     assert held[0].value == DiskFull()
     repeated = intercept_first(world, ForwardedRequest)
     world.run_until(lambda: bool(repeated))
-    world.deliver(asked.name, *held)  # too late to count
+    world.deliver(follower.name, *held)  # too late to count
     world.deliver(leader.name, *repeated)
     world.run_until(lambda: token in world.clients.responses)
     assert world.value_of(token) == RunsAccepted((run_of(1),))
@@ -671,13 +671,13 @@ def test_retried_pause_does_not_undo_later_one(paused: bool) -> None:
 
 def test_retried_pause_ignores_other_schedules() -> None:
     world = three_nodes()
-    leader, asked = leader_of(world), followers(world)[0]
+    leader, follower = leader_of(world), followers(world)[0]
     one, other = ScheduleId(b"1" * 10), ScheduleId(b"2" * 10)
     for schedule in (one, other):
         world.request(leader.name, AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True))
     world.request(leader.name, PauseSchedule("fib", other, paused=True, internal=True))
     lost = intercept_first(world, ForwardedRequest)
-    world.request(asked.name, PauseSchedule("fib", one, paused=True, internal=True))
+    world.request(follower.name, PauseSchedule("fib", one, paused=True, internal=True))
     assert lost
     assert leader.machine.state.schedules.by_id[one].is_paused
 
@@ -688,9 +688,9 @@ def test_unknown_outcome_has_committed_index() -> None:
     world.request(leader.name, trigger(1))
     world.run_until(lambda: bool(leader.machine.state.active[run_of(1)].uid))
     world.network.split({leader.name}, {host.name for host in others})
-    told = world.call(leader.name, delete(1))
-    world.run_until(lambda: told in world.clients.responses)
-    assert isinstance(world.value_of(told), OutcomeUnknown)
+    write_token = world.call(leader.name, delete(1))
+    world.run_until(lambda: write_token in world.clients.responses)
+    assert isinstance(world.value_of(write_token), OutcomeUnknown)
 
 
 def test_restarted_node_ignores_old_responses() -> None:
@@ -731,8 +731,8 @@ def test_leadership_does_not_cycle_when_all_stop() -> None:
 def test_transfer_goes_to_requested_node() -> None:
     world = three_nodes()
     to = followers(world)[0].name
-    asked: Command = TransferLeadership(to)
-    assert world.request(followers(world)[1].name, asked) == Transferred(to)
+    command: Command = TransferLeadership(to)
+    assert world.request(followers(world)[1].name, command) == Transferred(to)
     world.run_until(lambda: world.leader is world.hosts[to])
 
 
@@ -773,11 +773,11 @@ def test_directory_under_other_name_is_refused() -> None:
     world = three_nodes()
     leader, (other, _) = leader_of(world), followers(world)
     before, own = dict(leader.machine.state.members), other.disk
-    for stranger in (leader.disk, followers(world)[1].disk):
+    for other_disk in (leader.disk, followers(world)[1].disk):
         world.crash(other.name)
         other.disk = world.new_disk()
-        other.disk.node, other.disk.hard_state = stranger.node, stranger.hard_state
-        other.disk.log, other.disk.view = dict(stranger.log), dict(stranger.log)
+        other.disk.node, other.disk.hard_state = other_disk.node, other_disk.hard_state
+        other.disk.log, other.disk.view = dict(other_disk.log), dict(other_disk.log)
         world.boot(other.name)
         assert "it uses the data directory of" in leader.machine.check_peer(other.machine.hello, wall_ms=0)
         world.run_for(5)
@@ -809,14 +809,14 @@ def test_copy_does_not_replace_absent_member() -> None:
 
 def test_skewed_leader_avoids_lagging_successor() -> None:
     world = three_nodes()
-    leader, (behind, well) = leader_of(world), followers(world)
-    behind.clock.skew_ms, well.clock.skew_ms = 0, 300
+    leader, (behind, healthy) = leader_of(world), followers(world)
+    behind.clock.skew_ms, healthy.clock.skew_ms = 0, 300
     behind.disk.writable_bytes = 0
     for run in range(1, 4):
         assert isinstance(world.request(leader.name, trigger(run)), RunsAccepted)
     leader.clock.skew_ms = -60_000
-    world.run_until(lambda: world.leader is well)
-    assert isinstance(world.request(well.name, trigger(4)), RunsAccepted)
+    world.run_until(lambda: world.leader is healthy)
+    assert isinstance(world.request(healthy.name, trigger(4)), RunsAccepted)
 
 
 def test_full_leader_transfers_to_node_with_space() -> None:
@@ -883,8 +883,8 @@ def test_snapshot_download_resumes_after_partition() -> None:
     before = len(world.messages)
     world.network.heal()
     world.run_until(lambda: all_ready(world) and is_caught_up(world))
-    wanted = [message for message in world.messages[before:] if isinstance(message, ChunkRequest)]
-    assert wanted[0].offset > 0
+    requests = [message for message in world.messages[before:] if isinstance(message, ChunkRequest)]
+    assert requests[0].offset > 0
     assert_converged(world)
 
 

@@ -25,8 +25,8 @@ def run_of(number: int) -> RunId:
 
 
 def trigger(*runs: int, job: str = "fib", key: str = "") -> Trigger:
-    asked = tuple(RunRequest(run_of(run), job) for run in runs)
-    return Trigger(asked, True, IdempotencyKey(key.encode().ljust(16), bytes(16)) if key else None)
+    requests = tuple(RunRequest(run_of(run), job) for run in runs)
+    return Trigger(requests, True, IdempotencyKey(key.encode().ljust(16), bytes(16)) if key else None)
 
 
 class CrashInjector:

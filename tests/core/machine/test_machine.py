@@ -125,17 +125,17 @@ def full(world: World) -> World:
     return world
 
 
-def request_together(world: World, *said: Trigger | ListRuns) -> list[Response]:
+def request_together(world: World, *requests: Trigger | ListRuns) -> list[Response]:
     """Send all of these in one call of the machine, and return the answers."""
-    tokens = world.call_together(said)
+    tokens = world.call_together(requests)
     world.write()
     return [world.responses[token] for token in tokens]
 
 
 def test_triggers_that_only_queue_share_a_record(full: World) -> None:
-    told = request_together(full, *(trigger(number) for number in range(10, 74)))
-    assert [answer.value for answer in told] == [RunsAccepted((run_of(number),)) for number in range(10, 74)]
-    assert {answer.index for answer in told} == {full.machine.state.index}
+    responses = request_together(full, *(trigger(number) for number in range(10, 74)))
+    assert [response.value for response in responses] == [RunsAccepted((run_of(number),)) for number in range(10, 74)]
+    assert {response.index for response in responses} == {full.machine.state.index}
     full.check_log()
 
 
@@ -150,8 +150,8 @@ def test_triggers_of_different_causes_share_no_record(full: World) -> None:
 
 
 def test_admitting_trigger_has_own_record(world: World) -> None:
-    told = request_together(world, *map(trigger, range(1, 6)))  # two of them get a slot
-    first, second, *queued = (answer.index for answer in told)
+    responses = request_together(world, *map(trigger, range(1, 6)))  # two of them get a slot
+    first, second, *queued = (response.index for response in responses)
     assert first < second < queued[0]
     assert len(set(queued)) == 1
 
@@ -169,8 +169,8 @@ def test_refusal_reflects_all_writes_at_its_index(full: World) -> None:
 
 
 def test_shared_record_size_is_bounded(full: World) -> None:
-    told = request_together(full, *(trigger(number, overrides=BIG) for number in range(10, 34)))
-    assert len({answer.index for answer in told}) == 4, "six of ten kilobytes fit into one"
+    responses = request_together(full, *(trigger(number, overrides=BIG) for number in range(10, 34)))
+    assert len({response.index for response in responses}) == 4, "six of ten kilobytes fit into one"
 
 
 def test_read_waits_until_durable(world: World) -> None:
@@ -306,8 +306,8 @@ def test_trigger_waits_for_lagging_disk() -> None:
     crowded = [world.call(trigger(number, overrides=BIG)) for number in range(4, 8)]
     assert not {*tokens, *crowded} & set(world.responses)
     world.settle()
-    told = [world.value_of(token) for token in tokens + crowded]
-    assert all(isinstance(each, RunsAccepted) for each in told), told
+    responses = [world.value_of(token) for token in tokens + crowded]
+    assert all(isinstance(each, RunsAccepted) for each in responses), responses
 
 
 def test_writes_resume_when_space_returns() -> None:
@@ -407,12 +407,12 @@ def test_wait_response_omits_definition(world: World) -> None:
     world.request(trigger(1, overrides=BIG))
     waiting = world.query(show(1, wait_seconds=30))
     world.settle()
-    for told in (world.value_of(waiting), world.request(show(1, wait_seconds=30))):
-        assert isinstance(told, RunDetail)
-        assert not told.definition.args
-    told = world.request(show(1))
-    assert isinstance(told, RunDetail)
-    assert told.definition.args == BIG.args
+    for view in (world.value_of(waiting), world.request(show(1, wait_seconds=30))):
+        assert isinstance(view, RunDetail)
+        assert not view.definition.args
+    view = world.request(show(1))
+    assert isinstance(view, RunDetail)
+    assert view.definition.args == BIG.args
 
 
 def test_abandoned_request_gets_no_response(world: World) -> None:
@@ -661,7 +661,7 @@ def test_unchanged_configuration_writes_nothing(world: World) -> None:
     before = state_hash(world.machine.state)
     world.crash()
     world.settle()
-    assert Configured(changed=False) in [answer.value for answer in world.responses.values()]
+    assert Configured(changed=False) in [response.value for response in world.responses.values()]
     assert state_hash(world.machine.state) == before
 
 
@@ -712,11 +712,11 @@ def test_idle_node_sets_no_timer(world: World) -> None:
 
 
 def test_machine_is_deterministic() -> None:
-    def told() -> tuple[list[Response], bytes]:
+    def run_once() -> tuple[list[Response], bytes]:
         world = World(DEFINITIONS)
         for number in range(1, 20):
             world.call(trigger(number))
             world.settle()
         return list(world.responses.values()), state_hash(world.machine.state)
 
-    assert told() == told()
+    assert run_once() == run_once()

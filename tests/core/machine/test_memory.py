@@ -77,13 +77,13 @@ class LeaderHarness:
         self.watch = 0
         self.now = Now(1_700_000_000_000, 0)
         self.chance = random.Random(1)
-        self.turn(Started())
+        self.handle(Started())
         definitions = {"default": DEFAULT, "fibonacci": definition(BATCH_SIZE)}
         declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in definitions.items()}
-        self.turn(CommandRequest(Token(0), Configure(declared), "test"))
-        self.sees([Unobserved(""), self.view.listed()])
+        self.handle(CommandRequest(Token(0), Configure(declared), "test"))
+        self.observe([Unobserved(""), self.view.listed()])
 
-    def turn(self, *inputs: Input) -> Mapping[int, Effect]:
+    def handle(self, *inputs: Input) -> Mapping[int, Effect]:
         """Call the machine, and confirm its writes. Returns the effects that it starts."""
         effects: dict[int, Effect] = {}
         while inputs:
@@ -93,16 +93,16 @@ class LeaderHarness:
             inputs = tuple(Persisted(each.ticket, WRITABLE_BYTES) for each in outputs if isinstance(each, Persist))
         return effects
 
-    def sees(self, observations: Iterable[Observation | None]) -> Mapping[int, Effect]:
+    def observe(self, observations: Iterable[Observation | None]) -> Mapping[int, Effect]:
         """Pass these observations to the machine."""
-        return self.turn(*[JobObserved(self.watch, each) for each in observations if each is not None])
+        return self.handle(*[JobObserved(self.watch, each) for each in observations if each is not None])
 
     def end(
         self, effects: Mapping[int, Effect], kind: type[Effect], outcome: Callable[[Effect], Outcome]
     ) -> Mapping[int, Effect]:
         """Pass the outcomes of these effects to the machine. There must be one effect of this kind for each run."""
         assert [type(each) for each in effects.values()] == [kind] * BATCH_SIZE
-        return self.turn(*[EffectEnded(number, outcome(each)) for number, each in effects.items()])
+        return self.handle(*[EffectEnded(number, outcome(each)) for number, each in effects.items()])
 
     def complete_runs(self) -> None:
         """Run as many runs as the cap allows, from the trigger to the accepted expiry."""
@@ -124,15 +124,15 @@ class LeaderHarness:
             return outcome
 
         def jobs_are(json: Json) -> Mapping[int, Effect]:
-            seen = (summarize_job(msgspec.json.decode(written(run, json), type=JobObject)) for run in uids)
-            return self.sees([self.view.put_job(each) for each in seen if each is not None])
+            summaries = (summarize_job(msgspec.json.decode(written(run, json), type=JobObject)) for run in uids)
+            return self.observe([self.view.put_job(each) for each in summaries if each is not None])
 
         def pods_are(json: Json) -> Mapping[int, Effect]:
-            seen = (summarize_pod(msgspec.json.decode(written(run, json), type=PodObject)) for run in uids)
-            return self.sees([self.view.put_pod(each) for each in seen if each is not None])
+            summaries = (summarize_pod(msgspec.json.decode(written(run, json), type=PodObject)) for run in uids)
+            return self.observe([self.view.put_pod(each) for each in summaries if each is not None])
 
-        asked = Trigger(tuple(RunRequest(run, "fibonacci") for run in uids), internal=True)
-        to_release = self.end(self.turn(CommandRequest(Token(0), asked, "test")), Create, created)
+        trigger = Trigger(tuple(RunRequest(run, "fibonacci") for run in uids), internal=True)
+        to_release = self.end(self.handle(CommandRequest(Token(0), trigger, "test")), Create, created)
         self.end(to_release, Release, lambda _: Accepted())
         jobs_are(RELEASED)
         pods_are(RUNS)
@@ -143,11 +143,11 @@ class LeaderHarness:
     def expire_runs(self) -> None:
         """Accept the expiries of these runs after a quiet moment."""
         self.now = Now(self.now.wall_ms, self.now.monotonic_ns + QUIET_SECONDS * 1_000_000_000)
-        expired, effects = 0, self.turn(Tick())
+        expired, effects = 0, self.handle(Tick())
         while effects:
             assert {type(each) for each in effects.values()} == {Expire}
             expired += len(effects)
-            effects = self.turn(*[EffectEnded(number, Accepted()) for number in effects])
+            effects = self.handle(*[EffectEnded(number, Accepted()) for number in effects])
         assert expired == BATCH_SIZE
 
 

@@ -64,10 +64,10 @@ def test_request_for_earlier_term_is_rejected() -> None:
 
 def test_overtaken_request_is_ignored() -> None:
     world = three_nodes()
-    leader, asked = leader_of(world), followers(world)[0]
+    leader, follower = leader_of(world), followers(world)[0]
     with full_disks(world):
         delayed = intercept_first(world, ForwardedRequest)
-        assert world.request(asked.name, trigger(1)) == DiskFull()
+        assert world.request(follower.name, trigger(1)) == DiskFull()
     assert isinstance(world.request(leader.name, trigger(2)), RunsAccepted)
     world.deliver(leader.name, delayed[0])
     world.run_for(1)
@@ -95,7 +95,7 @@ def one(
 
 
 @pytest.mark.parametrize(
-    ("request", "wrong"),
+    ("request", "error"),
     [
         (one(), ""),
         (one(Overrides(("42",), depends_on=("db",), resources=Resources({"cpu": "100m"})), "a/path"), ""),
@@ -112,9 +112,9 @@ def one(
         (one(key=IdempotencyKey(bytes(1_000_000), b"")), "an idempotency key that is no digest"),
     ],
 )
-def test_invalid_request_is_detected(request: Trigger, wrong: str) -> None:
-    assert validate_message(ForwardedRequest(A, ME, 1, request, "external")).startswith(wrong)
-    assert bool(validate_message(ForwardedRequest(A, ME, 1, request, "external"))) == bool(wrong)
+def test_invalid_request_is_detected(request: Trigger, error: str) -> None:
+    assert validate_message(ForwardedRequest(A, ME, 1, request, "external")).startswith(error)
+    assert bool(validate_message(ForwardedRequest(A, ME, 1, request, "external"))) == bool(error)
     assert validate_message(ForwardedRequest(A, ME, 1, one(), "x" * 1000)) == "a cause of 1000 characters"
 
 

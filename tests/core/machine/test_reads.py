@@ -27,17 +27,17 @@ def test_private_name_is_hidden_in_shared_queue() -> None:
 
 # Finding the problems takes a look at every schedule, and runs are read thousands of times a second.
 def test_problems_are_computed_only_on_demand() -> None:
-    log, asked = LogBuilder(), list[State]()
+    log, calls = LogBuilder(), list[State]()
 
     def problems(state: State) -> Sequence[str]:
-        asked.append(state)
+        calls.append(state)
         return ("the disk is full",)
 
     log.configure({"fib": FIB})
     run = log.enqueue("fib")
     for query in (ListRuns("fib", True), ShowRun("fib", run, True), ListSchedules("fib", True)):
         read(log.state, query, (), problems)
-    assert asked == []
+    assert calls == []
     status = read(log.state, ShowStatus(True), (), problems)
     assert isinstance(status, Status)
     assert status.problems == ("the disk is full",)

@@ -271,7 +271,7 @@ def test_watch_error_is_listed_until_recovery(world: World) -> None:
 
 
 def test_changed_watch_error_is_rate_limited(world: World) -> None:
-    def told() -> str:
+    def reason() -> str:
         return world.machine.state.conditions["Services"].detail
 
     world.turn(DiscoveryObserved(world.watch_number, DiscoveryUnavailable("services", "no route")))
@@ -279,13 +279,13 @@ def test_changed_watch_error_is_rate_limited(world: World) -> None:
         world.turn(DiscoveryObserved(world.watch_number, DiscoveryUnavailable("services", f"reason {change}")))
     world.settle_node()
     world.pass_time(REASON_MIN_AGE_MS // 1000 * SECOND - 1_000_000)
-    assert told() == "no route"
+    assert reason() == "no route"
     world.wake()
-    assert told() == "reason 999"
+    assert reason() == "reason 999"
     world.list_services()
-    assert not told()
+    assert not reason()
     world.turn(DiscoveryObserved(world.watch_number, DiscoveryUnavailable("services", "again")))
-    assert told() == "again"
+    assert reason() == "again"
 
 
 # Images that cannot be pulled -----------------------------------------------------------------------------------------

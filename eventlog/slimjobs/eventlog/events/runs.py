@@ -32,8 +32,7 @@ _RUN_ID: Final = re.compile(r"[a-z2-7]{16}")
 
 _ID_MODULUS: Final = 1 << 8 * RUN_ID_BYTES
 _STEP: Final = 0x9E37_79B9_7F4A_7C15_F39D
-"""The step between the ids of a batch. It is odd, so no id repeats, and large, so consecutive ids look different.
-"""
+"""The step between the ids of a batch: odd, so no id repeats, and large, so consecutive ids look different."""
 
 
 def run_id_text(run: RunId) -> str:

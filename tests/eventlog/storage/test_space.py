@@ -1,4 +1,4 @@
-"""Storage on a volume of limited size: segment sizes, the order in which history is dropped, and `SlimData__MaxBytes`."""
+"""Storage on a volume of limited size: segment sizes, dropping history, and `SlimData__MaxBytes`."""
 
 import errno
 import resource

@@ -1,4 +1,4 @@
-"""Random faults in a cluster of three nodes: promises are kept, and afterwards everything settles.
+"""Random faults in a cluster of three nodes: the invariants hold, and afterwards everything settles.
 
 There are only ten seeds, because the simulator runs the same faults in more kinds of worlds. `SLIMJOBS_SOAK=1` runs
 5,000. A seed that fails prints the command that repeats it.

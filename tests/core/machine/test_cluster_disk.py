@@ -1,4 +1,4 @@
-"""The simulated disk of a cluster's node keeps the rules of `requests`: order, crashes, snapshot pieces, restarts."""
+"""The simulated disk of a cluster's node keeps the rules of `requests`: order, crashes, snapshot chunks, restarts."""
 
 from __future__ import annotations
 

@@ -94,7 +94,7 @@ def assert_durable_and_converged(world: StoredWorld, *acknowledged: int) -> None
 
 
 def fill(world: StoredWorld, host: Host, left: int = 0) -> SimulatedFiles:
-    """Leave a disk no more room than this."""
+    """Leave a disk no more space than this."""
     files = world.disk_of(host.name).files
     files.capacity = files.used + left
     return files
@@ -237,7 +237,7 @@ def test_full_disks_refuse_only_new_work() -> None:
     leader = leader_of(world)  # perhaps another one: within a second, the others learn that a disk is full
     term = leader.raft.term
     world.run_for(10)
-    assert (leader_of(world), leader.raft.term) == (leader, term)  # but leadership does not go round
+    assert (leader_of(world), leader.raft.term) == (leader, term)  # but leadership does not cycle
     for files in full:
         files.capacity = None
     world.run_for(3)
@@ -339,7 +339,7 @@ def test_vote_is_granted_on_full_disk() -> None:
     assert (state.term > term, state.vote) == (True, other.disk.node)
 
 
-# On a copy-on-write file system, even a write in place needs room.
+# On a copy-on-write file system, even a write in place needs space.
 @pytest.mark.parametrize("slot", SLOT_OFFSETS)
 def test_vote_with_failed_write_is_not_granted(slot: int, monkeypatch: pytest.MonkeyPatch) -> None:
     world = three_nodes()
@@ -367,7 +367,7 @@ def test_vote_with_failed_write_is_not_granted(slot: int, monkeypatch: pytest.Mo
     assert not world.set_aside
 
 
-# Rot ----------------------------------------------------------------------------------------------------------------
+# Corruption ---------------------------------------------------------------------------------------------------------
 
 
 def both_slots(files: SimulatedFiles) -> None:

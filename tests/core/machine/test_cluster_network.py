@@ -1,4 +1,4 @@
-"""The simulated network keeps its promises to the nodes that are tested on it."""
+"""The guarantees of the simulated network."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.core.machine.support.timeline import MILLISECOND, SECOND, Timeline
 
 
 class Pair:
-    """Two names without nodes. What each of them hears is kept in a list."""
+    """Two names without nodes. Each one's inputs are kept in a list."""
 
     def __init__(self) -> None:
         self.timeline = Timeline()

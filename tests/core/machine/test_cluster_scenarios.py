@@ -1,4 +1,4 @@
-"""Scenarios with several nodes: how they form a cluster, lose each other, and what their callers notice."""
+"""Scenarios with several nodes: founding, failover, forwarding, snapshots and upgrades."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ def is_caught_up(world: ClusterWorld) -> bool:
 
 
 def assert_converged(world: ClusterWorld) -> None:
-    """Wait until all nodes are ready and level, and compare them with the log."""
+    """Wait until all nodes are ready and caught up, and compare them with the log."""
     world.run_until(lambda: all_ready(world) and is_caught_up(world))
     for host in world.hosts.values():
         world.consistency.assert_matches(host.machine)
@@ -483,7 +483,7 @@ def test_failover_accepts_triggers_soon() -> None:
 
 
 def forward_to_dying_leader(*, done: bool) -> ClusterWorld:
-    """A follower forwards a trigger, and the leader dies before it can answer. `done`: the third node has the entry."""
+    """A follower forwards a trigger, and the leader dies before it can respond. `done`: the third node has the entry."""
     world = three_nodes()
     leader, (one, other) = leader_of(world), followers(world)
     world.network.sever(leader.name, one.name)
@@ -587,7 +587,7 @@ def test_deletion_with_lost_response_succeeds() -> None:
 
 @contextmanager
 def full_disks(world: ClusterWorld, settling_seconds: float = 1.5) -> Iterator[None]:
-    """Let the leader refuse new work during the block, because its followers have no room for it."""
+    """Let the leader refuse new work during the block, because its followers have no space for it."""
     taken = {host.name: host.disk.writable_bytes - HEADROOM_BYTES for host in followers(world)}
     for name, size in taken.items():
         world.deliver(name, world.hosts[name].disk.grow(-size))
@@ -633,7 +633,7 @@ def test_refused_trigger_not_run_by_reelected_leader() -> None:
     world = three_nodes()
     first, others = leader_of(world), followers(world)
     for host in others:
-        world.network.sever(first.name, host.name)  # it hears the others, but is not heard
+        world.network.sever(first.name, host.name)  # it receives, but cannot send
     for number in range(10, 18):  # so that the trigger's index is still open when it leads again
         world.call(first.name, trigger(number))
         world.run_for(0.005)
@@ -709,7 +709,7 @@ def test_restarted_node_ignores_old_responses() -> None:
     ]
 
 
-# Handing over -------------------------------------------------------------------------------------------------------
+# Leadership transfer ------------------------------------------------------------------------------------------------
 
 
 def test_stopping_leader_transfers_at_once() -> None:
@@ -901,7 +901,7 @@ def test_retried_snapshot_matches_its_index() -> None:
 
 
 def corrupt(world: ClusterWorld, host: Host) -> None:
-    """Change the state of a node behind the log's back."""
+    """Change the state of a node without a record."""
     world.consistency.corrupt.add(host.disk.node)
     world.may_stop = True
     host.machine.state.next_admission += 7

@@ -1,4 +1,4 @@
-"""Scenarios with a single node: a full or stalled disk, callers' patience, waiting for a run, deletions."""
+"""Scenarios with a single node: a full or stalled disk, request timeouts, waiting for a run, deletions."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ def test_stalled_disk_is_logged_and_not_ready(world: World) -> None:
     assert world.machine.ready
 
 
-# Answers ------------------------------------------------------------------------------------------------------------
+# Responses ----------------------------------------------------------------------------------------------------------
 
 
 def test_trigger_response_waits_until_durable(world: World) -> None:
@@ -126,7 +126,7 @@ def full(world: World) -> World:
 
 
 def request_together(world: World, *requests: Trigger | ListRuns) -> list[Response]:
-    """Send all of these in one call of the machine, and return the answers."""
+    """Send all of these in one call of the machine, and return the responses."""
     tokens = world.call_together(requests)
     world.write()
     return [world.responses[token] for token in tokens]
@@ -219,11 +219,11 @@ def test_configuration_problems_are_internal(world: World) -> None:
     assert status.problems == ()
 
 
-# Patience -----------------------------------------------------------------------------------------------------------
+# Timeouts -----------------------------------------------------------------------------------------------------------
 
 
 def stalled_world() -> World:
-    """A node whose disk has not answered yet, so it does not lead."""
+    """A node whose disk has not responded yet, so it does not lead."""
     return World(DEFINITIONS)
 
 
@@ -277,7 +277,7 @@ def test_commit_at_deadline_succeeds(world: World) -> None:
 
 
 def fill(world: World) -> int:
-    """Trigger runs until there is no room for new work. Returns how many were accepted."""
+    """Trigger runs until there is no space for new work. Returns how many were accepted."""
     for number in range(1, 1000):
         if world.request(trigger(number, overrides=BIG)) == DiskFull():
             return number - 1
@@ -294,7 +294,7 @@ def test_full_disk_refuses_only_new_work() -> None:
     assert status_of(world, accepted) is RunStatus.QUEUED
     assert world.request(delete(accepted)) == Deleted(promised=True)
     world.settle()
-    assert not world.unfinished(), "ends and admissions found room"
+    assert not world.unfinished(), "ends and admissions found space"
     world.check_log()
 
 
@@ -618,7 +618,7 @@ def test_failing_effect_is_listed_as_problem(world: World, kind: type[Create | R
     elif ending == "deleted":
         world.call(delete(1))
     world.settle()
-    world.pass_time(SECOND // 5)  # troubles are recorded at the next tick
+    world.pass_time(SECOND // 5)  # conditions are recorded at the next tick
     assert problems() == ()
 
 

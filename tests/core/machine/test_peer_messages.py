@@ -100,16 +100,16 @@ def one(
         (one(), ""),
         (one(Overrides(("42",), depends_on=("db",), resources=Resources({"cpu": "100m"})), "a/path"), ""),
         (one(key=IdempotencyKey(DIGEST, DIGEST)), ""),
-        (Trigger((), internal=False), "a trigger of nothing"),
+        (Trigger((), internal=False), "a trigger without runs"),
         (Trigger((), internal=False, problems=(FieldError("", "it cannot be read"),)), ""),
         # A trigger that the leader is to refuse is forwarded with its problems. The message itself is valid.
         (one(Overrides(depends_on=("No Service",)), "x" * 5000, problems=(FieldError("", "it is none"),)), ""),
-        (one(Overrides(resources=Resources({"cpu": "no quantity"}))), "a run with resources that cannot be"),
-        (one(Overrides(resources=Resources({}, {"cpu": "-1"}))), "a run with less than nothing"),
-        (one(Overrides(depends_on=("No Service",))), "a run that depends on what can be no service"),
+        (one(Overrides(resources=Resources({"cpu": "no quantity"}))), "a run with invalid resources"),
+        (one(Overrides(resources=Resources({}, {"cpu": "-1"}))), "a run with a negative"),
+        (one(Overrides(depends_on=("No Service",))), "a run with an invalid dependency name"),
         (one(Overrides(args=("a\0b",))), "a run with a NUL character"),
         (one(path="x" * 5000), "a path of 5000 characters"),
-        (one(key=IdempotencyKey(bytes(1_000_000), b"")), "an idempotency key that is no digest"),
+        (one(key=IdempotencyKey(bytes(1_000_000), b"")), "an idempotency key of the wrong length"),
     ],
 )
 def test_invalid_request_is_detected(request: Trigger, error: str) -> None:

@@ -1,4 +1,4 @@
-"""What callers from outside see of the state."""
+"""The visibility of the state to external callers."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_private_name_is_hidden_in_shared_queue() -> None:
     assert "payroll-slimfaas-job" in repr(inside)
 
 
-# Finding the problems takes a look at every schedule, and runs are read thousands of times a second.
+# Finding the problems reads every schedule, and runs are read thousands of times a second.
 def test_problems_are_computed_only_on_demand() -> None:
     log, calls = LogBuilder(), list[State]()
 

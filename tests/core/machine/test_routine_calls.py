@@ -1,4 +1,4 @@
-"""What a routine call leaves out is done soon after, even if no other input arrives."""
+"""The work that a routine call skips is done soon after, even if no other input arrives."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A single node and the services that runs depend on: when they are recorded and woken, and what is said about them."""
+"""Services that runs depend on: recording, scaling and problems, on a single node."""
 
 from __future__ import annotations
 
@@ -211,7 +211,7 @@ def test_repeated_observation_writes_nothing(world: World) -> None:
     assert world.machine.state.index == before
 
 
-# What is declared in the cluster --------------------------------------------------------------------------------------
+# Discovered definitions ---------------------------------------------------------------------------------------------
 
 
 def finds(world: World, *found: FoundDefinition) -> None:

@@ -1,4 +1,4 @@
-"""A leader that cannot see the orchestrator's objects lets another node lead, but not round and round."""
+"""A leader whose Job watch is down transfers leadership, with backoff."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def break_watch(world: ClusterWorld, name: str) -> None:
     if (watch := world.orchestrator.watches.get(name)) is not None:
         world._receive(
             host, host.generation, JobObserved(watch.number, Unobserved("no route"))
-        )  # as its own watch would say
+        )  # as its own watch would report
     world.orchestrator.silent.add(name)
 
 

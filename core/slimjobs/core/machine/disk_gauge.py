@@ -1,10 +1,10 @@
-"""How the disk keeps up: how much room is left, and whether it writes at all.
+"""Tracks the disk's free space, and whether writes complete.
 
-What is decided counts as used until the disk has written it and reported the room that is left. So nothing is decided
-that cannot be written.
+A record counts as used space from its decision until the disk has written it and reported the remaining space. So no
+record is accepted that cannot be written.
 
-Two things are counted. *Room* is preallocated in the log's segments, and every record needs it. *Space* is what the
-volume has left, and new work must leave enough of it for the snapshots that compaction needs.
+Two things are counted. *Writable bytes* are preallocated in the log's segments, and every record needs them. *Space* is
+what the volume has left; new work must leave enough of it for the snapshots that compaction needs.
 """
 
 from __future__ import annotations
@@ -17,11 +17,12 @@ from slimjobs.eventlog.storage.batch import footprint_of
 from slimjobs.eventlog.storage.requests import Persist, Persisted, Ticket, VolumeUsage
 
 HEADROOM_BYTES = 1 << 20
-"""Not available to new work, but to the ends, bindings and deletions of existing runs. Less with small segments."""
+"""Reserved for the ends, bindings and deletions of existing runs. It is smaller with small segments."""
 
 FLOOR_SHARE = 16
-"""One such share of the headroom is not available to any record. A leader begins with an entry, without which a lone
-node could not even be read."""
+"""This fraction (1/16) of the headroom is closed to all records. It is kept for a new leader's no-op entry, without
+which a single node could not even serve reads.
+"""
 
 EVENT_STATE_BYTES = 64
 """Roughly what an event adds to a snapshot besides its own bytes: ordinals, indices and times."""
@@ -31,7 +32,7 @@ REFUSAL_BACKOFF_NS = 1_000_000_000
 
 
 class Demand:
-    """Records that wait for bytes which the node may be able to get. `size`: what the largest needs; 0 if none waits.
+    """Records that wait for space which may still be freed. `size`: the bytes that the largest needs; 0 if none waits.
 
     `refused` is the last size that could not be met, at `refused_ns`. For a second, no record of that size waits again.
     """
@@ -63,14 +64,13 @@ class Demand:
 
 
 class DiskGauge:
-    """`writable_bytes`: what the disk reported last. `decided_bytes`: what it is about to get, besides what it has
-    already got.
+    """`writable_bytes`: the disk's last report. `decided_bytes`: records that were not passed to the disk yet.
 
-    `is_stalled`: it has not written its oldest request for `timeout_seconds`.
+    `is_stalled`: the oldest write has been outstanding for `timeout_seconds`.
 
     `space`: the disk's last measurement; None before the first. `state_bytes`: an upper estimate of a snapshot, with
     the overrides of queued runs counted twice, as they will be once admitted. `grown_bytes`: all growth ever estimated.
-    `reserving`: the size of the `Reserve` that the disk has not answered yet.
+    `reserving`: the size of the outstanding `Reserve`.
     """
 
     def __init__(self, writable_bytes: int, timeout_seconds: float) -> None:
@@ -93,7 +93,7 @@ class DiskGauge:
         self._pending_since_ns = 0
 
     def on_write_requested(self, persist: Persist) -> None:
-        """The disk was given this to write."""
+        """Count a write that was passed to the disk."""
         if persist.restart_after is not None:
             self._restart_ticket = persist.ticket
         size = footprint_of(persist.entries)
@@ -131,10 +131,10 @@ class DiskGauge:
         """Whether the disk has yet to restart its log, after another node's snapshot."""
         return 0 < self._oldest <= self._restart_ticket
 
-    # Room -----------------------------------------------------------------------------------------------------------
+    # Writable bytes -------------------------------------------------------------------------------------------------
 
     def accepts(self, size: int, events: int, *, new_work: bool) -> bool:
-        """Whether a record may be written now. If it needs more room or space than there is, that becomes a demand."""
+        """Whether a record may be written now. If it lacks writable bytes or space, that becomes a demand."""
         if new_work and (needed := 2 * _growth(size, events)) > self.slack:
             self.space_demand.add(needed)
             return False
@@ -148,17 +148,17 @@ class DiskGauge:
 
     @property
     def is_full(self) -> bool:
-        """Whether there is hardly room or space for new work."""
+        """Whether there is almost no space for new work."""
         return self.is_out_of_space or not self._fits(self._headroom // FLOOR_SHARE, self._headroom)
 
     @property
     def is_reclaiming(self) -> bool:
-        """Whether a record waits for room or space that may still come."""
+        """Whether a record waits for space that may still be freed."""
         return self.preallocation_demand.size + self.space_demand.size > 0
 
     @property
     def is_behind(self) -> bool:
-        """Whether writes are outstanding. They count as used, so room may come back by itself."""
+        """Whether writes are outstanding. They count as used, so space may return once they complete."""
         return self._requested_bytes + self.decided_bytes > 0
 
     # Space ----------------------------------------------------------------------------------------------------------
@@ -198,7 +198,7 @@ class DiskGauge:
     # Time -----------------------------------------------------------------------------------------------------------
 
     def check_stalled(self, now: Now) -> bool:
-        """Check whether the disk stands still. True only when that has just begun."""
+        """Update `is_stalled`. Returns True only when a stall has just begun."""
         if self._oldest != self._pending_ticket:
             self._pending_ticket, self._pending_since_ns = self._oldest, now.monotonic_ns
         was_stalled = self.is_stalled

@@ -16,7 +16,7 @@ from slimjobs.eventlog.storage.requests import DiskResponse
 from slimjobs.eventlog.transport.hello import PeerConnected, PeerDisconnected
 
 Token = NewType("Token", int)
-"""A caller that waits for an answer, numbered by the program around the machine."""
+"""Identifies a pending request. The program around the machine assigns it."""
 
 
 class Now(msgspec.Struct, frozen=True):
@@ -31,7 +31,7 @@ class Started(msgspec.Struct, frozen=True):
 
 
 class CommandRequest(msgspec.Struct, frozen=True, gc=False):
-    """A caller sends a command. `cause` and `actor` say who, for the log."""
+    """A command. `cause` and `actor` identify the caller in the log."""
 
     token: Token
     command: Command
@@ -40,7 +40,7 @@ class CommandRequest(msgspec.Struct, frozen=True, gc=False):
 
 
 class QueryRequest(msgspec.Struct, frozen=True, gc=False):
-    """A caller sends a query. `stale`: answer from this node's own state, however old it is."""
+    """A query. `stale`: read this node's own state, however old it is."""
 
     token: Token
     query: Query
@@ -48,34 +48,34 @@ class QueryRequest(msgspec.Struct, frozen=True, gc=False):
 
 
 class Abandoned(msgspec.Struct, frozen=True):
-    """A caller has stopped waiting. Its command may still be done."""
+    """A caller has stopped waiting. Its command may still be applied."""
 
     token: Token
 
 
 class JobObserved(msgspec.Struct, frozen=True):
-    """An observation of the orchestrator's objects, by the watch that `Observe` of the same number started."""
+    """An event of the Job watch that `Observe` of the same number started."""
 
     watch: int
     observation: Observation
 
 
 class DiscoveryObserved(msgspec.Struct, frozen=True):
-    """An observation of services or CronJobs, by the watch that `Observe` of the same number started."""
+    """An event about services or CronJobs, from the watch that `Observe` of the same number started."""
 
     watch: int
     event: DiscoveryEvent
 
 
 class ScalingEnded(msgspec.Struct, frozen=True):
-    """A scaling that the machine started has ended."""
+    """The outcome of a `StartScaling`."""
 
     number: int
     outcome: Outcome
 
 
 class EffectEnded(msgspec.Struct, frozen=True):
-    """An effect that the machine started has ended."""
+    """The outcome of a `StartEffect`."""
 
     effect: int
     outcome: Outcome
@@ -107,17 +107,17 @@ class HistoryProblem(msgspec.Struct, frozen=True):
 
 
 class PeersExpected(msgspec.Struct, frozen=True):
-    """The nodes that there should be from now on, including this one: their addresses by name."""
+    """The expected nodes from now on, including this one: their addresses by name."""
 
     peers: dict[str, str]
 
 
 class HandOver(msgspec.Struct, frozen=True):
-    """The node is about to stop, so another one should lead."""
+    """The node is about to stop, so it should transfer leadership."""
 
 
 class Tick(msgspec.Struct, frozen=True):
-    """The time for which `WakeAt` asked has come."""
+    """The timer that `WakeAt` set has expired."""
 
 
 Input = (

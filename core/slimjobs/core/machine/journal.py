@@ -1,9 +1,9 @@
-"""The records that this node writes: stamped, applied to the state at once, and proposed as one batch.
+"""The records that this node writes: timestamped, applied to the state at once, and proposed as one batch.
 
     append --- applied ---> open --- no decision may join it any more ---> sealed --- the call's batch ---> proposed
 
-The state runs ahead of what is committed, so each decision sees those that still wait for the disk. Before anything is
-applied, `disk` is asked whether it can be written.
+The state runs ahead of what is committed, so each decision sees those that still wait for the disk. A record is applied
+only if `disk` has space for it.
 
 A decision is always in one record. Decisions that only queue runs share one if they are consecutive and have the same
 cause, whoever their actors are. With many callers, this saves a quarter of all nodes' processor time.
@@ -43,21 +43,21 @@ MAX_SHARED_RECORD_BYTES = 64 << 10
 """The greatest size of a record that decisions share."""
 
 ENQUEUE_EVENTS = frozenset[type[Event]]({RunEnqueued, KeyUsed})
-"""With these events a run only joins a queue, and nothing else follows."""
+"""These events only add a run to a queue, so their commit needs no further work."""
 
 TIMED_CHECKPOINTS = 3
 """After this many checkpoints, `retention` can remove the segment of a record."""
 
 
 class LogPosition(msgspec.Struct, frozen=True, gc=False):
-    """The place of a record in the log, if it is committed."""
+    """The index and term of a record."""
 
     index: Index
     term: Term
 
 
 class Applied(LogPosition, frozen=True, gc=False):
-    """A record that is in the state, and its place in the log."""
+    """A record that is in the state, and its position in the log."""
 
     record: Record
 
@@ -65,10 +65,10 @@ class Applied(LogPosition, frozen=True, gc=False):
 class Journal:
     """The state, and the records on their way into it. `applied_index`: the last committed entry that is in the state.
 
-    `member_change_index`: the last record by which this node gave a member a name or took it away.
-    `quorum_lacks_space`: new work would take the last room on disks that a majority needs. `committed_level`: the
-    highest event level that is known to be committed; `state.level` may be ahead of it. `checkpoints_needed`: how many
-    more are needed before the last record can age out; the next one is due a step after `step_start_ms`.
+    `member_change_index`: this node's last record that named or dropped a member. `quorum_lacks_space`: no majority of
+    the disks has space for new work. `committed_level`: the highest event level that is known to be committed;
+    `state.level` may be ahead of it. `checkpoints_needed`: how many more checkpoints it takes until the last record can
+    age out; the next one is due one retention step after `step_start_ms`.
     """
 
     def __init__(self, state: State, raft: Raft, disk: DiskGauge) -> None:
@@ -91,7 +91,7 @@ class Journal:
 
     @property
     def committed(self) -> Index:
-        """The commit index. An answer that does not depend on the state reflects this."""
+        """The commit index. A response that does not depend on the state reflects this."""
         return self._raft.commit
 
     def term_at(self, index: Index) -> Term | None:
@@ -100,7 +100,7 @@ class Journal:
 
     @property
     def term(self) -> Term:
-        """The present term, in which a leader writes."""
+        """The current term, in which a leader writes."""
         return self._raft.term
 
     def is_committed(self, index: Index, term: Term) -> bool:
@@ -125,7 +125,7 @@ class Journal:
     # After a snapshot of another node, the disk restarts its log. Until it has, it still contains the old one.
     @property
     def settled(self) -> Index:
-        """Up to here the log is committed, in the state, and on this node's disk; 0 while that cannot be said."""
+        """Up to here the log is committed, in the state, and on this node's disk; 0 while that is unknown."""
         if self._is_loading or self.disk.is_restarting:
             return Index(0)
         return min(self.applied_index, self._raft.log.persisted)
@@ -164,7 +164,7 @@ class Journal:
     def append(
         self, events: Sequence[Event], cause: str, wall_ms: int, *, new_work: bool, actors: RecordActors = ()
     ) -> LogPosition | None:
-        """Stamp and apply a decision. Returns None, and does nothing, without events or without room on the disk.
+        """Timestamp and apply a decision. Returns None, and does nothing, without events or without disk space.
 
         The caller has checked that the event level allows these events. Optional fields above it are left out here.
         """
@@ -199,7 +199,7 @@ class Journal:
         return position
 
     def record(self, events: Sequence[Event], cause: str, wall_ms: int, actors: RecordActors = ()) -> bool:
-        """Append events that follow from the state. False if there is no room for them."""
+        """Append events that follow from the state. False if there is no space for them."""
         return not events or self.append(events, cause, wall_ms, new_work=False, actors=actors) is not None
 
     # In a record with actors, a decision without one would be attributed to the actor before it.
@@ -226,7 +226,7 @@ class Journal:
         return applied.index
 
     def propose(self) -> None:
-        """Hand all appended records to consensus, as one batch."""
+        """Propose all appended records to Raft, as one batch."""
         self.seal()
         if not self._batch:
             return
@@ -237,7 +237,7 @@ class Journal:
         assert proposed == expected, f"records applied for index {expected} were proposed for {proposed}"
 
     def commit(self, entry: Entry) -> Applied | None:
-        """Take in a committed record, and apply it unless this node wrote it. None if nothing else follows from it.
+        """Apply a committed record, unless this node wrote it. Returns None if it only enqueues runs.
 
         Raises `UnreadableRecord` if a newer version wrote it, and `BrokenLog`.
         """

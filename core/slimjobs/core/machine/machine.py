@@ -173,12 +173,12 @@ class Machine:
 
     @property
     def is_leader(self) -> bool:
-        """Whether this node leads and has applied everything that was written before."""
+        """Whether this node is the leader and has applied all entries of earlier terms."""
         return self._driver.is_leader
 
     @property
     def can_hand_over(self) -> bool:
-        """Whether this node leads, and another one could take over."""
+        """Whether this node is the leader, and another voter could take over."""
         return self._raft.role is Role.LEADER and bool(self._parts.transfer.best_successor())
 
     @property
@@ -212,7 +212,7 @@ class Machine:
 
     @property
     def raft_status(self) -> RaftStatus:
-        """Where this node stands in consensus."""
+        """This node's term, role and log indices."""
         raft = self._raft
         applied_index, voters = self._journal.applied_index, len(raft.membership.voters)
         return RaftStatus(
@@ -221,7 +221,7 @@ class Machine:
 
     @property
     def hello(self) -> Hello:
-        """How this node introduces itself to others. The sender adds the clock."""
+        """This node's handshake message. The transport adds the clock."""
         return self._members.hello
 
     @property
@@ -231,7 +231,7 @@ class Machine:
 
     @property
     def lacks_space_for_snapshot(self) -> bool:
-        """Whether the log cannot be compacted until other files of the directory make way."""
+        """Whether the log cannot be compacted until other files in the directory are removed."""
         return self._parts.compaction.lacks_space_for_snapshot
 
     @property
@@ -244,5 +244,5 @@ class Machine:
         return sorted(peers, key=lambda node: (node == raft.leader, node))
 
     def check_peer(self, hello: Hello, wall_ms: int) -> str:
-        """Why this node refuses to talk to that one; empty if it accepts. `wall_ms` is this node's clock."""
+        """Why this node rejects that peer; empty if it accepts. `wall_ms` is this node's clock."""
         return self._members.check_peer(hello, wall_ms)

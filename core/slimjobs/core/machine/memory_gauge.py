@@ -1,7 +1,7 @@
-"""What a node does while memory is short. The measurements are inputs; `node.memory_budget` makes them.
+"""Load shedding while memory is short. The measurements are inputs from `node.memory_budget`.
 
-Every member holds the same state, so the leader refuses new work while any of them is short. Whatever frees memory
-goes on, and so does a minimum of new work (`MINIMUM`), which fits into the budget's reserve.
+Every member holds the same state, so the leader refuses new work while any of them is short. Work that frees memory
+continues, and so does a minimum of new work (`MINIMUM`), which fits into the budget's reserve.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ MINIMUM: Final = {
 
 MINIMUM_FINISHED_BYTES: Final = 128 << 10
 MINIMUM_VIEW_BYTES: Final = 1 << 20
-"""The views that are always allowed between two measurements."""
+"""The bytes of views that are always allowed between two measurements."""
 
 SHORT_VIEW_BYTES: Final = 4096
 ROW_BYTES: Final = 400
@@ -64,7 +64,7 @@ class MemoryGauge:
         self._finished_bytes: int | None = None
 
     def on_measured(self, measured: MemoryMeasured) -> None:
-        """Take in a measurement."""
+        """Store a measurement."""
         self._measured, self._view_bytes = measured, 0
 
     # Ledgers grow without any request that could be refused, so they count as full.
@@ -79,7 +79,7 @@ class MemoryGauge:
         return self._measured is not None and self._measured.free < TIGHT_BYTES
 
     def _short_nodes(self, needed: int = 0) -> list[str]:
-        """The members that have fewer free bytes. A follower knows only of itself."""
+        """The members that have fewer free bytes. A follower knows only its own."""
         others = [self._members.name_of(node) for node, free in self._reports.free_memory.items() if free < needed]
         return others if (own := self.free) is None or own >= needed else [self._name, *others]
 
@@ -88,9 +88,8 @@ class MemoryGauge:
         decision = decide(self._limits)
         if (self._measured is None and not self._reports.free_memory) or not isinstance(decision, Decision):
             return decision
-        is_batch = (
-            isinstance(decision.result, RunsAccepted) and len(decision.result.runs) > 1
-        )  # the reserve covers one run
+        # The reserve covers a single run.
+        is_batch = isinstance(decision.result, RunsAccepted) and len(decision.result.runs) > 1
         refusal = self.refusal(RECORD_COPIES * len(encode(decision.events)) if is_batch else 0)
         return decision if refusal is None or isinstance(decide(self._minimum), Decision) else refusal
 
@@ -111,7 +110,7 @@ class MemoryGauge:
             self._finished_bytes = min(max(kept, MINIMUM_FINISHED_BYTES), self._limits.finished_bytes)
         return msgspec.structs.replace(self._limits, finished_bytes=self._finished_bytes)
 
-    # One call may answer a query of every connection, and each view stays in memory until its response is written.
+    # One call may serve a query of every connection, and each view stays in memory until its response is written.
     def admit_view(self, view: View | Refusal) -> View | Refusal:
         """The view, or a refusal if the long views since the last measurement have used up the free memory."""
         if self._measured is None or (size := _view_bytes(view)) <= SHORT_VIEW_BYTES:
@@ -122,7 +121,7 @@ class MemoryGauge:
         return view
 
     def problems(self) -> Iterator[str]:
-        """What is refused for lack of memory."""
+        """Describe what is refused for lack of memory."""
         if short := self._short_nodes():
             names = ", ".join(short)
             yield f"Memory is short on {names}: new runs, idempotency keys and schedules are refused. {REMEDY}"

@@ -1,6 +1,6 @@
-"""What leaves the machine: outputs, messages to other nodes, and answers, which may be either.
+"""Collects the machine's outputs, messages to other nodes, and responses.
 
-A caller of another node is a *guest*: it has a token here like any other caller, and its answer is a message.
+A forwarded request gets a local token like any other request. Its response is sent as a message.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ class Outbox:
         self.outputs.append(LogMessage(text, fields, warning=True))
 
     def register_forwarded(self, sender: NodeId, token: int) -> Token | None:
-        """A token for a guest (they are negative); None if the same request waits here already."""
+        """Assign a local (negative) token to a forwarded request. Returns None if that request is already pending."""
         origin = sender, token
         if origin in self._local_tokens:
             return None
@@ -54,21 +54,21 @@ class Outbox:
         return local_token
 
     def forwarded_token(self, sender: NodeId, token: int) -> Token | None:
-        """The token of a guest that waits; None if it does not."""
+        """The local token of a forwarded request; None if it is not pending."""
         return self._local_tokens.get((sender, token))
 
     def is_forwarded(self, token: Token) -> bool:
-        """Whether another node waits for this answer."""
+        """Whether this request was forwarded by another node."""
         return token in self._origins
 
     def unregister_forwarded(self, token: Token) -> tuple[NodeId, int]:
-        """Forget a guest, and return its node and token there."""
+        """Forget a forwarded request, and return its sender and the sender's token."""
         origin = self._origins.pop(token)
         del self._local_tokens[origin]
         return origin
 
     def respond(self, token: Token, index: Index, value: Value) -> None:
-        """Answer a caller, wherever it is."""
+        """Respond to a local or a forwarded request."""
         if token in self._origins:
             sender, remote_token = self.unregister_forwarded(token)
             self.messages.append(ForwardedResponse(self.node, sender, remote_token, index, value))
@@ -76,6 +76,6 @@ class Outbox:
             self.outputs.append(Response(token, index, value))
 
     def reject_not_leader(self, token: Token) -> None:
-        """Tell a guest that this node does not lead, and that nothing was done."""
+        """Reject a forwarded request because this node is not the leader. It was not applied."""
         sender, remote_token = self.unregister_forwarded(token)
         self.messages.append(NotLeader(self.node, sender, remote_token))

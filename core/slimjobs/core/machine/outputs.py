@@ -1,4 +1,4 @@
-"""The outputs of the node machine: what it wants done. Only disk requests are ordered; the rest may run at once."""
+"""The outputs of the node machine. Only disk requests are ordered; the rest may run concurrently."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from slimjobs.eventlog.storage.requests import DiskRequest, SnapshotHeader
 
 
 class Response(msgspec.Struct, frozen=True, gc=False):
-    """The answer to a caller, and the log index that it reflects."""
+    """The response to a request, and the log index that it reflects."""
 
     token: Token
     index: Index
@@ -50,7 +50,7 @@ class Observe(msgspec.Struct, frozen=True):
 
 
 class SaveSnapshot(msgspec.Struct, frozen=True):
-    """Write these frames beside the log, before the next call of the machine. It says later whether to publish them."""
+    """Write these frames as a snapshot, before the next call of the machine. A later output publishes or discards it."""
 
     header: SnapshotHeader
     frames: Iterator[bytes]
@@ -63,7 +63,7 @@ class Send(msgspec.Struct, frozen=True):
 
 
 class LogMessage(msgspec.Struct, frozen=True):
-    """A message for the operator, in the node's own log."""
+    """A log message for the operator."""
 
     text: str
     fields: Mapping[str, str | int]
@@ -71,21 +71,21 @@ class LogMessage(msgspec.Struct, frozen=True):
 
 
 class StopReason(enum.Enum):
-    """Why a node cannot go on."""
+    """Why a node must stop."""
 
     STATE_DIVERGED = "this node's state differs from the majority's"
     TOO_OLD = "the log has events that this version does not support"
 
 
 class Stop(msgspec.Struct, frozen=True):
-    """The node must end, or it would do harm. `detail` tells the operator why."""
+    """The node must stop to protect the cluster's data. `detail` tells the operator why."""
 
     reason: StopReason
     detail: str
 
 
 class WakeAt(msgspec.Struct, frozen=True):
-    """Call again with a `Tick` at this time of the monotonic clock. Replaces the previous time. None: no need to."""
+    """Call again with a `Tick` at this time of the monotonic clock. Replaces the previous time. None: no timer."""
 
     monotonic_ns: int | None
 

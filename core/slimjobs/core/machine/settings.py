@@ -11,9 +11,9 @@ from slimjobs.eventlog.events.levels import EVENT_LEVEL
 class MachineSettings(msgspec.Struct, frozen=True):
     """Times are in the unit of the name. `request_timeout_seconds` is how long a caller waits at most.
 
-    `image_required`: the orchestrator runs nothing without an image. `peers`: all nodes that there should be at the
-    start, including this one, with their addresses; empty if it is alone. `event_level`: the highest that this node
-    understands. `hold_event_level`: it does not let the cluster's level rise.
+    `image_required`: the orchestrator runs nothing without an image. `peers`: the expected nodes at the start,
+    including this one, with their addresses; empty if it is alone. `event_level`: the highest that this node supports.
+    `hold_event_level`: it does not let the cluster's level rise.
 
     `installation`: the label of this installation's Jobs, which may be empty. None if the orchestrator has no labels;
     objects of other clusters are then ignored. `retention_days`: None if history does not age out by a timer.

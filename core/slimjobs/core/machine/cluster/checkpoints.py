@@ -4,9 +4,9 @@ none --- the leader appends a checkpoint; or one commits on a follower ---> writ
 written --- its record commits ---> publishing --- the disk has published or refused it ---> none
 written --- its record is cut from the log ---> none
 
-So the snapshots of all nodes are of the same indices, and their hashes can be compared. A node that differs from the
-majority stops, and does so again at every start from that snapshot. A node that is short of space also takes
-snapshots of its own between checkpoints; their hashes are not compared.
+So all nodes take snapshots at the same indices, and their hashes can be compared. A node that differs from the majority
+stops, and does so again at every start from that snapshot. A node that is short of space also takes snapshots of its
+own between checkpoints; their hashes are not compared.
 """
 
 from __future__ import annotations
@@ -81,12 +81,12 @@ class Checkpoints:
         return True
 
     def on_committed(self, applied: Applied) -> bool:
-        """Take in a committed record. True if the state must be saved before anything else is applied."""
+        """Handle a committed record. Returns True if the state must be saved before anything else is applied."""
         saves = False
         if _CHECKPOINT in applied.record.events:
             is_own = self._pending is not None and self._pending.index == applied.index
-            # A snapshot shows the state at this very moment. A leader writes more in this call, and a deposed one may
-            # be ahead: neither has that state any more. Nor is a snapshot taken while another is being written.
+            # A snapshot must contain the state at exactly this index. A leader writes more in this call, and a deposed
+            # one may be ahead: neither has that state any more. Nor is a snapshot taken while another is being written.
             is_follower = self._raft.role is not Role.LEADER and not self._journal.is_ahead
             saves = is_follower and not is_own and self._pending is None
             if saves:
@@ -95,7 +95,7 @@ class Checkpoints:
 
     # The hash of a loaded snapshot is compared, but never reported: it may be a copy of another node's.
     def check_divergence(self, applied: Applied) -> str:
-        """How this node's state differs from what a committed record says of the majority's; empty if it does not."""
+        """Describe how this node's hash differs from the majority's in a `CheckpointAgreed`; empty if it does not."""
         agreed = applied.record.events[0]
         if type(agreed) is not CheckpointAgreed:
             return ""
@@ -135,7 +135,7 @@ class Checkpoints:
         yield from frames
         self._pending_digest = position, frames.digest
 
-    # Only for committed records: one that is cut from the log leaves the hash of a state that never counted.
+    # Only for committed records: the hash of a truncated record belongs to a state that no other node had.
     def _store_digest(self) -> None:
         if self._pending_digest is None or not self._is_committed(self._pending_digest[0]):
             return
@@ -145,7 +145,7 @@ class Checkpoints:
             del self._digests[next(iter(self._digests))]
 
     def reset(self) -> None:
-        """The state is being rebuilt. Drop a snapshot whose record was cut from the log."""
+        """The state is being rebuilt. Drop a snapshot whose record was truncated."""
         if self._pending_digest is not None and not self._is_committed(self._pending_digest[0]):
             self._pending_digest = None
         if self._pending is not None and not self._is_committed(self._pending):

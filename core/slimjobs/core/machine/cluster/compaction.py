@@ -129,7 +129,7 @@ class Compaction:
         if not (is_waiting or self._is_tight(space) or self._full_since_ns is not None):
             self.next_wake_ns = now.monotonic_ns if resolved else None
             return
-        # Others write to the volume too, and nothing announces that they have freed space.
+        # Other processes share the volume, and no input reports that they have freed space. So poll.
         if disk.reserving is None and (disk.preallocation_demand.size or now.monotonic_ns >= self._poll_ns):
             disk.reserving = disk.preallocation_demand.size
             self._outbox.outputs.append(Reserve(disk.reserving))
@@ -142,7 +142,7 @@ class Compaction:
 
     # The size of the state ------------------------------------------------------------------------------------------
 
-    # A node that has been away must be able to receive any snapshot, and that takes up to half of the space.
+    # A node that was offline must be able to receive any snapshot, and that takes up to half of the space.
     def _is_tight(self, space: VolumeUsage) -> bool:
         disk = self._disk
         return disk.slack < space.margin + self._demanded_bytes(space) or disk.available < space.stored + space.margin
@@ -161,7 +161,7 @@ class Compaction:
         disk, state = self._disk, self._journal.state
         if self._is_measured or self._journal.is_loading or not (self._is_tight(space) or self._is_quorum_stuck(now)):
             return
-        # Large records pay for an early measurement, so that they do not wait for the next one.
+        # Large records cause an early measurement, so that they do not wait for the next one.
         has_grown = disk.grown_bytes - self._grown_at_measure >= space.margin // (8 if disk.space_demand.size else 2)
         if now.monotonic_ns < self._measure_ns and not has_grown:
             return
@@ -181,7 +181,8 @@ class Compaction:
     def _is_snapshot_useful(self, space: VolumeUsage) -> bool:
         return self._is_tight(space) and space.replaceable - self._snapshot_bytes >= space.margin // 4
 
-    # A snapshot may fail although it seemed to fit. Each try costs a record, so tries back off while the log is idle.
+    # A snapshot may fail although it seemed to fit. Each attempt costs a record, so attempts back off while the log is
+    # idle.
     def _may_snapshot(self, space: VolumeUsage, now: Now) -> bool:
         if self._checkpoints.is_busy:
             return False
@@ -273,7 +274,7 @@ class Compaction:
         elif self._full_since_ns is None:
             self._full_since_ns = now.monotonic_ns
         problems = [f"The disk of {name} is full, so it may fall behind. {REMEDY}" for name in self._full_members()]
-        # Room runs out for a moment whenever a burst of writes outruns preallocation.
+        # Writable bytes run out for a moment whenever a burst of writes outruns preallocation.
         if is_refusing or (self._full_since_ns is not None and now.monotonic_ns - self._full_since_ns >= SECOND_NS):
             problems.insert(0, f"This node's disk is full: new work gets 507 while it leads. {REMEDY}")
         self.problems = tuple(problems)

@@ -1,6 +1,6 @@
 """Decides when the cluster's event level rises, and refuses requests that need a higher one.
 
-A node's greeting has the level that its code supports. Its reports to the leader have the level that it accepts, which
+A node's `Hello` has the level that its code supports. Its reports to the leader have the level that it accepts, which
 is the cluster's present one while `SlimData__HoldEventLevel` is set. The leader raises the level once every member
 accepts the new one. Until then, any node can be replaced by an older version.
 """
@@ -37,7 +37,7 @@ class LevelGate:
         return min(supported, self._journal.committed_level) if self._settings.hold_event_level else supported
 
     def on_report(self, report: MemberReport) -> None:
-        """Note the level that a member accepts."""
+        """Store the level that a member accepts."""
         self._accepted[report.sender] = report.level
 
     def on_connected(self, node: NodeId) -> None:

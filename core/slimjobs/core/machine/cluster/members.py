@@ -1,12 +1,12 @@
-"""The membership: a cluster is founded, new nodes join as learners, and old ones leave.
+"""Cluster membership: founding, the checks of peers, and adding and removing members.
 
-blank, all peers met and blank, lowest of them --- found ---> the only voter
-greeted by a node without a cluster, its name free or its owner silent --- MemberNamed commits ---> named
+all peers connected and blank, lowest ordinal --- founds ---> sole voter
+new peer, its name free or its holder silent --- MemberNamed commits ---> named
 named and connected --- learner added ---> learner --- expected and caught up ---> voter
 name given to another node, or dropped --- removed ---> no member
-no longer expected --- loses its vote ---> learner --- gone ---> named
+no longer expected --- loses its vote ---> learner --- disconnects ---> named
 
-A leader takes one step at a time, each from what the log and the connections say now. So a new leader continues where
+The leader takes one step at a time, derived from the log and the current connections. So a new leader continues where
 the old one stopped.
 """
 
@@ -23,12 +23,7 @@ from slimjobs.core.machine.cluster.reports import CheckpointHash, MemberReports,
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.requests.queries import ClusterView, MemberRole, MemberRow
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.eventlog.events.cluster import (
-    ClusterFounded,
-    LevelRaised,
-    MemberDropped,
-    MemberNamed,
-)
+from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised, MemberDropped, MemberNamed
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.schedules import BackupExpected
@@ -44,7 +39,7 @@ NO_NODE: Final = NodeId(0)
 
 
 class Members:
-    """The members by the log, the peers that are connected, and the steps that bring the two together."""
+    """The members in the log, the connected peers, and the steps that reconcile them with the expected nodes."""
 
     def __init__(
         self,
@@ -72,19 +67,19 @@ class Members:
     # Peers ----------------------------------------------------------------------------------------------------------
 
     def expect(self, peers: Mapping[str, str]) -> None:
-        """These are the nodes that there should be from now on, including this one, with their addresses.
+        """Set the expected nodes, including this one, with their addresses.
 
-        If writes are accepted now, they still are while more nodes are to come.
+        A cluster that accepts writes keeps doing so while the new nodes join.
         """
         present, self._expected = self._count_voters() if self.has_enough_voters else len(peers), peers
         self._voters_needed = min(majority(len(peers)), present)
 
     def on_connected(self, hello: Hello) -> None:
-        """There is a connection to this peer."""
+        """Register a connected peer."""
         self._connected[hello.name] = hello
 
     def on_disconnected(self, lost: PeerDisconnected) -> None:
-        """The connection to this peer has ended."""
+        """Forget a peer, unless another node has connected under its name since."""
         peer = self._connected.get(lost.name)
         if peer is not None and peer.node == lost.node:
             del self._connected[lost.name]
@@ -106,7 +101,7 @@ class Members:
 
     @property
     def hello(self) -> Hello:
-        """How this node introduces itself."""
+        """This node's handshake message."""
         raft, settings = self._raft, self._settings
         has_log = bool(raft.last_index)
         empty = self._blank and not has_log and raft.term <= FOUNDING_TERM and raft.vote == NO_NODE
@@ -136,21 +131,20 @@ class Members:
             self._checks_addresses = self._journal.state.checks_peer_addresses
         return self._cluster or founded
 
-    # A node without a cluster believes only the peers that it dialed itself, at their configured addresses:
-    # `_connected` has no others. So it can join an upgraded cluster behind NAT, and no incoming connection can turn the
-    # check off.
+    # A node without a cluster trusts only the peers that it dialed itself, at their configured addresses: `_connected`
+    # has no others. So it can join an upgraded cluster behind NAT, and no incoming connection can turn the check off.
     @property
     def checks_peer_addresses(self) -> bool:
         """Whether plaintext peers must connect from their own addresses, unless a setting decides that."""
         own = self.hello
         if own.cluster:
             return own.checks_addresses
-        peer = self._connected.values()
-        predates_check = any(each.cluster or each.level == FIRST_LEVEL for each in peer)
-        return any(each.checks_addresses for each in peer) or not predates_check
+        peers = self._connected.values()
+        predates_check = any(peer.cluster or peer.level == FIRST_LEVEL for peer in peers)
+        return any(peer.checks_addresses for peer in peers) or not predates_check
 
     def check_peer(self, hello: Hello, wall_ms: int) -> str:
-        """Why this node refuses to talk to that one; empty if it accepts. `wall_ms` is this node's clock."""
+        """Why this node rejects that peer; empty if it accepts. `wall_ms` is this node's clock."""
         own = self.cluster
         if own and hello.cluster and own != hello.cluster:
             return f"it belongs to another cluster, {hello.cluster}, not to {own}"
@@ -166,7 +160,7 @@ class Members:
         return self._check_clock(hello, wall_ms) if is_founding else ""
 
     # The log's time never goes back, and starts with the founder's clock. So nodes that would found a cluster refuse
-    # each other until their clocks agree. They keep redialing, and notice when that is so.
+    # each other until their clocks agree. They keep redialing meanwhile.
     def _check_clock(self, hello: Hello, wall_ms: int) -> str:
         limit_seconds = self._settings.max_clock_skew_seconds
         if abs(hello.wall_ms - wall_ms) <= limit_seconds * 1000:
@@ -181,8 +175,8 @@ class Members:
 
     # Founding -------------------------------------------------------------------------------------------------------
 
-    # A node that ever contained anything never says that it is empty, so a cluster with damaged disks is not founded
-    # anew. All nodes must be asked: a missing one may be what is left of an older cluster.
+    # A node that ever had data never reports itself as empty, so a cluster with damaged disks is not founded again. All
+    # nodes must be connected: a missing one may be the remainder of an older cluster.
     def can_found(self) -> bool:
         """Whether there certainly is no cluster, and this node is the one to found it."""
         if self._raft.last_index or not self.hello.empty or self._settings.name != min(self._expected, key=pod_ordinal):
@@ -191,7 +185,7 @@ class Members:
 
     @property
     def all_connected(self) -> bool:
-        """Whether every other node that there should be is connected."""
+        """Whether every other expected node is connected."""
         return len([*self._connected_peers()]) == len(self._expected) - 1
 
     @property
@@ -204,11 +198,11 @@ class Members:
         """Whether another node belongs to a cluster."""
         return any(peer.cluster for peer in self._connected_peers())
 
-    # By its own log this node is the only voter, but another one votes by later entries. Either this directory is an
-    # old copy, or this node was about to give the other one its vote, which can then lead.
+    # This node is the sole voter in its own log, but a peer is a voter in a newer log. Either this directory is an old
+    # copy, or this node had just promoted the peer, which can then lead.
     @property
     def peer_has_newer_log(self) -> bool:
-        """Whether another node votes by a later log."""
+        """Whether a peer is a voter in a newer log."""
         own = self.hello.votes_by
         return any(peer.votes_by > own for peer in self._connected.values())
 
@@ -232,7 +226,7 @@ class Members:
 
     @property
     def has_enough_voters(self) -> bool:
-        """Whether enough of the nodes that there should be are voters, so that writes are accepted."""
+        """Whether enough of the expected nodes are voters, so that writes are accepted."""
         return self._count_voters() >= self._voters_needed
 
     def _count_voters(self) -> int:
@@ -254,12 +248,12 @@ class Members:
                 yield self.name_of(node)
 
     def next_naming_event(self) -> tuple[Event, ...]:
-        """The event that gives the next name that is due, if any."""
+        """The next `MemberNamed` event that is due, if any."""
         event = next(self._names_due(), None)
         return () if event is None else (event,)
 
-    # A node that was removed, or whose name another one has by now, never gets it back, but a new incarnation may. And
-    # no member takes another's name in place of its own: its directory would be in the wrong place.
+    # A node that was removed or replaced never gets its name back, but a new incarnation may. A member never takes
+    # another member's name: that would mean that the directories were swapped.
     def _names_due(self) -> Iterator[Event]:
         members = self._journal.state.members
         for hello in (self.hello, *self._connected.values()):
@@ -277,7 +271,7 @@ class Members:
     # An uncommitted removal may still be lost, and the node that was to be removed may lead by then.
     @property
     def _has_uncommitted_naming(self) -> bool:
-        """Whether this node gave or removed a name, and that is not committed yet."""
+        """Whether this node has named or dropped a member in an uncommitted record."""
         return self._journal.member_change_index > self._raft.commit
 
     def _is_silent(self, node: NodeId) -> bool:
@@ -337,7 +331,7 @@ class Members:
             )
         return Decision(Removed(name), (MemberDropped(name),))
 
-    # A voter that this leader has not heard may be gone. Then the change itself could never be committed.
+    # A voter that this leader has not heard from may be gone. Then the change itself could never be committed.
     def _has_quorum_without(self, leaving: Collection[NodeId]) -> bool:
         """Whether a majority of the remaining voters follows this leader now."""
         raft = self._raft
@@ -349,23 +343,20 @@ class Members:
         progress = self._raft.progress.get(node)
         return progress is not None and progress.match > 0 and self.is_connected(node)
 
-    # For people -----------------------------------------------------------------------------------------------------
+    # Status ---------------------------------------------------------------------------------------------------------
 
     def name_of(self, node: NodeId) -> str:
-        """The name of a node by the log; empty if it has none."""
+        """The name of a node in the log; empty if it has none."""
         return next((name for name, named in self._journal.state.members.items() if named == node), "")
 
     def unavailable_reason(self) -> str:
-        """Why nothing is decided at present; empty if there is no particular reason."""
+        """Why the cluster accepts no commands; empty if there is no specific reason."""
         if self._raft.leader == self._raft.id:
             return "" if self.has_enough_voters else "not enough nodes have joined the cluster yet"
         unconnected = sorted(self._expected.keys() - {*self._connected, self._settings.name})
         if not self._raft.last_index and not self._raft.leader:
-            return (
-                f"the cluster is not formed yet; not connected: {', '.join(unconnected)}"
-                if unconnected
-                else "the cluster is not formed yet"
-            )
+            missing = f"; not connected: {', '.join(unconnected)}" if unconnected else ""
+            return f"the cluster is not formed yet{missing}"
         if self._raft.leader:
             return ""
         if self._raft.membership.voters == (self._raft.id,) and not self.enough_connected:
@@ -374,9 +365,7 @@ class Members:
             return "this node was removed from the cluster; it can rejoin only with an empty data directory"
         others = [each for each in self._raft.membership.voters if each != self._raft.id]
         unreachable = sorted(self.name_of(each) for each in others if not self.is_connected(each))
-        if (
-            "" in unreachable
-        ):  # after a restart, the log's names are applied only once a leader says that they are committed
+        if "" in unreachable:  # after a restart, the names in the log are not applied until there is a leader
             unreachable = unconnected
         return f"no leader is known; not reachable: {', '.join(unreachable)}" if unreachable else "no leader is known"
 
@@ -388,7 +377,7 @@ class Members:
         return ClusterView(self.cluster, leader, raft.term, rows, self._settings.name, self._journal.committed_level)
 
     def _names(self) -> list[str]:
-        """The names of the members, and of the nodes that there should be."""
+        """The names of the members, and of the expected nodes."""
         membership = self._raft.membership
         named = map(self.name_of, (*membership.voters, *membership.learners))
         return sorted({*filter(None, named), *self._expected}, key=pod_ordinal)
@@ -400,6 +389,8 @@ class Members:
         index = raft.last_index if is_own else progress.match if progress is not None else -1
         checkpoint = self._reports.own if is_own else _checkpoint_of(received)
         peer = self._connected.get(name)
+        peer_version = peer.version if peer is not None and peer.node == node else ""
+        silence_ms = -1 if received is None else max(0, self._reports.now_ns - received.at_ns) // 1_000_000
         return MemberRow(
             name=name,
             address=self._expected.get(name, ""),
@@ -408,18 +399,11 @@ class Members:
             index=index,
             commit_index=raft.commit if is_own else received.report.commit if received is not None else -1,
             lag_entries=raft.last_index - index if is_leader and index >= 0 else -1,
-            last_contact_ms=0 if is_own else self._silence_ms(received),
-            version=self._settings.version
-            if is_own
-            else peer.version
-            if peer is not None and peer.node == node
-            else "",
+            last_contact_ms=0 if is_own else silence_ms,
+            version=self._settings.version if is_own else peer_version,
             checkpoint_index=checkpoint.at if checkpoint.digest else -1,
             checkpoint_hash=checkpoint.digest.hex(),
         )
-
-    def _silence_ms(self, received: ReceivedReport | None) -> int:
-        return -1 if received is None else max(0, self._reports.now_ns - received.at_ns) // 1_000_000
 
     def _role(self, node: NodeId) -> MemberRole:
         membership = self._raft.membership

@@ -1,6 +1,6 @@
-"""The messages between nodes besides those of consensus: forwarded requests, snapshots, reports and history.
+"""The messages between nodes besides Raft's: forwarded requests, snapshots, reports and history.
 
-They have the same addressing and transport as those of consensus. They may be lost, but never forged.
+They have the same addressing and transport as Raft's. They may be lost, but never forged.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ from slimjobs.projections.schedules.backups import BackupSchedule
 
 @added(2, "actor", optional=True)
 class ForwardedRequest(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=False):
-    """A request of a caller of the sender, for the leader of this term; 0: for whoever leads.
+    """A request that a follower forwards to the leader of this term; term 0 means any leader.
 
-    Its sender uses a `token` only once. `cause` and `actor` say who the caller is, for the log. `session` names the
+    Its sender uses a `token` only once. `cause` and `actor` identify the caller in the log. `session` names the
     sender's process, whose tokens only grow; 0: they are in no order.
     """
 
@@ -58,7 +58,7 @@ class ForwardedRequest(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=
 
 
 class ForwardedResponse(msgspec.Struct, frozen=True, array_like=True, tag=33, gc=False):
-    """The answer to `ForwardedRequest`, and the log index that it reflects."""
+    """The response to `ForwardedRequest`, and the log index that it reflects."""
 
     sender: NodeId
     to: NodeId
@@ -68,7 +68,7 @@ class ForwardedResponse(msgspec.Struct, frozen=True, array_like=True, tag=33, gc
 
 
 class NotLeader(msgspec.Struct, frozen=True, array_like=True, tag=34, gc=False):
-    """The receiver of a `ForwardedRequest` does not lead, and has certainly done nothing."""
+    """The receiver of a `ForwardedRequest` is not the leader, and has not applied it."""
 
     sender: NodeId
     to: NodeId
@@ -93,7 +93,7 @@ class ChunkRequest(msgspec.Struct, frozen=True, array_like=True, tag=36, gc=Fals
 
 
 class SnapshotChunk(msgspec.Struct, frozen=True, array_like=True, tag=37, gc=False):
-    """A piece of that file. `size` is that of the whole file; 0: the snapshot does not exist any more."""
+    """A chunk of that file. `size` is that of the whole file; 0: the snapshot does not exist any more."""
 
     sender: NodeId
     to: NodeId
@@ -105,7 +105,7 @@ class SnapshotChunk(msgspec.Struct, frozen=True, array_like=True, tag=37, gc=Fal
 
 @added(2, "free_memory", "dropped", "drop_reason", optional=True)
 class MemberReport(msgspec.Struct, frozen=True, array_like=True, tag=38, gc=False):
-    """A member's condition, for its leader (see `reports`). `digest` is the hash of its state at `checkpoint`.
+    """A member's status, for its leader (see `reports`). `digest` is the hash of its state at `checkpoint`.
 
     `free_memory`: the bytes by which its state may grow; None if it has no budget.
     `dropped` and `drop_reason`: the last index that it has dropped from its log, and why.
@@ -169,7 +169,7 @@ _NO_OVERRIDES: Final = Overrides()
 
 
 def validate_message(message: PeerMessage) -> str:
-    """Why no correct node sends this; empty if it is well formed. (Types check the ranges of numbers.)"""
+    """Why a message is invalid; empty if it is valid. (Types check the ranges of numbers.)"""
     if type(message) is ForwardedRequest:
         if message.actor is not None and not is_valid_actor(message.actor):
             return "an actor with a field that is too long or not printable"
@@ -177,22 +177,22 @@ def validate_message(message: PeerMessage) -> str:
     if type(message) is Append and message.entries:
         first, last = message.entries[0], message.entries[-1]
         if first.index != message.prev_index + 1 or last.index != message.prev_index + len(message.entries):
-            return "entries that do not follow each other"
+            return "entries with non-consecutive indices"
         if not first.term <= last.term <= message.term:
-            return "entries of terms that cannot be"
+            return "entries with invalid terms"
     return ""
 
 
-# REST checks what it reads. But without TLS, anybody can speak to the port for peers.
+# The HTTP layer validates requests too, but without TLS anybody can connect to the peer port.
 def validate_request(request: Command | Query) -> str:
-    """Why no correct node forwards this; empty if it is well formed."""
+    """Why a forwarded request is invalid; empty if it is valid."""
     if type(request) is Trigger:
         return _validate_trigger(request)
     match request:
         case DeleteRun(job=job, run=run) | ShowRun(job=job, run=run) if not _is_valid_run(job, run):
-            return "a request about what can be no run"
+            return "a request with an invalid job name or run id"
         case ShowRun(wait_seconds=seconds) if not 0 <= seconds <= MAX_WAIT_SECONDS:
-            return f"a question that waits for {seconds} s"
+            return f"a query that waits for {seconds} s"
         case RestoreBackup(backup=backup):
             return next(filter(None, map(_validate_backup_schedule, backup.schedules)), "")
     return _validate_schedule_request(request) if isinstance(request, ScheduleCommand | ListFires) else ""
@@ -200,9 +200,9 @@ def validate_request(request: Command | Query) -> str:
 
 def _validate_schedule_request(request: ScheduleCommand | ListFires) -> str:
     if not _is_valid_run(request.job, RunId(request.schedule)):
-        return "a request about what can be no schedule"
+        return "a request with an invalid job name or schedule id"
     if isinstance(request, RunSchedule) and not _is_valid_run(request.job, request.run):
-        return "a request for what can be no run"
+        return "a request with an invalid job name or run id"
     error = _validate_key(request.key) if isinstance(request, RunSchedule | AddSchedule) else ""
     if isinstance(request, AddSchedule):
         return (
@@ -213,7 +213,7 @@ def _validate_schedule_request(request: ScheduleCommand | ListFires) -> str:
 
 def _validate_backup_schedule(schedule: BackupSchedule) -> str:
     if not _is_valid_run(schedule.job, RunId(schedule.schedule)):
-        return "a backup of what can be no schedule"
+        return "a backup with an invalid job name or schedule id"
     return _validate_plan(schedule.plan) or _validate_overrides(schedule.plan.overrides, refused=False)
 
 
@@ -221,32 +221,32 @@ def _validate_plan(plan: Plan) -> str:
     try:
         parse_cron(plan.expression)
     except CronError as error:
-        return f"a schedule that cannot be: {error}"
-    return "" if is_time_zone(plan.time_zone) else "a schedule in what is no time zone"
+        return f"a schedule with an invalid expression: {error}"
+    return "" if is_time_zone(plan.time_zone) else "a schedule with an unknown time zone"
 
 
 def _validate_trigger(request: Trigger) -> str:
     runs = request.runs
     if not runs and not request.problems:
-        return "a trigger of nothing"
+        return "a trigger without runs"
     for each in runs:
         if not _is_valid_run(each.job, each.run):
-            return "a trigger of what is no job, or with what is no id"
+            return "a trigger with an invalid job name or run id"
         if each.overrides != _NO_OVERRIDES and (error := _validate_overrides(each.overrides, bool(request.problems))):
             return error
         if each.path and not request.problems and (error := _validate_text(each.path, "path", MAX_PATH_CHARACTERS)):
             return error
     if len(runs) > 1 and len({each.run for each in runs}) < len(runs):
-        return "a trigger with an id that it gives twice"
+        return "a trigger with a duplicate run id"
     return _validate_key(request.key)
 
 
 def _validate_key(key: IdempotencyKey | None) -> str:
     well_formed = key is None or len(key.key) == len(key.body) == DIGEST_BYTES
-    return "" if well_formed else "an idempotency key that is no digest"
+    return "" if well_formed else "an idempotency key of the wrong length"
 
 
-# A request in which its node has found problems will be refused, so its names and texts are forwarded as they came.
+# A request with validation errors will be refused, so its names and texts are forwarded unchecked.
 def _validate_overrides(overrides: Overrides, refused: bool) -> str:
     resources = overrides.resources
     if resources is not None and (error := _validate_resources(resources)):
@@ -254,7 +254,7 @@ def _validate_overrides(overrides: Overrides, refused: bool) -> str:
     if refused:
         return ""
     if overrides.depends_on and any(map(dependency_name_error, overrides.depends_on)):
-        return "a run that depends on what can be no service"
+        return "a run with an invalid dependency name"
     names = () if resources is None else (*resources.requests, *resources.limits)
     texts = "".join((overrides.image or "", *(overrides.args or ()), *names))
     return "a run with a NUL character" if "\0" in texts else ""
@@ -264,8 +264,8 @@ def _validate_resources(resources: Resources) -> str:
     try:
         amounts = [*map(parse_quantity, (*resources.requests.values(), *resources.limits.values()))]
     except QuantityError as error:
-        return f"a run with resources that cannot be: {error}"
-    return "a run with less than nothing of a resource" if any(amount.nanos < 0 for amount in amounts) else ""
+        return f"a run with invalid resources: {error}"
+    return "a run with a negative resource quantity" if any(amount.nanos < 0 for amount in amounts) else ""
 
 
 def _validate_text(text: str, label: str, max_length: int) -> str:

@@ -1,7 +1,7 @@
 """What members report to their leader: their clocks, their logs, and the hash of their state at a checkpoint.
 
-A leader stamps records with its own clock, so before the first one it must know whether the clock can be trusted. A
-member reports as soon as it hears a new leader, and then at the rate of heartbeats.
+The leader timestamps records with its own clock, so it must compare clocks before the first one. A member reports as
+soon as it learns of a new leader, and then once per heartbeat interval.
 """
 
 from __future__ import annotations
@@ -63,12 +63,12 @@ class MemberReports:
 
     # If clocks were compared only when others report, a change of this node's own clock would go unnoticed until then.
     def read_clock(self, now: Now) -> bool:
-        """Read this node's clock. Returns whether it was set by more than clocks may differ."""
+        """Read this node's clock. Returns whether it jumped by more than the allowed skew."""
         before, self._clock_ms = self._clock_ms, _clock_origin_ms(now.wall_ms, now)
         return abs(self._clock_ms - before) > self._limit_ms
 
     def on_report(self, report: MemberReport, now: Now) -> None:
-        """Take in a member's report. One from another term is ignored later (see `has_reported`)."""
+        """Store a member's report. One from another term is ignored later (see `has_reported`)."""
         self.received[report.sender] = ReceivedReport(report, now.monotonic_ns, _clock_origin_ms(report.wall_ms, now))
 
     def send_report(
@@ -107,9 +107,9 @@ class MemberReports:
         """Whether that node has reported in this term."""
         return node in self.received and self.received[node].report.term == self._raft.term
 
-    # If two clocks differ, nobody can say which is wrong. So the other voters are awaited, up to an election timeout.
+    # Two clocks that differ do not show which is wrong. So wait for the other voters, up to an election timeout.
     def has_quorum(self, leader_for_ns: int) -> bool:
-        """Whether enough voters have reported for a leader to judge its clock: a majority, including itself."""
+        """Whether enough voters have reported for a leader to check its clock: a majority, including itself."""
         voters, others = len(self._raft.membership.voters), self._voter_reports
         if len(others) < voters // 2:
             return False
@@ -127,7 +127,7 @@ class MemberReports:
 
     @property
     def is_skewed(self) -> bool:
-        """Whether this node's clock is too far from the others' to stamp records."""
+        """Whether this node's clock is too far from the others' to timestamp records."""
         return abs(self.clock_skew_ms) > self._limit_ms
 
     @property
@@ -159,7 +159,7 @@ class MemberReports:
         hashes = [
             CheckpointHash(received.report.checkpoint, received.report.digest) for received in self._voter_reports
         ]
-        if self._raft.is_voter and len(voters) > 1:  # a lone voter would always agree with itself
+        if self._raft.is_voter and len(voters) > 1:  # a sole voter would always agree with itself
             hashes.append(own)
         candidates = [checkpoint for checkpoint in hashes if checkpoint.digest and checkpoint.at > self._agreed]
         for checkpoint, count in Counter(candidates).items() if candidates else ():

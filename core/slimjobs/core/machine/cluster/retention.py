@@ -1,4 +1,4 @@
-"""Applies `SlimData__RetentionDays` on a quiet node, and records what the members have dropped.
+"""Applies `SlimData__RetentionDays` on an idle node, and records what the members have dropped.
 
 The disk drops history only up to a snapshot, and never beyond the second newest. So after any record, the leader writes
 three checkpoints, a step of the retention period apart: the first ends the record's segment, the second is a start for
@@ -17,7 +17,6 @@ from slimjobs.core.machine.cluster.reports import MemberReports
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
-from slimjobs.core.machine.outputs import LogMessage
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.storage.requests import ApplyRetention, LogStart, retention_step_seconds
@@ -28,7 +27,7 @@ SECONDS_PER_STORED_BYTE: Final = 10e-6
 
 
 class RetentionTimer:
-    """`days` is None if nothing is done by time. `next_wake_ns`: when this has to be called without input."""
+    """`days` is None without time-based retention. `next_wake_ns`: when this has to be called without input."""
 
     def __init__(
         self, journal: Journal, checkpoints: Checkpoints, reports: MemberReports, outbox: Outbox, days: float | None
@@ -41,11 +40,10 @@ class RetentionTimer:
         self.next_wake_ns: int | None = None
 
     def on_log_start(self, start: LogStart) -> None:
-        """The disk says where its log starts: once after the node has started, and whenever that changes."""
+        """The disk reports where its log starts: once after the node has started, and whenever that changes."""
         self._reports.log_start = start
-        if self._journal.committed_level == FIRST_LEVEL:  # no event can say it
-            text = "history is dropped up to this index"
-            self._outbox.outputs.append(LogMessage(text, {"index": start.dropped, "reason": str(start.reason)}))
+        if self._journal.committed_level == FIRST_LEVEL:  # this level has no event for it
+            self._outbox.log("history is dropped up to this index", index=start.dropped, reason=str(start.reason))
 
     def record_drops(self, now: Now) -> None:
         """As a leader: append an event for each member whose log starts later than the state says."""

@@ -1,11 +1,11 @@
-"""Snapshots on their way between nodes, piece by piece (Raft §7).
+"""Transfers snapshots between nodes in chunks (Raft §7).
 
-none --- offered ---> wanted --- a piece arrives ---> writing --- written, more to come ---> wanted
-writing --- written, that was all ---> installing --- installed, or refused ---> none
+none --- offered ---> requested --- a chunk arrives ---> writing --- written, more to come ---> requested
+writing --- last chunk written ---> installing --- installed, or refused ---> none
 
-Consensus repeats its offer until it has what it needs. If nothing has arrived since the last offer, the next one makes
-this node ask again, from the end of its file on. So it does not matter which message was lost, or who leads by then.
-Nodes that agree have identical files, so one node may begin a file and another complete it.
+The leader repeats its offer until the follower has the snapshot. If no chunk has arrived since the last offer, the
+follower requests the rest of its file again. So lost messages and leader changes do not matter. Nodes with the same
+state have identical files, so one node may begin a transfer and another complete it.
 """
 
 from __future__ import annotations
@@ -22,7 +22,9 @@ CHUNK_BYTES = 256 << 10
 
 
 class _Download(msgspec.Struct):
-    """A download in progress. `progressed`: a chunk arrived since the last offer. `busy`: the disk works."""
+    """A download in progress. `progressed`: a chunk arrived since the last offer. `busy`: a disk request is
+    outstanding.
+    """
 
     index: Index
     sender: NodeId
@@ -33,14 +35,14 @@ class _Download(msgspec.Struct):
 
 
 class SnapshotTransfer:
-    """The snapshot that this node fetches, and those that others fetch from it."""
+    """This node's download, and the chunks that other nodes have requested from it."""
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
         self._download: _Download | None = None
         self._requesters: dict[tuple[Index, int], set[NodeId]] = {}
 
-    # Fetching -------------------------------------------------------------------------------------------------------
+    # Downloading ----------------------------------------------------------------------------------------------------
 
     def on_offer(self, offer: SnapshotOffer) -> None:
         """The leader offers a snapshot that this node needs."""
@@ -62,7 +64,7 @@ class SnapshotTransfer:
         )
 
     def on_chunk(self, chunk: SnapshotChunk) -> None:
-        """A piece has arrived. Without a size, the sender has no such file any more, and the next offer is newer."""
+        """Save a chunk. Size 0 means that the sender no longer has the file, and the next offer is newer."""
         download = self._download
         if download is None or chunk.index != download.index or download.busy:
             return
@@ -73,7 +75,7 @@ class SnapshotTransfer:
             self._outbox.outputs.append(SaveChunk(chunk.index, chunk.offset, chunk.content))
 
     def on_chunk_saved(self, saved: ChunkSaved) -> None:
-        """A piece is written."""
+        """Request the next chunk, or install the complete snapshot."""
         download = self._download
         if download is None or saved.index != download.index:
             return
@@ -85,7 +87,7 @@ class SnapshotTransfer:
             self._request_chunk(download)
 
     def is_downloading(self, index: Index) -> bool:
-        """Whether this snapshot is being fetched."""
+        """Whether this snapshot is being downloaded."""
         return self._download is not None and self._download.index == index
 
     def on_finished(self) -> None:
@@ -95,14 +97,14 @@ class SnapshotTransfer:
     # Sending --------------------------------------------------------------------------------------------------------
 
     def on_chunk_request(self, request: ChunkRequest) -> None:
-        """Another node requests a piece."""
+        """Load a chunk for another node."""
         requesters = self._requesters.setdefault((request.index, request.offset), set())
         if not requesters:
             self._outbox.outputs.append(LoadChunk(request.index, request.offset, CHUNK_BYTES))
         requesters.add(request.sender)
 
     def on_chunk_loaded(self, chunk: ChunkLoaded) -> None:
-        """A piece has been read, and is sent to all nodes that asked for it."""
+        """Send a loaded chunk to all nodes that requested it."""
         for requester in sorted(self._requesters.pop((chunk.index, chunk.offset), ())):
             message = SnapshotChunk(self._outbox.node, requester, chunk.index, chunk.offset, chunk.size, chunk.content)
             self._outbox.messages.append(message)

@@ -1,4 +1,4 @@
-"""A node's position in consensus, which it can report whether or not there is a leader."""
+"""A node's Raft status, which it can report whether or not there is a leader."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""The ticks of consensus, and elections that need none.
+"""Drives Raft's logical clock, and starts the elections that need no timeout.
 
-A voter among others ticks, and stands for election when it has not heard a leader for long enough. A lone voter has
-nobody to hear: it stands at once, and does not tick while it leads.
+A voter with peers ticks, and campaigns after an election timeout without a leader. A sole voter campaigns at once, and
+does not tick while it leads.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ ELECTION_TICKS: Final = Options(election_ticks=100, heartbeat_ticks=10, one_noti
 """A tick is a hundredth of the election timeout, so that random timeouts differ enough."""
 
 MAX_TICKS_PER_CALL: Final = 2 * ELECTION_TICKS.heartbeat_ticks
-"""After a longer pause a node listens first: the messages that it missed are still in its sockets."""
+"""Limits the ticks after a pause, so that a node reads the heartbeats in its sockets before it campaigns."""
 
 
 class Ticker:
@@ -41,29 +41,28 @@ class Ticker:
         return True
 
     def next_due_ns(self) -> int | None:
-        """The time of the tick at which consensus has something to do; None if it waits for none."""
+        """The time of the tick at which Raft has something to do; None if it waits for none."""
         if not self._needs_ticks:
             return None
-        # No more ticks than can be made up for at once. A node that hears a leader wakes as often anyway.
+        # Sleep no longer than one call can catch up on. A follower is woken by heartbeats that often anyway.
         ticks = min(self._raft.ticks_until_due, ELECTION_TICKS.heartbeat_ticks)
         return self.next_ns + (ticks - 1) * self.tick_ns
 
-    # A lone voter that leads hears nobody, and need not wake. One that stands for election waits only until its own
-    # vote is durable. If it stood again before a slow disk has written that vote, it would have to vote again, and so
-    # on for ever.
+    # A sole voter needs no ticks as a leader, nor as a candidate, which only waits for its own vote to be durable. If
+    # it campaigned again before a slow disk had written that vote, it would never win.
     @property
     def _needs_ticks(self) -> bool:
-        """Whether consensus needs ticks on this node."""
+        """Whether Raft needs ticks on this node."""
         membership = self._raft.membership
         if membership.voters == (self._raft.id,) and self._raft.role is not Role.LEADER:
             return self._is_sole_voter
         return bool(membership.voters or self._raft.leader) and membership != Membership((self._raft.id,))
 
-    # With an old copy of its directory, a node only seems to be alone, and would undo in the world what it does not
-    # know about. If there should be others, it waits until it has met a majority, and then an election timeout for the
+    # With an old copy of its directory, a node only seems to be the sole voter, and would delete the Jobs that it does
+    # not know. So if peers are expected, it waits until a majority is connected, and then an election timeout for the
     # rest.
     def found_or_campaign(self) -> bool:
-        """Found a cluster, or stand for election as its only voter, if it is time. Returns whether one was founded."""
+        """Found a cluster, or campaign as its sole voter, if it is time. Returns whether one was founded."""
         if self._members.can_found():
             self._raft.found()
             return True
@@ -71,16 +70,16 @@ class Ticker:
             self._raft.campaign()
         return False
 
-    # A founder stands only when its first entry is durable. If it crashes before that, it has voted for nothing.
+    # A founder campaigns only when its first entry is durable. If it crashes before that, it has voted for nothing.
     @property
     def _is_sole_voter(self) -> bool:
-        """Whether this node is the only voter by its log, all of which is durable, and has not stood yet."""
+        """Whether this node is a follower and the sole voter in its log, all of which is durable."""
         raft = self._raft
         is_alone = raft.role is Role.FOLLOWER and raft.membership.voters == (raft.id,)
         return is_alone and raft.log.persisted >= raft.last_index
 
     @property
     def _must_defer_campaign(self) -> bool:
-        """Whether this node is the only voter by its log, but must not stand for election yet."""
+        """Whether this node is the sole voter in its log, but must not campaign yet."""
         members = self._members
         return self._is_sole_voter and (members.peer_has_newer_log or not members.enough_connected)

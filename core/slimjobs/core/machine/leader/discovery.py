@@ -1,4 +1,4 @@
-"""Definitions that the leader has found in the cluster. They are applied when they or the configuration change."""
+"""Definitions from CronJobs. The leader applies them whenever they or the configuration change."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from slimjobs.eventlog.events.record import Event
 
 
 class DefinitionDiscovery:
-    """The definitions found since this node leads; None before the first list."""
+    """The definitions found in this term; None before the first list."""
 
     def __init__(self, journal: Journal, timetables: TimetableCache, settings: MachineSettings) -> None:
         self._error = ""
@@ -26,11 +26,11 @@ class DefinitionDiscovery:
         self._decided_key: tuple[object, int, int, int] | None = None
 
     def on_elected(self) -> None:
-        """Start to lead. Nothing has been found yet, so what is in force stays."""
+        """Forget the last list. The definitions in force stay until the next one."""
         self._found, self._decided_key, self._error = None, None, ""
 
     def observe(self, event: DiscoveryEvent) -> None:
-        """Take in an observation."""
+        """Store a list of definitions, or the watch's error."""
         match event:
             case DefinitionsFound(found):
                 self._found, self._error = found, ""
@@ -39,7 +39,7 @@ class DefinitionDiscovery:
 
     @property
     def watch_error(self) -> str | None:
-        """Why CronJobs cannot be seen; empty if they can, None if that is not known yet."""
+        """Why the CronJob watch fails; empty if it works, None if that is not known yet."""
         return self._error or (None if self._found is None else "")
 
     # A new or changed definition raises the number of the next version, and a removed one lowers the number of names.
@@ -50,11 +50,11 @@ class DefinitionDiscovery:
 
     @property
     def has_changes(self) -> bool:
-        """Whether anything may follow from what was found."""
+        """Whether the found definitions, the state's definitions or the event level changed since `decide`."""
         return self._found is not None and self._journal.state.configured and self._cache_key != self._decided_key
 
     def decide(self, observed: Collection[str], now: Now) -> None:
-        """Record what follows from what was found. If there is no room, it is decided again."""
+        """Record the changes of the definitions. Without disk space, a later call tries again."""
         assert self._found is not None
         state, zone = self._journal.state, self._settings.default_time_zone
         events = decide_discovery(state, self._found, observed, self._timetables, zone, now.wall_ms)

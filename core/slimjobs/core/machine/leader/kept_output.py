@@ -12,7 +12,6 @@ from typing import Final
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
-from slimjobs.core.machine.outputs import LogMessage
 from slimjobs.core.orchestrators.ports import ObservedJob, Phase
 from slimjobs.core.supervisor.output_reads import ReadOutput
 from slimjobs.core.supervisor.supervisor import Supervisor
@@ -47,7 +46,9 @@ class OutputKeeper:
         if request.max_bytes:
             self._reads.add(request, now.monotonic_ns)
         else:
-            self._reads.finish(run, cached.job.attempts[-1].number)  # whatever a later version of the definition says
+            self._reads.finish(
+                run, cached.job.attempts[-1].number
+            )  # even if a later version of the definition keeps output
 
     def start_reads(self, now: Now) -> None:
         """Start as many reads as may be under way."""
@@ -57,7 +58,7 @@ class OutputKeeper:
         """Record the reads that have ended, or skip them if a disk is short of space."""
         journal, disk = self._journal, self._journal.disk
         if disk.is_full and disk.is_behind:
-            return  # room may come back with the outstanding writes
+            return  # space may return once the outstanding writes complete
         for event in self._reads.take_events(now.monotonic_ns):
             is_short = disk.is_full or disk.is_reclaiming or disk.slack < SPARE_FACTOR * len(event.output)
             if not is_short and journal.append((event,), "orchestrator", now.wall_ms, new_work=True) is not None:
@@ -65,8 +66,7 @@ class OutputKeeper:
                 continue
             if not self._is_skipping:
                 self._is_skipping = True
-                text = "a disk is short of space; the output of failed attempts is not kept for now"
-                self._outbox.outputs.append(LogMessage(text, {}, warning=True))
+                self._outbox.warn("a disk is short of space; the output of failed attempts is not kept for now")
             self._reads.finish(event.run, event.attempt)
             self._supervisor.requeue(event.run)
 
@@ -89,7 +89,7 @@ def _read_for(state: State, job: ObservedJob, attempt: int) -> ReadOutput | None
             return None
         name, version = run.job, state.versions.get(run.definition)
     elif (departure := departure_of(state, job.run)) is not None and not departure.deleted:
-        # The run expired before a leader looked at its output, and its version of the definition is forgotten.
+        # The run expired before a leader read its output, and its version of the definition is forgotten.
         name, version = departure.job, state.definition_for(departure.job)
     else:
         return None

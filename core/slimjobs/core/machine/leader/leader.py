@@ -1,8 +1,8 @@
-"""What a leader does in each call, from the moment at which it has applied everything written before its term.
+"""The leader's work in each call, once it has applied all entries of earlier terms.
 
-begin (the no-op of its term is applied) -> clocks are known -> founded -> members -> callers, supervision, time -> end
+no-op applied -> clocks compared -> cluster founded -> requests, reconciliation, timers, membership -> transfer
 
-Everything here appends records, so a follower never gets here.
+Everything here appends records, so a follower never runs it.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from slimjobs.core.machine.leader.services import ServiceTracker
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.leader.transfer import LeadershipTransfer
 from slimjobs.core.machine.outbox import Outbox
-from slimjobs.core.machine.outputs import LogMessage, Observe
+from slimjobs.core.machine.outputs import Observe
 from slimjobs.core.machine.requests.dispatcher import RequestDispatcher
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.supervisor.supervisor import Supervisor
@@ -44,7 +44,7 @@ MIN_WAIT_NS = 10_000_000
 """After this time, something that is due but could not be written is tried again."""
 
 REASON_MIN_AGE_MS = 10_000
-"""A reason is kept at least this long. One whose text changes all the time would otherwise fill the log."""
+"""The minimum time between two records of one condition. An error text that keeps changing would fill the log."""
 
 MAX_REASON_LENGTH = 500
 
@@ -111,12 +111,12 @@ class Leader:
 
     @property
     def is_transferring(self) -> bool:
-        """Whether this node led until it told another to, and may not write until the transfer succeeds or fails."""
+        """Whether a leadership transfer is in progress. No record may be written until it succeeds or fails."""
         return bool(self._term) and not self.has_lost_leadership and bool(self._raft.transferee)
 
     @property
     def has_lost_leadership(self) -> bool:
-        """Whether this node has stopped leading, and `on_step_down` was not called yet."""
+        """Whether this node is no longer the leader, and `on_step_down` was not called yet."""
         ended = self._raft.role is not Role.LEADER or self._raft.term != self._term
         return bool(self._term) and ended
 
@@ -132,7 +132,7 @@ class Leader:
         self._reconciler.on_elected()
         self._scheduler.on_elected(now)
         self._transfer.on_elected(now)
-        self._journal.quorum_lacks_space = False  # that was about the last leadership
+        self._journal.quorum_lacks_space = False  # it was computed in an earlier term
 
     def on_step_down(self) -> None:
         """Stop leading."""
@@ -141,15 +141,15 @@ class Leader:
         self._reconciler.on_step_down()
         if self._watching:
             self._watching = False
-            self.watch += 1  # observations that are still on their way are too old
+            self.watch += 1  # observations that are still in flight are outdated
             self._outbox.outputs.append(Observe(None))
 
     # A call ---------------------------------------------------------------------------------------------------------
 
     def run(self, changed_runs: Collection[RunId], is_full_pass: bool, now: Now) -> None:
-        """Do everything that is due. `changed_runs`: the runs about which something was committed.
+        """Do everything that is due. `changed_runs`: the runs with newly committed events.
 
-        `is_full_pass`: time has passed, or other inputs than requests and acknowledgements came in.
+        `is_full_pass`: time has passed, or other inputs than requests and acknowledgements arrived.
         """
         if is_full_pass or not self._is_clock_trusted:
             has_quorum = self._reports.has_quorum(now.monotonic_ns - self._elected_ns)
@@ -179,7 +179,7 @@ class Leader:
         self._reconciler.reconcile(self.services.observed, now)
         if is_full_pass:
             self._journal.record(expire_due(self._journal.state, now.wall_ms), "time", now.wall_ms)
-            if self._reconciler.is_synced:  # otherwise its image may have arrived unseen
+            if self._reconciler.is_synced:  # otherwise an image may have been pulled unnoticed
                 self._journal.record(give_up_overdue_pulls(self._journal.state, now.wall_ms), "time", now.wall_ms)
             if self._has_enough_voters:
                 self._scheduler.fire(self.services.observed, now)
@@ -199,23 +199,23 @@ class Leader:
             self._change_membership()
         self._transfer.start()
 
-    # All nodes must be connected, or nobody knows which has the newest backup. A founder that was interrupted meets
-    # them again. If others belong to a cluster by then, none is founded.
+    # All nodes must be connected, or nobody knows which has the newest backup. An interrupted founder waits for them
+    # again. If others belong to a cluster by then, none is founded.
     def _found_cluster(self, now: Now) -> bool:
         if not self._members.all_connected or self._members.peer_has_cluster:
             return False
         return self._journal.record(self._members.founding_events(self._founding_id), "founding", now.wall_ms)
 
-    # An object that is missing in a list is gone only if it existed when the list began. So a leader trusts no list
-    # that began before it knew every object that is bound by the log.
+    # A Job that is missing from a list is gone only if it existed when the list began. So the leader starts a new list
+    # once it knows every Job that the log has bound.
     def _start_watch(self) -> None:
         if not self._watching:
             self._watching = True
             self.watch += 1
             self._outbox.outputs.append(Observe(self.watch))
 
-    # The new leader may have other limits, so something may be due in any queue. So may anything for which there was no
-    # room before.
+    # A new leader may have other limits, so admissions or expiries may be due in any queue. Some may also have been
+    # skipped for lack of disk space.
     def _catch_up(self, now: Now) -> None:
         state = self._journal.state
         recorded = self._journal.record(admit_all(state, self.services.observed), "leader", now.wall_ms)
@@ -228,12 +228,12 @@ class Leader:
         level = self._gate.common_level()
         if level > self._journal.state.level and self._journal.record((LevelRaised(level),), "membership", now.wall_ms):
             text = "raising the event level; older versions can no longer run in this cluster"
-            self._outbox.outputs.append(LogMessage(text, {"event_level": level}))
+            self._outbox.log(text, event_level=level)
 
     def _reconcile_members(self, now: Now) -> None:
         for name in self._members.take_nodes_with_lost_data():
             text = "a node lost log entries that were on its disk; they are sent again. Check its disk"
-            self._outbox.outputs.append(LogMessage(text, {"node": name}, warning=True))
+            self._outbox.warn(text, node=name)
         self._journal.record(self._members.next_naming_event(), "membership", now.wall_ms)
         agreement = self._reports.agreement(self._checkpoints.last)
         if agreement is not None and self._journal.record((agreement,), "checkpoint", now.wall_ms):
@@ -243,16 +243,16 @@ class Leader:
         change = self._members.next_change()
         if change is not None and self._raft.change_membership(change) is not None:
             node = self._members.name_of(change.node) or f"{change.node:x}"
-            self._outbox.outputs.append(LogMessage("membership change", {"step": change.kind.value, "node": node}))
+            self._outbox.log("membership change", step=change.kind.value, node=node)
 
-    # It is in the log so that every node can report it, and later readers know what could be seen at the time.
+    # Conditions are in the log so that every node can report them, and the history shows when a watch was down.
     def _record_conditions(self, now: Now) -> None:
         for event, due_ms in self._changed_conditions():
             if due_ms <= now.wall_ms:
                 self._journal.record((event,), "surroundings", now.wall_ms)
 
     def _changed_conditions(self) -> Iterator[tuple[SightLost | EffectsFailing, int]]:
-        """The troubles that have begun, changed or ended, and are not in the log yet; and when to record them (ms)."""
+        """The changes of conditions that are not in the log yet, and when to record each (Unix ms)."""
         reasons = {
             "Jobs": self._reconciler.watch_error,
             "Services": self.services.watch_error,
@@ -270,17 +270,16 @@ class Leader:
         for event in record.events:
             if type(event) is RunFailed and (run := self._journal.state.left_queue(event.run)) is not None:
                 failed = f"{run.job}/{run_id_text(event.run)}"
-                fields = {"run": failed, "reason": event.reason, "detail": event.detail}
-                self._outbox.outputs.append(LogMessage("run failed", fields))
+                self._outbox.log("run failed", run=failed, reason=event.reason, detail=event.detail)
             elif type(event) is ScheduleSkipped and event.reason not in INTENDED_SKIPS:
                 schedule = f"{event.job}/{schedule_id_text(event.schedule)}"
-                fields = {"schedule": schedule, "reason": event.reason.value, "detail": event.detail}
-                self._outbox.outputs.append(LogMessage("schedule did not fire", {**fields, "count": event.count}, True))
+                text, reason = "schedule did not fire", event.reason.value
+                self._outbox.warn(text, schedule=schedule, reason=reason, detail=event.detail, count=event.count)
 
     # Time -----------------------------------------------------------------------------------------------------------
 
     def next_wake_ns(self, now: Now) -> int | None:
-        """When something is due that no input will announce."""
+        """When the next timer expires."""
         if self._reconciler.has_work or self._scheduler.has_more:
             return now.monotonic_ns
         wakes = (self._reconciler.next_due_ns(), self.services.next_wake_ns())

@@ -2,7 +2,7 @@
 
 The record lets every node list them as a problem, and makes admission leave their slots alone. But a run can be
 admitted before that: before the first list of Jobs arrives, or below event level 2, where nothing is recorded. Such a
-run stays pending, and its own Job is created only once the cap has room for it.
+run stays pending, and its own Job is created only once the cap allows it.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ class Predecessors:
         self._hold_back(held)
 
     def _hold_back(self, held: Mapping[str, int]) -> None:
-        """Find the admitted runs for which the cap has no room."""
+        """Find the admitted runs that exceed the cap."""
         state = self._journal.state
         reasons: dict[RunId, Why] = {}
         for name, count in held.items():
@@ -86,7 +86,7 @@ class Predecessors:
         return dict(held)
 
     def on_step_down(self) -> None:
-        """Stop leading. What is not in the log is now reported by the next leader."""
+        """Stop leading. The next leader reports the changes that are not in the log."""
         self._is_record_due = False
         self._problems.of_foreign_jobs = ()
 

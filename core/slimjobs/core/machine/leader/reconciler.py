@@ -1,4 +1,4 @@
-"""Looks at every run that needs it: what was seen becomes records, and what is wanted becomes effects."""
+"""Reconciles runs with their Jobs: observations become records, and the desired state becomes effects."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from slimjobs.projections.state import State
 
 
 class RunReconciler:
-    """The leader's work on runs. What has no room in the log is looked at again."""
+    """The leader's work on runs. A run whose record finds no disk space is requeued."""
 
     def __init__(
         self,
@@ -48,7 +48,7 @@ class RunReconciler:
         self._orphans: dict[RunId, int] = {}
 
     def reconcile(self, dependencies_seen: Collection[str], now: Now) -> None:
-        """Look at every run that needs it."""
+        """Reconcile every run that is due."""
         self._predecessors.reconcile(dependencies_seen, now)
         self._output_keeper.record_results(now)
         self._check_orphans(now)
@@ -69,23 +69,23 @@ class RunReconciler:
 
     @property
     def is_synced(self) -> bool:
-        """Whether the orchestrator's objects can be seen now."""
+        """Whether the Job cache is synced and its watch works."""
         cache = self._supervisor.cache
         return cache.listed and not cache.watch_error
 
     @property
     def watch_error(self) -> str | None:
-        """Why objects cannot be seen; empty if they can, None if that is not known yet."""
+        """Why the Job watch fails; empty if it works, None if that is not known yet."""
         cache = self._supervisor.cache
         return cache.watch_error or ("" if cache.listed else None)
 
     @property
     def persistent_error(self) -> str | None:
-        """Why effects keep failing; empty if none does, None while objects cannot be seen, which is told instead."""
+        """Why effects keep failing; empty if none does, None while the watch is down, which is reported instead."""
         return self._supervisor.persistent_error if self.is_synced else None
 
     def on_elected(self) -> None:
-        """Start to lead. Nothing has been seen yet."""
+        """Start to lead, with an empty Job cache."""
         self._supervisor.on_elected()
 
     def on_step_down(self) -> None:
@@ -106,7 +106,7 @@ class RunReconciler:
 
     @property
     def has_work(self) -> bool:
-        """Whether something can be done that no input will announce: a read has confirmed an orphan."""
+        """Whether work is ready without further input: a quorum read has confirmed an orphan."""
         return self._supervisor.has_capacity and self._confirmed_orphan() is not None
 
     def _confirmed_orphan(self) -> RunId | None:
@@ -136,8 +136,8 @@ class RunReconciler:
         if started is not None:
             self._outbox.outputs.append(StartEffect(*started))
 
-    # An unwanted object may belong to a run whose admission this node has not heard of yet. So it is deleted only when
-    # a read that began after it was seen confirms that nothing is wanted of its run.
+    # An unknown Job may belong to a run that a newer leader admitted. So it is deleted only after a quorum read, begun
+    # after the Job was observed, confirms that its run does not need it.
     def _check_orphans(self, now: Now) -> None:
         while self._supervisor.has_capacity and (run := self._confirmed_orphan()) is not None:
             del self._orphans[run]

@@ -2,7 +2,7 @@
 
     not due --- its instant comes ---> due --- a record fires or skips it, and sets the next instant ---> not due
 
-A schedule for which the log has no room stays due, and is tried again. If this node does not know its time zone, it
+A schedule whose record finds no disk space stays due, and is tried again. If this node does not know its time zone, it
 cannot compute the next instant, so the schedule stays due for the next leader.
 """
 

@@ -1,7 +1,7 @@
 """The services on which runs depend: the leader observes them, records their readiness, and scales them.
 
 Readiness is recorded only for names on which a definition in force or a run depends. A namespace has hundreds of
-services, and most are of no interest. A new name is looked up in the picture at once.
+services, and most are of no interest. A new name is looked up in the cache at once.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from slimjobs.core.supervisor.service_cache import ServiceCache
 
 
 class ServiceTracker:
-    """The leader's view of services. `observed`: those whose present readiness is in the log, since this node leads."""
+    """The leader's view of services. `observed`: those whose readiness was checked and recorded in this term."""
 
     def __init__(self, journal: Journal, outbox: Outbox) -> None:
         self.observed: set[str] = set()
@@ -28,14 +28,14 @@ class ServiceTracker:
         self._is_dirty = False
 
     def on_elected(self) -> None:
-        """Start to lead. Nothing has been seen yet."""
+        """Start to lead, with an empty cache."""
         self.observed.clear()
         self._cache = ServiceCache()
         self._autoscaler.on_elected()
         self._is_dirty = False
 
     def observe(self, event: DiscoveryEvent) -> None:
-        """Take in an observation."""
+        """Update the cache."""
         self._cache.observe(event)
         self._is_dirty = True
 
@@ -46,7 +46,7 @@ class ServiceTracker:
 
     @property
     def watch_error(self) -> str | None:
-        """Why services cannot be seen; empty if they can, None if that is not known yet."""
+        """Why the service watch fails; empty if it works, None if that is not known yet."""
         return self._cache.watch_error or ("" if self._cache.listed else None)
 
     @property
@@ -62,7 +62,7 @@ class ServiceTracker:
         return self._is_dirty or not self._journal.state.needed.keys() <= self.observed
 
     def reconcile(self, now: Now) -> None:
-        """Record what is new, and admit the runs that waited for it. What found no room in the log is tried again."""
+        """Record changes of readiness, and admit the runs that waited. Without disk space, a later call tries again."""
         state, recorded = self._journal.state, True
         names = sorted({*state.needed, *state.named})
         self.observed.intersection_update(names)
@@ -87,13 +87,13 @@ class ServiceTracker:
         return ready, reason if ready or not error else f"{reason}, and could not be scaled up: {error}"
 
     def scale(self, now: Now) -> None:
-        """Wake the services that are needed, and put idle ones to sleep."""
+        """Scale needed services up, and idle ones down."""
         if self._cache.listed:
             state = self._journal.state
             for number, scale in self._autoscaler.due(self._cache, state.needed, state.named, now.monotonic_ns):
                 self._outbox.outputs.append(StartScaling(number, scale))
-                self._is_dirty = True  # a service that is put to sleep is no longer ready
+                self._is_dirty = True  # a service that is scaled down is no longer ready
 
     def next_wake_ns(self) -> int | None:
-        """When a service must be woken or put to sleep."""
+        """When a service must be scaled up or down."""
         return self._autoscaler.next_wake_ns(self._cache, self._journal.state.needed) if self._cache.listed else None

@@ -26,18 +26,18 @@ _SECOND_NS: Final = 1_000_000_000
 
 
 class WatchFailureTimer:
-    """How long this node has led without seeing the objects, and how long it tolerates that."""
+    """Measures how long the Job watch has been down while this node is the leader."""
 
     def __init__(self) -> None:
         self._since_ns: int | None = None
         self._timeout_seconds = INITIAL_TIMEOUT_SECONDS
 
     def on_elected(self, now: Now) -> None:
-        """The new leader has not seen anything yet."""
+        """Start the timer: a new leader has no synced watch yet."""
         self._since_ns = now.monotonic_ns
 
     def should_step_down(self, is_synced: bool, now: Now) -> bool:
-        """Whether the patience is exhausted. If so, it starts again and is longer."""
+        """Whether the timeout has expired. If so, it restarts with twice the length."""
         if is_synced:
             self._since_ns, self._timeout_seconds = None, INITIAL_TIMEOUT_SECONDS
             return False

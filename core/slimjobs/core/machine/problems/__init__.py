@@ -1,1 +1,1 @@
-"""The problems that a node reports in its status."""
+"""The problems that a node lists in its status. They are derived without I/O and change nothing. Start with `known`."""

@@ -1,4 +1,4 @@
-"""The known problems, in words. Internal callers see them with the status of the definitions."""
+"""Describes the known problems. Internal callers see them with the status of the definitions."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ from slimjobs.projections.state import EFFECTS, State
 
 
 class KnownProblems:
-    """What this node itself knows. `of_configuration`, `of_backups` and `of_disks` are empty if all is well.
+    """The problems that this node knows of.
 
-    `wall_ms` is the clock at the present call of the machine.
+    `wall_ms` is the clock at the current call of the machine.
     """
 
     def __init__(

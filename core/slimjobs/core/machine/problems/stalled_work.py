@@ -1,4 +1,4 @@
-"""Finds work that the service was asked for and is not doing: refused schedules, a full queue, absent dependencies."""
+"""Finds requested work that is not being done: refused schedules, a full queue, missing dependencies."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ REFUSAL_LISTED_MS: Final = 3_600_000
 """How long a schedule is listed after its latest instant was refused."""
 
 DEPENDENCY_WAIT_MS: Final = 900_000
-"""A dependency may take this long to become ready, as when it is woken, before it is a problem."""
+"""A dependency may take this long to become ready, as after a scale-up, before it is a problem."""
 
 
 class StalledWork:

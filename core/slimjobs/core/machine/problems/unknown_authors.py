@@ -24,7 +24,7 @@ class UnknownAuthors:
         self._problems: tuple[str, ...] = ()
 
     def problems(self, state: State) -> tuple[str, ...]:
-        """The problems of the present definitions and schedules."""
+        """The problems of the current definitions and schedules."""
         schedules = state.schedules.by_id
         newest = next(reversed(schedules), None)
         cache_key = state.restored_from, state.next_version, len(state.current), len(schedules), newest

@@ -1,4 +1,4 @@
-"""The callers that wait for a decision or an event, and what each may be told now."""
+"""Queues requests, and on the leader decides commands, serves queries and holds long polls."""
 
 from __future__ import annotations
 
@@ -91,9 +91,9 @@ class _DeletionWait(msgspec.Struct, frozen=True):
 
 
 class RequestDispatcher:
-    """All callers that have neither been answered nor forwarded to another node.
+    """All requests that have no response yet and were not forwarded to another node.
 
-    `has_more`: some of them still wait for this node, and need another call whatever comes in.
+    `has_more`: the last call left requests in the queue, so another call is needed even without input.
     """
 
     def __init__(
@@ -127,14 +127,14 @@ class RequestDispatcher:
         self._deletion_waits: RunWaiters[_DeletionWait] = RunWaiters()
 
     def submit(self, request: CommandRequest | QueryRequest, now: Now) -> None:
-        """Let a caller wait for its turn, or refuse it if too many wait."""
+        """Queue a request, or refuse it if the queue is full."""
         if len(self.waiting) >= MAX_WAITING:
             self._outbox.respond(request.token, self._journal.committed, NoLeader("too many requests are waiting"))
         else:
             self.waiting.append(PendingRequest(request, now.monotonic_ns + self._timeout_ns))
 
     def submit_forwarded(self, message: ForwardedRequest, now: Now) -> None:
-        """The same for a caller of another node. A request that waits here already, or was overtaken, is ignored."""
+        """Queue a forwarded request, unless it is a duplicate or was overtaken."""
         if not self._forwarded_order.admit(message):
             return
         token = self._outbox.register_forwarded(message.sender, message.token)
@@ -146,7 +146,7 @@ class RequestDispatcher:
                 self.submit(QueryRequest(token, payload), now)
 
     def requeue(self, requests: Iterable[PendingRequest]) -> None:
-        """Let these requests wait again, before all others."""
+        """Put these requests back at the front of the queue."""
         self.waiting.prepend(requests)
 
     def abandon(self, token: Token) -> None:
@@ -164,10 +164,10 @@ class RequestDispatcher:
     # As a leader ----------------------------------------------------------------------------------------------------
 
     def serve(self, dependencies_seen: Collection[str], now: Now) -> None:
-        """Decide everything that waits. Each command sees the state with the ones before it.
+        """Process the queue. Each command sees the effects of the ones before it.
 
-        If a command has no room only because the disk is behind or being compacted, it waits, and so do all later
-        ones. After very many runs, the rest waits for the next call, since a leader must send its heartbeats.
+        A command that lacks space only until writes or a compaction complete blocks the queue. After
+        `MAX_RUNS_PER_BATCH` runs the rest waits for the next call, so that heartbeats are not delayed.
         """
         runs, self.has_more = 0, False
         while self.waiting:
@@ -185,7 +185,7 @@ class RequestDispatcher:
             self.waiting.popleft()
 
     def serve_queries(self, dependencies_seen: Collection[str], now: Now) -> None:
-        """Answer queries only. Commands wait until more of the cluster is there."""
+        """Serve queries only. Commands wait until enough voters have joined."""
         self.has_more = False
         for request in self.waiting.take_all():
             message = request.message
@@ -276,7 +276,7 @@ class RequestDispatcher:
             case ResetClock():
                 return decide_clock_reset(state, now.wall_ms)
 
-    # Answered at once. If the answer were held, the next leader would get the same request, and transfer leadership
+    # Respond at once. If the response were held, the next leader would get the same request, and transfer leadership
     # too. Its record reaches the successor before that takes over. A full disk costs the record, not the transfer.
     def _transfer(self, request: PendingRequest, message: CommandRequest, to: str, now: Now) -> None:
         result = self._leadership.request(to)
@@ -327,8 +327,8 @@ class RequestDispatcher:
             else view
         )
 
-    # An admitted run whose effects fail holds its slot while they are retried. Whoever asks about the run sees the
-    # reason. Nobody can ask about a deleted run, so its reason is shown for the runs that wait for its slot.
+    # An admitted run keeps its slot while its effects are retried, and its view shows the error. A deleted run has no
+    # view, so its error is shown for the runs that wait for its slot.
     def _with_retry_reasons(self, run: RunId, view: RunDetail) -> RunDetail:
         if view.row.status in _FINAL:
             return view
@@ -347,7 +347,7 @@ class RequestDispatcher:
             if error:
                 yield Why(WhyKind.RETRY, error, since_ms, ids)
 
-    # Callers that wait for an event ---------------------------------------------------------------------------------
+    # Long polls and deletions ---------------------------------------------------------------------------------------
 
     @property
     def has_status_waits(self) -> bool:
@@ -355,7 +355,7 @@ class RequestDispatcher:
         return bool(self._status_waits)
 
     def notify_waiters(self, changed_runs: Collection[RunId], dependencies_seen: Collection[str], now: Now) -> None:
-        """Answer the callers that waited for a change of these runs' status, and those whose time is over."""
+        """Respond to the long polls whose run has changed its status, or whose time is over."""
         if not self._status_waits:
             return
         state = self._journal.state
@@ -372,7 +372,7 @@ class RequestDispatcher:
         self._hold_view(request, _without_definition(self._view(query, dependencies_seen)), now, stale=False)
 
     def complete_deletions(self, now: Now) -> None:
-        """Answer callers whose deletion the orchestrator has accepted, and those whose time is over."""
+        """Respond to the deletions that the orchestrator has accepted, or that have timed out."""
         if not self._deletion_waits:
             return
         for token, run, wait in self._deletion_waits.all():
@@ -386,10 +386,10 @@ class RequestDispatcher:
         self._deletion_waits.drop(token)
         self._outbox.respond(token, min(wait.index, self._journal.committed), value)
 
-    # The end of waiting ---------------------------------------------------------------------------------------------
+    # Stepping down and timeouts -------------------------------------------------------------------------------------
 
     def on_step_down(self) -> None:
-        """Stop leading. Another node answers the callers, except for those that wait for a deletion: they stay here."""
+        """Requeue long polls and held reads for the next leader. Pending deletions stay here."""
         self.requeue(self._as_retry(wait) for _, _, wait in self._status_waits.clear())
         self.requeue(self.responses.on_step_down())
 
@@ -398,7 +398,7 @@ class RequestDispatcher:
         return msgspec.structs.replace(as_retry(wait.request), until_ns=until_ns)
 
     def reject_forwarded(self) -> None:
-        """As a follower: tell the callers of other nodes that this one does not lead."""
+        """As a follower: reject the requests that other nodes have forwarded."""
         forwarded = [request for request in self.waiting if self._outbox.is_forwarded(request.token)]
         if forwarded:
             for request in self.waiting.take_all():
@@ -407,9 +407,9 @@ class RequestDispatcher:
         for guest in forwarded:
             self._outbox.reject_not_leader(guest.token)
 
-    # Only a guest's own node knows whether it still waits: another leader may have refused it meanwhile.
+    # Only the forwarding node knows whether its request is still pending: another leader may have refused it.
     def release_due(self) -> None:
-        """Give the answers that are due. Requests that certainly were not done wait again, each at its own node."""
+        """Send the responses that are due. A request whose record was overwritten is requeued at its own node."""
         for request in reversed(self.responses.release_due(self._journal.committed, self._journal.term_at)):
             if self._outbox.is_forwarded(request.token):
                 self._outbox.reject_not_leader(request.token)
@@ -417,14 +417,14 @@ class RequestDispatcher:
                 self.requeue((request,))
 
     def expire_requests(self, now: Now, why: Callable[[], str]) -> None:
-        """Refuse the requests whose turn did not come in time, and those that were not confirmed in time."""
+        """Fail the requests that are still queued or unconfirmed at their deadline."""
         committed = self._journal.committed
         for request in self.waiting.take_overdue(now.monotonic_ns):
             self._outbox.respond(request.token, committed, timeout_error(request, why()))
         self.responses.expire_requests(committed, now.monotonic_ns)
 
     def next_deadline_ns(self) -> int | None:
-        """The earliest deadline of a caller."""
+        """The earliest deadline of a request."""
         deadlines = [
             *self._status_waits.deadlines(),
             *self._deletion_waits.deadlines(),
@@ -436,7 +436,7 @@ class RequestDispatcher:
 
 
 def _actors_of(message: CommandRequest) -> RecordActors:
-    """The actor of a command, for its record. A run of a schedule that was started by hand also names the schedule."""
+    """The actor of a command, for its record. A run of a schedule that was started manually also names the schedule."""
     if message.actor is not None and type(message.command) is RunSchedule:
         return sole_actor(msgspec.structs.replace(message.actor, schedule=message.command.schedule))
     return sole_actor(message.actor)

@@ -1,7 +1,7 @@
-"""A leader takes the requests of each follower in the order in which they were sent, or not at all.
+"""The leader processes each follower's requests in the order in which they were sent, or not at all.
 
-A follower that gets no answer sends a request again, perhaps on a new connection. If the first copy arrived after the
-second was answered, it could do what the caller was told is refused. So a request that was overtaken counts as lost.
+A follower that gets no response retries, perhaps on a new connection. If the first copy arrived after the second was
+refused, it could apply a command that the caller saw fail. So an overtaken request counts as lost.
 """
 
 from __future__ import annotations

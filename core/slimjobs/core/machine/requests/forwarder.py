@@ -1,6 +1,6 @@
-"""A follower forwards requests to the leader. It reads lists itself, once the leader has given an index for them.
+"""A follower forwards requests to the leader. It serves lists locally, after a ReadIndex request.
 
-A request may be forwarded more than once, to whichever node leads by then. Its ids were made here, so it is done once.
+A request may be forwarded several times, to different leaders. Its ids were assigned here, so it is applied once.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class _PendingReads(msgspec.Struct):
 
 
 class Forwarder:
-    """The requests of this node's callers that other nodes answer."""
+    """This node's requests that depend on the leader."""
 
     def __init__(
         self,
@@ -69,11 +69,10 @@ class Forwarder:
         self._gate = gate
         self._dispatcher = dispatcher
         self._outbox = outbox
-        # Half of the patience: a slow answer gets its time, and a lost one can be requested once more.
+        # Half of the timeout: long enough for a slow response, and a lost request can be retried once.
         self._retry_interval_ns = int(settings.request_timeout_seconds * 500_000_000)
         self._heartbeat_ns = settings.election_milliseconds * 100_000
-        # Answers may still arrive for requests that this node forwarded before a restart. So its numbers start at
-        # another place each time.
+        # Responses to requests from before a restart may still arrive, so the numbers start at a random value.
         self._session = self._last_number = SplitMix64(seed).draw() >> 3
         self._in_flight: dict[int, _InFlight] = {}
         self._numbers: dict[Token, int] = {}
@@ -85,7 +84,7 @@ class Forwarder:
     # In each call ---------------------------------------------------------------------------------------------------
 
     def forward_waiting(self, now: Now) -> None:
-        """Forward the requests that wait. Those that were forwarded to a former leader wait again."""
+        """Forward the queued requests. Those that were forwarded to a former leader are requeued first."""
         leader = self._reachable_leader(now)
         if leader != self._leader:
             self._leader = leader
@@ -120,7 +119,7 @@ class Forwarder:
         if local_reads:
             yield from self._request_read_index(local_reads, now)
 
-    # A node that is ahead has records that may still be lost, which nobody may see.
+    # Uncommitted records may still be lost, so a state that contains them must not be read.
     def _try_stale_read(self, request: PendingRequest, message: QueryRequest) -> bool:
         if isinstance(message.query, ShowCluster):
             is_allowed = message.stale or not self._leader
@@ -171,7 +170,7 @@ class Forwarder:
             )
         )
 
-    # Messages may be lost. A request that is forwarded again gets another number, and only the answer to that one
+    # Messages may be lost. A request that is forwarded again gets another number, and only the response to that one
     # counts: the leader may refuse the first copy and accept the second, never the reverse (see `forwarded_order`).
     def _retry_overdue(self, now: Now) -> None:
         for number, in_flight in list(self._in_flight.items()):
@@ -181,24 +180,23 @@ class Forwarder:
                 self._forward(self._as_retry(in_flight), in_flight.leader, now)
 
     def requeue_all(self) -> None:
-        """Let all forwarded requests wait here again. Answers with their old numbers are ignored."""
+        """Requeue all forwarded requests and pending reads. Responses with their old numbers are ignored."""
         in_flight, self._in_flight = self._in_flight, {}
         reads, self._pending_reads = self._pending_reads, {}
         self._numbers.clear()
         retries = [self._as_retry(each) for each in in_flight.values()]
-        # An unnamed transfer was requested of a leader that leads no longer. The next leader must not be asked for
-        # another one.
+        # A transfer without a target was meant for the former leader. The next leader must not transfer again.
         for request in [each for each in retries if each.payload == TransferLeadership("")]:
             retries.remove(request)
             self._outbox.respond(request.token, self._journal.committed, OutcomeUnknown())
         self._dispatcher.requeue([*retries, *(request for each in reads.values() for request in each.requests)])
 
-    # A query that waits for a change has that time in addition to its patience.
+    # A long poll keeps its wait time in addition to the request timeout.
     def _as_retry(self, in_flight: _InFlight) -> PendingRequest:
         return msgspec.structs.replace(as_retry(in_flight.request), until_ns=in_flight.until_ns)
 
     def on_response(self, message: ForwardedResponse) -> None:
-        """The leader has answered. If it could not decide, an earlier leader may still have done the request."""
+        """Pass on the leader's response. If it could not decide, an earlier leader may still have applied the request."""
         in_flight = self._take(message.token)
         if in_flight is None:
             return
@@ -208,7 +206,7 @@ class Forwarder:
         self._outbox.respond(request.token, message.index, value)
 
     def on_not_leader(self, message: NotLeader, now: Now) -> None:
-        """The supposed leader does not lead. Wait for a heartbeat before asking it again."""
+        """The target is not the leader. Back off for a heartbeat interval before forwarding again."""
         in_flight = self._take(message.token)
         if in_flight is not None:
             self._backoff_until_ns = now.monotonic_ns + self._heartbeat_ns
@@ -227,7 +225,7 @@ class Forwarder:
             del self._numbers[in_flight.request.token]
         return in_flight
 
-    # Reading here ---------------------------------------------------------------------------------------------------
+    # Local reads ----------------------------------------------------------------------------------------------------
 
     # Thesis §6.4: a read must see the leader's commit index at the time of the request, confirmed by a quorum.
     def _request_read_index(self, requests: list[PendingRequest], now: Now) -> Iterable[PendingRequest]:
@@ -239,17 +237,17 @@ class Forwarder:
         return ()
 
     def on_read_index(self, read_number: int, index: Index) -> None:
-        """The leader has given the index from which on these reads may be answered."""
+        """Store the index that must be applied before these reads are served."""
         if (reads := self._pending_reads.get(read_number)) is not None:
             reads.index = index
 
     def on_read_index_lost(self, read_number: int) -> None:
-        """The question for the index was lost, so these reads wait again."""
+        """The ReadIndex request was lost, so requeue its reads."""
         if (reads := self._pending_reads.pop(read_number, None)) is not None:
             self._dispatcher.requeue(reads.requests)
 
     def serve_reads(self, now: Now) -> None:
-        """Answer the reads whose index is applied here. Those whose question was lost wait again."""
+        """Serve the reads whose index is applied. Requeue those whose ReadIndex request has timed out."""
         for number, reads in list(self._pending_reads.items()):
             if reads.index and self._journal.applied_index >= reads.index and not self._journal.is_ahead:
                 del self._pending_reads[number]
@@ -259,10 +257,10 @@ class Forwarder:
             elif not reads.index and reads.retry_ns <= now.monotonic_ns:
                 self.on_read_index_lost(number)
 
-    # The end of waiting ---------------------------------------------------------------------------------------------
+    # Timeouts -------------------------------------------------------------------------------------------------------
 
     def expire_requests(self, now: Now) -> None:
-        """Tell the callers whose deadline has passed what is certain."""
+        """Fail the requests whose deadline has passed."""
         for in_flight in list(self._in_flight.values()):
             if in_flight.until_ns <= now.monotonic_ns:
                 token = in_flight.request.token
@@ -279,7 +277,7 @@ class Forwarder:
                 self._outbox.respond(request.token, self._journal.committed, timeout_error(request, reason))
 
     def deadlines(self) -> Iterator[int]:
-        """The deadlines of callers, and the times at which something must be asked again."""
+        """The deadlines of requests, and the times of retries."""
         yield from (min(in_flight.until_ns, in_flight.retry_ns) for in_flight in self._in_flight.values())
         for reads in self._pending_reads.values():
             yield from (request.until_ns for request in reads.requests)

@@ -1,8 +1,8 @@
-"""A caller's request on its way through the machine. At any time it is in exactly one place, and it has a deadline.
+"""A pending request. It has a deadline, and is in exactly one of these states:
 
-waiting --- this node leads ---> decided, or read
-waiting --- it follows a leader ---> forwarded, or read here once the leader has given an index
-forwarded, held or promised --- that leader leads no longer ---> waiting
+queued --- this node is the leader ---> decided or read, with a held response
+queued --- this node is a follower ---> forwarded, or read locally after a ReadIndex request
+forwarded or held --- the leader changes ---> queued
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.runs import RunId
 
 Value = Result | View | Refusal
-"""What a caller can get as an answer."""
+"""The value of a response."""
 
 
 class PendingRequest(msgspec.Struct, frozen=True, gc=False):
-    """A caller waits until `until_ns` (monotonic). `was_forwarded`: another node may have done the request already."""
+    """A caller waits until `until_ns` (monotonic). `was_forwarded`: another node may have applied the request already."""
 
     message: CommandRequest | QueryRequest
     until_ns: int
@@ -52,10 +52,10 @@ class PendingRequest(msgspec.Struct, frozen=True, gc=False):
 
 
 def as_retry(request: PendingRequest) -> PendingRequest:
-    """The request after it was forwarded without an answer. It is harmless if it was done already.
+    """The request as a retry after a lost response. It is harmless if the first copy was applied.
 
-    Triggers have their ids, and such commands say that they may be repeated (see `DeleteRun`). A caller that waited for
-    a change of a run gets its present status, since it may have missed the change.
+    Triggers have their ids, and such commands are marked as repeated (see `DeleteRun`). A caller that waited for a
+    change of a run gets its current status, since it may have missed the change.
     """
     match request.message:
         case CommandRequest(token, command, cause, actor) if isinstance(command, Trigger | DeleteRun | ScheduleCommand):
@@ -70,7 +70,7 @@ def as_retry(request: PendingRequest) -> PendingRequest:
 
 
 def timeout_error(request: PendingRequest, reason: str = "") -> Refusal:
-    """What is certain at the deadline. Only a command that was forwarded may have been done."""
+    """The error at the deadline. Only a command that was forwarded may have been applied."""
     if not request.was_forwarded or isinstance(request.message, QueryRequest):
         return NoLeader(reason) if reason else NoLeader()
     return OutcomeUnknown(_run_ids_of(request.message.command))

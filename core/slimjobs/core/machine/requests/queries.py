@@ -1,4 +1,4 @@
-"""What callers may ask about. The answer is a view or a refusal; both are linearizable reads."""
+"""Queries. Each is a linearizable read whose result is a view or a refusal."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ class ListRuns(msgspec.Struct, frozen=True, array_like=True, tag="ListRuns"):
 class ShowRun(msgspec.Struct, frozen=True, array_like=True, tag="ShowRun"):
     """One run. With `wait_seconds`: after its next change of status, or after this time, whichever comes first.
 
-    The answer to a caller that waits has no definition: it may be long, and very many may wait for the same change.
-    They can ask for it afterwards.
+    The response to a long poll omits the definition: it may be long, and many callers may wait for the same change.
+    They can request it afterwards.
     """
 
     job: str
@@ -66,7 +66,7 @@ class ShowBackup(msgspec.Struct, frozen=True, array_like=True, tag="ShowBackup")
 
 
 class ShowGauges(msgspec.Struct, frozen=True, array_like=True, tag="ShowMeasures"):
-    """What is counted in the log, for monitoring."""
+    """The gauges that are derived from the log, for monitoring."""
 
     internal: bool
 

@@ -1,4 +1,4 @@
-"""Answers queries from the state, with a view or a refusal. Checks what the caller may see."""
+"""Serves queries from the state, with a view or a refusal, and checks visibility."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ Readable = ListRuns | ShowRun | ListSchedules | ListFires | ShowStatus | ShowBac
 
 
 def read(state: State, query: Readable, observed: Collection[str], problems: Problems) -> View | Refusal:
-    """Answer a query from the present state."""
+    """Serve a query from the current state."""
     if isinstance(query, ShowStatus):
         return _status(state, query, problems)
     if isinstance(query, ShowBackup):

@@ -1,8 +1,8 @@
-"""Answers that are ready but held back: results until their record is committed, reads until they are linearizable.
+"""Holds responses back: results until their record is committed, reads until they are linearizable.
 
-A read is computed on arrival, at index N. It is held until N is committed and a quorum has answered a message that was
-sent after the read arrived. A refusal is a read too. Nobody waits for ever: if the disk or the quorum is silent until
-the deadline, the caller is told what is certain by then, which for a command is nothing.
+A read is computed on arrival, at index N. It is held until N is committed and a quorum has acknowledged a message that
+was sent after the read arrived. A refusal counts as a read. If the disk or the quorum does not respond by the deadline,
+a read fails, and a command gets `OutcomeUnknown`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from slimjobs.eventlog.raft.types import Index, Term
 
 
 class _PendingResult(msgspec.Struct, frozen=True, gc=False):
-    """A result that is given once the entry of this index and term is committed."""
+    """A result that is released once the entry of this index and term is committed."""
 
     request: PendingRequest
     index: Index
@@ -33,7 +33,7 @@ class _PendingRead(msgspec.Struct, frozen=True, gc=False):
 
 
 class PendingResponses:
-    """The answers that are held back, in the order in which they will be given. A *barrier* numbers a quorum read."""
+    """The held responses, in the order of their release. A *barrier* numbers a quorum read."""
 
     def __init__(self, outbox: Outbox) -> None:
         self._outbox = outbox
@@ -45,15 +45,15 @@ class PendingResponses:
         self._confirmed = 0
 
     def hold_until_committed(self, request: PendingRequest, index: Index, term: Term, value: Value) -> None:
-        """Give this answer once the entry at the index is committed."""
+        """Release this response once the entry at the index is committed."""
         self._results.append(_PendingResult(request, index, term, value))
 
     def hold_read(self, request: PendingRequest, index: Index, value: Value) -> None:
-        """Give this answer once everything up to the index is committed and the next barrier is confirmed."""
+        """Release this response once everything up to the index is committed and the next barrier is confirmed."""
         self._reads.append(_PendingRead(request, index, self.next_barrier(), value))
 
     def hold_stale_read(self, request: PendingRequest, index: Index, value: Value) -> None:
-        """Give this answer once everything up to the index is committed, without a quorum."""
+        """Release this response once everything up to the index is committed, without a quorum."""
         self._reads.append(_PendingRead(request, index, 0, value))
 
     # Barriers -------------------------------------------------------------------------------------------------------
@@ -64,7 +64,7 @@ class PendingResponses:
         return self._barrier
 
     def barrier_to_request(self) -> int | None:
-        """The barrier to request from consensus now, if an answer waits for it."""
+        """The barrier to request from Raft now, if a response waits for it."""
         if not self._is_barrier_needed:
             return None
         self._is_barrier_needed = False
@@ -82,7 +82,7 @@ class PendingResponses:
     # Outcomes -------------------------------------------------------------------------------------------------------
 
     def release_due(self, committed: Index, term_at: Callable[[Index], Term | None]) -> list[PendingRequest]:
-        """Give the answers that are due. Returns the requests that certainly were not done, to be decided again."""
+        """Send the responses that are due. Returns the requests whose records were overwritten, to be decided again."""
         while self._results and self._results[0].index <= committed:
             result = self._results.popleft()
             self._outbox.respond(result.request.token, result.index, result.value)
@@ -91,8 +91,8 @@ class PendingResponses:
             self._outbox.respond(read.request.token, read.index, read.value)
         return list(self._resolve_in_doubt(committed, term_at)) if self._in_doubt else []
 
-    # An entry that was cut from this log is not gone: a later leader may have it, and commit it (Raft, figure 8). Only
-    # another entry that is committed in its place proves that it never will be.
+    # A truncated entry may still be committed by a later leader that has it (Raft, figure 8). Only another entry that
+    # is committed at its index proves that it never will be.
     def _resolve_in_doubt(self, committed: Index, term_at: Callable[[Index], Term | None]) -> Iterator[PendingRequest]:
         in_doubt, self._in_doubt = self._in_doubt, []
         for result in in_doubt:
@@ -105,13 +105,13 @@ class PendingResponses:
                 yield result.request
 
     def on_step_down(self) -> list[PendingRequest]:
-        """Stop leading. What was promised may still be committed. Returns the held reads, to be made again."""
+        """Step down. The held results may still be committed. Returns the held reads, to be retried."""
         self._in_doubt += self._results.take_all()
         self._is_barrier_needed = False
         return [read.request for read in self._reads.take_all()]
 
     def expire_requests(self, committed: Index, now_ns: int) -> None:
-        """Answer the requests whose deadline has passed."""
+        """Fail the requests whose deadline has passed."""
         for result in self._results.take_overdue(now_ns):
             self._respond_unknown(result, committed)
         for read in self._reads.take_overdue(now_ns):

@@ -12,7 +12,7 @@ T = TypeVar("T")
 
 
 class RunWaiters(Generic[T]):
-    """Which caller waits for which run, what for, and until when (monotonic ns)."""
+    """The waiters of each run, with their deadlines (monotonic ns)."""
 
     def __init__(self) -> None:
         self._by_token: dict[Token, tuple[RunId, int, T]] = {}
@@ -60,5 +60,5 @@ class RunWaiters(Generic[T]):
         return [(token, run, wait) for token, (run, until_ns, wait) in self._by_token.items() if until_ns <= now_ns]
 
     def deadlines(self) -> Iterator[int]:
-        """When the time of each is over."""
+        """The deadline of each waiter."""
         return (until_ns for _, until_ns, _ in self._by_token.values())

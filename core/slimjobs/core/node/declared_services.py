@@ -7,34 +7,12 @@ and a new leader's services replace the old one's. An unchanged declaration has 
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Mapping
-from typing import Protocol
 from weakref import WeakSet
 
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.orchestrators.ports import DiscoveryEvent, Orchestrator, Outcome, Scale
-
-
-class ServiceWatch(Protocol):
-    """A view of a runner's services: a complete list first, then the changes in order, as in the port."""
-
-    async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
-        """Declare exactly these services and return the next observation. Cancellation loses none."""
-
-
-class ServiceHost(Protocol):
-    """Runs services. It wakes and stops them as they are scaled, and keeps them while nobody watches."""
-
-    async def scale(self, effect: Scale) -> Outcome:
-        """See the port `Discovery`."""
-
-    def watch_services(self) -> ServiceWatch:
-        """Open another view of the services, through which they are also declared."""
-
-
-class Runner(Orchestrator, ServiceHost, Protocol):
-    """Runs jobs and the services that they depend on, in this process or behind a socket."""
+from slimjobs.core.orchestrators.ports import DiscoveryEvent, Outcome, Scale, ServiceHost, ServiceWatch
 
 
 class Declaration:

@@ -10,12 +10,13 @@ arrive late or twice, and is harmless then.
 from __future__ import annotations
 
 import enum
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Mapping
 from typing import Literal, Protocol
 
 import msgspec
 
 from slimjobs.core.configuration.schedules import DeclaredSchedule
+from slimjobs.core.configuration.services import Service
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
@@ -327,6 +328,27 @@ class Discovery(Protocol):
         """List and watch services and definitions for ever: for each a complete list, then the changes in order, and a
         complete list again after every gap. Ends only by cancellation.
         """
+
+
+class ServiceWatch(Protocol):
+    """A view of a runner's services: a complete list first, then the changes in order, as in the port."""
+
+    async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
+        """Declare exactly these services and return the next observation. Cancellation loses none."""
+
+
+class ServiceHost(Protocol):
+    """Runs services. It wakes and stops them as they are scaled, and keeps them while nobody watches."""
+
+    async def scale(self, effect: Scale) -> Outcome:
+        """See the port `Discovery`."""
+
+    def watch_services(self) -> ServiceWatch:
+        """Open another view of the services, through which they are also declared."""
+
+
+class Runner(Orchestrator, ServiceHost, Protocol):
+    """Runs jobs and the services that they depend on, in this process or behind a socket."""
 
 
 class CallerIdentity(msgspec.Struct, frozen=True, gc=False):

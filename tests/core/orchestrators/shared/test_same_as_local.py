@@ -22,9 +22,13 @@ def behaviours() -> Iterator[tuple[ModuleType, Callable[..., Awaitable[None]]]]:
     for module in MODULES:
         for name, test in inspect.getmembers(module, inspect.iscoroutinefunction):
             names = test.__code__.co_names
-            in_its_own_world = name.startswith("test_") and "a_world" in names and "a_host" not in names
+            in_its_own_world = name.startswith("test_") and "open_world" in names and "start_host" not in names
             if in_its_own_world and set(inspect.signature(test).parameters) <= GIVEN:
                 yield module, test
+
+
+def test_every_module_contributes_behaviours() -> None:
+    assert {module for module, _ in behaviours()} == set(MODULES)
 
 
 @pytest.mark.parametrize(
@@ -33,6 +37,6 @@ def behaviours() -> Iterator[tuple[ModuleType, Callable[..., Awaitable[None]]]]:
 async def test_shared_runner_behaves_like_local(
     module: ModuleType, test: Callable[..., Awaitable[None]], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(module, "a_world", open_shared_world)
+    monkeypatch.setattr(module, "open_world", open_shared_world)
     given = {"tmp_path": tmp_path, "monkeypatch": monkeypatch}
     await test(**{name: given[name] for name in inspect.signature(test).parameters})

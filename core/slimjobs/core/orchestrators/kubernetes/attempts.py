@@ -1,7 +1,8 @@
 """The attempts of a run, as its pods report them. Pure; `phases.py` uses it.
 
-A pod is an attempt, and so is every restart of its container (`OnFailure`). Kubernetes reports only the latest two of a
-container. Older ones leave a gap in the numbers, as do pods that nobody saw.
+A pod is an attempt, and with `OnFailure` so is every restart of its main container and every failure of an init
+container. Kubernetes reports only the latest two states of a container. Older ones leave a gap in the numbers, as do
+pods that were never observed.
 """
 
 from __future__ import annotations
@@ -20,7 +21,6 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     ContainerWaiting,
     JobObject,
     PodObject,
-    StatusCondition,
 )
 from slimjobs.core.orchestrators.ports import ObservedAttempt
 
@@ -48,6 +48,14 @@ class PodAttempts(msgspec.Struct, frozen=True, gc=False):
     count: int
     attempts: tuple[ObservedAttempt, ...]
     cause: str = ""
+
+
+class InitFailure(msgspec.Struct, frozen=True):
+    """An attempt that ended in an init container. `previous`: the container has been restarted since."""
+
+    attempt: ObservedAttempt
+    container: str
+    previous: bool
 
 
 def ms(instant: datetime | None) -> int | None:
@@ -97,13 +105,39 @@ def attempts_of(pod: PodObject) -> PodAttempts:
     """The attempts that a pod reports."""
     created = ms(pod.metadata.creation_timestamp) or 0
     container = _corrected_status(main_container(pod) or ContainerStatus(""))
-    attempts = (*_previous_attempt(pod, container), *_current_attempt(pod, container))
-    if pod.status.phase != "Failed":
-        return PodAttempts(created, container.restart_count + 1, attempts)
+    main = (*_previous_attempt(pod, container), *_current_attempt(pod, container))
+    init_count, failures = init_failures(pod)
+    is_failed, count = pod.status.phase == "Failed", init_count + container.restart_count + 1
     is_deleted = pod.metadata.deletion_timestamp is not None and not termination_reason(pod)
-    if not attempts and not is_deleted:
-        attempts = (_unstarted_attempt(pod, created),)
-    return PodAttempts(created, container.restart_count + 1, attempts, _cause(pod, container))
+    if not main and any(not failure.previous for failure in failures):
+        count = init_count  # the pod has not got past its init containers
+    elif not main and is_failed and not is_deleted:
+        main = (_unstarted_attempt(pod, created),)
+    attempts = [failure.attempt for failure in failures]
+    attempts += (msgspec.structs.replace(each, number=init_count + each.number) for each in main)
+    return PodAttempts(created, count, tuple(attempts), _cause(pod, container) if is_failed else "")
+
+
+# The Job controller counts these restarts against `backoffLimit`, and deletes the pod at the limit. Their output can
+# only be kept if they are reported while the pod exists.
+def init_failures(pod: PodObject) -> tuple[int, list[InitFailure]]:
+    """How often the init containers of an `OnFailure` pod have failed, and the failures that the pod still reports."""
+    count, failures = 0, list[InitFailure]()
+    for status in map(_corrected_status, pod.status.init_container_statuses):
+        if pod.spec.restart_policy != "OnFailure" or status.name in pod.spec.sidecars:
+            continue
+        last, current = status.last_state.terminated, status.state.terminated
+        if status.state.waiting is not None:
+            last, current = None, last
+        # Init containers also run again after a success, when the pod's sandbox is recreated.
+        count += max(0, status.restart_count - (last is not None and last.exit_code == 0))
+        for ended, previous in ((last if status.restart_count else None, True), (current, False)):
+            if ended is not None and ended.exit_code and ended.reason != _NOT_FOUND:
+                count += not previous
+                attempt = _ended_attempt(count - 1, ended, ended)
+                reason = (not previous and termination_reason(pod)) or sys.intern(f"Init:{attempt.reason}")
+                failures.append(InitFailure(msgspec.structs.replace(attempt, reason=reason), status.name, previous))
+    return count, failures
 
 
 # The kubelet reports an end for every container of an ended pod, also for one that never started. And it counts a
@@ -235,8 +269,4 @@ def _started_at(pod: PodObject) -> int:
 
 def _ended_at(pod: PodObject, started: int) -> int:
     """When a pod ended whose container does not say so: the time of its latest condition."""
-    return max([started, *(_changed_at(condition) for condition in pod.status.conditions)])
-
-
-def _changed_at(condition: StatusCondition) -> int:
-    return ms(condition.last_transition_time) or 0
+    return max([started, *(ms(condition.last_transition_time) or 0 for condition in pod.status.conditions)])

@@ -17,6 +17,7 @@ from slimjobs.core.orchestrators.kubernetes.attempts import (
     TERMINAL_PHASES,
     attempts_of,
     failed_init_container,
+    init_failures,
     main_container_name,
     pod_counts,
 )
@@ -150,7 +151,7 @@ def log_path(namespace: str, ref: ContainerRef, request: OutputRequest) -> str:
 def find_container(name: str, pods: Sequence[PodObject], lost: int, attempt: int | None) -> ContainerRef:
     """Where the output of this attempt is (None: the latest), numbered as everywhere. Raises `OutputMissing`.
 
-    If an init container failed the pod, the job's own container never ran, and the output is the init container's.
+    An attempt that failed in an init container has that container's output.
     """
     refs: dict[int, ContainerRef] = {}
     before = lost + 1
@@ -159,6 +160,8 @@ def find_container(name: str, pods: Sequence[PodObject], lost: int, attempt: int
         restarts = attempts.count - 1
         for each in attempts.attempts:
             refs[before + each.number] = ContainerRef(pod.metadata.name, container, each.number < restarts)
+        for failure in init_failures(pod)[1]:
+            refs[before + failure.attempt.number] = ContainerRef(pod.metadata.name, failure.container, failure.previous)
         before += attempts.count
     if not refs and lost == 0:
         raise OutputMissing(f"no attempt of {name} has started yet")

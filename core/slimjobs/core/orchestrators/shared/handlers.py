@@ -13,8 +13,7 @@ from typing import Final, TypeVar
 
 import trio
 
-from slimjobs.core.node.declared_services import Runner
-from slimjobs.core.orchestrators.ports import Listed, OutputMissing, OutputUnavailable, Scale
+from slimjobs.core.orchestrators.ports import Listed, OutputMissing, OutputUnavailable, Runner, Scale, ServiceWatch
 from slimjobs.core.orchestrators.shared.connection import RunnerConnection
 from slimjobs.core.orchestrators.shared.protocol import (
     HEARTBEAT_SECONDS,
@@ -71,7 +70,8 @@ async def serve_observations(connection: RunnerConnection[Request], runner: Runn
 
 async def serve_services(connection: RunnerConnection[Request], runner: Runner) -> None:
     """Declare the services of each request, and answer with the next observation."""
-    watch = runner.watch_services()
+    # A runner written against 0.1.0 defines or overrides `watch_services` under its old name.
+    watch: ServiceWatch = getattr(runner, "lookout" if hasattr(runner, "lookout") else "watch_services")()
     while True:
         request = await _expect(connection, DeclareServices)
         await connection.send(await _with_heartbeats(connection, partial(watch.next, request.declared)))

@@ -10,7 +10,7 @@ from typing import Final
 import structlog
 import trio
 
-from slimjobs.core.node.declared_services import Runner
+from slimjobs.core.orchestrators.ports import Runner
 from slimjobs.core.orchestrators.shared.address import Listening
 from slimjobs.core.orchestrators.shared.connection import CONNECT_SECONDS, ConnectionLost, RunnerConnection
 from slimjobs.core.orchestrators.shared.handlers import serve_effects, serve_observations, serve_output, serve_services
@@ -37,7 +37,7 @@ MAX_OUTPUTS: Final = 256
 
 _MAX_HELLO_BYTES: Final = 4096
 
-_log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.runner")
+_logger: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.runner")
 
 
 async def serve_runner(runner: Runner, listening: Listening) -> None:
@@ -59,9 +59,9 @@ class _Server:
                 raise ConnectionLost(f"{MAX_CONNECTIONS} connections are already open")
             await self._handshake(RunnerConnection(stream, decode_request, "a node", _MAX_HELLO_BYTES))
         except* (ConnectionLost, FrameTooLong) as ended:
-            _log.info("a connection ended", reason=str(_first(ended)))
+            _logger.info("a connection ended", reason=str(_first(ended)))
         except* Exception:  # one faulty connection must not end everybody's jobs
-            _log.exception("serving a connection failed; the runner continues")
+            _logger.exception("serving a connection failed; the runner continues")
         finally:
             self._connections -= 1
             stream.socket.close()

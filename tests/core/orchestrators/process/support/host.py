@@ -15,8 +15,7 @@ from pathlib import Path
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.node.declared_services import Runner
-from slimjobs.core.orchestrators.ports import Create, Created, Job, Release, Scale, ServicesListed
+from slimjobs.core.orchestrators.ports import Create, Created, Job, Release, Runner, Scale, ServicesListed
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.runs import job_object_name, parse_run_id

@@ -13,12 +13,13 @@ from pathlib import Path
 import trio
 
 from slimjobs.core.configuration.services import Service
-from slimjobs.core.node.declared_services import Declaration, DeclaredServices, Runner
+from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     DiscoveryEvent,
     ObservedService,
     Outcome,
+    Runner,
     Scale,
     ServiceChanged,
     ServicesListed,

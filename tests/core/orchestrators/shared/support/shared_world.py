@@ -10,8 +10,7 @@ from pathlib import Path
 import trio
 
 from slimjobs.core.configuration.setting_types import RunnerAddress, UnixAddress
-from slimjobs.core.node.declared_services import Runner, ServiceWatch
-from slimjobs.core.orchestrators.ports import Missing, Outcome, Scale
+from slimjobs.core.orchestrators.ports import Missing, Outcome, Runner, Scale, ServiceWatch
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
 from slimjobs.core.orchestrators.shared import listening, open_remote, serve_runner
 from tests.core.orchestrators.process.support.world import QUICK, World, watched

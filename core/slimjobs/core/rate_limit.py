@@ -1,4 +1,4 @@
-"""Rate limits: so many turns a second, and a burst after a pause."""
+"""Token-bucket rate limiters: a sustained rate per second, and a burst."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ MAX_KEYS: Final = 10_000
 
 
 class RateLimiter:
-    """A rate limit that grants turns in the order of the requests."""
+    """A token bucket that serves waiters in order."""
 
     def __init__(self, per_second: float, burst: float) -> None:
         self._interval = 1 / per_second
@@ -23,7 +23,7 @@ class RateLimiter:
         return self._free_at > trio.current_time() - self._allowance / 2
 
     async def acquire(self) -> None:
-        """Wait for a turn. If cancelled, it uses none up."""
+        """Wait for a token. A cancelled wait consumes none."""
         now = trio.current_time()
         at = max(self._free_at, now - self._allowance + self._interval)
         self._free_at = at + self._interval
@@ -35,7 +35,7 @@ class RateLimiter:
                 raise
 
     def try_acquire(self) -> bool:
-        """Take a turn if one is free now. A refusal uses none up."""
+        """Take a token if one is available now."""
         now = trio.current_time()
         at = max(self._free_at, now - self._allowance + self._interval)
         if at > now:
@@ -45,14 +45,14 @@ class RateLimiter:
 
 
 class KeyedRateLimiter:
-    """The same rate limit for each of many keys. The key that asked longest ago is forgotten, and starts afresh."""
+    """One token bucket per key. Beyond `MAX_KEYS`, the least recently used key is evicted."""
 
     def __init__(self, per_second: float, burst: float) -> None:
         self._per_second, self._burst = per_second, burst
         self._limiters: dict[str, RateLimiter] = {}
 
     def try_acquire(self, key: str) -> bool:
-        """Take a turn of this key if one is free now."""
+        """Take a token of this key if one is available now."""
         known = self._limiters.pop(key, None)
         limiter = self._limiters[key] = RateLimiter(self._per_second, self._burst) if known is None else known
         if len(self._limiters) > MAX_KEYS:

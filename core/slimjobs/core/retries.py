@@ -1,6 +1,4 @@
-"""What follows a failed attempt, and the words for it. The rules are those of Kubernetes' Job controller; the process
-runner has the same.
-"""
+"""Back-off between attempts and its descriptions, by the rules of Kubernetes' Job controller."""
 
 from __future__ import annotations
 
@@ -9,19 +7,19 @@ from typing import Final
 from slimjobs.core.orchestrators.ports import ObservedAttempt
 
 BACKOFF_LIMIT_EXCEEDED: Final = "BackoffLimitExceeded"
-"""The reason for which a run fails whose last attempt did."""
+"""The failure reason of a run that has no retries left."""
 
 MAX_BACKOFF_FACTOR: Final = 60
 """The longest back-off as a multiple of the first: 10 min of 10 s."""
 
 
 def backoff(failures: int, first_seconds: float) -> float:
-    """Seconds between an attempt's end and the next attempt, after so many failures."""
+    """Seconds between an attempt's end and the next attempt, after this many failures."""
     return float(first_seconds * min(2 ** min(failures - 1, 6), MAX_BACKOFF_FACTOR))
 
 
 def describe_attempt(reason: str, exit_code: int | None) -> str:
-    """How an attempt ended, in words."""
+    """Describe how an attempt ended."""
     return reason if exit_code is None else f"{reason} with exit code {exit_code}"
 
 
@@ -31,6 +29,6 @@ def describe_backoff(last: ObservedAttempt, wait_seconds: float) -> str:
 
 
 def describe_exhausted(failures: int, reason: str, exit_code: int | None) -> str:
-    """That so many attempts are all there are, and how the last one ended."""
+    """Describe a run that has no retries left: the number of attempts, and how the last one ended."""
     failed = "the only attempt failed" if failures == 1 else f"{failures} attempts failed, the last"
     return f"{failed}: {describe_attempt(reason, exit_code)}"

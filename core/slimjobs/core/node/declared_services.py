@@ -1,7 +1,7 @@
 """Declares a node's services to its runner, and implements the port `Discovery` on any runner.
 
-The leader repeats the declaration whenever it asks the runner for news. So a restarted runner has the services at once,
-and a new leader's services replace the old one's. An unchanged declaration has no effect.
+The leader repeats the declaration with every request for the next event. So a restarted runner has the services at
+once, and a new leader's services replace the old one's. An unchanged declaration has no effect.
 """
 
 from __future__ import annotations
@@ -48,7 +48,8 @@ class DeclaredServices:
         return await self._host.scale(effect)
 
     def watch(self) -> AsyncIterator[DiscoveryEvent]:
-        """Observe the declared services for ever. They are declared for as long as somebody iterates. See the port."""
+        """Observe the declared services for ever. They are declared for as long as the caller iterates. See the port.
+        """
         return _Events(self._host.watch_services(), self._declaration)
 
 

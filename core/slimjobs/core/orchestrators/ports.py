@@ -1,4 +1,4 @@
-"""The ports between a node and whatever runs its jobs: Kubernetes or the process runner.
+"""The ports between a node and the orchestrator that runs its jobs: Kubernetes or the process runner.
 
 Effects, their outcomes, and observations are plain structs without I/O.
 
@@ -113,7 +113,7 @@ class ObservedJob(msgspec.Struct, frozen=True, gc=False):
     """An object as the orchestrator has it now. `ending`: its deletion was accepted, but it still exists.
 
     `attempts` are the latest ones, oldest first. Their numbers count from 1 and never repeat, so gaps are visible. Only
-    if somebody else suspended and resumed the object may a later observer count from 1 again. `ttl_seconds` is that of
+    if another client suspended and resumed the object may a later observer count from 1 again. `ttl_seconds` is that of
     the last `Expire`, if there was one; a change of it alone must be reported only for an object with an
     `installation`, the label that outlasts a lost log. Only such an object has `ended_at_ms`, if its end is known.
     """
@@ -166,7 +166,7 @@ class Unobserved(msgspec.Struct, frozen=True, tag="Unobserved"):
 Observation = Listed | Changed | Vanished | Unobserved
 
 
-# Surroundings -------------------------------------------------------------------------------------------------------
+# Services and discovered definitions --------------------------------------------------------------------------------
 
 
 class Scaling(msgspec.Struct, frozen=True):
@@ -180,7 +180,8 @@ class Scaling(msgspec.Struct, frozen=True):
 class ObservedService(msgspec.Struct, frozen=True):
     """A service that runs may depend on, as it is now. `reason` says why it is not ready.
 
-    `replicas` is the desired number, `version` the one that `Scale` must carry. Without `scaling`, we may not scale it.
+    `replicas` is the desired number, `version` the one that `Scale` must carry. Without `scaling`, it must not be
+    scaled.
     """
 
     name: str
@@ -192,7 +193,7 @@ class ObservedService(msgspec.Struct, frozen=True):
 
 
 class Scale(msgspec.Struct, frozen=True, tag="Scale"):
-    """Set a service's replicas if it still has this version: somebody who scaled it in the meantime wins."""
+    """Set a service's replicas if it still has this version, so that a concurrent change wins."""
 
     name: str
     version: str
@@ -237,7 +238,7 @@ class DefinitionsFound(msgspec.Struct, frozen=True, tag="DefinitionsFound"):
 
 
 class DiscoveryUnavailable(msgspec.Struct, frozen=True, tag="SurroundingsUnobserved"):
-    """Services or definitions cannot be observed now. What was last seen still holds, but grows old."""
+    """Services or definitions cannot be observed now. The last observed state stays in use."""
 
     what: Literal["services", "definitions"]
     detail: str
@@ -256,7 +257,7 @@ class Created(msgspec.Struct, frozen=True, tag="Created"):
 
 
 class AlreadyExists(msgspec.Struct, frozen=True, tag="AlreadyExists"):
-    """The name is taken. The supervisor judges from the object whose it is."""
+    """The name is taken. The supervisor determines the owner from the existing object."""
 
     job: ObservedJob
 
@@ -270,15 +271,15 @@ class Missing(msgspec.Struct, frozen=True, tag="Missing"):
 
 
 class Rejected(msgspec.Struct, frozen=True, tag="Rejected"):
-    """Refused for good: retrying cannot help (400, 413, 422)."""
+    """Rejected permanently: retrying cannot help (400, 413, 422)."""
 
     detail: str
 
 
 class Unavailable(msgspec.Struct, frozen=True, tag="Unavailable"):
-    """Not done, or the result is unknown. Retrying may help (403 because of a quota, 429, 5xx, no answer).
+    """Not done, or the result is unknown. Retrying may help (403 because of a quota, 429, 5xx, no response).
 
-    `retry_after_seconds` is the pause that the orchestrator asked for, if any.
+    `retry_after_seconds` is the delay that the orchestrator requested, if any.
     """
 
     detail: str
@@ -293,7 +294,7 @@ class OutputMissing(Exception):
 
 
 class OutputUnavailable(OutputMissing):
-    """It is unknown whether the output exists: whatever keeps it cannot be reached, or was lost during the read."""
+    """It is unknown whether the output exists: its source is unreachable, or the connection broke during the read."""
 
 
 class Orchestrator(Protocol):
@@ -303,9 +304,9 @@ class Orchestrator(Protocol):
         """Request one effect and return its outcome. Cancellation leaves the outcome unknown, which is harmless."""
 
     def observe(self) -> AsyncIterator[Observation]:
-        """List and watch for ever: `Unobserved`, `Listed`, then the changes in order. After a gap all over again.
+        """List and watch for ever: `Unobserved`, `Listed`, then the changes in order. Repeats after a gap.
 
-        The list begins only after the caller has taken `Unobserved`. Ends only by cancellation.
+        The list begins only after the caller has received `Unobserved`. Ends only by cancellation.
         """
 
     def output(
@@ -313,13 +314,13 @@ class Orchestrator(Protocol):
     ) -> AsyncIterator[bytes]:
         """The raw output of an attempt (None: the latest one). With `follow`, until the attempt ends.
 
-        Raises `OutputMissing` at the call or for the first piece, its subclass `OutputUnavailable` for any piece.
-        Cancelling the wait for a piece loses nothing: the next call returns it.
+        Raises `OutputMissing` at the call or for the first chunk, its subclass `OutputUnavailable` for any chunk.
+        Cancelling the wait for a chunk loses nothing: the next call returns it.
         """
 
 
 class Discovery(Protocol):
-    """What runs depend on, and jobs that are declared outside our configuration. Never raises for outside failures."""
+    """Services that runs depend on, and definitions outside the configuration. Never raises for outside failures."""
 
     async def scale(self, effect: Scale) -> Outcome:
         """Request this many replicas. Cancellation leaves the outcome unknown, which is harmless."""
@@ -331,20 +332,20 @@ class Discovery(Protocol):
 
 
 class ServiceWatch(Protocol):
-    """A view of a runner's services: a complete list first, then the changes in order, as in the port."""
+    """A watch of a runner's services: a complete list first, then the changes in order."""
 
     async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
         """Declare exactly these services and return the next observation. Cancellation loses none."""
 
 
 class ServiceHost(Protocol):
-    """Runs services. It wakes and stops them as they are scaled, and keeps them while nobody watches."""
+    """Runs services. It wakes and stops them as they are scaled, and keeps them running without a watcher."""
 
     async def scale(self, effect: Scale) -> Outcome:
         """See the port `Discovery`."""
 
     def watch_services(self) -> ServiceWatch:
-        """Open another view of the services, through which they are also declared."""
+        """Open a watch of the services, through which they are also declared."""
 
 
 class Runner(Orchestrator, ServiceHost, Protocol):
@@ -362,19 +363,19 @@ UNKNOWN_IDENTITY = CallerIdentity()
 
 
 class Authenticator(Protocol):
-    """Tells whether a caller comes from inside the platform that runs the jobs. Every node asks, not only the leader.
+    """Decides whether a caller is internal to the platform that runs the jobs. Used on every node.
 
     Never raises for outside failures: in doubt, a caller is external.
     """
 
     def has_address(self, address: str) -> bool:
-        """Whether this address, written as by `addresses.parse_address`, certainly belongs to an insider now."""
+        """Whether this address, written as by `addresses.parse_address`, certainly belongs to a trusted pod now."""
 
     def is_address_of(self, pod: str, address: str) -> bool:
         """Whether this address, written in the same way, certainly belongs to the pod of this name now."""
 
     async def has_token(self, token: str, address: str) -> bool:
-        """Whether this bearer token was issued to an insider, for use with this service. Takes some seconds at most.
+        """Whether this bearer token was issued to an internal caller for this service. Takes a few seconds at most.
 
         `address` is the caller's. One that sends many tokens may be refused without a check.
         """
@@ -387,7 +388,7 @@ class Authenticator(Protocol):
 
 
 class NullAuthenticator:
-    """`Authenticator` for the process runner: there, only networks decide who is internal."""
+    """`Authenticator` for the process runner: there, only trusted networks make a caller internal."""
 
     def has_address(self, address: str) -> bool:
         """See the port."""

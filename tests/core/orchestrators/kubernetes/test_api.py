@@ -42,7 +42,7 @@ async def respond_ok(exchange: Exchange) -> None:
 
 
 async def trickle(exchange: Exchange) -> None:
-    """An answer that never stops, but never completes."""
+    """A response that never stops, but never completes."""
     await exchange.send(b"HTTP/1.1 200 OK\r\nContent-Length: 1000000\r\n\r\n")
     while True:
         await exchange.send(b" ")
@@ -59,7 +59,7 @@ async def test_slow_response_times_out_and_leaves_no_thread(tmp_path: Path) -> N
         async with trio.open_nursery() as nursery:
 
             async def slow() -> None:
-                with pytest.raises(NoResponse, match=r"no complete answer within 0\.3 s"):
+                with pytest.raises(NoResponse, match=r"no complete response within 0\.3 s"):
                     await api.call("GET", f"{PODS}/slow", timeout_seconds=0.3)
 
             for _ in range(MAX_CONCURRENT_CALLS):
@@ -333,7 +333,7 @@ async def test_stream_head_has_a_timeout(tmp_path: Path, monkeypatch: pytest.Mon
     async with client_of(script, tmp_path) as (_, api):
         async with api.stream(f"{PODS}/a/log", idle_seconds=None) as chunks:
             assert await anext(chunks) == b"late"
-        with pytest.raises(NoResponse, match="no complete answer within"):
+        with pytest.raises(NoResponse, match="no complete response within"):
             async with api.stream(PODS, idle_seconds=None):
                 raise AssertionError("it has not begun")
 
@@ -347,7 +347,7 @@ async def test_idle_stream_times_out(tmp_path: Path) -> None:
     async with client_of(script, tmp_path) as (server, api):
         async with api.stream(PODS, idle_seconds=0.2) as chunks:
             assert await anext(chunks) == b"first"
-            with pytest.raises(NoResponse, match="nothing came for"):
+            with pytest.raises(NoResponse, match="no data received for"):
                 await anext(chunks)
         await server.until(lambda: server.open == 0)
 
@@ -397,7 +397,7 @@ async def test_hanging_plugin_runs_once_and_times_out() -> None:
     access = HangingAccess()
     async with open_api(access) as api:
         for _ in range(3):
-            with pytest.raises(NoResponse, match=r"no complete answer within 0\.1 s"):
+            with pytest.raises(NoResponse, match=r"no complete response within 0\.1 s"):
                 await api.call("GET", PODS, timeout_seconds=0.1)
         assert access.asked == 1
         access.ends.set()
@@ -406,7 +406,7 @@ async def test_hanging_plugin_runs_once_and_times_out() -> None:
 
 
 class MovingAccess:
-    """The address of a server that has moved. At its first address, nobody answers."""
+    """The address of a server that has moved. Its first address is silent."""
 
     def __init__(self, now: str) -> None:
         self.addresses = ["http://before.invalid:1", now]

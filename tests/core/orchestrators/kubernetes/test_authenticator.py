@@ -1,4 +1,4 @@
-"""From the API server's watch on pods to whether an address is an insider's, over real connections."""
+"""From the API server's watch on pods to whether an address is trusted, over real connections."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ async def authenticator_for(server: ApiServer, directory: Path) -> AsyncIterator
 
 
 async def until(authenticator: KubernetesAuthenticator, address: str, is_inside: bool) -> None:
-    """Wait until the address is an insider's, or is not."""
+    """Wait until the address is trusted, or is not."""
     with trio.fail_after(20):
         while True:
             if authenticator.has_address(address) is is_inside:

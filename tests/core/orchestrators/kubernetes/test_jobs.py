@@ -1,4 +1,4 @@
-"""What is requested from the API server for effects, observations and outputs, and what follows from its answers."""
+"""The API requests for effects, observations and outputs, and the handling of their responses."""
 
 from __future__ import annotations
 
@@ -304,7 +304,7 @@ async def test_output_is_the_pod_log(api: FakeApi, jobs: KubernetesJobs) -> None
         (refused(404, "NotFound", 'pods "pod-1" not found'), OutputMissing, 'pods "pod-1" not found'),
         (refused(400, "BadRequest", "is waiting to start"), OutputMissing, "is waiting to start"),
         (refused(403, "Forbidden", "pods/log is forbidden"), OutputUnavailable, "pods/log is forbidden"),
-        (CannedResponse(502, b"bad gateway"), OutputUnavailable, "the API server answered with status 502"),
+        (CannedResponse(502, b"bad gateway"), OutputUnavailable, "the API server responded with status 502"),
     ],
 )
 async def test_unavailable_log_has_a_reason(

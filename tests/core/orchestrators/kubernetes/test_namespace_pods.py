@@ -137,7 +137,7 @@ class ActualPod(NamedTuple):
 
 
 class World:
-    """A cluster that reuses its few addresses again and again, and a node that hears of it, perhaps late."""
+    """A cluster that reuses its few addresses again and again, and a node that receives the changes, perhaps late."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -146,7 +146,7 @@ class World:
         self.confirmed_at = 0.0
         self.neighbours = NamespacePods()
         self.ends: list[tuple[float, frozenset[str]]] = []
-        """Earlier sets of insiders' addresses, each with the time at which it ended."""
+        """Earlier sets of trusted addresses, each with the time at which it ended."""
 
     def change(self, name: str, to: ActualPod | None) -> None:
         """Add, change or remove a pod. An address is never used by our namespace and another one at the same time."""
@@ -196,7 +196,7 @@ class World:
         assert {each for each in ADDRESSES if self.neighbours.trusts(each, self.now)} == self.trusted_addresses()
 
     def check(self) -> None:
-        """A trusted address must have been an insider's less than `MAX_STALE_SECONDS` ago."""
+        """A trusted address must have belonged to a trusted pod less than `MAX_STALE_SECONDS` ago."""
         lately = self.trusted_addresses().union(
             *(known for end, known in self.ends if end > self.now - MAX_STALE_SECONDS)
         )

@@ -1,4 +1,4 @@
-"""What an answer of the API server means for an effect. The bodies are those of a 1.37 API server."""
+"""The outcome of an effect for each response of the API server. The bodies are those of a 1.37 API server."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def encoded(written: object) -> bytes:
     ("code", "body", "outcome"),
     [
         (201, encoded(job_json(suspend=True)), Created(SUSPENDED)),
-        (201, b"not to be read", Unavailable(f"{NAME} was created, but the answer cannot be read")),
+        (201, b"not to be read", Unavailable(f"{NAME} was created, but the response cannot be read")),
         (409, status("AlreadyExists", "already exists"), None),
         # Two requests changed the quota at the same time.
         (
@@ -57,15 +57,15 @@ def encoded(written: object) -> bytes:
             Unavailable('Operation cannot be fulfilled on resourcequotas "few"'),
         ),
         (400, status("BadRequest", "json: cannot unmarshal"), Rejected("json: cannot unmarshal")),
-        (413, b"too large", Rejected("the API server answered with status 413")),
+        (413, b"too large", Rejected("the API server responded with status 413")),
         (422, status("Invalid", "spec: Required value", NAME, "spec"), Rejected("spec: Required value")),
         (401, status("Unauthorized", "Unauthorized"), Unavailable("Unauthorized")),
         (403, status("Forbidden", QUOTA), Unavailable(QUOTA)),
         (403, status("Forbidden", ENDING), Unavailable(ENDING)),
         (404, status("NotFound", 'namespaces "demo" not found', "demo"), Unavailable('namespaces "demo" not found')),
         (429, status("TooManyRequests", ""), Unavailable("TooManyRequests")),
-        (500, b"", Unavailable("the API server answered with status 500")),
-        (503, b"<html>", Unavailable("the API server answered with status 503")),
+        (500, b"", Unavailable("the API server responded with status 500")),
+        (503, b"<html>", Unavailable("the API server responded with status 503")),
     ],
 )
 def test_create_outcome(code: int, body: bytes, outcome: Outcome | None) -> None:
@@ -135,7 +135,7 @@ ANOTHER = (
             status("NotFound", "the server could not find the requested resource", ""),
             Unavailable("the server could not find the requested resource"),
         ),
-        (404, b"404 page not found", Unavailable("the API server answered with status 404")),
+        (404, b"404 page not found", Unavailable("the API server responded with status 404")),
         (422, status("Invalid", "field is immutable", NAME, "metadata.uid"), Missing()),
         (409, status("Conflict", PRECONDITION), Missing()),
         (409, status("Conflict", ANOTHER), Missing()),

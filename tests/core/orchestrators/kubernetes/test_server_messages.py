@@ -1,4 +1,4 @@
-"""What people are told through the API server is kept up to a length, wherever it stands."""
+"""Messages of the API server are truncated in every object that has one."""
 
 from __future__ import annotations
 

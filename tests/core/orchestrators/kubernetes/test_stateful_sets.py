@@ -1,4 +1,4 @@
-"""Which answers about a StatefulSet are accepted, and what happens until there is one."""
+"""The lookup of a StatefulSet: valid responses, retries and timeouts."""
 
 from __future__ import annotations
 
@@ -75,9 +75,9 @@ async def test_not_found_returns_none(api: ApiServer) -> None:
         (refused(503, "ServiceUnavailable", ""), "status 503: ServiceUnavailable"),
         (
             CannedResponse(404, b"404 page not found\n"),
-            "status 404 with '404 page not found\\n', which is no answer of the API",
+            "status 404 with '404 page not found\\n', which is not an API response",
         ),
-        (CannedResponse(200, b"{"), "status 200 with '{', which is no answer of the API"),
+        (CannedResponse(200, b"{"), "status 200 with '{', which is not an API response"),
         (CannedResponse(200, b"\xff\xfe"), "status 200 with "),
         (
             CannedResponse(200, {"kind": "StatefulSet", "spec": {"serviceName": "nodes", "replicas": "3"}}),

@@ -1,4 +1,4 @@
-"""Callers' tokens: which ones make an insider, and how often the API server is asked about them."""
+"""Callers' tokens: which ones are accepted, and how often they are reviewed."""
 
 from __future__ import annotations
 
@@ -95,7 +95,7 @@ def clock() -> trio.testing.MockClock:
 
 
 class ReviewApi:
-    """The API server's answers about tokens: `status` and `verdict`. They wait until `gate` is set."""
+    """Responds to token reviews with `status` and `verdict`, but not until `gate` is set."""
 
     def __init__(self) -> None:
         self.status = 201

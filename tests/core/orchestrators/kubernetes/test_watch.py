@@ -264,8 +264,8 @@ async def test_unreadable_response_relists(tmp_path: Path) -> None:
     async with client_of(script, tmp_path) as (_, api), watching(api) as changes:
         begins, broken, everything, odd = await next_events(changes, 4)
         assert (begins, everything) == ("begins", "all: a")
-        assert broken.startswith("begins: the API server's answer cannot be read: ")
-        assert odd.startswith("begins: the API server's answer cannot be read: ")
+        assert broken.startswith("begins: the API server's response cannot be read: ")
+        assert odd.startswith("begins: the API server's response cannot be read: ")
 
 
 async def test_rejected_list_has_a_reason(tmp_path: Path) -> None:

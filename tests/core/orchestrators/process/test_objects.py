@@ -1,4 +1,4 @@
-"""Names, uids, and late or repeated requests: the runner answers like the Kubernetes API."""
+"""Names, uids, and late or repeated requests: the runner behaves like the Kubernetes API."""
 
 from __future__ import annotations
 

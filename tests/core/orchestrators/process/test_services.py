@@ -1,4 +1,4 @@
-"""Services of the runner sleep until they are woken, are ready once their port answers, and restart when they die."""
+"""Services of the runner sleep until they are woken, are ready once their port is open, and restart when they die."""
 
 from __future__ import annotations
 

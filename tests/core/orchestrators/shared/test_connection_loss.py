@@ -1,4 +1,4 @@
-"""The connection to a shared runner breaks and returns: what a node is told, and that nothing gets lost."""
+"""The connection to a shared runner breaks and returns: the node reports it, and loses nothing."""
 
 from __future__ import annotations
 
@@ -117,7 +117,7 @@ async def test_effect_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
         async with served(Gated(), address), open_remote(address) as remote:
             outcome = await remote.carry_out(Create(make_job("true")))
             assert isinstance(outcome, Unavailable)
-            assert "did not answer within 0.1 s; the request may have arrived" in outcome.detail
+            assert "did not respond within 0.1 s; the request may have arrived" in outcome.detail
 
 
 async def test_effects_share_one_connection() -> None:
@@ -145,7 +145,7 @@ async def test_heartbeats_keep_and_silence_ends_a_stream(monkeypatch: pytest.Mon
             assert world.seen == [Unobserved(""), Listed(())]
             monkeypatch.setattr(handlers, "HEARTBEAT_SECONDS", 60)
             await until(lambda: len(world.seen) > 2)
-            assert world.seen[2] == Unobserved(f"the runner at unix:{address.path} said nothing for 0.3 s")
+            assert world.seen[2] == Unobserved(f"the runner at unix:{address.path} sent nothing for 0.3 s")
 
 
 async def test_orchestrator_errors_reach_the_node() -> None:

@@ -1,4 +1,4 @@
-"""Bad input on a connection to a shared runner ends only that connection. Also: who may listen at which address."""
+"""Bad input on a connection to a shared runner ends only that connection. Also tests the listening address."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ HELLO = framed(RunnerHello(PROTOCOL, ForEffects()))
 
 
 async def response_to(address: UnixAddress, *message: bytes) -> bytes:
-    """Everything that the runner answers to this, until it closes the connection."""
+    """Everything that the runner sends in response, until it closes the connection."""
     with trio.fail_after(10):
         async with await trio.open_unix_socket(os.fspath(address.path)) as stream:
             for part in message:
@@ -93,7 +93,7 @@ async def test_other_protocol_version_is_rejected(tmp_path: Path) -> None:
             frames = FrameReader()
             frames.feed(await response_to(address, framed(RunnerHello(PROTOCOL + 1, ForEffects()))))
             assert [decode_reply(body) for body in frames.take_all()] == [
-                HelloRejected(f"it speaks protocol {PROTOCOL}, and was spoken to in {PROTOCOL + 1}")
+                HelloRejected(f"it speaks protocol {PROTOCOL}, but the node speaks {PROTOCOL + 1}")
             ]
 
 

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 
 class AccessUnusable(Exception):
-    """The API server cannot be accessed. The message tells people what is missing, and where it should be."""
+    """The API server cannot be accessed. The message says what is missing, and where it is expected."""
 
 
 class Access(Protocol):
@@ -110,7 +110,8 @@ def authorization_header(configuration: Configuration) -> str:
 
 
 def connection_target(configuration: Configuration) -> Target:
-    """Where connections lead. Blocks, since it reads certificates. Raises `AccessUnusable`."""
+    """The address, TLS context and proxy for connections. Blocks, since it reads certificates. Raises `AccessUnusable`.
+    """
     try:
         address = urlsplit(configuration.host)
         host, tls = address.hostname or "", _tls(configuration) if address.scheme == "https" else None

@@ -1,4 +1,4 @@
-"""Reads values from annotations. People write these, and nothing has validated them before."""
+"""Reads values from annotations. They are unvalidated user input."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Requests to the API server: calls, limited in number and rate, and streams, which their users must limit.
 
-Any status is an answer, which the caller interprets. `NoResponse` is raised if there is none.
+Any status is a response, which the caller interprets. `NoResponse` is raised if there is none.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ CALLS_PER_SECOND, CALL_BURST = 200.0, 400
 INITIAL_BACKOFF_SECONDS, MAX_BACKOFF_SECONDS = 0.1, 5.0
 
 MAX_BYTES: Final = 32 << 20
-"""The default limit of an answer. (etcd stores no object above 1.5 MiB.)"""
+"""The default limit of a response. (etcd stores no object above 1.5 MiB.)"""
 
 READ_SECONDS: Final = 10.0
 WRITE_SECONDS: Final = 35.0
 """The API server aborts a write after 34 s (apiserver, requestTimeoutUpperBound), or as soon as the client leaves. A
-webhook that does not answer takes 10 s of that.
+webhook that does not respond takes 10 s of that.
 """
 
 HEAD_SECONDS: Final = 10.0
@@ -58,14 +58,14 @@ class ApiResponse(NamedTuple):
 
 
 class ResponseTooLarge(NoResponse):
-    """The answer is longer than the caller accepts. Repeating the same request cannot help."""
+    """The response is longer than the caller accepts. Repeating the same request cannot help."""
 
 
 class ApiError(Exception):
     """The API server refused the request with this `Status`."""
 
     def __init__(self, status: int, reason: str, message: str, retry_after: float | None = None) -> None:
-        super().__init__(message or reason or f"the API server answered with status {status}")
+        super().__init__(message or reason or f"the API server responded with status {status}")
         self.status = status
         self.reason = reason
         self.message = message
@@ -77,7 +77,7 @@ class _Status(WithMessage, frozen=True):
 
 
 def api_error(response: ApiResponse) -> ApiError:
-    """The refusal in an answer, whatever its body is."""
+    """The error for a failed response, even if its body is not a `Status`."""
     try:
         status = msgspec.json.decode(response.body, type=_Status)
     except (msgspec.MsgspecError, UnicodeDecodeError):
@@ -94,7 +94,9 @@ class Api:
         self._calls = trio.Semaphore(MAX_CONCURRENT_CALLS)
         self._counts: Counter[tuple[str, str]] = Counter()
         self.durations: dict[tuple[str, str], Histogram] = {}
-        """The time until answers began (us), by verb and outcome: a class of status such as `2xx`, or `NoResponse`."""
+        """The time until the response head arrived (us), by verb and outcome: a class of status such as `2xx`, or
+        `NO_RESPONSE`.
+        """
 
     @property
     def counts(self) -> Mapping[tuple[str, str], int]:
@@ -123,7 +125,7 @@ class Api:
                     response.end()
 
     async def get(self, path: str, *, timeout_seconds: float = READ_SECONDS, max_bytes: int = MAX_BYTES) -> ApiResponse:
-        """GET, retried after 429, 5xx or `NoResponse` until the time is over. Then returns or raises what came last."""
+        """GET, retried after 429, 5xx or `NoResponse` until the time is over. The last result is returned or raised."""
         deadline, pause = trio.current_time() + timeout_seconds, INITIAL_BACKOFF_SECONDS
         while True:
             remaining = max(0.0, deadline - trio.current_time())
@@ -150,7 +152,7 @@ class Api:
 
     @asynccontextmanager
     async def stream(self, path: str, *, idle_seconds: float | None) -> AsyncIterator[AsyncIterator[bytes]]:
-        """Stream an answer in pieces. `idle_seconds` is the longest silence between two; None: no limit.
+        """Stream a response in chunks. `idle_seconds` is the longest silence between two; None: no limit.
 
         Raises `ApiError`, and `NoResponse`, also during iteration.
         """
@@ -165,7 +167,7 @@ class Api:
             response.end()
 
     async def _send(self, request: ApiRequest) -> StreamedResponse:
-        """Send a request and return the head of its answer. Counts it and measures the time, whatever the outcome."""
+        """Send a request and return the head of its response. Counts it and measures the time, whatever the outcome."""
         verb, began, outcome = _verb(request.method, request.path), trio.current_time(), NO_RESPONSE
         self._counts[verb, _kind(request.path)] += 1
         try:
@@ -186,7 +188,7 @@ class _Chunks(AsyncIterator[bytes]):
         with trio.move_on_after(self._idle_seconds) as scope:
             chunk = await self._response.read()
         if scope.cancelled_caught:
-            raise NoResponse(f"nothing came for {self._idle_seconds:g} s")
+            raise NoResponse(f"no data received for {self._idle_seconds:g} s")
         if not chunk:
             raise StopAsyncIteration
         return chunk
@@ -198,17 +200,17 @@ def _timeout(seconds: float) -> Iterator[None]:
     with trio.move_on_after(seconds) as scope:
         yield
     if scope.cancelled_caught:
-        raise NoResponse(f"no complete answer within {seconds:g} s")
+        raise NoResponse(f"no complete response within {seconds:g} s")
 
 
 async def _read_all(response: StreamedResponse, max_bytes: int) -> ApiResponse:
-    """Read all of an answer. Raises `ResponseTooLarge` as soon as it exceeds the limit."""
+    """Read all of a response. Raises `ResponseTooLarge` as soon as it exceeds the limit."""
     chunks, size = list[bytes](), 0
     while chunk := await response.read():
         chunks.append(chunk)
         size += len(chunk)
         if size > max_bytes:
-            raise ResponseTooLarge(f"the answer has more than {max_bytes} bytes")
+            raise ResponseTooLarge(f"the response has more than {max_bytes} bytes")
     return ApiResponse(response.status, b"".join(chunks), response.retry_after)
 
 
@@ -241,7 +243,7 @@ def _is_collection(path: str) -> bool:
 async def open_api(
     access: Access, *, per_second: float = CALLS_PER_SECOND, burst: int = CALL_BURST
 ) -> AsyncIterator[Api]:
-    """Open the API server that this access leads to. It need not be reachable yet."""
+    """Open a client with these credentials. The API server need not be reachable yet."""
     client = ApiClient(access)
     try:
         yield Api(client, RateLimiter(per_second, burst))

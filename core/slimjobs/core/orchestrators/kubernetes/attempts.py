@@ -38,7 +38,7 @@ _START_ERRORS: Final = ("no such file or directory", "executable file not found 
 
 
 class PodAttempts(msgspec.Struct, frozen=True, gc=False):
-    """A pod's share in the attempts of its run. Numbers count from 0 within the pod.
+    """The attempts of one pod. Numbers count from 0 within the pod.
 
     `count` is how many numbers it takes: at least one, even if its container never started. `cause`: why the pod
     failed, where reason and exit code do not say it.
@@ -190,12 +190,12 @@ def interrupted_attempts(attempts: PodAttempts, at_ms: int) -> PodAttempts:
 
 # By default this is the first container of the template, but an admission webhook may have put a proxy before it.
 def main_container_name(pod: PodObject) -> str:
-    """The name of the container that is the job's own; empty for a pod without any."""
+    """The name of the job's main container; empty for a pod without any."""
     return pod.metadata.annotations.own_container or next((each.name for each in pod.spec.containers), "")
 
 
 def main_container(pod: PodObject) -> ContainerStatus | None:
-    """The status of the job's own container. None before the kubelet has reported it."""
+    """The status of the job's main container. None before the kubelet has reported it."""
     name = main_container_name(pod)
     return next((status for status in pod.status.container_statuses if status.name == name), None)
 
@@ -226,7 +226,7 @@ def _current_attempt(pod: PodObject, container: ContainerStatus) -> Iterator[Obs
         yield msgspec.structs.replace(ended, reason=termination_reason(pod) or ended.reason)
     elif (started_state := state.running or state.terminated) is not None:
         started = ms(started_state.started_at) or _started_at(pod)
-        if is_terminal:  # nobody was left to report how the container ended
+        if is_terminal:  # the kubelet never reported how the container ended
             yield ObservedAttempt(number, started, _ended_at(pod, started), None, termination_reason(pod) or "Error")
         else:
             yield ObservedAttempt(number, started)
@@ -239,7 +239,7 @@ def _has_ended(pod: PodObject, terminated: ContainerTerminated) -> bool:
 
 
 def _deciding_exit(pod: PodObject, main: ContainerTerminated) -> ContainerTerminated:
-    """The container whose end counts for the pod: the job's own, or one beside it that failed."""
+    """The container whose end counts for the pod: the main container, or another one that failed."""
     if pod.status.phase != "Failed" or main.exit_code != 0:
         return main
     ends = (status.state.terminated for status in pod.status.container_statuses)

@@ -1,6 +1,6 @@
-"""A client of the API server: keeps connections open, and credentials current.
+"""A client of the API server: pools connections, and credentials current.
 
-    credentials -> (token renewed) -> connection, kept or new -> head -> body -> kept, or closed
+    credentials -> (token renewed) -> connection, idle or new -> head -> body -> pooled, or closed
          ^------ refused, or the connection failed ------'
 
 Tokens expire, certificate authorities are replaced and servers move. So credentials are loaded again after a failure.
@@ -38,7 +38,7 @@ T = TypeVar("T")
 
 
 class NoResponse(Exception):
-    """The API server was not reached, or gave no complete answer. The message says why. A retry may help."""
+    """The API server was not reached, or gave no complete response. The message says why. A retry may help."""
 
 
 class ApiRequest(NamedTuple):
@@ -51,7 +51,7 @@ class ApiRequest(NamedTuple):
 
 
 class StreamedResponse:
-    """An answer: its status, and a body that is still to be read. Its owner must call `end`."""
+    """A response: its status, and a body that is still to be read. The caller must call `end`."""
 
     def __init__(self, head: h11.Response, connection: ApiConnection, release: Callable[[ApiConnection], None]) -> None:
         self.status = head.status_code
@@ -60,7 +60,7 @@ class StreamedResponse:
         self._release = release
 
     async def read(self) -> bytes:
-        """The next piece of the body. Empty at the end. Raises `NoResponse`."""
+        """The next chunk of the body. Empty at the end. Raises `NoResponse`."""
         try:
             return await self._connection.read()
         except CONNECTION_ERRORS as error:
@@ -123,7 +123,7 @@ class ApiClient:
             )
         except BaseException as error:
             connection.close()
-            # If this connection was silent, the kept ones lead to the same silent server. But a caller that gave up
+            # If this connection was silent, the idle ones lead to the same silent server. But a caller that gave up
             # early proves nothing.
             if isinstance(error, CONNECTION_ERRORS) or trio.current_time() - requested_at >= IDLE_TIMEOUT_SECONDS:
                 self._invalidate(credentials)

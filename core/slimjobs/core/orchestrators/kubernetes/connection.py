@@ -1,4 +1,4 @@
-"""One connection to the API server: HTTP by h11, in the node's only thread. `client.py` keeps them.
+"""One connection to the API server: HTTP by h11, in the node's only thread. `client.py` pools them.
 
 The official client, which uses urllib3 in threads, takes twice the processor time for a request.
 """
@@ -23,7 +23,7 @@ CONNECTION_ERRORS: Final = (OSError, trio.BrokenResourceError, trio.ClosedResour
 
 
 class Target(NamedTuple):
-    """Where a connection leads. Uses TLS if there is a context for it, and a proxy if one is named.
+    """The destination of a connection. Uses TLS if there is a context for it, and a proxy if one is named.
 
     `prefix` precedes every path there.
     """
@@ -53,7 +53,7 @@ class ApiConnection:
         self._http = h11.Connection(h11.CLIENT)
 
     async def request(self, method: str, target: str, headers: Headers, body: bytes = b"") -> h11.Response:
-        """Send a request, and return the head of its answer."""
+        """Send a request, and return the head of its response."""
         content = self._http.send(h11.Request(method=method, target=target, headers=headers)) or b""
         if body:
             content += self._http.send(h11.Data(body)) or b""
@@ -65,7 +65,7 @@ class ApiConnection:
         return event
 
     async def read(self) -> bytes:
-        """The part of the answer's body that has arrived, as soon as there is some. Empty at the end."""
+        """The part of the response's body that has arrived, as soon as there is some. Empty at the end."""
         chunks: list[bytes] = []
         while self._http.their_state is h11.SEND_BODY:
             event = self._http.next_event()
@@ -79,11 +79,11 @@ class ApiConnection:
 
     @property
     def is_reusable(self) -> bool:
-        """Whether it can take another request: the previous answer was complete, and the connection is still open."""
+        """Whether it can take another request: the previous response was complete, and the connection is still open."""
         if self._http.states == {h11.CLIENT: h11.DONE, h11.SERVER: h11.DONE}:
             self._http.start_next_cycle()
         is_idle = self._http.states == {h11.CLIENT: h11.IDLE, h11.SERVER: h11.IDLE}
-        is_idle &= not self._http.trailing_data[0]  # data that nobody requested would be taken for the next answer
+        is_idle &= not self._http.trailing_data[0]  # unsolicited data would be mistaken for the next answer
         return is_idle and self._socket.fileno() >= 0 and not self._socket.is_readable()
 
     def close(self) -> None:
@@ -116,4 +116,4 @@ async def _open_tunnel(socket: trio.SocketStream, target: Target) -> None:
     headers = [("Host", target.authority), *target.proxy_headers]
     response = await ApiConnection(socket, socket).request("CONNECT", target.authority, headers)
     if not 200 <= response.status_code < 300:
-        raise ConnectionRefusedError(f"the proxy answers with status {response.status_code}")
+        raise ConnectionRefusedError(f"the proxy responded with status {response.status_code}")

@@ -55,7 +55,7 @@ class KubernetesDiscovery:
 
     def watch(self) -> AsyncIterator[DiscoveryEvent]:
         """See the port. Ends with its last reference."""
-        return _Events(Pump(self._nursery, self._produce))
+        return Pump(self._nursery, self._produce)
 
     async def scale(self, effect: Scale) -> Outcome:
         """See the port."""
@@ -87,16 +87,8 @@ class KubernetesDiscovery:
                 nursery.start_soon(watch.run, self._api, send)
 
 
-class _Events(AsyncIterator[DiscoveryEvent]):
-    def __init__(self, pump: Pump[DiscoveryEvent]) -> None:
-        self._pump = pump
-
-    async def __anext__(self) -> DiscoveryEvent:
-        return await self._pump.next()
-
-
 class _Watch(Generic[T]):
-    """The watch of one kind, and what its changes mean."""
+    """Watches one kind, and turns its changes into discovery events."""
 
     def __init__(
         self,
@@ -146,7 +138,7 @@ class _Workloads:
 
 
 class _Combined:
-    """What the three watches have seen, combined. A Deployment hides a StatefulSet of the same name."""
+    """The combined state of the three watches. A Deployment hides a StatefulSet of the same name."""
 
     def __init__(self, only_stateful_sets: set[str]) -> None:
         self.deployments = _Workloads(self._changed)
@@ -168,7 +160,7 @@ class _Combined:
         return DefinitionsFound(tuple(found[name] for name in sorted(found)))
 
     def _changed(self, name: str | None) -> DiscoveryEvent | None:
-        """What to report of a changed service, or of a new list (None). Nothing until both kinds were listed."""
+        """The event for a changed service, or for a new list (None). None until both kinds were listed."""
         deployments, stateful_sets = self.deployments.seen, self.stateful_sets.seen
         if deployments is None or stateful_sets is None:
             return None
@@ -182,7 +174,7 @@ class _Combined:
 
 @asynccontextmanager
 async def open_discovery(api: Api, namespace: str) -> AsyncIterator[KubernetesDiscovery]:
-    """Open the surroundings in this namespace. The API server need not be reachable yet."""
+    """Open the port `Discovery` for this namespace. The API server need not be reachable yet."""
     async with trio.open_nursery() as nursery:
         yield KubernetesDiscovery(api, namespace, nursery)
         nursery.cancel_scope.cancel()

@@ -24,10 +24,10 @@ CONFIRMATION_SECONDS: Final = 5.0
 """How long one try waits for the controller."""
 
 MAX_CONCURRENT_WAITS: Final = 8
-"""Further deletions find the confirmation at their next try. So a slow controller leaves room for other effects."""
+"""Further deletions find the confirmation at their next try. So a slow controller does not block other effects."""
 
 FENCED: Final = "SlimFaas/FencedAtVersion"
-"""An annotation that differs in each try. A controller that has put off its report looks again only after a change."""
+"""An annotation that differs in each try. A controller that has deferred its report reconciles only after a change."""
 
 _FINAL_CONDITIONS: Final = frozenset({"FailureTarget", "Failed", "SuccessCriteriaMet", "Complete"})
 

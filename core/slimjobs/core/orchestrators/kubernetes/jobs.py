@@ -1,7 +1,7 @@
 """Runs jobs on Kubernetes: the port `Orchestrator`, with a Job for each run.
 
 Every request names the uid of its object, and is harmless however late it arrives. So there are no locks, and a
-request without an answer can simply be repeated.
+request without a response can simply be repeated.
 """
 
 from __future__ import annotations
@@ -55,8 +55,8 @@ GIVE_UP_PATCH: Final = {"activeDeadlineSeconds": 1}
 """A deadline of 1 s, which ends a Job that started earlier: it removes its pods and fails with `DeadlineExceeded`."""
 
 _UNTRACKED: Final[Mapping[str, object]] = {"managedFields": [{}]}
-"""Metadata that makes the API server forget who set which field, and not keep track of it again. Every later write of
-the Job, by whomever, then takes 1 ms less of its processor time.
+"""Metadata that makes the API server drop the Job's managed fields and stop tracking them. Every later write of the Job
+then takes 1 ms less of its processor time.
 """
 
 
@@ -72,7 +72,7 @@ class KubernetesJobs:
         self._output_readers = trio.Semaphore(MAX_CONCURRENT_STREAMS)
 
     async def carry_out(self, effect: Effect) -> Outcome:
-        """See the port. The effect is requested only once: `Unavailable` if there is no answer."""
+        """See the port. The effect is requested only once: `Unavailable` if there is no response."""
         try:
             match effect:
                 case Create(job=job):
@@ -138,7 +138,7 @@ class KubernetesJobs:
             return await self._outcome_without_job(effect)
         return _with_retry_after(outcome, response)
 
-    # If somebody deletes a Job with kubectl, by default it is gone before its pods are.
+    # By default, a Job that is deleted with kubectl is gone before its pods are.
     async def _outcome_without_job(self, effect: Release | GiveUp | Delete) -> Outcome:
         """The outcome for an object that does not exist: it is `Missing` only if nothing of it runs any more."""
         query = urlencode({"labelSelector": f"{OWNER_UID}={effect.uid}"})
@@ -148,7 +148,7 @@ class KubernetesJobs:
         try:
             pods = msgspec.json.decode(response.body, type=PodList).items
         except msgspec.DecodeError as error:
-            return Unavailable(f"the API server's answer cannot be read: {error}")
+            return Unavailable(f"the API server's response cannot be read: {error}")
         running = [pod.metadata for pod in pods if pod.status.phase not in TERMINAL_PHASES]
         if not running:
             return Missing()
@@ -161,7 +161,7 @@ class KubernetesJobs:
 
 
 def _with_retry_after(outcome: Outcome, response: ApiResponse) -> Outcome:
-    """The outcome, with the answer's `Retry-After` if it may pass."""
+    """The outcome, with the response's `Retry-After` if the failure is transient."""
     return Unavailable(outcome.detail, response.retry_after or 0.0) if isinstance(outcome, Unavailable) else outcome
 
 
@@ -171,7 +171,7 @@ async def open_jobs(
 ) -> AsyncIterator[KubernetesJobs]:
     """Open the Jobs of this namespace. The API server need not be reachable yet.
 
-    `ownership` is asked when a watch begins or a Job is created, since the cluster may not be founded before.
+    `ownership` is called when a watch begins or a Job is created, since the cluster may not be founded before.
     """
     async with trio.open_nursery() as nursery:
         yield KubernetesJobs(api, namespace, nursery, ownership)

@@ -1,6 +1,6 @@
 """The Job object that is created for a run, suspended: the definition, applied to its pod template.
 
-Stands between the port's `Create` and the request. It may contain secrets, so it is never logged.
+The manifest may contain secrets, so it is never logged.
 
 The pod template is the operator's. The definition's own fields are applied to its first container, and everything else
 stays as it is. That includes privileges: escalation is forbidden only if the template says nothing about it.
@@ -50,7 +50,7 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
     }
     if definition.active_deadline_seconds is not None:
         spec["activeDeadlineSeconds"] = definition.active_deadline_seconds
-    # Policies of many clusters want a label of every workload: who gives one to the pods gives it to their Job.
+    # Admission policies often require labels on every workload, so the Job gets the labels of its pods.
     metadata = {"name": job.name, "labels": {**labels, **_recommended_labels(job)}}
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
 
@@ -73,7 +73,7 @@ def _recommended_labels(job: Job) -> dict[str, str]:
 
 
 def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject]:
-    """What pods are made of, and their labels."""
+    """The final pod template, and its labels."""
     template = _template(job.definition)
     spec = _child(template, "spec", "PodTemplate")
     main, *others = _containers(spec)

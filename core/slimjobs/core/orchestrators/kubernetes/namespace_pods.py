@@ -1,9 +1,9 @@
 """The pods of the namespace by address: decides whether an address certainly belongs to one of them now. No I/O.
 
-    a pod of the API server -> `namespace_pod` -> the parts that matter -> `NamespacePods` -> who has this address
+    a pod of the API server -> `namespace_pod` -> the parts that matter -> `NamespacePods` -> the pod at an address
 
 When a pod is gone, its address is reused at once, perhaps in another namespace. So a pod is trusted only while it is
-reported as running, no other pod is reported with its address, and the API server is heard from.
+reported as running, no other pod is reported with its address, and the watch is alive.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _TRUSTED: Final = "Trusted"
 
 
 class TrustAnnotations(msgspec.Struct, frozen=True, rename={"default_trust": TRUST}):
-    """`Untrusted` is for pods that run what external callers want. Any value but `Trusted` counts as that."""
+    """`Untrusted` is for pods that handle external input. Any value but `Trusted` counts as that."""
 
     default_trust: str = _TRUSTED
 
@@ -96,7 +96,7 @@ class NamespacePods:
 
     def __init__(self) -> None:
         self._pods: dict[str, NamespacePod] = {}
-        # None if several pods are reported with this address: nobody has it until all but one are gone.
+        # None if several pods are reported with this address: it has no holder until all but one are gone.
         self._holders: dict[str, NamespacePod | None] = {}
         self._confirmed_at = float("-inf")
 
@@ -115,7 +115,7 @@ class NamespacePods:
         return self._holders.get(address) if now - self._confirmed_at < MAX_STALE_SECONDS else None
 
     def confirm(self, now: float) -> None:
-        """Everything known was true at this time."""
+        """Record that the cached pods were current at this time."""
         self._confirmed_at = now
 
     def replace_all(self, pods: Iterable[NamespacePod]) -> None:

@@ -4,7 +4,7 @@ The two watches are independent. A pod may be reported before its Job, and a Job
 So an object is shown once both lists are complete and its Job is known. It has vanished when its Job is gone and
 nothing of it runs. If one watch lags behind, so that this cannot be decided, both are listed again.
 
-An object whose end is certain can only be deleted. So all that is kept of it is how it was last shown.
+An object whose end is certain can only be deleted. So only its last reported state is kept.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from slimjobs.core.orchestrators.kubernetes.phases import FINAL, PENDING, JobSum
 from slimjobs.core.orchestrators.ports import Changed, Listed, ObservedJob, Unobserved, Vanished
 
 Update = Changed | Vanished | Unobserved | None
-"""What follows from a report. `Unobserved`: only new lists can tell whether an object is gone, because its Job or one
+"""The result of a change. `Unobserved`: only new lists can tell whether an object is gone, because its Job or one
 of its pods was not reported yet.
 """
 
@@ -26,7 +26,7 @@ class _LiveObject(msgspec.Struct):
     """An object whose end is not certain yet, or of which something runs.
 
     `lost` is how many pods it had before the first of `pods`, known once all pods were listed. `blocked_reason` is why
-    no pod is created, or why the latest does not start, if that was reported since the last news of a pod.
+    no pod is created, or why the latest does not start, if that was reported since a pod last changed.
     """
 
     job: JobSummary | None = None
@@ -46,7 +46,7 @@ class _LiveObject(msgspec.Struct):
 
     @property
     def lost_before(self) -> int:
-        """How many pods there were that nobody saw."""
+        """The number of pods that were never observed."""
         terminated = sum(pod.terminated for pod in self.pods.values())
         return 0 if self.job is None else self.job.pods.lost(len(self.pods), terminated)
 
@@ -78,7 +78,7 @@ class ObjectCache:
     # Lists ----------------------------------------------------------------------------------------------------------
 
     def replace_jobs(self, jobs: Iterable[JobSummary | ObservedJob]) -> None:
-        """Take a complete list of Jobs. An `ObservedJob` is one that has ended, and whose pods do not matter."""
+        """Apply a complete list of Jobs. An `ObservedJob` is one that has ended, and whose pods do not matter."""
         self._is_listed = False
         listed_uids: set[str] = set()
         for job in jobs:
@@ -100,7 +100,7 @@ class ObjectCache:
         return kept if kept is not None and kept == ended else ended
 
     def replace_pods(self, pods: Iterable[PodSummary], now_ms: int) -> None:
-        """Take a complete list of pods."""
+        """Apply a complete list of pods."""
         self._is_listed = False
         listed_uids: set[str] = set()
         for pod in pods:
@@ -111,7 +111,7 @@ class ObjectCache:
                 live.pods[missing.uid] = removed(missing, now_ms)
 
     def listed(self) -> Listed:
-        """All objects, after both lists were taken: the Jobs, and deleted ones of which something still runs."""
+        """All objects, after both lists were applied: the Jobs, and deleted ones of which something still runs."""
         self._is_listed = True
         for uid, live in list(self._live.items()):
             if live.job is None:

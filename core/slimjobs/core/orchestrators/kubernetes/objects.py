@@ -57,7 +57,7 @@ class Labels(
         "installation": INSTALLATION,
     },
 ):
-    """The labels that say whose an object is. Empty if it has none."""
+    """The labels that identify an object's owner. Empty if it has none."""
 
     cluster: str = ""
     run: str = ""
@@ -70,11 +70,11 @@ TRUST: Final = "SlimFaas/DefaultTrust"
 """The annotation that says whether a pod counts as internal: "Trusted", which is the default, or "Untrusted"."""
 
 OWN_CONTAINER: Final = "kubectl.kubernetes.io/default-container"
-"""The annotation that names the job's own container in a pod. `kubectl logs` uses it too."""
+"""The annotation that names the job's main container in a pod. `kubectl logs` uses it too."""
 
 
 RELEASED: Final = "SlimFaas/Released"
-"""The annotation that a Job gets at its release. A suspended Job that has it was suspended by somebody else."""
+"""The annotation that a Job gets at its release. A suspended Job that has it was suspended by another client."""
 
 
 class Annotations(msgspec.Struct, frozen=True, gc=False, rename={"own_container": OWN_CONTAINER, "released": RELEASED}):
@@ -272,6 +272,6 @@ FAILED_CREATE_EVENTS: Final = "involvedObject.kind=Job,reason=FailedCreate"
 """Selects events of Jobs (kubernetes, pkg/controller, FailedCreatePodReason)."""
 
 FAILED_MOUNT_EVENTS: Final = "involvedObject.kind=Pod,reason=FailedMount"
-"""Selects events of pods whose volumes are not to be had: what they are made of is missing, or their disk is elsewhere
-(kubernetes, pkg/kubelet/events, FailedMountVolume). The pod itself says nothing of it.
+"""Selects events of pods whose volumes cannot be mounted: their source is missing, or their disk is attached elsewhere
+(kubernetes, pkg/kubelet/events, FailedMountVolume). The pod's status does not show this.
 """

@@ -5,8 +5,8 @@
 When either watch is lost, both begin again: only two lists that began after `Unobserved` was taken show together what
 does not exist. Two optional watches of events report why pods are not created, and why they do not start.
 
-While many runs are under way, their changes are taken together: they share one turn of the node and one fsync. A change
-that follows a silence is still taken at once (docs/decisions/job-writes.md).
+While many runs are under way, their changes are batched: they share one loop iteration of the node and one fsync. A
+change that follows a silence is still delivered at once (docs/decisions/job-writes.md).
 """
 
 from __future__ import annotations
@@ -55,10 +55,10 @@ GATHER_FROM_RUNS: Final = 10
 GATHER_SECONDS_EACH, MAX_GATHER_SECONDS = 0.002, 0.1
 
 BUFFER_SIZE: Final = 64
-"""How many changes may wait to be taken."""
+"""How many changes may be buffered for the consumer."""
 
 EVENTS_RETRY_SECONDS: Final = 60.0
-"""The pause after the events of refused pods could not be read: an older Role does not allow that."""
+"""The pause after the warning events could not be read: an older Role does not allow that."""
 
 T = TypeVar("T")
 S = TypeVar("S")
@@ -119,8 +119,8 @@ class Observations(AsyncIterator[Observation]):
         return Unobserved(error)
 
 
-# Of the changes of a run's Job and pod, three or four change what the port shows, and a dozen do not. So the view is
-# here, and only the former are handed over.
+# Of the changes of a run's Job and pod, three or four change what the port shows, and a dozen do not. So the cache is
+# applied here, and only the former are sent on.
 class _Watches:
     """Both watches, from the beginning of their lists. Nothing is reported before both lists are complete."""
 

@@ -1,10 +1,10 @@
-"""What an answer of the API server means for an effect: (effect, answer) -> `Outcome`. Pure.
+"""Maps a response of the API server to the `Outcome` of an effect. Pure.
 
 201: created
-409 AlreadyExists: the name is taken; a GET shows by whom
+409 AlreadyExists: the name is taken; a GET shows the owner
 404 of this object, 409 or 422 about the uid: the object does not exist (any more)
-400, 413, 422: refused for good
-anything else: may pass
+400, 413, 422: rejected permanently
+anything else: transient
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ LARGE_BYTES: Final = 1 << 20
 
 _TOO_LARGE: Final = ("controller-uid", "too large")
 _UID_CONFLICT: Final = ("the UID in the precondition", "Precondition failed: UID in precondition")
-"""Only this text tells a conflict about the uid from one between writers, which passes."""
+"""Only this text distinguishes a uid conflict from a write conflict, which is transient."""
 
 
 class _Cause(msgspec.Struct, frozen=True):
@@ -46,7 +46,7 @@ class _Details(msgspec.Struct, frozen=True):
 
 
 class _Status(WithMessage, frozen=True):
-    """The API's Status object, with which it refuses."""
+    """The API's Status object, the body of an error response."""
 
     reason: str = ""
     details: _Details = _Details()
@@ -57,10 +57,10 @@ _DECODE_JOB: Final = msgspec.json.Decoder(JobObject)
 
 
 def create_outcome(name: str, status: int, body: bytes) -> Outcome | None:
-    """The outcome of a creation. None if the name is taken: then ask for the object that has it."""
+    """The outcome of a creation. None if the name is taken: then get the existing object."""
     if status in (200, 201, 202):
         job = _decode_job(body)
-        return Unavailable(f"{name} was created, but the answer cannot be read") if job is None else Created(job)
+        return Unavailable(f"{name} was created, but the response cannot be read") if job is None else Created(job)
     error = _decode_status(body)
     if status == 409 and error.reason == "AlreadyExists":
         return None
@@ -70,7 +70,7 @@ def create_outcome(name: str, status: int, body: bytes) -> Outcome | None:
 # etcd stores 1.5 MiB by default. The API server retries a larger write, and then objects to the labels that it has
 # added itself.
 def rejection_message(rejected: Rejected, request_bytes: int) -> Rejected:
-    """The refusal of a creation, with a clear message if the Job was too large."""
+    """The rejection of a creation, with a clear message if the Job was too large."""
     if request_bytes < LARGE_BYTES or not any(text in rejected.detail for text in _TOO_LARGE):
         return rejected
     return Rejected(
@@ -80,7 +80,7 @@ def rejection_message(rejected: Rejected, request_bytes: int) -> Rejected:
 
 
 def lookup_outcome(name: str, status: int, body: bytes) -> Outcome:
-    """The outcome of a creation whose name was taken, from the answer to a GET of the object that has it."""
+    """The outcome of a creation whose name was taken, from the response to a GET of the object that has it."""
     if status != 200:
         return Unavailable(
             f"{name} already exists, and its owner cannot be determined: {_error_message(status, _decode_status(body))}"
@@ -115,7 +115,7 @@ def _error_outcome(status: int, error: _Status) -> Outcome:
 
 
 def _error_message(status: int, error: _Status) -> str:
-    return error.message or error.reason or f"the API server answered with status {status}"
+    return error.message or error.reason or f"the API server responded with status {status}"
 
 
 def _decode_status(body: bytes) -> _Status:
@@ -126,7 +126,7 @@ def _decode_status(body: bytes) -> _Status:
 
 
 def _decode_job(body: bytes) -> ObservedJob | None:
-    """The Job in an answer, without its pods. None if it is unreadable, or not a run's."""
+    """The Job in a response, without its pods. None if it is unreadable, or not a run's."""
     try:
         job = summarize_job(_DECODE_JOB.decode(body))
     except (msgspec.DecodeError, UnicodeDecodeError):

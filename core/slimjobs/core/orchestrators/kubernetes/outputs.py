@@ -1,6 +1,6 @@
 """The output of an attempt, as the kubelet keeps it: finds its pod and container, and streams their log.
 
-Stands behind the port's `output`. Nothing is stored here: when Kubernetes has removed a pod, its output is gone.
+Implements the port's `output`. Nothing is stored here: when Kubernetes has removed a pod, its output is gone.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class ContainerRef(NamedTuple):
 
 
 class PodOutput(AsyncIterator[bytes]):
-    """The output of an attempt. Raises `OutputMissing`, or `OutputUnavailable` if the API server does not answer.
+    """The output of an attempt. Raises `OutputMissing`, or `OutputUnavailable` if the API server does not respond.
 
     It needs no closing: it ends with its last reference.
     """
@@ -77,17 +77,14 @@ class PodOutput(AsyncIterator[bytes]):
         self._chunks: Pump[bytes | OutputMissing] = Pump(nursery, _Source(api, namespace, readers, request).produce)
 
     async def __anext__(self) -> bytes:
-        try:
-            chunk = await self._chunks.next()
-        except trio.EndOfChannel:
-            raise StopAsyncIteration from None
+        chunk = await anext(self._chunks)
         if isinstance(chunk, OutputMissing):
             raise chunk
         return chunk
 
 
 class _Source:
-    """Finds the output and hands it over."""
+    """Finds the output and streams it."""
 
     def __init__(self, api: Api, namespace: str, readers: trio.Semaphore, request: OutputRequest) -> None:
         self._api = api
@@ -184,9 +181,8 @@ def _decode(response: ApiResponse, kind: type[T]) -> T:
     try:
         return msgspec.json.decode(response.body, type=kind)
     except msgspec.DecodeError as error:
-        raise OutputUnavailable(f"the API server's answer cannot be read: {error}") from None
+        raise OutputUnavailable(f"the API server's response cannot be read: {error}") from None
 
 
 def _output_error(rejected: ApiError) -> OutputMissing:
-    words = rejected.message or rejected.reason or f"the API server answered with status {rejected.status}"
-    return OutputMissing(words) if rejected.status in _MISSING_STATUSES else OutputUnavailable(words)
+    return (OutputMissing if rejected.status in _MISSING_STATUSES else OutputUnavailable)(str(rejected))

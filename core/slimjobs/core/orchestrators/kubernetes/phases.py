@@ -89,8 +89,8 @@ class Owner(msgspec.Struct, frozen=True, gc=False):
 
 
 class JobSummary(msgspec.Struct, frozen=True):
-    """The parts of a Job that matter. `end` is the verdict of its conditions, `blocked_reason` why somebody keeps it
-    from creating a pod, `retries` how many failed pods are followed by another. `ttl_seconds` is None until it is set.
+    """The parts of a Job that matter. `end` is the result in its conditions, `blocked_reason` why it may not create a
+    pod, `retries` how many failed pods are followed by another. `ttl_seconds` is None until it is set.
     """
 
     owner: Owner
@@ -117,7 +117,7 @@ class PodSummary(msgspec.Struct, frozen=True):
 PENDING: Final = PhaseStatus(Phase.PENDING)
 
 
-# Anybody may remove a Job's labels. Those of its pod template stay, and the Job goes on creating pods.
+# Any client may remove a Job's labels. Those of its pod template stay, and the Job goes on creating pods.
 def summarize_job(job: JobObject) -> JobSummary | None:
     """Reduce a Job to what matters. None if it is not a run's."""
     meta, template_labels = job.metadata, job.spec.template.metadata.labels
@@ -229,7 +229,9 @@ def _backoff_status(last: ObservedAttempt, failures: int, retries: int) -> Phase
 
 # Before Kubernetes 1.31, a Job says `Failed` while it still ends its pods. But nothing has ended while something runs.
 def _combined_status(job: JobSummary | None, pods: Sequence[PodSummary]) -> PhaseStatus:
-    """The verdict on the latest pod that is not over; else the Job's end; else a pod's success, which comes earlier."""
+    """The status of the latest pod that has not terminated; else the Job's end; else a pod's success, which comes
+    earlier.
+    """
     active = [pod for pod in pods if not pod.terminated]
     if active:
         return max(active, key=lambda pod: pod.attempts.created_at_ms).status
@@ -246,7 +248,7 @@ def _pod_status(pod: PodObject) -> PhaseStatus:
         return PhaseStatus(Phase.SUCCEEDED) if pod.status.phase == "Succeeded" and _ended_by_itself(pod) else PENDING
     container = main_container(pod)
     waiting = list(_waiting_reasons(pod))
-    # While the job's own container runs, others may start later. If it does not run, a missing image holds up the pod.
+    # While the job's main container runs, others may start later. If it does not run, a missing image holds up the pod.
     if container is not None and container.state.running is not None:
         return PhaseStatus(Phase.RUNNING, *next(iter(waiting), ()))
     for reason, message in waiting:
@@ -259,7 +261,7 @@ def _pod_status(pod: PodObject) -> PhaseStatus:
 
 # A proxy that was injected at admission may never end, and then the run never does.
 def _running_status(pod: PodObject, main: ContainerStatus | None) -> PhaseStatus:
-    """The verdict on a running pod whose own container has ended, or is unknown yet."""
+    """The status of a running pod whose main container has ended, or is unknown yet."""
     others = [f"'{status.name}'" for status in pod.status.container_statuses if status.state.running is not None]
     if main is None or main.state.terminated is None or not others:
         return PhaseStatus(Phase.RUNNING)
@@ -268,7 +270,7 @@ def _running_status(pod: PodObject, main: ContainerStatus | None) -> PhaseStatus
     return PhaseStatus(Phase.RUNNING, "ContainersBeside", detail)
 
 
-# A container that is told to end, by a deletion or a deadline, may exit with code 0, which is no success of the job.
+# A container that is stopped, by a deletion or a deadline, may exit with code 0, which is no success of the job.
 # The two times come from different clocks. If they are close, the Job decides.
 def _ended_by_itself(pod: PodObject) -> bool:
     meta, container = pod.metadata, main_container(pod)

@@ -1,4 +1,4 @@
-"""An iterator that is fed by a task of its own, which can keep connections open while nobody waits for the next item.
+"""An iterator that is fed by a task of its own, which can keep connections open between reads.
 
 Consumers may iterate from different tasks, and may stop without closing anything. So connections and cancel scopes live
 in a task of the orchestrator's nursery, which ends with the last reference to its `Pump`.
@@ -7,7 +7,7 @@ in a task of the orchestrator's nursery, which ends with the last reference to i
 from __future__ import annotations
 
 import weakref
-from collections.abc import Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from typing import Generic, TypeVar
 
@@ -16,14 +16,14 @@ import trio
 T = TypeVar("T")
 
 Send = Callable[[T], Awaitable[None]]
-"""Hands one item over. Returns when it was taken, or at once while the source may get ahead."""
+"""Sends one item. Returns when it was received, or at once while the buffer has space."""
 
 
-class Pump(Generic[T]):
+class Pump(AsyncIterator[T], Generic[T]):
     """Runs a source and returns its items one by one. The source must not refer to the pump, or it would never end.
 
-    The source may get `buffer_size` by so many items. It does not give way to other tasks while there is room, and
-    neither does the consumer while items wait. So what came together stays together.
+    Up to `buffer_size` items are buffered. The source does not yield to other tasks while the buffer has space, nor
+    does the consumer while it has items. So items that arrive together are processed as one batch.
     """
 
     def __init__(
@@ -42,6 +42,12 @@ class Pump(Generic[T]):
             return self._receive.receive_nowait()
         return await self._receive.receive()
 
+    async def __anext__(self) -> T:
+        try:
+            return await self.next()
+        except trio.EndOfChannel:
+            raise StopAsyncIteration from None
+
     def close(self) -> None:
         """End the source now instead of with the last reference."""
         self._finalizer()
@@ -58,7 +64,7 @@ async def _run(
         else:
             await send.send(item)
 
-    # BrokenResourceError: nobody takes the items any more, and the scope is about to be cancelled.
+    # BrokenResourceError: the consumer is gone, and the scope is about to be cancelled.
     with scope, suppress(trio.BrokenResourceError), send:
         await source(put)
 

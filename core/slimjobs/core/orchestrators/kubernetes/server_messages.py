@@ -1,6 +1,6 @@
-"""What the API server, and whoever speaks through it, says to people: policies have been seen to say 40 KB.
+"""Truncates the messages of the API server and its admission webhooks, which can reach 40 KB.
 
-All of it is kept, in memory, in the log, in messages. So it is cut as it is read, here and nowhere else.
+They end up in memory, in the event log and in log messages, so they are truncated once, when they are decoded.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ import msgspec
 from slimjobs.core.configuration.relaxed_json import shortened
 
 MAX_MESSAGE_LENGTH: Final = 1000
-"""In characters. What the Pod Security Standards find wrong with a plain pod has 600."""
+"""In characters. A Pod Security violation of a plain pod takes 600."""
 
 
 class WithMessage(msgspec.Struct, frozen=True, kw_only=True):
-    """Something with a `message`."""
+    """The base of decoded objects that have a `message`."""
 
     message: str = ""
 

@@ -1,6 +1,6 @@
 """Finds a StatefulSet, or that there is none, and can then follow its changes.
 
-Only these two count as answers. A node that mistook anything else for "there is none" would believe that it is alone,
+Any other response is an error. A node that mistook anything else for "there is none" would believe that it is alone,
 and found a second cluster beside its own.
 """
 
@@ -24,11 +24,11 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.kub
 
 
 class LookupTimeout(Exception):
-    """There was no answer in the time that was worth waiting. The message has the last error."""
+    """No valid response arrived before the timeout. The message has the last error."""
 
 
 class Timeouts(msgspec.Struct, frozen=True):
-    """How long to wait in all, for each answer, and between two. A pod may start before its network reaches the API."""
+    """The total timeout, that of one request, and the retry delay. A pod may start before its network is up."""
 
     total_seconds: float = 30.0
     attempt_seconds: float = 5.0
@@ -71,10 +71,11 @@ async def find_stateful_set(
     """The StatefulSet of this name, or None if there is none. Raises `LookupTimeout` when the time is over."""
     timeouts = timeouts or Timeouts()
     deadline = trio.current_time() + timeouts.total_seconds
-    logged = ""
+    path, logged = stateful_sets_path(namespace, name), ""
     while True:
         try:
-            return await _ask(api, namespace, name, timeouts.attempt_seconds)
+            response = await api.call("GET", path, timeout_seconds=timeouts.attempt_seconds)
+            return parse_response(response, namespace, name)
         except NoResponse as error:
             reason = str(error)
         if trio.current_time() + timeouts.pause_seconds >= deadline:
@@ -85,18 +86,13 @@ async def find_stateful_set(
         await trio.sleep(timeouts.pause_seconds)
 
 
-async def _ask(api: Api, namespace: str, name: str, seconds: float) -> StatefulSet | None:
-    response = await api.call("GET", stateful_sets_path(namespace, name), timeout_seconds=seconds)
-    return parse_response(response, namespace, name)
-
-
 def parse_response(response: ApiResponse, namespace: str, name: str) -> StatefulSet | None:
-    """Interpret an answer. Raises `NoResponse` unless it is this StatefulSet, or says that there is none."""
+    """Interpret a response. Raises `NoResponse` unless it is this StatefulSet, or says that there is none."""
     try:
         body = _RESPONSES.decode(response.body)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         start = shortened(response.body[:200].decode(errors="replace"))
-        raise NoResponse(f"status {response.status} with {start!r}, which is no answer of the API: {error}") from None
+        raise NoResponse(f"status {response.status} with {start!r}, which is not an API response: {error}") from None
     if response.status == 200 and isinstance(body, _StatefulSetObject):
         return body.to_stateful_set(namespace, name)
     if isinstance(body, _StatefulSetObject):
@@ -104,13 +100,13 @@ def parse_response(response: ApiResponse, namespace: str, name: str) -> Stateful
     # A server that does not serve this kind yet also says "Not found", but without the object's name.
     if response.status == 404 and body.reason == "NotFound" and body.details.name == name:
         return None
-    raise NoResponse(f"status {response.status}: {body.message or body.reason or 'for no reason'}")
+    raise NoResponse(f"status {response.status}: {body.message or body.reason or 'no reason given'}")
 
 
 async def follow_stateful_set(api: Api, namespace: str, name: str, on_change: Callable[[StatefulSet], None]) -> None:
     """Pass the StatefulSet of this name to `on_change`, now and after every change, until cancelled.
 
-    While there is none, or no answer, the last state stands.
+    While there is none, or no response, the last state stays in use.
     """
     kind, logged = ResourceKind(stateful_sets_path(namespace), _StatefulSetObject, fields=f"metadata.name={name}"), ""
     async with aclosing(list_and_watch(api, kind)) as events:

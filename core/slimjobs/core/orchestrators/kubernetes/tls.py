@@ -1,7 +1,7 @@
-"""The client's side of TLS, which returns all records that have arrived in one piece.
+"""The client's side of TLS, which returns all records that have arrived together.
 
 The API server sends each change of a watch as a record of its own. Trio's `SSLStream` returns one record a call, after
-several passes of its loop, and does not tell whether more have arrived. So changes could not be taken together.
+several passes of its loop, and does not tell whether more have arrived. So changes could not be batched.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class TlsStream:
     async def receive_some(self, max_bytes: int) -> bytes:
         """The content of the records that have arrived, as soon as one is complete. Empty at the end.
 
-        `max_bytes` limits each read from the socket. The end need not be announced, since HTTP knows where an answer
+        `max_bytes` limits each read from the socket. The end need not be announced, since HTTP knows where a response
         ends (RFC 9112 §9.8).
         """
         while (content := self._decrypted()) is None:
@@ -72,7 +72,7 @@ class TlsStream:
         return b"".join(chunks)
 
     async def _exchange(self, max_bytes: int) -> None:
-        """Send what TLS has to say, and wait for what the server says."""
+        """Send pending TLS records, and wait for data from the server."""
         await self._flush()
         if received := await self._socket.receive_some(max_bytes):
             self._incoming.write(received)

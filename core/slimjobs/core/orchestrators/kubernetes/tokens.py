@@ -1,9 +1,9 @@
-"""Checks callers' bearer tokens by a TokenReview of the API server, and remembers the answers for a moment.
+"""Checks callers' bearer tokens by a TokenReview of the API server, and caches the results for 10 s.
 
-    a token that claims to be for us -> (known by its digest?) -> a turn, if one is free -> TokenReview -> yes or no
+    a token with our audience -> cache, by digest -> rate limit -> TokenReview -> accepted or not
 
-The claims in a token admit nobody. They only keep callers' tokens for other services, which are none of our business,
-from being sent to the API server. Once a token is accepted, they name the caller in the log.
+Unverified claims never authenticate a caller. They only keep tokens for other services from being sent to the API
+server. Once a token is accepted, they name the caller in the log.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ TIMEOUT_SECONDS: Final = 3.0
 """A request has 5 s in all. A caller whose token is not reviewed by then is external."""
 
 REVIEWS_PER_SECOND, REVIEW_BURST = 20.0, 50
-"""This also limits the remembered digests, to 250."""
+"""This also limits the cached digests, to 250."""
 
 PER_CALLER_RATE, PER_CALLER_BURST = 2.0, 5
-"""The limit for one address while reviews are busy, so that invented tokens leave turns to real ones."""
+"""The limit for one address while reviews are busy, so that forged tokens cannot starve real ones."""
 
 MAX_CONCURRENT_REVIEWS: Final = 2
 """A small part of `api.MAX_CONCURRENT_CALLS`, since runs need the others."""
@@ -53,7 +53,7 @@ class KubernetesClaims(msgspec.Struct, frozen=True):
 
 
 class Claims(msgspec.Struct, frozen=True):
-    """A token's claims about itself (RFC 7519 §4.1): whose it is, and for which audience."""
+    """A token's claims about itself (RFC 7519 §4.1): its subject and audience."""
 
     sub: str = ""
     aud: str | tuple[str, ...] = ()
@@ -67,7 +67,7 @@ class User(msgspec.Struct, frozen=True):
 
 
 class ReviewStatus(msgspec.Struct, frozen=True):
-    """The verdict. A token without audiences is for the API server itself, whatever was asked."""
+    """The result of a review. A token without audiences is for the API server itself, whatever was requested."""
 
     authenticated: bool = False
     user: User = User()
@@ -75,7 +75,7 @@ class ReviewStatus(msgspec.Struct, frozen=True):
 
 
 class TokenReview(msgspec.Struct, frozen=True):
-    """The answer (authentication.k8s.io/v1, TokenReview)."""
+    """The response (authentication.k8s.io/v1, TokenReview)."""
 
     status: ReviewStatus = ReviewStatus()
 
@@ -112,7 +112,7 @@ def _is_account_of(namespace: str, username: str) -> bool:
 
 
 class _Review:
-    """One review. `done` is set when it is over, with or without an answer."""
+    """One review. `done` is set when it is over, with or without a response."""
 
     def __init__(self, requested_at: float) -> None:
         self.requested_at = requested_at
@@ -161,8 +161,8 @@ class TokenReviewer:
                 return
             del self._cache[digest]
 
-    # Any answer is remembered, even a refusal: a node without the right to review would get one for every request. Only
-    # `NoResponse` is forgotten.
+    # Every response is cached, even an error: a node without the right to review would get one for every request. Only
+    # `NoResponse` is not cached.
     async def _review(self, token: str, digest: bytes, review: _Review) -> None:
         try:
             review.accepted = is_accepted(await self._request_review(token), self._namespace)
@@ -177,7 +177,7 @@ class TokenReviewer:
         review.done.set()
 
     async def _request_review(self, token: str) -> ReviewStatus:
-        """The API server's verdict on a token. Raises `ApiError` and `NoResponse`."""
+        """Send a TokenReview. Raises `ApiError` and `NoResponse`."""
         spec = {"token": token, "audiences": [AUDIENCE]}
         body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": spec}
         try:
@@ -185,7 +185,7 @@ class TokenReviewer:
                 async with self._concurrency:
                     response = await self._api.call("POST", REVIEWS_PATH, body, timeout_seconds=TIMEOUT_SECONDS)
         except trio.TooSlowError:
-            raise NoResponse(f"others were asked about for {TIMEOUT_SECONDS:g} s") from None
+            raise NoResponse(f"the token was not reviewed within {TIMEOUT_SECONDS:g} s") from None
         if response.status != _CREATED:
             raise api_error(response)
         try:

@@ -1,6 +1,6 @@
-"""List and watch: all objects of one kind, and then every change, for as long as somebody iterates.
+"""List and watch: all objects of one kind, and then every change, for as long as the caller iterates.
 
-    Beginning -> (taken) -> a list, in pages -> All -> Put, Gone ... -> the watch is lost -> Beginning
+    Relisting -> (received) -> a list, in pages -> FullList -> Put, Removal ... -> the watch is lost -> Relisting
 
 A watch that ends, breaks or falls silent resumes after the last version that it has seen. If that fails for a while, or
 the API server no longer knows the version (410), the watch is lost, and everything is listed again.
@@ -47,7 +47,7 @@ smaller.
 """
 
 GATHERED_BYTES: Final = CHUNK_BYTES // 2
-"""After a piece of this size the next is read at once: more may have arrived, and a watch must not fall behind."""
+"""After a chunk of this size the next is read at once: more may have arrived, and a watch must not fall behind."""
 
 IDLE_TIMEOUT_SECONDS: Final = 30.0
 RESUME_TIMEOUT_SECONDS: Final = 5.0
@@ -118,7 +118,7 @@ class _Versioned(WithMessage, frozen=True):
 
 
 class _WatchLost(Exception):
-    """The watch is lost, for a reason in words. `retry_after` is the requested pause in seconds, if there was one."""
+    """The watch cannot be resumed. `retry_after` is the requested pause in seconds, if there was one."""
 
     def __init__(self, detail: str, retry_after: float | None = None) -> None:
         super().__init__(detail)
@@ -137,26 +137,19 @@ def list_and_watch(
     return list_and_watch_reduced(api, kind, lambda item: item)
 
 
-def _nobody_listens() -> None:
-    """For those who only need the changes."""
-
-
-def _at_once() -> float:
-    return 0.0
-
-
 async def list_and_watch_reduced(
     api: Api,
     kind: ResourceKind[T],
     reduce: Callable[[T], S | None],
-    on_message: Callable[[], None] = _nobody_listens,
-    gather_seconds: Callable[[], float] = _at_once,
+    on_message: Callable[[], None] = lambda: None,
+    gather_seconds: Callable[[], float] = lambda: 0.0,
 ) -> AsyncGenerator[Relisting | FullList[S] | Put[S] | Removal[S], None]:
     """Like `list_and_watch`, with each object replaced by the result of `reduce`; None leaves it out.
 
     `on_message` is called whenever the API server has sent anything, even if nothing has changed: at least every
-    `WATCH_SECONDS` while all is well. Lists are reduced page by page: ten thousand whole pods take 26 MB, what matters
-    of them 5. After each read of the watch, further changes may gather for `gather_seconds`, and then come together.
+    `WATCH_SECONDS` while the watch is healthy. Lists are reduced page by page: ten thousand whole pods take 26 MB, what
+    matters of them 5. After each read of the watch, further changes may gather for `gather_seconds`, and then come
+    together.
     """
     watch, detail, backoff = _Watch(api, kind, reduce, on_message), "", _Backoff()
     while True:
@@ -182,7 +175,7 @@ def _retry_after(lost: _WatchLost | NoResponse | ApiError) -> float:
 
 
 class _Backoff:
-    """Growing pauses with random jitter."""
+    """Exponential back-off with jitter."""
 
     def __init__(self) -> None:
         self._next = 0.0
@@ -296,7 +289,7 @@ class _Watch(Generic[T, S]):
 
 
 async def split_lines(chunks: AsyncIterator[bytes], gather_seconds: Callable[[], float]) -> AsyncGenerator[bytes, None]:
-    """The lines in the pieces of a watch. Whenever it has caught up, it lets more gather for so many seconds."""
+    """The lines in the chunks of a watch. Whenever it has caught up, it lets more gather for so many seconds."""
     partial: list[bytes] = []
     size = 0
     async for chunk in chunks:
@@ -318,4 +311,4 @@ def _decoded(decoder: msgspec.json.Decoder[T], content: bytes | msgspec.Raw) -> 
     try:
         return decoder.decode(content)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-        raise _WatchLost(f"the API server's answer cannot be read: {error}") from error
+        raise _WatchLost(f"the API server's response cannot be read: {error}") from error

@@ -101,7 +101,7 @@ def _unready_reason(replicas: int, status: WorkloadStatus, minimum: int, is_curr
 
 
 def _scaling(workload: Workload, minimum: int) -> tuple[Scaling | None, str]:
-    """How the workload is scaled, if its annotations declare that; and what is wrong with them."""
+    """How the workload is scaled, if its annotations declare that, and an error if they are invalid."""
     if (_annotation(workload, FUNCTION) or "").lower() != "true":
         return None, ""
     at_start, first = _integer_annotation(workload, REPLICAS_AT_START, 1)
@@ -110,7 +110,7 @@ def _scaling(workload: Workload, minimum: int) -> tuple[Scaling | None, str]:
 
 
 def _integer_annotation(workload: Workload, name: str, default: int) -> tuple[int, str]:
-    """The whole number in an annotation, and what is wrong with it. The default replaces an invalid one."""
+    """The integer in an annotation, and an error if it is invalid. The default replaces an invalid one."""
     text = _annotation(workload, name)
     if text is None:
         return default, ""

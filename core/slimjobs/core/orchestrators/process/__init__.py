@@ -1,7 +1,8 @@
 """The process runner: an orchestrator that runs jobs as child processes and behaves like the Kubernetes API.
 
 It implements the port `Orchestrator`. Like a Kubernetes Job, an object has a unique name, gets its uid here, and is
-created suspended, then released, expired and deleted. The runner may not know the supervisor, the log or a client.
+created suspended, then released, expired and deleted. The runner may not import the supervisor, the log or the HTTP
+layer.
 
 In reading order: `states.py` (an object and what can happen to it: pure), `programs.py` (what is executed for a job),
 `files.py` (objects on the disk), `store.py` (all objects, changed durably, and watched through `watch.py`),
@@ -9,8 +10,8 @@ In reading order: `states.py` (an object and what can happen to it: pure), `prog
 it), `orphans.py` (kills what is left if even the guard fails), `outputs.py` (what attempts wrote), `run_drivers.py`
 (drives an object to its end), `collector.py` (removes it after its TTL), and `runner.py`, which puts them together.
 
-The runner also keeps services, for `declared.py`: `services.py` (a service and what can happen to it: pure),
-`port_probe.py` (whether its port answers), `replicas.py` (keeps a process running), `service_manager.py` (all
+The runner is also a `ServiceHost`: `services.py` (a service and what can happen to it: pure),
+`port_probe.py` (whether its port is open), `replicas.py` (keeps a process running), `service_manager.py` (all
 services).
 """
 

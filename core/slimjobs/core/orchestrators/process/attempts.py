@@ -1,6 +1,6 @@
 """The node's side of the guard: starts it, requests a keeper for each attempt, and learns how the attempt ends.
 
-Stands between the runner and `guard.py`, whose docstring shows the processes and which of them outlives which.
+The docstring of `guard.py` shows the processes and which of them outlives which.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ guard.main(*map(int, sys.argv[1:]))
 
 
 class Guard:
-    """The node's guard process. It is restarted if somebody kills it; running attempts do not need it."""
+    """The node's guard process. It is restarted if it is killed; running attempts do not need it."""
 
     def __init__(self, lock_fd: int | None) -> None:
         self._lock_fd = lock_fd

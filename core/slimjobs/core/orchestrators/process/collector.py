@@ -30,7 +30,7 @@ class Collector:
         self._wakeup = trio.Event()
 
     def schedule(self, run: RunObject) -> None:
-        """Plan the removal of this object, if its time is known."""
+        """Schedule the removal of this object, if its time is known."""
         at_ms = run.collected_at_ms
         if at_ms is not None and self._due.get(run.uid) != at_ms:
             self._enqueue(at_ms, run.name, run.uid)
@@ -42,7 +42,7 @@ class Collector:
             while self._queue and self._queue[0][0] <= self._now_ms():
                 await self._collect(*heapq.heappop(self._queue))
             sleep_seconds = math.inf
-            if self._queue:  # the next may have become due since the clock was looked at
+            if self._queue:  # the next may have become due since the clock was read
                 sleep_seconds = min(max(self._queue[0][0] - self._now_ms(), 0) / 1000, _MAX_SLEEP_SECONDS)
             with trio.move_on_after(sleep_seconds):
                 await self._wakeup.wait()

@@ -1,6 +1,6 @@
 """Objects on the disk: a small file each, written whole and renamed, so that a crash leaves the old or the new one.
 
-Stands under `store.py`, which calls this in threads. When a call returns, its change is durable: the file by fdatasync,
+`store.py` calls this in threads. When a call returns, its change is durable: the file by fdatasync,
 its name by fsync of the directory.
 """
 

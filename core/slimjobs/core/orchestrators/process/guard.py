@@ -1,6 +1,6 @@
 """The guard: a small process beside the node that starts programs for it, and lets none of them outlive the node.
 
-Stands below `attempts.py`, which starts it and is its only peer. It is a single file that imports little, and only from
+`attempts.py` starts it and is its only peer. It is a single file that imports little, and only from
 the standard library. So it starts without our packages and stays small: `_socket` instead of `socket` saves 1 MiB.
 
     node --- control ---> guard            one byte and one descriptor: "fork a keeper for this channel"
@@ -59,7 +59,8 @@ _PR_SET_PDEATHSIG = 1
 _PR_SET_CHILD_SUBREAPER = 36
 _prctl = ctypes.CDLL(None).prctl
 
-# A terminal or an init system may send these to all processes, but only the node obeys. The guard ends after the node.
+# A terminal or an init system may send these to all processes, but only the node handles them. The guard ends after the
+# node.
 _IGNORED_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 # Signals that a started process must find with their default actions. Python ignores the last two.
 _RESET_SIGNALS = (*_IGNORED_SIGNALS, signal.SIGPIPE, signal.SIGXFSZ)
@@ -102,7 +103,7 @@ def _serve(control: socket, keepers: set[int]) -> None:
             # If descriptors have run out, none arrives, and the node finds its channel closed.
             for _, _, rights in ancillary:
                 channel = int.from_bytes(rights[:4], sys.byteorder)
-                os.set_inheritable(channel, False)  # a job must not speak to the node in its keeper's name
+                os.set_inheritable(channel, False)  # a job must not be able to send reports as its keeper
                 keepers |= _fork_keeper(channel, control, sigchld)
                 os.close(channel)
 
@@ -161,7 +162,8 @@ def run_keeper(channel: int) -> None:
 
 
 class Keeper:
-    """Supervises one process: obeys the node, keeps the output, and ends only when all descendants have."""
+    """Supervises one process: handles the node's commands, stores the output, and ends only when all descendants have.
+    """
 
     def __init__(self, channel: int, pid: int, pipe: int, output: OutputRing) -> None:
         self._channel = channel
@@ -208,7 +210,7 @@ class Keeper:
         return bool(commands)
 
     def _copy_output(self) -> bool:
-        """Keep what waits in the pipe. False at its end."""
+        """Copy pending output from the pipe. False at EOF."""
         try:
             chunk = os.read(self._pipe, _READ_BYTES)
         except BlockingIOError:
@@ -219,7 +221,7 @@ class Keeper:
         return bool(chunk)
 
     def _drain(self) -> None:
-        """Keep what the dead processes left in the pipe. Bounded, since a stranger may still write to its other end."""
+        """Copy the output that is left in the pipe. Bounded, since an unrelated process may still write to it."""
         for _ in range(32):
             try:
                 chunk = os.read(self._pipe, _READ_BYTES)
@@ -231,7 +233,9 @@ class Keeper:
 
 
 def _receive_request(channel: int) -> tuple[bytes, int, list[bytes], dict[bytes, bytes]] | None:
-    """The output's path and limit, the command and its environment. None if the node is gone before it has asked."""
+    """The output's path and limit, the command and its environment. None if the node is gone before it sent the
+    request.
+    """
     body = _receive(channel, int.from_bytes(_receive(channel, 4), "big"))
     if not body:
         return None
@@ -292,7 +296,7 @@ def _exec(argv: list[bytes], environment: dict[bytes, bytes], output: int, faile
 
 
 def _report(channel: int, line: bytes) -> None:
-    # An error here needs no handling: the end of the channel tells whoever waits on it.
+    # An error here needs no handling: the reader sees the channel close.
     with contextlib.suppress(OSError):
         os.write(channel, line + b"\n")
 

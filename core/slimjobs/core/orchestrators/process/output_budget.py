@@ -17,7 +17,7 @@ KEPT_FREE_BYTES: Final = 1024 * 1024
 """For the files of objects, and for a log on the same volume."""
 
 SHARE: Final = 4
-"""An attempt may take one such share of the space that is neither used nor promised to running attempts."""
+"""An attempt may take one such share of the space that is neither used nor reserved for running attempts."""
 
 MIN_OUTPUT_BYTES: Final = 4096
 

@@ -1,6 +1,6 @@
 """Reads the outputs of attempts, live or later. Each is a file that the attempt's keeper writes (`guard.OutputRing`).
 
-Stands behind the port's `output`. A position is a byte's number in all that the attempt ever wrote, kept or not.
+Implements the port's `output`. A position is a byte's number in all that the attempt ever wrote, kept or not.
 """
 
 from __future__ import annotations

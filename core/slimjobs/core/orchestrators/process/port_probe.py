@@ -1,4 +1,4 @@
-"""Checks whether something answers on a local port: that makes a service ready."""
+"""The readiness probe of a service: a TCP connection to its local port."""
 
 from __future__ import annotations
 
@@ -18,7 +18,8 @@ async def is_listening(port: int) -> bool:
         try:
             with trio.fail_after(CONNECT_TIMEOUT_SECONDS):
                 await connecting.connect((HOST, port))
-            # If nobody listens, the kernel may pick this very port as the source port. The socket then meets itself.
+            # Without a listener, the kernel may pick this very port as the source port. The socket then connects to
+            # itself.
             return bool(connecting.getsockname() != connecting.getpeername())
         except (OSError, trio.TooSlowError):
             return False

@@ -1,6 +1,6 @@
 """Turns a job into a program: checked when the job is created, given an environment when it starts.
 
-Stands between the port's `Job` and the request to a keeper. Of the node's environment, a job sees only PATH and HOME.
+Of the node's environment, a job sees only PATH and HOME.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """A replica of a service: runs one process after another for as long as it is wanted.
 
-Stands between `service_manager.py`, which makes replicas and tells them when the service has changed, and an `Attempt`
-for each process. The first process that ends is replaced at once, later ones with the back-off of a run's attempts.
-After one that lasted as long as the longest back-off, this starts afresh, as when a kubelet restarts containers.
+`service_manager.py` creates replicas and notifies them of changes. Each process is an `Attempt`. The first process that
+ends is replaced at once, later ones with the back-off of a run's attempts. After one that lasted as long as the longest
+back-off, the back-off is reset, as when a kubelet restarts containers.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ Step = Callable[[ServiceState], ServiceState]
 
 
 class Replica:
-    """Runs one place of a service. `state` returns the service as it is wanted, `change` reports what happened here."""
+    """One replica of a service. `state` returns the service's current state, `change` applies a step to it."""
 
     def __init__(
         self,
@@ -66,7 +66,7 @@ class Replica:
             self._stopping.set()
 
     async def run(self) -> None:
-        """Run what is wanted here until nothing is. Returns when nothing of it is left."""
+        """Run the declared program until this replica is scaled away. Returns when all its processes are gone."""
         while (desired := self._desired()) is not None:
             self._service, self._stopping = desired, trio.Event()
             await self._serve(desired)
@@ -83,15 +83,12 @@ class Replica:
         while await self._wait_for_port(service.ready_port):
             began = trio.current_time()
             await self._run_process(service)
-            if self._lasted(trio.current_time() - began):
+            if trio.current_time() - began >= MAX_BACKOFF_FACTOR * self._context.settings.backoff_seconds:
                 failures = 0
             await self._pause(backoff(failures, self._context.settings.backoff_seconds) if failures else 0)
             failures += 1
 
-    def _lasted(self, seconds: float) -> bool:
-        return seconds >= MAX_BACKOFF_FACTOR * self._context.settings.backoff_seconds
-
-    # Something that answers before any process of ours runs is a stranger, and would be mistaken for the service.
+    # A listener that exists before any replica runs is an unrelated process, and would be mistaken for the service.
     async def _wait_for_port(self, port: int) -> bool:
         """Wait until the port is free, or used by another replica. False if this is no longer wanted."""
         backoff = ProbeBackoff()
@@ -122,14 +119,14 @@ class Replica:
         await self._context.terminate(attempt)
 
     async def _report_exit(self, exit: Exit) -> None:
-        """Report that a process has ended that was to stay."""
+        """Report the unexpected exit of a process."""
         last_line = await trio.to_thread.run_sync(_last_line, self._output)
         error = exit_message(exit, last_line)
         self._report(lambda state: ended(state, self._ordinal, error))
         _log.warning("a service's process ended", output=str(self._output), reason=error, last_words=last_line)
 
     def _report(self, step: Step) -> None:
-        """Report what has happened, unless this is no longer wanted."""
+        """Apply a step to the service, unless this replica is stopping."""
         if not self._stopping.is_set():
             self._change(step)
 

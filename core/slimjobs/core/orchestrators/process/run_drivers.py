@@ -1,6 +1,6 @@
 """A driver drives one object through its attempts, and the back-off between them, to its end or removal.
 
-Stands between the runner, which starts and interrupts drivers, and an `Attempt`. An attempt is on the disk before its
+The runner starts and interrupts drivers. An attempt is on the disk before its
 process starts, so that the next node finds it if this one dies.
 """
 
@@ -51,7 +51,7 @@ class RunnerSettings(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True)
 class RunnerContext:
-    """What all drivers, and all replicas of services, share."""
+    """The dependencies that all drivers and service replicas share."""
 
     store: ObjectStore
     outputs: Outputs
@@ -176,7 +176,7 @@ class RunDriver:
             _log.warning("an old output could not be removed", name=self._name, attempt=attempt, error=str(error))
 
     async def _persist(self, step: Step) -> RunObject | None:
-        """Apply a step, retrying for as long as the disk refuses: it records what has already happened."""
+        """Apply a step, retrying for as long as the write fails: it records what has already happened."""
         while True:
             try:
                 return await self._context.store.change(self._name, self._uid, step)
@@ -206,5 +206,5 @@ class RunDriver:
 
     # Deadlines and back-offs are durations. So a clock that is set in the meantime neither ends nor prolongs them.
     def _due_at(self, at_ms: int) -> float:
-        """An instant on trio's clock, as it was when first asked for."""
+        """An instant on trio's clock, fixed at the first call."""
         return self._due.setdefault(at_ms, trio.current_time() + (at_ms - self._context.now_ms()) / 1000)

@@ -1,10 +1,10 @@
 """The runner: carries out effects on its objects, and drives each released object through its attempts to its end.
 
-Stands behind the port `Orchestrator`. An effect is answered once its result is on the disk. What follows from it
-happens in a task for each active object, its *driver*, which ends with the object's end or removal.
+Implements the port `Orchestrator`. An effect returns once its result is on the disk. The rest happens in a task for
+each active object, its *driver*, which ends with the object's end or removal.
 
 Jobs and services run in the node's working directory, with an empty standard input. Their standard output and error are
-kept together, in the order in which they were written. `service_manager.py` looks after the services.
+kept together, in the order in which they were written. `service_manager.py` manages the services.
 """
 
 from __future__ import annotations
@@ -48,8 +48,8 @@ from slimjobs.core.orchestrators.process.states import ACTIVE, RunObject, delete
 from slimjobs.core.orchestrators.process.store import Step, open_store
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 
-# Jobs get 1.5 s of this to end by themselves (drivers.py), the rest is for killing them. The guard gets the other 2 s
-# of the 5 in which a node ends.
+# Jobs get 1.5 s of this to end by themselves (run_drivers.py), the rest is for killing them. The guard gets the other 2
+# s of the 5 in which a node ends.
 _CLOSING_SECONDS: Final = 3.0
 
 
@@ -101,7 +101,7 @@ async def open_runner(
 
 
 class ProcessRunner:
-    """The port `Orchestrator` for processes, and a host of services (`declared.Runner`). Made by `open_runner`."""
+    """The port `Orchestrator` for processes, and a host of services (`ports.Runner`). Made by `open_runner`."""
 
     def __init__(self, context: RunnerContext, services: ServiceManager, nursery: trio.Nursery) -> None:
         self._context = context
@@ -161,15 +161,15 @@ class ProcessRunner:
         return await self._services.scale(effect)
 
     def watch_services(self) -> LocalServiceWatch:
-        """See `declared.ServiceHost`."""
+        """See `ServiceHost`."""
         return self._services.watch_services()
 
     lookout = watch_services  # the released name
 
-    # Its life ----------------------------------------------------------------------------------------------------
+    # Lifecycle ---------------------------------------------------------------------------------------------------
 
     def resume(self) -> None:
-        """Continue what a former runner left: pursue what is active or ending, collect what has expired."""
+        """Resume a former runner's objects: drive active and ending ones, collect expired ones."""
         self._nursery.start_soon(self._collector.run)
         for run in self._context.store:
             self._reconcile(run)
@@ -206,7 +206,7 @@ class ProcessRunner:
         return Created(observed(run)) if run.uid == new.uid else AlreadyExists(observed(run))
 
     async def _delete(self, effect: Delete) -> Outcome:
-        # What does not run is removed at once, even from a full disk. The rest is marked, and removed after its end.
+        # An idle object is removed at once, even from a full disk. Any other is marked, and removed after its end.
         if await self._context.remove(effect.name, effect.uid):
             return Accepted()
         return await self._change(effect, deleted)
@@ -219,7 +219,7 @@ class ProcessRunner:
         return Accepted()
 
     def _reconcile(self, run: RunObject) -> None:
-        """Do what follows from the object's present state: start or interrupt its driver, or plan its collection."""
+        """Start or interrupt the object's driver, or schedule its collection, as its state requires."""
         if run.stage in ACTIVE or run.ending:
             if run.uid not in self._drivers and not self._context.closing.is_set():
                 self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid)

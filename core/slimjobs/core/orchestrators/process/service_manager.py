@@ -1,14 +1,14 @@
-"""Keeps the runner's services: declares, scales and watches them, and checks whether their ports answer.
+"""Manages the runner's services: declares, scales and watches them, and probes their ports.
 
-Stands beside `runner.py`, and shares its guard and settings. Every change of a service is a step of `services.py`. What
-follows from it is done by `_reconcile`: it starts and ends replicas, which run the processes, and checks the port while
-it is uncertain whether it answers.
+It shares the runner's guard and settings. Every change of a service is a step of `services.py`. `_reconcile` then
+starts and stops replicas, which run the processes, and probes the port until it is known to be open.
 """
 
 from __future__ import annotations
 
 import uuid
 from collections.abc import Mapping
+from functools import partial
 from pathlib import Path
 
 import structlog
@@ -51,7 +51,7 @@ def prepare(outputs: Path) -> None:
 
 
 class ServiceManager:
-    """All services of a runner: a `declared.ServiceHost`. `outputs` is the folder that `prepare` made."""
+    """All services of a runner: a `ServiceHost`. `outputs` is the folder that `prepare` made."""
 
     def __init__(self, context: RunnerContext, outputs: Path, nursery: trio.Nursery) -> None:
         self._context = context
@@ -66,10 +66,10 @@ class ServiceManager:
         self._incarnation = uuid.uuid4().hex[:12]
         self._versions = 0
 
-    # What nodes ask ----------------------------------------------------------------------------------------------
+    # Node requests -----------------------------------------------------------------------------------------------
 
     def watch_services(self) -> LocalServiceWatch:
-        """See `declared.ServiceHost`."""
+        """See `ServiceHost`."""
         return LocalServiceWatch(self)
 
     async def scale(self, effect: Scale) -> Outcome:
@@ -90,7 +90,7 @@ class ServiceManager:
             self._forget(name)
         for name, service in declared.items():
             if name in self._states:
-                self._redeclare(name, service)
+                self._change(name, partial(redeclared, declared=service, version=self._next_version()))
             else:
                 self._put(ServiceState(name, service, self._next_version()))
 
@@ -102,11 +102,7 @@ class ServiceManager:
             self._idle = trio.Event()
             await self._idle.wait()
 
-    # What happens to services ------------------------------------------------------------------------------------
-
-    def _redeclare(self, name: str, service: Service) -> None:
-        version = self._next_version()
-        self._change(name, lambda state: redeclared(state, service, version))
+    # State changes -----------------------------------------------------------------------------------------------
 
     def _forget(self, name: str) -> None:
         del self._states[name]
@@ -134,10 +130,10 @@ class ServiceManager:
     def _list(self) -> ServicesListed:
         return ServicesListed(tuple(map(observed, self._states.values())))
 
-    # What follows from it ----------------------------------------------------------------------------------------
+    # Reconciliation ----------------------------------------------------------------------------------------------
 
     def _reconcile(self, name: str) -> None:
-        """Do what follows from the service's present state: end or start replicas, and check the port."""
+        """Start or stop replicas, and probe the port, as the service's state requires."""
         for (service, _), replica in self._replicas.items():
             if service == name:
                 replica.notify()
@@ -164,7 +160,7 @@ class ServiceManager:
         self._idle.set()
 
     async def _probe_port(self, name: str) -> None:
-        """Check the port until it answers. A result does not count if the service has changed meanwhile."""
+        """Probe the port until it is open. A result does not count if the service has changed meanwhile."""
         backoff = ProbeBackoff()
         while (
             (state := self._states.get(name)) is not None and state.needs_probe and not self._context.closing.is_set()
@@ -178,13 +174,13 @@ class ServiceManager:
 
 
 class LocalServiceWatch:
-    """See `declared.LocalServiceWatch`."""
+    """See `ServiceWatch`."""
 
     def __init__(self, manager: ServiceManager) -> None:
         self._manager = manager
         self._watch = manager.watchers.watch()
 
     async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
-        """See `declared.LocalServiceWatch`."""
+        """See `ServiceWatch`."""
         self._manager.declare(declared)
         return await anext(self._watch)

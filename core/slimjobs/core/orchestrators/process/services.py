@@ -1,9 +1,9 @@
 """A service of the runner and what can happen to it: a few pure functions, without clock or processes.
 
-Stands under `service_manager.py`, which applies them. Nothing of it is durable: after a restart of the runner, every
+`service_manager.py` applies them. Nothing of it is durable: after a restart of the runner, every
 service is declared again, asleep, and those that are needed are woken again.
 
-A service has a *place* for each wanted replica, numbered from 0. It is ready when at least one of its processes runs
+Replicas have ordinals from 0. A service is ready when at least one of its processes runs
 and its port accepts connections. Replicas share that port, so a program that is to have more than one must listen with
 SO_REUSEPORT.
 """
@@ -18,10 +18,10 @@ from slimjobs.core.orchestrators.process.states import Exit
 
 
 class ServiceState(msgspec.Struct, frozen=True):
-    """A service: its declaration, the wanted replicas, and what was found.
+    """A service: its declaration, the desired replicas, and the last probe.
 
-    `running` are the places whose process runs and is to stay. `listening` is the last finding about the port, which is
-    `certain` if no process has ended since. `error` is what went wrong since the port last answered.
+    `running` are the ordinals whose process runs and is to stay. `listening` is the result of the last probe, which is
+    `certain` if no process has ended since. `error` is the last failure since a probe succeeded.
     """
 
     name: str
@@ -58,7 +58,7 @@ def redeclared(state: ServiceState, declared: Service, version: str) -> ServiceS
 
 
 def scaled(state: ServiceState, replicas: int, version: str) -> ServiceState:
-    """Set the wanted replicas. Places beyond that no longer count. The same number changes nothing."""
+    """Set the desired replicas. Ordinals beyond that no longer count. The same number changes nothing."""
     if replicas == state.replicas:
         return state
     changed = msgspec.structs.replace(state, replicas=replicas, version=version)
@@ -69,12 +69,12 @@ def scaled(state: ServiceState, replicas: int, version: str) -> ServiceState:
 
 
 def started(state: ServiceState, ordinal: int) -> ServiceState:
-    """A process was started at this place."""
+    """A process was started for this ordinal."""
     return msgspec.structs.replace(state, running=state.running | {ordinal})
 
 
 def ended(state: ServiceState, ordinal: int, error: str) -> ServiceState:
-    """The process at this place has ended, though it was to stay. Whether the others answer has to be checked."""
+    """The process of this ordinal has exited unexpectedly. The port must be probed again."""
     others = state.running - {ordinal}
     return msgspec.structs.replace(
         state, running=others, listening=state.listening and bool(others), certain=False, error=error
@@ -105,7 +105,7 @@ def observed(state: ServiceState) -> ObservedService:
 
 
 def exit_message(exit: Exit, last_line: str) -> str:
-    """Why a process that was to stay has ended, for users. `last_line` is the last line of its output."""
+    """Describe an unexpected exit for users. `last_line` is the last line of its output."""
     if exit.reason == "StartError":
         return f"its program cannot be started: {last_line.rpartition(': ')[2] or f'exit code {exit.code}'}"
     if exit.code is None:

@@ -1,6 +1,6 @@
 """An object of the runner and what can happen to it: a table and a few pure functions, without clock or disk.
 
-Stands under `store.py`, which makes each step durable before anybody sees it. The rules are those of Kubernetes' Job
+`store.py` makes each step durable before it becomes visible. The rules are those of Kubernetes' Job
 controller, including retries and their back-off of 10 s doubling to 10 min.
 """
 
@@ -115,7 +115,7 @@ class RunObject(msgspec.Struct, frozen=True):
 
 
 class Exit(msgspec.Struct, frozen=True):
-    """How an attempt ended. `code` is as in a shell, 128 + n for signal n. None if nobody saw the end."""
+    """How an attempt ended. `code` is as in a shell, 128 + n for signal n. None if the exit was not observed."""
 
     code: int | None
     reason: str
@@ -151,7 +151,7 @@ def attempt_started(run: RunObject, now_ms: int) -> RunObject:
 def attempt_ended(run: RunObject, exit: Exit, now_ms: int, backoff_seconds: float) -> RunObject:
     """End the running attempt. Success ends the object; a failure is retried while `BackoffLimit` allows it.
 
-    An object that is being deleted gets no retry, and no verdict but success: a Job that is deleted while it runs never
+    An object that is being deleted gets no retry, and no result but success: a Job that is deleted while it runs never
     gets a condition.
     """
     run = _with_end(run, exit, now_ms)

@@ -1,6 +1,6 @@
-"""The runner's objects. Every change is durable before anybody sees it, and changes of one object never overlap.
+"""The runner's objects. Every change is durable before it becomes visible, and changes of one object never overlap.
 
-Stands between the runner, which decides what should change, and `files.py`. Disk calls run in a few threads of their
+The runner decides on changes, and `files.py` writes them. Disk calls run in a few threads of their
 own, never in the event loop.
 """
 

@@ -19,7 +19,7 @@ BUFFER_SIZE: Final = 1000
 
 
 class Watch(AsyncIterator[Item], Generic[Item]):
-    """One watcher's view: `list_marker`, a complete list, then the changes since. If it is too slow, all over again.
+    """One watch: `list_marker`, a complete list, then the changes since. It restarts when its buffer overflows.
 
     It needs no closing: it ends with its last reference.
     """

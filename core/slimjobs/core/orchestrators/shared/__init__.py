@@ -1,15 +1,15 @@
 """The shared runner: a runner in a process of its own that serves several nodes, so that jobs outlive their leader.
 
-`server.py` serves any `declared.Runner` on a Unix socket or a loopback port; `remote.py` is a `Runner` that calls it.
-To the node it is like the Kubernetes API: unreachable at times, and back with a new list. It may not know what runs the
-jobs, nor the supervisor or the log.
+`server.py` serves any `ports.Runner` on a Unix socket or a loopback port; `remote.py` is a `Runner` that calls it.
+To the node it is like the Kubernetes API: unreachable at times, and back with a new list. It may not import the other
+orchestrators, the supervisor or the log.
 
-Whoever can connect can execute programs as the runner's user. A Unix socket admits only that user (mode 0600), a
-loopback port everybody with an account on the machine. So prefer the socket.
+Any client that connects can execute programs as the runner's user. A Unix socket admits only that user (mode 0600), a
+loopback port every local user. So prefer the socket.
 
-In reading order: `protocol.py` (the messages), `address.py` (where the runner listens), `connection.py` (sends and
-receives messages), `server.py`, `handlers.py` (serves each kind of connection), `remote.py` with `calls.py` (effects)
-and `streams.py` (observations, output and services), `address.py` (refuses a copy of a running node).
+In reading order: `protocol.py` (the messages), `address.py` (listens, connects, and claims the runner), `connection.py`
+(sends and receives messages), `server.py`, `handlers.py` (serves each kind of connection), `remote.py` with `calls.py`
+(effects) and `streams.py` (observations, output and services), `address.py` (refuses a copy of a running node).
 """
 
 from slimjobs.core.orchestrators.shared.address import AddressTaken, Listening, claim_runner, listening, shown

@@ -1,7 +1,7 @@
-"""The address of a shared runner: listens there, and connects to it.
+"""The address of a shared runner: listens there, connects to it, and claims it for one node.
 
 The file of a Unix socket outlives its process. A trial connection shows whether the socket is alive; a dead one is
-replaced. Meanwhile the folder is locked, so that of two runners that start at once only one takes the address.
+replaced. Meanwhile the directory is locked, so that of two runners that start at once only one takes the address.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _LOCK_TIMEOUT_SECONDS: Final = 1.0
 
 
 class AddressTaken(Exception):
-    """This process cannot use the address. The message is for the person who chose it."""
+    """This process cannot use the address. The message is for the operator."""
 
 
 Listening = trio.SocketListener
@@ -129,7 +129,7 @@ def _remove_stale_socket(path: Path) -> None:
         raise _Unusable("the path exists and is not a socket")
     with socket.socket(socket.AF_UNIX) as probe:
         probe.setblocking(False)
-        # Anything but a refusal means that somebody listens, perhaps with a full backlog.
+        # Anything but a refusal means that a process listens, perhaps with a full backlog.
         if probe.connect_ex(os.fspath(path)) != errno.ECONNREFUSED:
             raise _Unusable("another runner already listens there")
     path.unlink()
@@ -161,13 +161,18 @@ def _family(address: RunnerAddress) -> socket.AddressFamily:
 
 
 def _ip(address: LoopbackAddress) -> str:
-    # `localhost` is not looked up: what executes programs must not depend on somebody's resolver.
+    # `localhost` is not looked up: what executes programs must not depend on the resolver.
     return "127.0.0.1" if address.host == "localhost" else address.host
 
 
 @contextmanager
 def claim_runner(address: RunnerAddress, incarnation: str) -> Iterator[None]:
-    """Be the only node of this incarnation at the runner during the block. Raises `AddressTaken`."""
+    """Be the only node of this incarnation at the runner during the block. Raises `AddressTaken`.
+
+    A copy of a node's data directory would lead the same cluster, and each node would delete the other's runs as
+    unknown. A directory lock cannot prevent that, so this binds an abstract Unix socket named after the incarnation and
+    the address. Nothing listens on it, and the kernel frees the name when the process ends.
+    """
     runner = os.path.realpath(address.path) if isinstance(address, UnixAddress) else str(address.port)
     digest = hashlib.blake2b(os.fsencode(f"{incarnation} {runner}"), digest_size=16).hexdigest()
     with socket.socket(socket.AF_UNIX) as claim:

@@ -1,7 +1,7 @@
 """Sends effects to a shared runner: many at once over one connection, which is restored whenever it is lost.
 
-A request is answered, or certainly not sent, or its result is unknown. The last two become `Unavailable`; by the rules
-of the port, a retry is harmless.
+A request gets a response, or was certainly not sent, or its result is unknown. The last two become `Unavailable`; by
+the rules of the port, a retry is harmless.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.run
 
 
 class _Call:
-    """One request that waits for its answer."""
+    """One request that waits for its response."""
 
     def __init__(self) -> None:
         self.ended = trio.Event()
@@ -40,7 +40,7 @@ class _Call:
 
 
 class _Channel:
-    """One connection for effects, with the requests that wait for answers on it."""
+    """One connection for effects, with the requests that wait for responses on it."""
 
     def __init__(self, connection: ClientConnection) -> None:
         self._connection = connection
@@ -58,7 +58,7 @@ class _Channel:
         finally:
             del self._calls[number]
         return call.outcome or Unavailable(
-            f"{self._connection.lost(f'did not answer within {RESPONSE_TIMEOUT_SECONDS:g} s')}; "
+            f"{self._connection.lost(f'did not respond within {RESPONSE_TIMEOUT_SECONDS:g} s')}; "
             "the request may have arrived"
         )
 
@@ -71,12 +71,12 @@ class _Channel:
                 raise
 
     async def receive_responses(self) -> str:
-        """Hand out answers until the connection is lost. Returns why."""
+        """Dispatch responses until the connection is lost. Returns the reason."""
         try:
             while True:
                 reply = await self._connection.receive(math.inf)
                 if not isinstance(reply, EffectResponse):
-                    raise self._connection.lost("does not answer as a runner does")
+                    raise self._connection.lost("sent an unexpected response to an effect")
                 if call := self._calls.get(reply.number):
                     call.end(reply.outcome)
         except ConnectionLost as lost:

@@ -30,7 +30,7 @@ from slimjobs.eventlog.transport.frames import FrameReader, ProtocolError
 
 READ_BYTES: Final = 64 * 1024
 CONNECT_SECONDS: Final = 5.0
-"""For connecting and greeting together."""
+"""For connecting and the handshake together."""
 
 W = TypeVar("W")
 
@@ -49,7 +49,7 @@ class RunnerConnection(Generic[W]):
         self._frames = FrameReader(frame_bytes)
 
     def lost(self, how: str) -> ConnectionLost:
-        """The error for a connection that is useless because the other side did this."""
+        """The error to raise when the peer has broken the connection in this way."""
         return ConnectionLost(f"{self._peer} {how}")
 
     async def send(self, message: Request | Reply) -> None:
@@ -74,7 +74,7 @@ class RunnerConnection(Generic[W]):
             with trio.fail_after(timeout_seconds):
                 return await self._receive()
         except trio.TooSlowError:
-            raise self.lost(f"said nothing for {timeout_seconds:g} s") from None
+            raise self.lost(f"sent nothing for {timeout_seconds:g} s") from None
         except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
             raise self.lost("closed the connection") from error
 
@@ -90,11 +90,11 @@ class RunnerConnection(Generic[W]):
             raise self.lost(f"does not speak this protocol: {error}") from error
 
     def allow_large_frames(self) -> None:
-        """Accept long messages from now on: the other side has introduced itself."""
+        """Accept long messages from now on: the handshake is complete."""
         self._frames.max_bytes = MAX_FRAME_BYTES
 
     def close(self) -> None:
-        """Close the connection, even while somebody uses it. Harmless if it is closed already."""
+        """Close the connection, even while it is in use. Harmless if it is closed already."""
         self._stream.socket.close()
 
 
@@ -107,32 +107,23 @@ class ClientConnection(RunnerConnection[Reply]):
 
 
 async def dial(address: RunnerAddress, purpose: Purpose) -> ClientConnection:
-    """Connect and greet. Raises `ConnectionLost`, whose text names the address."""
+    """Connect and shake hands. Raises `ConnectionLost`, whose text names the address."""
     runner = f"the runner at {shown(address)}"
     raw = new_socket(address)
-    with ExitStack() as unless_welcome:
-        unless_welcome.callback(raw.close)
-        connection = await _dialled(raw, address, runner, purpose)
-        unless_welcome.pop_all()
+    with ExitStack() as on_failure:
+        on_failure.callback(raw.close)
+        try:
+            with trio.fail_after(CONNECT_SECONDS):
+                connection = ClientConnection(await connect(raw, address), raw, runner)
+                await connection.send(RunnerHello(PROTOCOL, purpose))
+                reply = await connection.receive(CONNECT_SECONDS)
+        except trio.TooSlowError:
+            raise ConnectionLost(f"{runner} did not respond within {CONNECT_SECONDS:g} s") from None
+        except OSError as error:
+            raise ConnectionLost(f"{runner} cannot be reached: {error.strerror or error}") from error
+        if isinstance(reply, HelloRejected):
+            raise connection.lost(f"refuses: {reply.reason}")
+        if not isinstance(reply, HelloAccepted):
+            raise connection.lost("sent an unexpected response to the handshake")
+        on_failure.pop_all()
     return connection
-
-
-async def _dialled(raw: socket.socket, address: RunnerAddress, runner: str, purpose: Purpose) -> ClientConnection:
-    try:
-        with trio.fail_after(CONNECT_SECONDS):
-            return await _greeted(ClientConnection(await connect(raw, address), raw, runner), purpose)
-    except trio.TooSlowError:
-        raise ConnectionLost(f"{runner} did not answer within {CONNECT_SECONDS:g} s") from None
-    except OSError as error:
-        raise ConnectionLost(f"{runner} cannot be reached: {error.strerror or error}") from error
-
-
-async def _greeted(connection: ClientConnection, purpose: Purpose) -> ClientConnection:
-    await connection.send(RunnerHello(PROTOCOL, purpose))
-    match await connection.receive(CONNECT_SECONDS):
-        case HelloAccepted():
-            return connection
-        case HelloRejected(reason):
-            raise connection.lost(f"refuses: {reason}")
-        case _:
-            raise connection.lost("does not greet as a runner does")

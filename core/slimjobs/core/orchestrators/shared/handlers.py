@@ -38,7 +38,7 @@ T = TypeVar("T")
 
 
 async def serve_effects(connection: RunnerConnection[Request], runner: Runner) -> None:
-    """Carry out the requested effects, many at once, and answer each when it is done."""
+    """Carry out the requested effects, many at once, and respond to each when it is done."""
     slots = trio.Semaphore(MAX_CONCURRENT_EFFECTS)
     send_lock = trio.StrictFIFOLock()
 
@@ -69,7 +69,7 @@ async def serve_observations(connection: RunnerConnection[Request], runner: Runn
 
 
 async def serve_services(connection: RunnerConnection[Request], runner: Runner) -> None:
-    """Declare the services of each request, and answer with the next observation."""
+    """Declare the services of each request, and respond with the next observation."""
     # A runner written against 0.1.0 defines or overrides `watch_services` under its old name.
     watch: ServiceWatch = getattr(runner, "lookout" if hasattr(runner, "lookout") else "watch_services")()
     while True:
@@ -78,7 +78,7 @@ async def serve_services(connection: RunnerConnection[Request], runner: Runner) 
 
 
 async def serve_output(connection: RunnerConnection[Request], runner: Runner, request: ForOutput) -> None:
-    """Send one piece of the output per request, until its end."""
+    """Send one chunk of the output per request, until its end."""
     async with _closing(_output_messages(runner, request)) as messages:
         message: Reply = KeepAlive()
         while not isinstance(message, OutputEnd | NoOutput):
@@ -116,13 +116,12 @@ async def _expect(connection: RunnerConnection[Request], kind: type[T]) -> T:
     """The next request, however long it takes. Raises `ConnectionLost` if it is of another kind."""
     request = await connection.receive(math.inf)
     if not isinstance(request, kind):
-        raise connection.lost(f"said {type(request).__name__} where only {kind.__name__} can follow")
+        raise connection.lost(f"sent {type(request).__name__} where only {kind.__name__} can follow")
     return request
 
 
 async def _with_heartbeats(connection: RunnerConnection[Request], receive: Callable[[], Awaitable[T]]) -> T:
-    """The result of `receive`. While it takes long, regular messages show the node that the runner is alive, and reveal
-    a node that has left.
+    """The result of `receive`. Heartbeats meanwhile show that the runner is alive, and detect a node that has left.
 
     `receive` runs in a task of its own, because what it waits for may not survive a cancellation at every message.
     """

@@ -1,15 +1,15 @@
 """The protocol between a node and a shared runner: tagged structs in msgpack, one per frame.
 
-The greeting says what a connection is for, which never changes:
+The handshake fixes the purpose of a connection:
 
-    effects        Ask(number, effect) ...   ->  Answer(number, outcome) ... in any order, many at once
-    observations   Next                      ->  Waiting ... then one observation (a list may take several frames)
-    output         Next                      ->  Waiting ... then Piece, End or NoOutput
-    services       Look(declared)            ->  Waiting ... then one sight
+    effects        EffectRequest ...  ->  EffectResponse ... in any order, many at once
+    observations   Next               ->  KeepAlive ... then one observation (a list may take several frames)
+    output         Next               ->  KeepAlive ... then OutputChunk, OutputEnd or NoOutput
+    services       DeclareServices    ->  KeepAlive ... then one discovery event
 
 All but the first are pulled, with one `Next` or `DeclareServices` for each message. So the runner never sends what the
-node has not requested, nothing is buffered between them, and a list begins only after the previous message was taken,
-as the port demands.
+node has not requested, nothing is buffered between them, and a list begins only after the previous message was
+received, as the port demands.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ HEARTBEAT_SECONDS: Final = 2.0
 """How often the runner sends `KeepAlive` while it has nothing else to send."""
 
 IDLE_TIMEOUT_SECONDS: Final = 10.0
-"""A peer that sends nothing when it should, or does not read, for so long is given up."""
+"""A peer that neither sends when it should nor reads for this long is disconnected."""
 
 
 # From the node ------------------------------------------------------------------------------------------------------
@@ -93,7 +93,7 @@ class EffectRequest(msgspec.Struct, frozen=True, tag="Ask"):
 
 
 class Next(msgspec.Struct, frozen=True, tag="Next"):
-    """The previous message was taken. Send the next one when there is one."""
+    """The previous message was received. Send the next one when there is one."""
 
 
 class DeclareServices(msgspec.Struct, frozen=True, tag="Look"):
@@ -106,7 +106,7 @@ class DeclareServices(msgspec.Struct, frozen=True, tag="Look"):
 
 
 class HelloAccepted(msgspec.Struct, frozen=True, tag="Welcome"):
-    """The greeting was accepted."""
+    """The handshake succeeded."""
 
 
 class HelloRejected(msgspec.Struct, frozen=True, tag="Refused"):
@@ -134,7 +134,7 @@ class ListPart(msgspec.Struct, frozen=True, tag="ListPart"):
 
 
 class OutputChunk(msgspec.Struct, frozen=True, tag="Piece"):
-    """A piece of the output."""
+    """A chunk of the output."""
 
     content: bytes
 
@@ -144,7 +144,7 @@ class OutputEnd(msgspec.Struct, frozen=True, tag="End"):
 
 
 class NoOutput(msgspec.Struct, frozen=True, tag="NoOutput"):
-    """There is no such output, or if `unknown` it cannot be said now whether there is."""
+    """There is no such output, or with `unknown`, it cannot be determined now."""
 
     reason: str
     unknown: bool

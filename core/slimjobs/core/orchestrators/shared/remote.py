@@ -1,4 +1,4 @@
-"""The node's side of a shared runner: a `declared.Runner` that calls it over connections.
+"""The node's side of a shared runner: a `ports.Runner` that calls it over connections.
 
 To the node it is like the Kubernetes API. While it is unreachable, effects are `Unavailable`, nothing is observed, and
 no output can be read; each says what was tried. Once it is back, a new list begins.
@@ -44,7 +44,7 @@ class RemoteRunner:
         return await self._calls.carry_out(effect)
 
     def watch_services(self) -> RemoteServiceWatch:
-        """See `declared.ServiceHost`. `DiscoveryUnavailable` with the reason while the runner is unreachable."""
+        """See `ServiceHost`. `DiscoveryUnavailable` with the reason while the runner is unreachable."""
         return RemoteServiceWatch(self._address)
 
     lookout = watch_services  # the released name

@@ -1,6 +1,6 @@
-"""Serves a runner to nodes: accepts or refuses each connection by its greeting, and serves it by its purpose.
+"""Serves a runner to nodes: accepts or refuses each connection by its handshake, and serves it by its purpose.
 
-Whatever comes over a connection can harm only that connection.
+Invalid input ends only the connection that sent it.
 """
 
 from __future__ import annotations
@@ -23,7 +23,6 @@ from slimjobs.core.orchestrators.shared.protocol import (
     FrameTooLong,
     HelloAccepted,
     HelloRejected,
-    Purpose,
     Request,
     RunnerHello,
     decode_request,
@@ -33,7 +32,7 @@ MAX_CONNECTIONS: Final = 320
 """The limit of connections at once. Further ones are closed unread."""
 
 MAX_OUTPUTS: Final = 256
-"""How many of them may read output, so that people who watch jobs never keep a node from running them."""
+"""How many of them may read output, so that readers of output never lock out a node."""
 
 _MAX_HELLO_BYTES: Final = 4096
 
@@ -41,7 +40,7 @@ _logger: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.
 
 
 async def serve_runner(runner: Runner, listening: Listening) -> None:
-    """Serve the runner to everybody who connects, until cancelled."""
+    """Serve the runner to every client that connects, until cancelled."""
     await trio.serve_listeners(_Server(runner).serve, [listening])
 
 
@@ -52,7 +51,7 @@ class _Server:
         self._outputs = 0
 
     async def serve(self, stream: trio.SocketStream) -> None:
-        """Serve one connection, from its greeting to its end."""
+        """Serve one connection, from its handshake to its end."""
         self._connections += 1
         try:
             if self._connections > MAX_CONNECTIONS:
@@ -60,7 +59,7 @@ class _Server:
             await self._handshake(RunnerConnection(stream, decode_request, "a node", _MAX_HELLO_BYTES))
         except* (ConnectionLost, FrameTooLong) as ended:
             _logger.info("a connection ended", reason=str(_first(ended)))
-        except* Exception:  # one faulty connection must not end everybody's jobs
+        except* Exception:  # one faulty connection must not end all jobs
             _logger.exception("serving a connection failed; the runner continues")
         finally:
             self._connections -= 1
@@ -69,17 +68,12 @@ class _Server:
     async def _handshake(self, connection: RunnerConnection[Request]) -> None:
         hello = await connection.receive(CONNECT_SECONDS)
         if not isinstance(hello, RunnerHello):
-            raise connection.lost("did not introduce itself")
+            raise connection.lost("did not start with a handshake")
         if hello.protocol != PROTOCOL:
-            await connection.send(
-                HelloRejected(f"it speaks protocol {PROTOCOL}, and was spoken to in {hello.protocol}")
-            )
+            await connection.send(HelloRejected(f"it speaks protocol {PROTOCOL}, but the node speaks {hello.protocol}"))
             raise connection.lost(f"speaks protocol {hello.protocol}")
         connection.allow_large_frames()
-        await self._serve_purpose(connection, hello.purpose)
-
-    async def _serve_purpose(self, connection: RunnerConnection[Request], purpose: Purpose) -> None:
-        match purpose:
+        match hello.purpose:
             case ForEffects():
                 await connection.send(HelloAccepted())
                 await serve_effects(connection, self._runner)
@@ -89,8 +83,8 @@ class _Server:
             case ForServices():
                 await connection.send(HelloAccepted())
                 await serve_services(connection, self._runner)
-            case ForOutput():
-                await self._serve_output(connection, purpose)
+            case ForOutput() as request:
+                await self._serve_output(connection, request)
 
     async def _serve_output(self, connection: RunnerConnection[Request], request: ForOutput) -> None:
         if self._outputs >= MAX_OUTPUTS:

@@ -64,8 +64,8 @@ class _PullStream:
     @asynccontextmanager
     async def requesting(self, request: Next | DeclareServices = NEXT) -> AsyncIterator[ClientConnection]:
         """Request the next message. The block must receive all of it from the connection. Raises `ConnectionLost`."""
-        # After an interruption, even by cancellation, nobody knows what comes next on the connection. So it is kept
-        # only if all went well.
+        # After an interruption, even by cancellation, the next message on the connection is unknown. So it is reused
+        # only after a complete exchange.
         connection, self._connection = self._connection, None
         if connection is None:
             connection = await dial(self._address, self._purpose)
@@ -127,7 +127,7 @@ async def _observation(connection: ClientConnection) -> Observation:
             case Changed() | Vanished() | Unobserved() as observation:
                 return observation
             case _:
-                raise connection.lost("does not observe as a runner does")
+                raise connection.lost("sent a message that is not an observation")
 
 
 class RemoteOutput(AsyncIterator[bytes]):
@@ -159,7 +159,7 @@ class RemoteOutput(AsyncIterator[bytes]):
             case NoOutput(reason):
                 raise OutputUnavailable(reason)
 
-    # An answer arrives even if the request for it was cancelled, so the request must not be repeated.
+    # A response arrives even if the request for it was cancelled, so the request must not be repeated.
     async def _next(self) -> Output:
         if self._connection is None:
             self._connection = await dial(self._address, self._request)
@@ -169,7 +169,7 @@ class RemoteOutput(AsyncIterator[bytes]):
         reply = await _receive_reply(self._connection)
         self._is_requested = False
         if not isinstance(reply, Output):
-            raise self._connection.lost("does not give output as a runner does")
+            raise self._connection.lost("sent a message that is not output")
         return reply
 
     def _close(self) -> None:
@@ -179,8 +179,7 @@ class RemoteOutput(AsyncIterator[bytes]):
 
 
 class RemoteServiceWatch:
-    """A `declared.Lookout` at a runner's services. When the connection is lost, `DiscoveryUnavailable` with the
-    reason.
+    """A `ServiceWatch` of a shared runner. Returns `DiscoveryUnavailable` with the reason if the connection is lost.
 
     It needs no closing: the connection closes with the last reference.
     """
@@ -206,7 +205,7 @@ class RemoteServiceWatch:
         async with self._stream.requesting(request) as connection:
             event = await _receive_reply(connection)
             if not isinstance(event, DISCOVERY_EVENTS):
-                raise connection.lost("does not look around as a runner does")
+                raise connection.lost("sent a message that is not a discovery event")
         if isinstance(event, ServicesListed):
             self._error = ""
             self._backoff.reset()

@@ -1,4 +1,4 @@
-"""An HTTPS API server for StatefulSets. Tests set its answers, and it remembers every request."""
+"""An HTTPS API server for StatefulSets. Tests set its responses, and it remembers every request."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.mock_server import MockServer
 
 
 class CannedResponse(NamedTuple):
-    """An answer. A body of bytes is sent unchanged, any other as JSON. None: no answer at all."""
+    """A response. A body of bytes is sent unchanged, any other as JSON. None: no response at all."""
 
     status: int
     body: bytes | Mapping[str, object] | None
@@ -62,7 +62,7 @@ class Certificate(NamedTuple):
 
 
 class ApiServer:
-    """The server. It gives its answers in order, and repeats the last one."""
+    """The server. It gives its responses in order, and repeats the last one."""
 
     def __init__(self, certificate: Certificate, directory: Path) -> None:
         self.service_account = directory

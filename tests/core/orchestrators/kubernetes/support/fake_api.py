@@ -1,6 +1,6 @@
-"""A small API server for Jobs and pods. Tests set its answers, and send the lines of its watches one by one.
+"""A small API server for Jobs and pods. Tests set its responses, and send the lines of its watches one by one.
 
-It remembers every request. While `free` is not set, it answers none but watches.
+It remembers every request. While `free` is not set, it responds only to watches.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class RecordedRequest(NamedTuple):
 
 
 class CannedResponse(NamedTuple):
-    """An answer. A body of bytes is sent unchanged, any other as JSON."""
+    """A response. A body of bytes is sent unchanged, any other as JSON."""
 
     status: int
     body: Any
@@ -52,7 +52,7 @@ def refused(status: int, reason: str, message: str, name: str = "") -> CannedRes
 
 
 class FakeApi:
-    """The server. Without an answer set, there are no Jobs and pods, and any other path is not found."""
+    """The server. Without a response set, there are no Jobs and pods, and any other path is not found."""
 
     def __init__(self) -> None:
         self.responses: dict[tuple[str, str], CannedResponse] = {("GET", JOBS): listing(), ("GET", PODS): listing()}
@@ -68,7 +68,7 @@ class FakeApi:
         return sum(request.path == path and "watch" not in request.query for request in self.requests)
 
     async def send_events(self, path: str, kind: str, *items: Mapping[str, object]) -> None:
-        """Send changes in one piece in the watch on this path, as soon as there is one."""
+        """Send changes in one chunk in the watch on this path, as soon as there is one."""
         lines = b"".join(json.dumps({"type": kind, "object": item}).encode() + b"\n" for item in items)
         (await trio.to_thread.run_sync(self._watch, path)).put(lines)
 

@@ -19,7 +19,7 @@ SECONDS: Final = 20.0
 
 
 class Exchange:
-    """A request, and the connection for its answer. `path` includes the query, `headers` have lower-case names."""
+    """A request, and the connection for its response. `path` includes the query, `headers` have lower-case names."""
 
     def __init__(self, stream: trio.SocketStream, head: bytes) -> None:
         first, *others = head.decode().split("\r\n")
@@ -40,7 +40,7 @@ class Exchange:
         await self._stream.send_all(content)
 
     async def respond(self, status: int, body: object, *headers: str) -> None:
-        """Send a complete answer, with a JSON body unless it is bytes."""
+        """Send a complete response, with a JSON body unless it is bytes."""
         content = body if isinstance(body, bytes) else json.dumps(body).encode()
         lines = (f"HTTP/1.1 {status} Said", f"Content-Length: {len(content)}", *headers, "", "")
         await self._stream.send_all("\r\n".join(lines).encode() + content)

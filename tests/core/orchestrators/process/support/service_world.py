@@ -119,7 +119,7 @@ class ServiceWorld:
         return self.services[name]
 
     def reported(self, since: int = 0) -> list[str]:
-        """What was reported after the first `since` sights: "ready", or why a service is not."""
+        """The states after the first `since` events: "ready", or why a service is not."""
         changes = [event.service for event in self.events[since:] if isinstance(event, ServiceChanged)]
         return ["ready" if service.ready else service.reason for service in changes]
 

@@ -83,7 +83,7 @@ class ApiConnection:
         if self._http.states == {h11.CLIENT: h11.DONE, h11.SERVER: h11.DONE}:
             self._http.start_next_cycle()
         is_idle = self._http.states == {h11.CLIENT: h11.IDLE, h11.SERVER: h11.IDLE}
-        is_idle &= not self._http.trailing_data[0]  # unsolicited data would be mistaken for the next answer
+        is_idle &= not self._http.trailing_data[0]  # unsolicited data would be mistaken for the next response
         return is_idle and self._socket.fileno() >= 0 and not self._socket.is_readable()
 
     def close(self) -> None:

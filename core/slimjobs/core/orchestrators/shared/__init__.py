@@ -9,7 +9,7 @@ loopback port every local user. So prefer the socket.
 
 In reading order: `protocol.py` (the messages), `address.py` (listens, connects, and claims the runner), `connection.py`
 (sends and receives messages), `server.py`, `handlers.py` (serves each kind of connection), `remote.py` with `calls.py`
-(effects) and `streams.py` (observations, output and services), `address.py` (refuses a copy of a running node).
+(effects) and `streams.py` (observations, output and services).
 """
 
 from slimjobs.core.orchestrators.shared.address import AddressTaken, Listening, claim_runner, listening, shown

@@ -125,13 +125,13 @@ async def test_impossible_confirmation_is_not_awaited(
 
 
 @pytest.mark.parametrize(
-    ("request", "status"),
+    ("failing", "status"),
     [(("PATCH", PATH), 404), (("PATCH", PATH), 429), (("PATCH", PATH), 500), (("GET", JOBS), 403)],
 )
 async def test_transient_failure_deletes_nothing(
-    api: FakeApi, jobs: KubernetesJobs, request: tuple[str, str], status: int
+    api: FakeApi, jobs: KubernetesJobs, failing: tuple[str, str], status: int
 ) -> None:
-    api.responses[request] = refused(status, "", "not now")
+    api.responses[failing] = refused(status, "", "not now")
     outcome = await jobs.carry_out(DELETE)
     assert isinstance(outcome, Unavailable)
     assert "not now" in outcome.detail

@@ -11,8 +11,8 @@ SCRIPT = """
 import logging
 import structlog
 from slimjobs.core.configuration.settings import LogFormat, LogLevel
-from slimjobs.deploy.server.log_messages import configure_messages
-configure_messages(LogLevel.INFO, LogFormat("{}"))
+from slimjobs.deploy.server.log_messages import configure_logging
+configure_logging(LogLevel.INFO, LogFormat("{}"))
 theirs = "/job/\\x1b]0;mine\\x07"
 try:
     raise ValueError(theirs)

@@ -115,11 +115,11 @@ def test_uncreatable_directory_exits_2(tmp_path: Path, path: str, reason: str) -
 
 UNPRIVILEGED_SCRIPT: Final = """
 import os, pathlib, sys
-from slimjobs.deploy.server.directory import DirectoryUnusable, usable
+from slimjobs.deploy.server.directory import DirectoryUnusable, prepare_directory
 if os.getuid() == 0:
     os.setuid(65534)
 try:
-    usable(pathlib.Path(sys.argv[1]))
+    prepare_directory(pathlib.Path(sys.argv[1]))
 except DirectoryUnusable as refused:
     sys.exit(str(refused))
 """

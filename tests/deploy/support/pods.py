@@ -31,7 +31,7 @@ def resolve_in_pod(host, *arguments, **named):
     return resolve(host if pod is None else f"127.0.1.{1 + int(pod[1])}", *arguments, **named)
 
 socket.getaddrinfo = resolve_in_pod
-from slimjobs.deploy.cli.options import settings_of
+from slimjobs.deploy.cli.options import load_settings
 from slimjobs.deploy.exits import CommandError
 from slimjobs.deploy.cli.nodes import import_structlog
 from slimjobs.http.lean_imports import import_web_framework
@@ -39,7 +39,7 @@ import_structlog()
 import_web_framework()
 from slimjobs.deploy.server.serve import serve_until_stopped
 try:
-    serve_until_stopped(settings_of({}), Path(sys.argv[1]))
+    serve_until_stopped(load_settings({}), Path(sys.argv[1]))
 except CommandError as error:
     sys.stderr.write(f"{error}\\n")
     sys.exit(error.code)

@@ -22,7 +22,7 @@ from slimjobs.eventlog.storage.identity import IDENTITY
 
 
 @click.command()
-@click.argument("named", metavar="NAME/ID")
+@click.argument("name_id", metavar="NAME/ID")
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @history_options
 def explain(name_id: str, as_json: bool, url: str, directory: Path | None) -> None:

@@ -1,4 +1,4 @@
-"""Who may do what: every kind of caller on every route that touches a job, private or public.
+"""The access matrix: every kind of caller on every route that touches a job, private or public.
 
 Add each new route of that kind to `ROUTE_CASES`.
 """
@@ -20,7 +20,7 @@ from tests.http.support.client import Client, Response, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
 
 NETWORK, POD, PROXY, EXTERNAL_ADDRESS = "127.0.0.2", "127.0.1.3", "127.0.2.4", "127.0.3.5"
-TOKEN: Final = "of.an-insider"
+TOKEN: Final = "valid.token"
 SETTINGS: Final = ApiSettings(
     trusted_networks=(ip_network(f"{NETWORK}/32"),), trusted_proxies=(ip_network(f"{PROXY}/32"),)
 )
@@ -49,11 +49,11 @@ CALLERS: Final[Mapping[str, Caller]] = {
     "from a trusted network": Caller(NETWORK, {}, True),
     "a pod of the namespace": Caller(POD, {}, True),
     "a pod behind a trusted proxy": Caller(PROXY, {"x-forwarded-for": POD}, True),
-    "with the token of an insider": Caller(EXTERNAL_ADDRESS, {"authorization": f"Bearer {TOKEN}"}, True),
-    "a stranger": Caller(EXTERNAL_ADDRESS, {}, False),
-    "a stranger behind a trusted proxy": Caller(PROXY, {"x-forwarded-for": EXTERNAL_ADDRESS}, False),
+    "with a valid token": Caller(EXTERNAL_ADDRESS, {"authorization": f"Bearer {TOKEN}"}, True),
+    "an external caller": Caller(EXTERNAL_ADDRESS, {}, False),
+    "an external caller behind a trusted proxy": Caller(PROXY, {"x-forwarded-for": EXTERNAL_ADDRESS}, False),
     "for whom nobody vouches": Caller(POD, {"x-forwarded-for": POD}, False),
-    "with another token": Caller(EXTERNAL_ADDRESS, {"authorization": "Bearer of.a-stranger"}, False),
+    "with another token": Caller(EXTERNAL_ADDRESS, {"authorization": "Bearer invalid.token"}, False),
     "a page of another site": Caller(POD, {"origin": "https://evil.example"}, False),
 }
 
@@ -216,7 +216,7 @@ async def test_external_caller_sees_no_private_data(internal_client: Client, who
         assert b"closed" not in response.body
 
 
-@pytest.mark.parametrize("who", ["from a trusted network", "a stranger"])
+@pytest.mark.parametrize("who", ["from a trusted network", "an external caller"])
 async def test_history_hides_what_live_routes_hide(internal_client: Client, who: str) -> None:
     caller = CALLERS[who]
     client, names = as_caller(internal_client, caller), await names_of(internal_client, "open")
@@ -238,7 +238,7 @@ async def test_history_hides_what_live_routes_hide(internal_client: Client, who:
 
 
 def environments_in(shown: Any) -> list[Any]:
-    """Every list of variables in an answer, in order."""
+    """Every list of variables in a response, in order."""
     if isinstance(shown, list):
         return [found for each in shown for found in environments_in(each)]
     if not isinstance(shown, dict):

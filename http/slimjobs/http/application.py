@@ -1,7 +1,7 @@
-"""The ASGI application: judges callers, limits their rate, and answers triggers itself.
+"""The ASGI application: classifies callers, limits their rate, and handles triggers itself.
 
-Triggers are what this service is for, and the web framework costs more than everything else on their way. So they are
-dispatched here, and `framework` gets all other requests.
+Triggers are the hot path, and Quart would cost more than all their other work. So they are dispatched here, and
+`framework` gets all other requests.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from slimjobs.core.node.service import NodeService
 from slimjobs.core.orchestrators.ports import Authenticator, NullAuthenticator
 from slimjobs.core.rate_limit import KeyedRateLimiter
 from slimjobs.http.context import ApiContext, ApiSettings, RequestContext
-from slimjobs.http.framework import BODY_SECONDS, DETAILS, REQUEST_CONTEXT, QuartApp
+from slimjobs.http.framework import BODY_SECONDS, REQUEST_CONTEXT, QuartApp
 from slimjobs.http.metrics.process import EXTERNAL_REQUESTS, MEMORY, ProcessMetrics
 from slimjobs.http.middleware.negotiation import reject_encoded
 from slimjobs.http.middleware.request_log import RequestLog
 from slimjobs.http.middleware.tracing import REQUEST_ID, trace_of
 from slimjobs.http.middleware.trust import TrustPolicy
-from slimjobs.http.problems import plain_problem, too_large
+from slimjobs.http.problems import DETAILS, plain_problem, too_large
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.declaration import Route
@@ -32,10 +32,8 @@ from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import route_of
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, MINIMUM_CONNECTIONS, REQUEST_BYTES, BodyBudget, BufferedBody
 
-# Health checks come from any address, and must never be answered with 429.
+# Health checks come from any address, and are exempt from the rate limit.
 PROBES: Final = frozenset({"/health", "/ready"})
-
-BODY_BUDGET_EXCEEDED: Final = "Too many large request bodies are being read; nothing was done. Try again."
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
@@ -51,7 +49,7 @@ def create_app(
 ) -> ASGIFramework:
     """The REST API of a node, as an ASGI application for `server.serve`.
 
-    It shares `stop` and `metrics` with the server. `authenticator` are internal callers besides those of trusted
+    It shares `stop` and `metrics` with the server. `authenticator` recognises internal callers besides those of trusted
     networks.
     """
     api = ApiContext(service, settings, trio.Event() if stop is None else stop, metrics or ProcessMetrics())
@@ -85,9 +83,9 @@ class Application:
         self._rate = KeyedRateLimiter(per_second, max(1.0, per_second)) if per_second else None
 
     async def __call__(self, scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
-        """Answer one request, count it and log it."""
+        """Handle one request, count it and log it."""
         if scope["type"] != "http":
-            raise NotImplementedError(f"this application answers no {scope['type']}")
+            raise NotImplementedError(f"unsupported ASGI scope type: {scope['type']}")
         started = trio.current_time()
         headers = _join_headers(scope)
         peer = scope["client"][0] if scope["client"] else ""
@@ -145,7 +143,7 @@ class Application:
     def _unavailable(self, limit: str, context: RequestContext) -> HttpResponse:
         self._api.metrics.refusals[limit] += 1
         return plain_problem(
-            503, REQUEST_REFUSED if limit == MEMORY else BODY_BUDGET_EXCEEDED, context.path, ((b"retry-after", b"1"),)
+            503, REQUEST_REFUSED if limit == MEMORY else DETAILS[503], context.path, ((b"retry-after", b"1"),)
         )
 
     def _check_rate(self, context: RequestContext) -> HttpResponse | None:
@@ -155,8 +153,7 @@ class Application:
         if self._rate.try_acquire(host_of(context.caller.address)):
             return None
         self._api.metrics.refusals[EXTERNAL_REQUESTS] += 1
-        detail = "This address sends too many requests (SlimFaas__ExternalRequestsPerSecond)."
-        return plain_problem(429, detail, context.path, ((b"retry-after", b"1"),))
+        return plain_problem(429, DETAILS[429], context.path, ((b"retry-after", b"1"),))
 
     async def _trigger(
         self,
@@ -181,13 +178,14 @@ class Application:
             response = await route.respond(self._api, context, RawRequest("POST", path_values, {}, headers, body))
             assert isinstance(response, HttpResponse)
             return response
-        except Exception:  # the client must get an answer whatever went wrong
+        except Exception:  # the client must get a response after any error
             log.exception("a trigger failed", path=context.path)
             return plain_problem(500, DETAILS[500], context.path)
 
 
 class _Responder:
-    """Sends the answer to a request, and remembers its status, the log index that it reflects and a refusal's body."""
+    """Sends the response to a request, and remembers its status, the log index that it reflects and a refusal's body.
+    """
 
     def __init__(self, send: ASGISendCallable, api: ApiContext, context: RequestContext) -> None:
         self._send = send
@@ -198,7 +196,7 @@ class _Responder:
         self.problem = b""
 
     async def send_response(self, response: HttpResponse) -> None:
-        """Send a complete answer."""
+        """Send a complete response."""
         self.status, newest = response.status, self._api.newest_index
         self.index = newest if response.index is None else response.index
         self.problem = response.body if response.status >= 400 else b""
@@ -207,7 +205,7 @@ class _Responder:
         await self._send({"type": "http.response.body", "body": response.body, "more_body": False})
 
     async def forward(self, event: ASGISendEvent) -> None:
-        """Send a part of an answer that comes from the framework."""
+        """Send a part of a response that comes from the framework."""
         if event["type"] == "http.response.start":
             self.status, self.index = event["status"], self._api.newest_index
             event = {**event, "headers": [*event["headers"], self._request_id]}
@@ -223,7 +221,7 @@ async def _read_body(receive: ASGIReceiveCallable, limit: int) -> bytes | None:
         body += event["body"]
         if not event["more_body"] or len(body) > limit:
             return bytes(body)
-        del event  # or a stalled client would hold its last piece twice
+        del event  # or a stalled client would hold its last chunk twice
     return None
 
 

@@ -1,4 +1,4 @@
-"""What all routes share: the service behind them, the limits, and common answers."""
+"""State and helpers that all routes share: the node's service, the settings, and concurrency limits."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ from slimjobs.http.server import ConnectionLimits
 from slimjobs.projections.views import RunDetail
 
 MAX_CONCURRENT_VIEWS: Final = 4
-"""How many answers that may be long are made at once for internal callers, and as many again for external ones."""
+"""How many queries with a potentially large result run at once for internal callers; the same for external ones."""
 
 QUEUE_TIMEOUT_SECONDS: Final = 5.0
-"""How long a request waits for its turn to get such an answer."""
+"""How long a request waits for one of these slots."""
 
 View = ListRuns | ShowRun | ListSchedules | ListFires | ShowStatus
 _T = TypeVar("_T")
@@ -95,7 +95,7 @@ class RequestContext(msgspec.Struct, frozen=True):
 
 @asynccontextmanager
 async def acquire_slot(limiter: trio.Lock | trio.CapacityLimiter, seconds: float) -> AsyncIterator[bool]:
-    """Hold a turn during the block. False if there was none within this time."""
+    """Hold the limiter during the block. Yields False if it could not be acquired in time."""
     with trio.move_on_after(seconds) as timeout:
         await limiter.acquire()
     if timeout.cancelled_caught:
@@ -108,7 +108,7 @@ async def acquire_slot(limiter: trio.Lock | trio.CapacityLimiter, seconds: float
 
 
 class BadRequest(Exception):
-    """A request that is refused before the service is asked."""
+    """A request that is refused before it reaches the service."""
 
     def __init__(self, refusal: Refusal) -> None:
         super().__init__(refusal)
@@ -118,10 +118,10 @@ class BadRequest(Exception):
 class ApiContext:
     """The service as the routes see it.
 
-    `newest_index` is the newest log index that any answer reflected, and `counted_until` that of the last counters on
+    `newest_index` is the newest log index that any response reflected, and `counted_until` that of the last counters on
     the metrics page. One such page is written at a time. `metrics_pages` has the last ones, for internal (True) and
-    external callers, with the time when they were begun. `streams` counts the open event streams of both,
-    `exports` their exports of the history, and `long_batches` lets one long batch at a time of each in.
+    external callers, with the time when they were started. `streams` counts the open event streams of both,
+    `exports` their exports of the history, and `long_batches` serialises their large batches.
     """
 
     def __init__(self, service: NodeService, settings: ApiSettings, stop: trio.Event, metrics: ProcessMetrics) -> None:
@@ -140,22 +140,22 @@ class ApiContext:
         self._views = {each: trio.CapacityLimiter(MAX_CONCURRENT_VIEWS) for each in kinds}
 
     def observe(self, reply: Reply) -> Reply:
-        """Note the index of a reply, and return the reply."""
+        """Record the index of a reply, and return the reply."""
         self.newest_index = max(self.newest_index, reply.index)
         return reply
 
     async def command(self, command: Command, context: RequestContext) -> Reply:
-        """Have a command decided, with the caller as its actor. Routes send all commands this way."""
+        """Submit a command, with the caller as its actor. Routes send all commands this way."""
         return self.observe(await self.service.command(command, context.caller.actor(context.trace.request)))
 
-    # All reads that wait for the same index are answered in one turn of the event loop. Without a limit, external
+    # All reads that wait for the same index complete in one iteration of the event loop. Without a limit, external
     # callers would decide how much time and memory that takes. Stale reads have limits of their own, so that they never
     # queue behind reads that wait for a leader.
     async def view(self, query: View, stale: bool) -> Reply:
-        """The reply to a query whose answer may be long, once it has its turn."""
+        """Run a query with a potentially large result, once a slot is free."""
         async with acquire_slot(self._views[query.internal, stale], QUEUE_TIMEOUT_SECONDS) as acquired:
             if not acquired:
-                return Reply(Index(self.newest_index), NoLeader("too many long answers are being sent"))
+                return Reply(Index(self.newest_index), NoLeader("too many large responses are being sent"))
             return self.observe(await self.service.query(query, stale))
 
     async def wait_for_change(self, query: ShowRun, stale: bool) -> Reply:
@@ -171,7 +171,7 @@ class ApiContext:
 
     @property
     def is_stopping(self) -> bool:
-        """Whether the node was told to stop."""
+        """Whether the node is shutting down."""
         return self._stop.is_set()
 
     async def unless_stopped(self, call: Callable[[], Awaitable[_T]]) -> _T | None:
@@ -189,16 +189,16 @@ class ApiContext:
         scope.cancel()
 
     def refusal(self, reply: Reply, context: RequestContext, lines: Sequence[int] | None = None) -> HttpResponse:
-        """The answer to a request that the service refused."""
+        """The response to a request that the service refused."""
         if not isinstance(reply.value, Refusal):
-            raise TypeError(f"the node answered {context.path} with {type(reply.value).__name__}")
+            raise TypeError(f"unexpected reply to {context.path}: {type(reply.value).__name__}")
         self.metrics.count_refusal(reply.value)
         return msgspec.structs.replace(refusal_response(reply.value, context.path, lines), index=reply.index)
 
     async def forbidden(self, job: str, context: RequestContext, stale: bool = False) -> HttpResponse | None:
         """The 403 for a caller that may not see this job; None if it may.
 
-        For refusals without asking the service: they must tell an external caller nothing else about a private job.
+        Call it before rejecting a request locally: an external caller must learn nothing else about a private job.
         """
         if context.caller.internal:
             return None

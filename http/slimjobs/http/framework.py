@@ -16,7 +16,7 @@ from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
 from werkzeug.routing import PathConverter
 
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.problems import plain_problem, too_large
+from slimjobs.http.problems import DETAILS, plain_problem, too_large
 from slimjobs.http.responses import NO_CONTENT, Header, HttpResponse, StreamingResponse
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.declaration import Route
@@ -25,15 +25,8 @@ from slimjobs.http.routes.table import ROUTES
 
 BODY_SECONDS: Final = 30
 
-REQUEST_CONTEXT: Final[ContextVar[tuple[RequestContext, dict[bytes, bytes]]]] = ContextVar("asked")
-"""The caller and the headers of the request, in the task that answers it. `application` sets it."""
-
-DETAILS: Final = {
-    404: "This path does not exist.",
-    405: "This path does not support this method; the Allow header lists the supported ones.",
-    408: "The body did not arrive in time.",
-    500: "Internal error; the log of this node has the cause.",
-}
+REQUEST_CONTEXT: Final[ContextVar[tuple[RequestContext, dict[bytes, bytes]]]] = ContextVar("request_context")
+"""The caller and the headers of the request, in the task that handles it. `application` sets it."""
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
@@ -41,36 +34,36 @@ ExceptionInfo = tuple[type, BaseException, TracebackType] | tuple[None, None, No
 
 
 class AnyPath(PathConverter):
-    """The path behind a job's name. It may have line breaks, unlike with the usual converter."""
+    """The path after a job's name. Unlike the default converter, it allows line breaks."""
 
     regex = "(?s:[^/].*?)"
     part_isolating = False
 
 
 class QuartApp(QuartTrio):
-    """The web framework, without static files, sessions and timeouts of answers."""
+    """Quart without static files, sessions and response timeouts."""
 
     def __init__(self, api: ApiContext) -> None:
         super().__init__("slimjobs.http", static_folder=None)
         self._api = api
-        self.url_map.merge_slashes = False  # the path behind a job's name belongs to the caller
+        self.url_map.merge_slashes = False  # the path after a job's name belongs to the caller
         self.url_map.converters = {**self.url_map.converters, "path": AnyPath}
         self.max_body_bytes = max(api.settings.max_body_bytes, api.settings.max_batch_bytes)
         self.config["MAX_CONTENT_LENGTH"] = self.max_body_bytes
         self.config["BODY_TIMEOUT"] = BODY_SECONDS
-        # The server limits how long an answer takes: as long as its client keeps reading.
+        # A response may last as long as its client keeps reading; the server's write timeout bounds it.
         self.config["RESPONSE_TIMEOUT"] = None
         self.register_error_handler(HTTPException, self._http_problem)
         for route in ROUTES:
             if route not in triggers.group.routes:
                 rule = route.path.replace("{", "<").replace("}", ">")
                 self.add_url_rule(rule, route.name, partial(self._dispatch, route), methods=[route.method])
-        # `application` answers triggers. Their rules are here only so that OPTIONS and 405 list POST in `Allow`.
+        # `application` handles triggers. Their rules are here only so that OPTIONS and 405 list POST in `Allow`.
         for rule in triggers.URL_RULES:
             self.add_url_rule(rule, "trigger", _not_found, methods=["POST"])
 
     async def make_default_options_response(self) -> Response:
-        """Answer OPTIONS with the methods that the path supports."""
+        """Respond to OPTIONS with the methods that the path supports."""
         adapter = request_ctx.url_adapter
         methods = adapter.allowed_methods() if adapter is not None else ()
         return self._response(HttpResponse(NO_CONTENT, b"", headers=((b"allow", ", ".join(sorted(methods)).encode()),)))

@@ -60,9 +60,20 @@ PROBLEM_TYPES: Final[Mapping[type[Refusal], ProblemType]] = {
     DiskFull: ProblemType(507, "no-room", "The log's disk is full"),
 }
 
+DETAILS: Final[Mapping[int, str]] = {
+    404: "This path does not exist.",
+    405: "This path does not support this method; the Allow header lists the supported ones.",
+    408: "The body did not arrive in time.",
+    415: "Request bodies with a Content-Encoding are not supported; send the body uncompressed.",
+    429: "This address sends too many requests (SlimFaas__ExternalRequestsPerSecond).",
+    500: "Internal error; the log of this node has the cause.",
+    503: "Too many large request bodies are being read; nothing was done. Try again.",
+}
+"""The `detail` of errors that arise before or outside a handler, by status."""
+
 
 def refusal_response(refusal: Refusal, instance: str, lines: Sequence[int] | None = None) -> HttpResponse:
-    """The answer to a refused request. For an NDJSON body, `lines` are the line numbers to show with its errors."""
+    """The response to a refused request. For an NDJSON body, `lines` are the line numbers to show with its errors."""
     kind = PROBLEM_TYPES[type(refusal)]
     members: dict[str, Member] = {}
     headers: list[Header] = []
@@ -76,7 +87,7 @@ def refusal_response(refusal: Refusal, instance: str, lines: Sequence[int] | Non
 
 
 def history_problem(error: HistoryError, instance: str) -> HttpResponse:
-    """The answer to a history query that has no result."""
+    """The response to a history query that has no result."""
     if isinstance(error, HistoryRefused):
         return refusal_response(error.refusal, instance)
     if isinstance(error, HistoryTooLarge):
@@ -84,10 +95,10 @@ def history_problem(error: HistoryError, instance: str) -> HttpResponse:
     return plain_problem(503, str(error), instance, ((b"retry-after", b"5"),))
 
 
-def unknown_outcome(detail: str, job: str, run: RunId, instance: str) -> HttpResponse:
-    """The answer if one run may have been triggered or deleted: says where to look it up."""
-    location = run_location(job, run)
-    members: dict[str, Member] = {"Id": run_id_text(run), "Location": location}
+def unknown_outcome(detail: str, parent_path: str, resource: RunId, instance: str) -> HttpResponse:
+    """The 504 if one run or schedule may have been created or deleted, with the path where it can be looked up."""
+    location = f"{parent_path}/{run_id_text(resource)}"
+    members: dict[str, Member] = {"Id": run_id_text(resource), "Location": location}
     return problem(PROBLEM_TYPES[OutcomeUnknown], detail, instance, members, [(b"location", location.encode())])
 
 
@@ -119,7 +130,7 @@ def too_large(limit: int, instance: str) -> HttpResponse:
 def problem(
     kind: ProblemType, detail: str, instance: str, members: Mapping[str, Member], headers: Sequence[Header] = ()
 ) -> HttpResponse:
-    """An answer with a problem document; `members` are added to the document."""
+    """A response with a problem document; `members` are added to the document."""
     return HttpResponse(kind.status, _encode(kind, detail, instance, members), PROBLEM_JSON, tuple(headers))
 
 

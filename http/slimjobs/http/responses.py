@@ -1,4 +1,4 @@
-"""What every route returns: a complete or a streamed answer, independent of how it is sent."""
+"""The return types of handlers: a complete or a streamed response, independent of Quart."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ NDJSON: Final = b"application/x-ndjson"
 EVENT_STREAM: Final = b"text/event-stream"
 
 NO_CONTENT: Final = 204
-"""Such an answer has neither Content-Type nor Content-Length (RFC 9110 §8.6)."""
+"""Such a response has neither Content-Type nor Content-Length (RFC 9110 §8.6)."""
 
 CHUNK_BYTES: Final = 64 * 1024
 
@@ -20,7 +20,7 @@ Header = tuple[bytes, bytes]
 
 
 class HttpResponse(msgspec.Struct, frozen=True):
-    """A status, a body and additional headers. `index` is the log index that the answer reflects."""
+    """A status, a body and additional headers. `index` is the log index that the response reflects."""
 
     status: int
     body: bytes
@@ -29,7 +29,7 @@ class HttpResponse(msgspec.Struct, frozen=True):
     index: int | None = None
 
     def header_list(self, newest: int) -> list[Header]:
-        """All headers. An answer that does not depend on the log carries `newest`, the newest index sent so far."""
+        """All headers. A response that does not depend on the log carries `newest`, the newest index sent so far."""
         index = newest if self.index is None else self.index
         headers: list[Header] = [(b"x-slimfaas-index", str(index).encode()), *self.headers]
         if self.status == NO_CONTENT:
@@ -52,7 +52,7 @@ class StreamingResponse(msgspec.Struct, frozen=True):
 
 
 def json_response(status: int, value: object, index: int, headers: tuple[Header, ...] = ()) -> HttpResponse:
-    """An answer with this value as JSON."""
+    """A response with this value as JSON."""
     return HttpResponse(status, msgspec.json.encode(value), JSON, headers, index)
 
 
@@ -72,7 +72,7 @@ def json_array_response(items: Iterable[object], index: int) -> HttpResponse | S
 
 
 def _array_chunks(items: Iterable[object]) -> Iterator[bytes]:
-    """Only the last piece can be shorter than `CHUNK_BYTES`."""
+    """Only the last chunk can be shorter than `CHUNK_BYTES`."""
     chunk = bytearray(b"[")
     for number, item in enumerate(items):
         chunk += b"," * (number > 0) + msgspec.json.encode(item)

@@ -184,7 +184,7 @@ async def test_concurrent_scrapes_share_one_page(service: MemoryService) -> None
     async with running(service, TRUSTING) as client, trio.open_nursery() as nursery:
         for _ in range(30):
             nursery.start_soon(scrape, client)
-    assert len(service.queries) < 10  # who comes while it is written gets the next one
+    assert len(service.queries) < 10  # a scrape that arrives while a page is written gets the next one
 
 
 async def test_scrape_checks_accept_and_ignores_query(service: MemoryService) -> None:

@@ -1,4 +1,4 @@
-"""What a client can read and send: 406 if `Accept` excludes the answer, 415 if the body has a content coding."""
+"""Content negotiation: 406 if `Accept` excludes the response, 415 if the body has a content coding."""
 
 from __future__ import annotations
 

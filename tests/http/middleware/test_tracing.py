@@ -1,4 +1,4 @@
-"""Request ids and traces: what is accepted, what is answered and logged, and what reaches the runs."""
+"""Request ids and traces: parsing, response headers, log messages, and propagation to runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which callers count as internal, and how often an external address may ask."""
+"""Classification of callers as internal or external."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ POD, POD_6, TOKEN = "198.51.100.5", "2001:db8::5", "a.token-of_ours"
 
 
 class FakeAuthenticator(NullAuthenticator):
-    """One pod with two addresses, and one token. `shown` are the tokens that it was asked about."""
+    """One pod with two addresses, and one token. It records the tokens that it reviewed."""
 
     def __init__(self) -> None:
         self.reviewed_tokens: list[str] = []
@@ -42,7 +42,7 @@ async def internal(peer: str, **headers: str) -> bool:
 
 
 async def classify(authenticator: FakeAuthenticator, peer: str, **headers: str) -> bool:
-    """Whether a request with these headers is internal, according to these insiders."""
+    """Whether a request with these headers is internal, according to this authenticator."""
     named = {name.replace("_", "-").encode(): value.encode("latin-1") for name, value in headers.items()}
     return (await policy_of(authenticator).classify(peer, named)).internal
 

@@ -1,6 +1,6 @@
 """The document and the routes match: each has what the other has, and the examples are allowed by their schemas.
 
-`conformance` checks the answers themselves, wherever a test of this package gets one.
+`conformance` checks the responses themselves, wherever a test of this package gets one.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from slimjobs.http.application import PROBES
 from slimjobs.http.context import ApiContext, ApiSettings
 from slimjobs.http.framework import QuartApp
 from slimjobs.http.metrics.process import ProcessMetrics
-from slimjobs.http.openapi.refusals import DETAILS, EXAMPLES
+from slimjobs.http.openapi.refusals import EXAMPLE_DETAILS, EXAMPLES
 from slimjobs.http.routes.table import ROUTES, TAGS
 from slimjobs.http.schemas import requests
 from tests.http.openapi.support.conformance import DOCUMENT, check, resolved
@@ -46,7 +46,7 @@ def operations() -> Iterator[tuple[str, str, Operation]]:
 
 
 def contents() -> Iterator[tuple[str, Mapping[str, Any]]]:
-    """The content of every request and answer, with a name for people."""
+    """The content of every request and response, with a readable label."""
     for method, path, operation in operations():
         for media, content in operation.get("requestBody", {"content": {}})["content"].items():
             yield f"{method} {path} {media}", content
@@ -126,7 +126,7 @@ def test_every_refusal_has_an_example() -> None:
 
 def test_rate_limited_routes_document_429() -> None:
     assert {route.path for route in ROUTES if 429 not in route.refusals} == PROBES
-    assert set(DETAILS) >= {kind for route in ROUTES for kind in route.refusals if isinstance(kind, int)}
+    assert set(EXAMPLE_DETAILS) >= {kind for route in ROUTES for kind in route.refusals if isinstance(kind, int)}
 
 
 @pytest.mark.parametrize(

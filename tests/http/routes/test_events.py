@@ -63,7 +63,7 @@ def events_of(response: Response) -> list[Event]:
 
 
 def on_disk(directory: Path) -> Iterator[tuple[str, str]]:
-    """Every event in the log: its place and its type."""
+    """Every event in the log: its cursor and its type."""
     for entry in read_log(directory).entries():
         if entry.kind is EntryKind.RECORD:
             for position, event in enumerate(decode_record(entry.payload).events):

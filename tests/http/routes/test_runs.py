@@ -61,7 +61,7 @@ def last_trigger(service: MemoryService) -> Trigger:
 
 
 def is_problem(response: Response, status: int, path: str) -> bool:
-    """Whether an answer is a complete problem document (RFC 9457)."""
+    """Whether a response is a complete problem document (RFC 9457)."""
     document = response.json
     return (
         response.status == status == document["status"]
@@ -185,7 +185,7 @@ LONG_BATCH = b'[{"Name": "fib"}]'.ljust(LONG)
 
 @asynccontextmanager
 async def unfinished(client: Client, what: str = "POST /jobs") -> AsyncIterator[None]:
-    """As many long bodies as there is room for, each without its last byte."""
+    """As many long bodies as the budget allows, each without its last byte."""
 
     async def begin() -> None:
         async with await client.connect() as stream:
@@ -219,7 +219,7 @@ async def test_external_bodies_have_a_separate_budget(service: MemoryService) ->
 
 
 class BlockingService(MemoryService):
-    """Answers queries only once the door is open."""
+    """Blocks queries until `unblocked` is set."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -231,7 +231,7 @@ class BlockingService(MemoryService):
         return await super().query(query, stale)
 
 
-# When a thousand strangers asked for lists at once, that took half a gigabyte, and a leader lost its leadership.
+# Without a limit, a thousand concurrent lists take half a gigabyte and cost a leader its leadership.
 @pytest.mark.parametrize("target", ["/job/fibonacci", "/jobs/status", f"/job/fibonacci/{UNKNOWN}"])
 async def test_view_limit_is_per_caller_kind(target: str) -> None:
     service, statuses = BlockingService(), list[int]()
@@ -286,7 +286,7 @@ async def test_unread_bodies_use_no_budget(service: MemoryService, internal_clie
 # Batches ------------------------------------------------------------------------------------------------------------
 
 
-# Ten thousand runs took a loop 100 ms, in which a leader sends no heartbeat; a dozen such batches at once deposed it.
+# Ten thousand runs block the event loop for 100 ms, without heartbeats; a dozen such batches would depose a leader.
 async def test_large_batch_does_not_block_the_event_loop(service: MemoryService, internal_client: Client) -> None:
     body = json.dumps([{"Name": "fib", "Args": ["42"]}] * MAX_BATCH).encode()
     async with await internal_client.connect() as stream:

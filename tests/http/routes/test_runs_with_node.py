@@ -1,4 +1,4 @@
-"""REST with the real node: clients are told what was decided, committed and observed."""
+"""REST with the real node: responses reflect what was decided, committed and observed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What long bodies cost all others while they are read."""
+"""Parsing large bodies must not starve other tasks."""
 
 from __future__ import annotations
 

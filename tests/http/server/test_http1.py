@@ -1,4 +1,4 @@
-"""The guarded server: a hostile or unlucky connection harms no other, and the server stops when told to.
+"""The server over HTTP/1: a hostile or failing connection harms no other, and shutdown is bounded.
 
 Hypercorn's own `serve` fails the first of these tests, up to the client that never reads: it ends, waits for ever, or
 breaks off its response.
@@ -39,7 +39,7 @@ TIMEOUT_SECONDS = 300.0  # more than any limit that a test waits for; most tests
 
 
 async def hello(scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
-    """Read the whole request, then answer."""
+    """Read the whole request, then respond."""
     while (event := await receive())["type"] == "http.request" and event["more_body"]:
         pass
     await respond(send, HELLO)
@@ -140,7 +140,7 @@ async def test_early_response_reaches_uploading_client() -> None:
         await respond(send, HELLO)
 
     async with serving(early, ConnectionLimits(total=1)) as client:
-        for _ in range(3):  # if a connection were not released, there would be no room for the next
+        for _ in range(3):  # if a connection were not released, the limit would refuse the next
             async with await client.connect() as stream:
                 await stream.send_all(b"POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 4000000\r\n\r\n")
                 for _ in range(40):
@@ -329,7 +329,7 @@ async def test_disconnect_is_noticed_behind_pipelined_input() -> None:
     async with serving(follow) as client:
         async with await client.connect() as stream:
             await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n")
-            # The head does not wait for the first piece of the body, which may take long.
+            # The head does not wait for the first chunk of the body, which may take long.
             assert (await stream.receive_some()).startswith(b"HTTP/1.1 200 ")
             for _ in range(100):
                 await stream.send_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n" * 100)

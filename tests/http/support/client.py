@@ -1,4 +1,4 @@
-"""A minimal client over a real socket: it sends bytes and parses one answer."""
+"""A minimal client over a real socket: it sends bytes and parses one response."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ NONE: Final[Mapping[str, str]] = {}
 
 @dataclass
 class Response:
-    """An answer. Header names are lower case."""
+    """A response. Header names are lower case."""
 
     status: int
     headers: Mapping[str, str]
@@ -38,7 +38,7 @@ class Response:
 class Client:
     """Sends requests to one server, each on its own connection, from a loopback address.
 
-    If it is `validated`, every answer must conform to the OpenAPI document.
+    If it is `validated`, every response must conform to the OpenAPI document.
     """
 
     def __init__(self, port: int, stop: trio.Event, *, validated: bool = False, address: str = "127.0.0.1") -> None:
@@ -81,7 +81,7 @@ async def exchange(
     chunked: bool = False,
     headers: Mapping[str, str] = NONE,
 ) -> Response:
-    """Send a request on a connection that stays open. Returns its answer."""
+    """Send a request on a connection that stays open. Returns its response."""
     connection = h11.Connection(h11.CLIENT)
     framing = (b"transfer-encoding", b"chunked") if chunked else (b"content-length", str(len(body)).encode())
     named = [(name.encode(), value.encode("latin-1")) for name, value in headers.items()]

@@ -33,7 +33,7 @@ class Frame:
 
 
 class EventStream:
-    """An answer that continues. `last_id` is what a browser would send when it reconnects."""
+    """A response that continues. `last_id` is what a browser would send when it reconnects."""
 
     def __init__(self, stream: trio.SocketStream, connection: h11.Connection) -> None:
         self._stream, self._connection = stream, connection

@@ -62,7 +62,7 @@ OPTIONS = StorageOptions()
 class MemoryDisk:
     """Everything is durable at the next turn.
 
-    `writable_bytes`: the space that the node is told is left. `reads`: how often it has read a page.
+    `writable_bytes`: the free space that it reports. `reads`: how often it has read a page.
     """
 
     def __init__(self) -> None:
@@ -198,7 +198,7 @@ async def node_on_disk(
 async def node_with_history(
     directory: Path, definitions: Iterable[tuple[str, Definition]], orchestrator: FakeOrchestrator
 ) -> AsyncIterator[Node]:
-    """The same with a history store, and with these objects."""
+    """The same with a history store, and with this orchestrator."""
     files = DirectoryOnDisk(directory)
     async with open_machine(files, OPTIONS, SETTINGS) as opened:
         node = Node(opened.machine, opened.start_disk, orchestrator, SystemClock())

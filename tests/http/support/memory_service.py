@@ -88,7 +88,7 @@ CLUSTER = ClusterView(
 class MemoryService:
     """Every job but `private` is public.
 
-    If `refusal` is set, it is the answer to everything that is not forbidden and may not be stale.
+    If `refusal` is set, it is the response to everything that is not forbidden and may not be stale.
     """
 
     def __init__(self) -> None:

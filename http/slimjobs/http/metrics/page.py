@@ -77,24 +77,19 @@ def format_samples(samples: Sequence[Sample]) -> bytes:
     from prometheus_client.process_collector import ProcessCollector
     from prometheus_client.registry import Collector
 
+    by_metric: dict[str, list[Sample]] = {}
+    for sample in samples:
+        by_metric.setdefault(sample.metric, []).append(sample)
+
     class Page(Collector):
         def collect(self) -> Iterator[Family]:
-            yield from families(samples)
+            yield from (_family(each, by_metric[each.name]) for each in METRICS if each.name in by_metric)
             yield from ProcessCollector(PREFIX.rstrip("_"), registry=None).collect()
 
     return generate_latest(Page())
 
 
-def families(samples: Sequence[Sample]) -> Iterator[Family]:
-    """The samples as the library's metric families, in the order of the table."""
-    by_metric: dict[str, list[Sample]] = {}
-    for sample in samples:
-        by_metric.setdefault(sample.metric, []).append(sample)
-    for metric in METRICS:
-        if metric.name in by_metric:
-            yield _family(metric, by_metric[metric.name])
-
-
+# Before version 0.26, prometheus-client fails on a label value that is not a string, such as an HTTP status.
 def _family(metric: Metric, samples: Sequence[Sample]) -> Family:
     from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 
@@ -103,23 +98,14 @@ def _family(metric: Metric, samples: Sequence[Sample]) -> Family:
         histogram = HistogramMetricFamily(name, metric.help, labels=metric.labels)
         for _, labels, value in samples:
             if isinstance(value, Durations):
-                histogram.add_metric(_as_text(labels), _buckets(value), value.histogram.total / value.per_second)
+                bounds = [str(bound / value.per_second) for bound in value.histogram.bounds]
+                buckets = list(zip([*bounds, "+Inf"], accumulate(value.histogram.counts), strict=True))
+                histogram.add_metric([*map(str, labels)], buckets, value.histogram.total / value.per_second)
         return histogram
     plain = (CounterMetricFamily if metric.kind is MetricType.COUNTER else GaugeMetricFamily)(
         name, metric.help, labels=metric.labels
     )
     for _, labels, value in samples:
         if not isinstance(value, Durations):
-            plain.add_metric(_as_text(labels), value)
+            plain.add_metric([*map(str, labels)], value)
     return plain
-
-
-def _as_text(labels: Sequence[object]) -> list[str]:
-    """Before version 0.26, prometheus-client fails on a label value that is not a string, such as an HTTP status."""
-    return [str(label) for label in labels]
-
-
-def _buckets(durations: Durations) -> Sequence[tuple[str, float]]:
-    """Cumulative counts by upper bound in seconds."""
-    bounds = [str(bound / durations.per_second) for bound in durations.histogram.bounds]
-    return list(zip([*bounds, "+Inf"], accumulate(durations.histogram.counts), strict=True))

@@ -1,6 +1,6 @@
-"""What this process counts about itself: requests, connections, refusals; and where other measurements are.
+"""Counters of this process (requests, connections, refusals), and references to its other measurements.
 
-Unlike counters from the log, these start at zero with the process and differ between nodes. `metrics` shows both.
+Unlike counters from the log, these start at zero with the process and differ between nodes. `page` shows both.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ _TOO_LARGE: Final = 413
 
 
 class ProcessMetrics:
-    """All meters of the process.
+    """All metrics of the process.
 
     `requests` by route, method and status; `durations` by route (us); `refusals` by limit; open `connections` by host;
-    the room for `bodies` and for `responses` answers.
+    the memory budgets of `bodies` and `responses`.
 
     From elsewhere: the log's `limits`, the durations of its fdatasyncs (us) and of calls to the API server by verb and
     outcome (us), and the directory whose disk usage is shown, with its `volume` if that is not the file system;
@@ -67,7 +67,7 @@ class ProcessMetrics:
         self.responses: ResponseBudget | None = None
 
     def count_response(self, route: str, method: str, status: int, seconds: float) -> None:
-        """Count an answered request. A status of 0 means that its client left before."""
+        """Count a completed request. Status 0 means that its client disconnected first."""
         self.requests[route, method if method in METHODS else OTHER, status] += 1
         if (durations := self.durations.get(route)) is None:
             durations = self.durations[route] = histogram(BOUNDS_US)

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
-from slimjobs.http.problems import plain_problem
+from slimjobs.http.problems import DETAILS, plain_problem
 from slimjobs.http.responses import HttpResponse
 
 WILDCARD: Final = b"*/*"
@@ -50,8 +50,7 @@ def reject_encoded(headers: Mapping[bytes, bytes], instance: str) -> HttpRespons
     coding = headers.get(b"content-encoding", b"").strip().lower()
     if coding in IDENTITY_CODINGS:
         return None
-    detail = "Request bodies with a Content-Encoding are not supported; send the body uncompressed."
-    return plain_problem(415, detail, instance, ((b"accept-encoding", b"identity"),))
+    return plain_problem(415, DETAILS[415], instance, ((b"accept-encoding", b"identity"),))
 
 
 def _accepts(accept: bytes, media: tuple[str, ...]) -> bool:

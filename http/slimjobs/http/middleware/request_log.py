@@ -1,7 +1,7 @@
-"""One log message per request. That of a refused request names the caller, like the actor of a change, and the reason.
+"""One log message per request. For a refused request it names the caller and the reason.
 
-Successes are logged at debug level: `process` counts them, and writing a line costs a tenth of answering a trigger.
-Refusals above a rate are too, so that a flood cannot fill the disk that holds the messages.
+Successes are logged at debug level: the metrics count them, and a log line costs a tenth of a trigger.
+So are refusals above a rate limit, so that a flood cannot fill the disk that holds the messages.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The ids of a request: its own, and that of the trace that it belongs to (W3C Trace Context).
 
-Every answer has an `X-Request-Id`, which finds the request in the log: the caller's own, or else the trace id of its
+Every response has an `X-Request-Id`, which finds the request in the log: the caller's own, or else the trace id of its
 `traceparent`, or else a new one. Runs that the request triggers continue its trace.
 """
 

@@ -6,15 +6,15 @@ The first rule that applies decides:
     sent by a page of another site                                                        ->  external
     the connection may be a sidecar's                                                     ->  only a token counts
     forwarded by something other than a trusted proxy                                     ->  external
-    the caller's address belongs to an insider                                            ->  internal
+    the caller's address belongs to a trusted pod or process                              ->  internal
     the address is in a trusted network, and the Host header has a name of this service
-    or one that no stranger can own                                                       ->  internal
-    the request has an insider's token                                                    ->  internal
+    or one that nobody can register                                                       ->  internal
+    the request has a trusted bearer token                                                ->  internal
     anything else                                                                         ->  external
 
 The caller's address is the peer's. Behind trusted proxies, it is the address that the outermost of them saw. In any
-doubt, the caller is external. Insiders belong to the place where jobs run (the port `Authenticator`). What external
-callers may do is decided in one place too: `core.decide.triggering.is_public`.
+doubt, the caller is external. The orchestrator's `Authenticator` knows the trusted addresses and tokens.
+`core.decide.runs.trigger.is_public` decides which jobs external callers may use.
 
 The caller's pod, service account and user decide nothing. They are recorded in the log, as the actor of its commands.
 """
@@ -61,7 +61,7 @@ _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.htt
 
 
 class Caller(msgspec.Struct, frozen=True):
-    """Who sent a request: the address that decided, whether the caller is internal, and what else is known of it."""
+    """The sender of a request: its address, whether the caller is internal, and what else is known of it."""
 
     address: str
     internal: bool
@@ -107,7 +107,7 @@ class TrustPolicy:
         self._may_be_sidecar = lru_cache(maxsize=1024)(may_be_sidecar)
 
     async def classify(self, peer: str, headers: Headers, local: str = "", scheme: str = "http") -> Caller:
-        """Decide on a request from this peer to this `local` address.
+        """Classify a request from this peer to this `local` address.
 
         Header names are lower case, and repeated headers joined by commas. Waits only for the review of a token, if
         that decides.
@@ -187,14 +187,14 @@ def _within(address: IpAddress, networks: Sequence[Network]) -> bool:
 
 
 def _forwarded_for(headers: Headers) -> Sequence[str]:
-    """The addresses that forwarding headers name, the client's first. Two kinds of header at once are not believed."""
+    """The addresses that forwarding headers name, the client's first. Two kinds of header at once are ignored."""
     standard, legacy = headers.get(b"forwarded"), headers.get(b"x-forwarded-for")
     if legacy is not None and standard is None:
         return [_without_port(hop.strip()) for hop in legacy.decode("latin-1").split(",")]
     return _parse_forwarded(standard.decode("latin-1")) if standard is not None and legacy is None else []
 
 
-# A client can choose quoted parts of this header (`host`), so all of it is parsed by its grammar, or none is believed.
+# A client can choose quoted parts of this header (`host`), so all of it is parsed by its grammar, or it is ignored.
 def _parse_forwarded(forwarded: str) -> Sequence[str]:
     """The `for` of each element of `ForwardedRequest` (RFC 7239 §4); empty for an element without one."""
     nodes: list[str] = []
@@ -243,7 +243,7 @@ def _host(headers: Headers) -> str:
 
 
 def _is_unregistrable(name: str) -> bool:
-    """Whether nobody can have this name by owning a public domain.
+    """Whether this name is outside every domain that can be registered.
 
     The owner of a domain can point any name under it to this service. A page of that name then has the same origin as
     the service, and its visitor's browser reports no other site ("DNS rebinding"). Nothing else in a request proves

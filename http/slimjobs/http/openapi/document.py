@@ -32,22 +32,22 @@ DESCRIPTION: Final = """\
 Jobs are triggered over HTTP or by schedules, queued, and run a limited number at a time.
 
 Request bodies are read as JSON regardless of their Content-Type, an empty one as `{}`; keys are not case-sensitive.
-Timestamps are Unix milliseconds, -1 for none. The `X-SlimFaas-Index` header of an answer is the log index that it
+Timestamps are Unix milliseconds, -1 for none. The `X-SlimFaas-Index` header of a response is the log index that it
 reflects. External callers get 403 for private jobs. Every path supports OPTIONS, and HEAD if it supports GET; other
 methods get 405 with `Allow`.
 
-Every answer has an `X-Request-Id`: the caller's, or else the trace id. Triggered runs get `traceparent` and
+Every response has an `X-Request-Id`: the caller's, or else the trace id. Triggered runs get `traceparent` and
 `tracestate` (W3C Trace Context) as `TRACEPARENT` and `TRACESTATE`, unless their `Environments` set them.
 """
 
 HEADERS: Final[Mapping[str, Schema]] = {
-    "X-SlimFaas-Index": {"description": "The log index that the answer reflects.", "schema": {"type": "integer"}},
+    "X-SlimFaas-Index": {"description": "The log index that the response reflects.", "schema": {"type": "integer"}},
     "X-Request-Id": {
         "description": "The id of the request, as in the node's log messages.",
         "schema": {"type": "string"},
     },
     "X-SlimFaas-Complete-From": {
-        "description": "Present if the answer is incomplete: events before this log index are missing.",
+        "description": "Present if the response is incomplete: events before this log index are missing.",
         "schema": {"type": "integer"},
     },
     HISTORY_FROM: {
@@ -68,7 +68,7 @@ HEADERS: Final[Mapping[str, Schema]] = {
     "Retry-After": {"description": "Seconds to wait before trying again.", "schema": {"type": "integer"}},
     "Link": {"description": "The next page (RFC 8288), if there is one.", "schema": {"type": "string"}},
     "Idempotent-Replayed": {
-        "description": "Whether this is the answer to an earlier request with the same key.",
+        "description": "Whether this is the response to an earlier request with the same key.",
         "schema": {"const": "true"},
     },
     "Allow": {"description": "The methods that the path supports.", "schema": {"type": "string"}},
@@ -85,7 +85,7 @@ TOKEN: Final[Schema] = {
 }
 LINK_PARAMETERS: Final = {"name": "$request.path.name", "id": "$response.body#/Id"}
 
-# These headers may be absent from an answer that lists them; all others are always present.
+# These headers may be absent from a response that lists them; all others are always present.
 OPTIONAL_HEADERS: Final = frozenset(
     {"Link", "Idempotent-Replayed", "X-SlimFaas-Complete-From", HISTORY_PARTIAL, OUTPUT_ATTEMPT, OUTPUT_TRUNCATED}
 )

@@ -28,6 +28,7 @@ from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.problems import (
+    DETAILS,
     PROBLEM_JSON,
     PROBLEM_TYPES,
     plain_problem,
@@ -55,15 +56,10 @@ EXAMPLES: Final[Mapping[type[Refusal], Refusal]] = {
     DiskFull: DiskFull(),
 }
 
-DETAILS: Final[Mapping[int, str]] = {
-    404: "This path does not exist.",
+EXAMPLE_DETAILS: Final[Mapping[int, str]] = {
+    **DETAILS,
     406: "Accept excludes the available media types: application/json.",
-    408: "The body did not arrive in time.",
     413: "The body is larger than the limit of 262144 bytes.",
-    415: "Request bodies with a Content-Encoding are not supported; send the body uncompressed.",
-    429: "This address sends too many requests (SlimFaas__ExternalRequestsPerSecond).",
-    500: "Internal error; the log of this node has the cause.",
-    503: "Too many large request bodies are being read; nothing was done. Try again.",
 }
 
 SCHEMAS: Final[Mapping[str, Schema]] = {
@@ -127,11 +123,11 @@ def response_of(kinds: Sequence[RefusalKind]) -> Schema:
 
 
 def _example(kind: RefusalKind) -> Schema:
-    """A problem document, made by the same code as real answers."""
+    """A problem document, made by the same code as real responses."""
     if isinstance(kind, int):
-        response = plain_problem(kind, DETAILS[kind], "/job/fibonacci")
+        response = plain_problem(kind, EXAMPLE_DETAILS[kind], "/job/fibonacci")
     elif kind is OutcomeUnknown:
-        response = unknown_outcome(OutcomeUnknown().detail, "fibonacci", RUN, "/job/fibonacci")
+        response = unknown_outcome(OutcomeUnknown().detail, "/job/fibonacci", RUN, "/job/fibonacci")
     else:
         response = refusal_response(EXAMPLES[kind], "/job/fibonacci")
     document: Schema = msgspec.json.decode(response.body)

@@ -1,4 +1,4 @@
-"""Bodies that have no struct elsewhere: those of requests, which are parsed key by key, and small answers.
+"""Bodies that have no struct elsewhere: those of requests, which are parsed key by key, and small responses.
 
 The overrides come from the table of job fields. Tests compare the other keys with those that `schemas.requests` reads.
 Every key may be null, which means the same as its absence.

@@ -1,6 +1,6 @@
 """The routes of the REST API, a file per resource.
 
-Each handler stands under its declaration: method, path, parameters, body, responses and errors. The URL map
+Each handler follows its declaration: method, path, parameters, body, responses and errors. The URL map
 (`framework`), the parsing of parameters and the OpenAPI document (`openapi`) are all derived from it. Handlers do not
 import the web framework.
 

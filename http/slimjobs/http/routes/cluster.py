@@ -39,7 +39,6 @@ from slimjobs.http.routes.parameters import (
 )
 from slimjobs.http.schemas.requests import BadBody, node_name_error, read_transfer
 from slimjobs.http.schemas.responses import cluster_json
-from slimjobs.projections.schedules.backups import Backup
 
 NODE: Final = in_path("name", f"^{NODE_NAME}$", "c", "The name of a node.")
 
@@ -110,7 +109,7 @@ async def remove(api: ApiContext, context: RequestContext, arguments: RouteArgum
 async def restore(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     """Adds the missing schedules in one record. Repeating the request adds nothing more."""
     try:
-        backup = await trio.to_thread.run_sync(_read_backup, arguments.request.body)
+        backup = await trio.to_thread.run_sync(lambda: read(read_head(arguments.request.body)))
     except UnusableBackup as error:
         raise bad_request(f"the body is not a valid backup: {error}") from None
     reply = await api.command(RestoreBackup(backup), context)
@@ -136,17 +135,13 @@ async def reset_clock(api: ApiContext, context: RequestContext, arguments: Route
     return _failure(api, reply, context, "It is safe to repeat it.")
 
 
-def _read_backup(body: bytes) -> Backup:
-    return read(read_head(body))
-
-
 def _failure(
     api: ApiContext,
     reply: Reply,
     context: RequestContext,
     advice: str = "GET /cluster shows the result once there is a leader again.",
 ) -> HttpResponse:
-    """The answer to a command that was refused, or whose outcome is unknown."""
+    """The response to a command that was refused, or whose outcome is unknown."""
     if not isinstance(reply.value, OutcomeUnknown):
         return api.refusal(reply, context)
     detail = f"The request may or may not have been carried out. {advice}"

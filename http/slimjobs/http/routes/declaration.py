@@ -53,9 +53,9 @@ class BodySpec(msgspec.Struct, frozen=True):
 
 
 class ResponseSpec(msgspec.Struct, frozen=True):
-    """A successful answer: its status, content, and headers besides those that all answers have.
+    """A successful response: its status, content, and headers besides those that all responses have.
 
-    `links` names the routes that take the id in this answer.
+    `links` names the routes that take the id in this response.
     """
 
     status: int

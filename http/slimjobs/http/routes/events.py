@@ -1,6 +1,6 @@
 """`GET /events`: the log up to now as NDJSON, or as server-sent events for as long as the client listens.
 
-Both read the log page by page, and ask for a page only after the previous one was sent. So nothing piles up for a
+Both read the log page by page, and read a page only after the previous one was sent. So nothing is buffered for a
 client that reads slowly; it only falls behind. One that does not read at all is dropped by its connection. If the log
 no longer has the events that a client needs next, it gets that as the last message.
 """
@@ -109,7 +109,7 @@ group: Final = RouteGroup("events")
 
 
 class EventStreamer:
-    """A streamed answer: events from `cursor` on, up to the `index` that the log had then, or `live` without end.
+    """A streamed response: events from `cursor` on, up to the `index` that the log had then, or `live` without end.
 
     `first` is the page at `cursor`, if it was read already.
     """
@@ -132,7 +132,7 @@ class EventStreamer:
         self.index = index
 
     async def chunks(self) -> AsyncGenerator[bytes, None]:
-        """All events, in pieces. If too many streams began at the same moment, only a refusal."""
+        """All events, in chunks. If too many streams began at the same moment, only a refusal."""
         streams, internal = self._api.streams, self._query.internal
         if streams[internal] >= MAX_STREAMS:
             problem = _too_many(self._context).body
@@ -181,7 +181,7 @@ class EventStreamer:
         return first or await self._api.service.events(self._cursor, self._query)
 
     def _consume(self, page: EventPage) -> tuple[RenderedEvent, ...]:
-        """Advance behind this page, and return its events up to the limit."""
+        """Advance past this page, and return its events up to the limit."""
         self._cursor = page.next
         events = page.events[: self._remaining]
         self._remaining -= len(events)
@@ -264,7 +264,7 @@ async def _read_index(api: ApiContext, events: EventQuery, stale: bool) -> Reply
 
 
 async def _reject_future_cursor(api: ApiContext, begin: Cursor, query: EventQuery) -> None:
-    """Raises BadRequest if not even the leader's log is long enough for this place.
+    """Raises BadRequest if not even the leader's log is long enough for this cursor.
 
     If only this node is behind, the events will come. If not, the id is from another log, and they never would.
     """
@@ -274,7 +274,7 @@ async def _reject_future_cursor(api: ApiContext, begin: Cursor, query: EventQuer
 
 
 def _after(last_id: str) -> Cursor:
-    """The place behind the event with this id. Raises BadRequest."""
+    """The cursor after the event with this id. Raises BadRequest."""
     if (cursor := cursor_after(last_id)) is None:
         raise bad_request(f"'{printable(last_id)}' is not an event id: expected INDEX.POSITION.")
     return cursor

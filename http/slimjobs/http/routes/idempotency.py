@@ -20,7 +20,7 @@ _REPLAYED: Final[Header] = (b"idempotent-replayed", b"true")
 
 
 def key_problems(key: bytes | None) -> list[FieldError]:
-    """What is wrong with a key."""
+    """The validation errors of a key."""
     if key is None or _VISIBLE.fullmatch(key):
         return []
     return [FieldError("", "an Idempotency-Key must be one header of 1 to 255 visible ASCII characters")]
@@ -35,7 +35,7 @@ def idempotency_key(key: bytes | None, path: str, context: RequestContext, reque
 
 
 def replayed(is_replayed: bool) -> tuple[Header, ...]:
-    """The header that marks the answer to an earlier request with the same key."""
+    """The header that marks the response to an earlier request with the same key."""
     return (_REPLAYED,) if is_replayed else ()
 
 

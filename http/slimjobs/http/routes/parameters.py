@@ -164,7 +164,7 @@ KEY: Final[Parameter[bytes | None]] = Parameter(
     {"type": "string", "pattern": "^[\\x21-\\x7e]{1,255}$"},
     "order-7",
     "If a request is repeated with the same key and body within 24 hours, it has no further effect and gets the first "
-    "answer again.",
+    "response again.",
     lambda text: text.encode("latin-1"),  # checked with the body, so that all errors are reported together
     None,
 )
@@ -173,7 +173,7 @@ STALE: Final[Parameter[bool]] = Parameter(
     "query",
     {"type": "string", "enum": ["linearizable", "stale"], "default": "linearizable"},
     "stale",
-    "`stale` answers from this node's own state, without asking the leader.",
+    "`stale` reads from this node's own state, without asking the leader.",
     lambda text: {"linearizable": False, "stale": True}.get(text.lower()),
     False,
     "linearizable or stale",

@@ -46,10 +46,10 @@ MAX_WAIT_SECONDS: Final = 60.0
 MAX_ROWS: Final = 1000
 
 IDLE_SECONDS: Final = 1.0
-"""How long a followed job may write nothing before its answer begins anyway: proxies give up without a head."""
+"""How long to wait for the first followed output before sending the head anyway, since proxies time out."""
 
 HISTORY_SECONDS: Final = 1.0
-"""How long these routes wait for an addition from the history. They answer without it if it is slow or unavailable."""
+"""How long these routes wait for an addition from the history. They respond without it if it is slow or unavailable."""
 
 _T = TypeVar("_T")
 _DECIMAL: Final = re.compile(r"[0-9]{1,20}(\.[0-9]{1,20})?([eE][+-]?[0-9]{1,3})?")  # as JSON writes numbers
@@ -138,8 +138,10 @@ async def delete_run(api: ApiContext, context: RequestContext, arguments: RouteA
     if isinstance(reply.value, Deleted):
         return json_response(200 if reply.value.promised else 202, {"Id": run_id_text(run)}, reply.index)
     if isinstance(reply.value, OutcomeUnknown):
-        detail = "The run may or may not have been deleted. Delete it again: if it was, the answer is 404 and says so."
-        return msgspec.structs.replace(unknown_outcome(detail, job, run, context.path), index=reply.index)
+        detail = (
+            "The run may or may not have been deleted. Delete it again: if it was, the response is 404 and says so."
+        )
+        return msgspec.structs.replace(unknown_outcome(detail, f"/job/{job}", run, context.path), index=reply.index)
     return await _refusal(api, reply, context)
 
 
@@ -198,7 +200,7 @@ def output_problem(missing: OutputMissing, context: RequestContext, advice: str 
 
 
 async def _chain(first: bytes, rest: AsyncIterator[bytes]) -> AsyncGenerator[bytes, None]:
-    """All pieces of an output. However this ends, its source is closed."""
+    """All chunks of an output. Always closes the source."""
     try:
         yield first
         async for chunk in rest:
@@ -258,7 +260,8 @@ async def _invalid_id(
 
 
 async def _refusal(api: ApiContext, reply: Reply, context: RequestContext) -> HttpResponse:
-    """The answer to a refused request about a run. The 404 for a run that has left the lists points to its history."""
+    """The response to a refused request about a run. The 404 for a run that has left the lists points to its history.
+    """
     if isinstance(unknown := reply.value, UnknownRun):
         past = (
             None
@@ -278,7 +281,7 @@ async def _refusal(api: ApiContext, reply: Reply, context: RequestContext) -> Ht
 
 
 async def _from_history(api: ApiContext, context: RequestContext, query: Callable[[HistoryQueries], _T]) -> _T | None:
-    """The result of a query on what this node has; None if that cannot be had at once."""
+    """The result of a stale history query; None if it fails or times out."""
     with trio.move_on_after(HISTORY_SECONDS), suppress(HistoryError):
         return await api.service.history.read(query, internal=context.caller.internal, stale=True, wait=False)
     return None

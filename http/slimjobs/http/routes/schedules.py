@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-import msgspec
-
 from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.decide.commands import (
     AddSchedule,
@@ -21,20 +19,19 @@ from slimjobs.core.decide.errors import (
     DeclaredElsewhere,
     Invalid,
     KeyReused,
-    OutcomeUnknown,
     QueueFull,
     TooManyKeys,
     UnknownSchedule,
 )
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules
 from slimjobs.core.node.service import Reply
-from slimjobs.eventlog.events.runs import RunId, parse_run_id, run_id_text
-from slimjobs.eventlog.events.schedules import ScheduleId, schedule_id_text
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext, new_run_ids
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import ID, CreatedJson, FiresJson, PausedJson, ScheduleRequest
-from slimjobs.http.problems import PROBLEM_TYPES, Member, problem, refusal_response, run_location
-from slimjobs.http.responses import JSON, HttpResponse, StreamingResponse, json_array_response, json_response
+from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response
+from slimjobs.http.responses import HttpResponse, StreamingResponse, json_array_response, json_response
 from slimjobs.http.routes.declaration import (
     ENQUEUE,
     JSON_TYPE,
@@ -45,9 +42,9 @@ from slimjobs.http.routes.declaration import (
     RouteGroup,
     json_spec,
 )
-from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
+from slimjobs.http.routes.idempotency import idempotency_key, key_problems
 from slimjobs.http.routes.parameters import JOB, KEY, STALE, RouteArguments, in_path, integer
-from slimjobs.http.routes.triggers import ENQUEUED, REPLAYABLE
+from slimjobs.http.routes.triggers import ENQUEUED, REPLAYABLE, created, not_created
 from slimjobs.http.schemas.requests import BadBody, ParsedSchedule, problems_of_unexpected_body, read_schedule
 from slimjobs.http.schemas.responses import ScheduleJson, schedule_json
 from slimjobs.projections.views import FireList, ScheduleList
@@ -95,13 +92,9 @@ async def add(api: ApiContext, context: RequestContext, arguments: RouteArgument
     internal = context.caller.internal
     command = AddSchedule(ScheduleId(new_id), job, parsed.plan, internal, digests, tuple(problems), parsed.paused)
     reply = await api.command(command, context)
-    if isinstance(reply.value, OutcomeUnknown):
-        return _unknown(reply, f"/job-schedules/{job}", new_id, context)
-    if not isinstance(reply.value, ScheduleCreated):
-        return api.refusal(reply, context)
-    created = schedule_id_text(reply.value.schedule)
-    headers = ((b"location", f"/job-schedules/{job}/{created}".encode()), *replayed(reply.value.replayed))
-    return HttpResponse(201, b'{"Id":"%s"}' % created.encode(), JSON, headers, reply.index)
+    if isinstance(reply.value, ScheduleCreated):
+        return created(201, f"/job-schedules/{job}", reply.value.schedule, reply.value.replayed, reply.index)
+    return not_created(api, context, reply, f"/job-schedules/{job}", new_id)
 
 
 @group.add(
@@ -239,30 +232,14 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
     [run] = new_run_ids(1)
     digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", context, ())
     reply = await api.command(RunSchedule(job, schedule, run, context.caller.internal, digests), context)
-    if isinstance(reply.value, OutcomeUnknown):
-        return _unknown(reply, f"/job/{job}", run, context)
-    if not isinstance(reply.value, RunsAccepted):
-        return api.refusal(reply, context)
-    [accepted] = reply.value.runs
-    headers = ((b"location", run_location(job, accepted).encode()), *replayed(reply.value.replayed))
-    return HttpResponse(202, b'{"Id":"%s"}' % run_id_text(accepted).encode(), JSON, headers, reply.index)
+    if isinstance(reply.value, RunsAccepted):
+        return created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index)
+    return not_created(api, context, reply, f"/job/{job}", run)
 
 
 def _schedule_id(text: str) -> ScheduleId | None:
     run = parse_run_id(text)
     return None if run is None else ScheduleId(run)
-
-
-def _unknown(reply: Reply, parent_path: str, new_id: RunId, context: RequestContext) -> HttpResponse:
-    """The answer to a request that may have been carried out: where to look it up."""
-    assert isinstance(reply.value, OutcomeUnknown)
-    [possible] = reply.value.runs or (new_id,)
-    location = f"{parent_path}/{run_id_text(possible)}"
-    members: dict[str, Member] = {"Id": run_id_text(possible), "Location": location}
-    response = problem(
-        PROBLEM_TYPES[OutcomeUnknown], reply.value.detail, context.path, members, [(b"location", location.encode())]
-    )
-    return msgspec.structs.replace(response, index=reply.index)
 
 
 async def _invalid_id(api: ApiContext, context: RequestContext, job: str, text: str) -> HttpResponse:

@@ -18,7 +18,7 @@ TAGS: Final[Mapping[str, str]] = {
     "history": "Past and present runs and changes, for as long as the log is kept.",
     "events": "Everything that happened, in log order.",
     "cluster": "The nodes of the cluster; for internal callers only.",
-    "node": "The node that answers the request.",
+    "node": "The node that handles the request.",
     "methods": "The methods of each path.",
 }
 
@@ -30,8 +30,8 @@ _PATH: Final = re.compile("|".join(f"({re.sub(r'{.*?}', '[^/]+', path)})/?" for 
 
 
 def route_of(method: str, path: str) -> str:
-    """The document's path for a request. The number of results is bounded, whatever clients ask for."""
-    if method == "POST" and path.startswith("/job/"):  # the path behind the name belongs to the caller
+    """The document's path for a request. The number of results is bounded, whatever clients send."""
+    if method == "POST" and path.startswith("/job/"):  # the path after the name belongs to the caller
         return "/job/{name}/{id}" if 0 < path.find("/", len("/job/")) < len(path) - 1 else "/job/{name}"
     found = _PATH.fullmatch(path)
     return UNMATCHED if found is None or found.lastindex is None else _PATHS[found.lastindex - 1]

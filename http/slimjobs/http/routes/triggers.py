@@ -1,6 +1,6 @@
-"""The routes that trigger jobs: read the body, mint run ids, send the command, and answer with its result.
+"""The routes that trigger jobs: read the body, generate run ids, send the command, and render its result.
 
-`application` finds them with `match` and calls them itself: the web framework would cost more than all the rest.
+`application` finds them with `match` and calls them itself: Quart would cost more than all their other work.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from slimjobs.core.decide.commands import MAX_PATH_CHARACTERS, IdempotencyKey, R
 from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUnknown
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
-from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext, acquire_slot, new_run_ids
 from slimjobs.http.middleware.tracing import with_trace, within_size_limit
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import BatchItemJson, BatchItemRequest, CreatedJson, TriggerRequest
-from slimjobs.http.problems import refusal_response, run_location, unknown_outcome, unknown_outcomes
+from slimjobs.http.problems import refusal_response, unknown_outcome, unknown_outcomes
 from slimjobs.http.responses import JSON, NDJSON, HttpResponse, json_response
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, NDJSON_TYPE, BodySpec, ResponseSpec, Route, RouteGroup
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
@@ -37,14 +37,14 @@ from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, Batch, NamedTrigg
 from slimjobs.http.server.budgets import PARSE_SLICE_BYTES
 
 QUEUE_TIMEOUT_SECONDS: Final = 30.0
-"""How long a long batch waits for earlier ones."""
+"""How long a large batch waits for earlier ones."""
 
 _UNSAFE_IN_PATH: Final = re.compile("[\0\ufffd]")  # invalid UTF-8 was decoded as U+FFFD
 
-# The path behind the name belongs to the caller. Like the web framework, ignore extra slashes at the start.
+# The path after the name belongs to the caller. Like Quart, ignore extra slashes at the start.
 _TRIGGER_PATH: Final = re.compile(r"/+job/(?P<name>[^/]+|\Z)(?:/(?P<id>[^/].*)?)?", re.S)
 URL_RULES: Final = ("/job/<name>", "/job/<name>/", "/job/<name>/<path:path>", "/jobs")
-"""The paths that `match` accepts, in the web framework's notation."""
+"""The paths that `match` accepts, in Quart's notation."""
 
 group: Final = RouteGroup("runs", ignores_query=True)
 
@@ -105,7 +105,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     refusals=ENQUEUE,
     parameters=(JOB, KEY),
     body=OVERRIDES,
-    description="Names without a definition use the definition `Default`. The answer is sent once a majority of the "
+    description="Names without a definition use the definition `Default`. The response is sent once a majority of the "
     "nodes has the run on disk.",
 )
 async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
@@ -124,14 +124,24 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
     requested = RunRequest(run, job, with_trace(overrides, context.trace.variables), path)
     reply = await _submit(api, (requested,), context, digests, problems)
     if isinstance(reply.value, RunsAccepted):
-        [accepted] = reply.value.runs
-        headers = ((b"location", run_location(job, accepted).encode()), *replayed(reply.value.replayed))
-        return HttpResponse(202, b'{"Id":"%s"}' % run_id_text(accepted).encode(), JSON, headers, reply.index)
-    if isinstance(reply.value, OutcomeUnknown):
-        [possible] = reply.value.runs or (run,)
-        unknown = unknown_outcome(reply.value.detail, job, possible, context.path)
-        return msgspec.structs.replace(unknown, index=reply.index)
-    return api.refusal(reply, context)
+        return created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index)
+    return not_created(api, context, reply, f"/job/{job}", run)
+
+
+def created(status: int, parent_path: str, resource: bytes, is_replayed: bool, index: int) -> HttpResponse:
+    """The response with the id and the location of a new run or schedule."""
+    text = run_id_text(RunId(resource)).encode()
+    headers = ((b"location", b"%b/%b" % (parent_path.encode(), text)), *replayed(is_replayed))
+    return HttpResponse(status, b'{"Id":"%b"}' % text, JSON, headers, index)
+
+
+def not_created(api: ApiContext, context: RequestContext, reply: Reply, parent_path: str, new: RunId) -> HttpResponse:
+    """The response to a refused creation. If its outcome is unknown, it has the id that the resource would have."""
+    if not isinstance(reply.value, OutcomeUnknown):
+        return api.refusal(reply, context)
+    [resource] = reply.value.runs or (new,)
+    unknown = unknown_outcome(reply.value.detail, parent_path, resource, context.path)
+    return msgspec.structs.replace(unknown, index=reply.index)
 
 
 # A batch of ten thousand runs costs each node some 100 ms, and the one that reads it twice that. A dozen of them at
@@ -164,13 +174,13 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
     ),
 )
 async def trigger_batch(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    """Long batches are accepted one after the other."""
+    """Large batches are handled one at a time."""
     key, body = arguments[KEY], arguments.request.body
-    # While nobody leads, each is refused after its own patience, so none may wait for the others.
+    # Without a leader each batch waits for its full timeout, so batches must not also queue behind each other.
     if len(body) > PARSE_SLICE_BYTES and _can_decide(api):
         async with acquire_slot(api.long_batches[context.caller.internal], QUEUE_TIMEOUT_SECONDS) as acquired:
             if not acquired:
-                reply = Reply(Index(api.newest_index), NoLeader("other long batches are before it"))
+                reply = Reply(Index(api.newest_index), NoLeader("other large batches are ahead of it"))
                 return api.refusal(reply, context)
             if _can_decide(api):
                 return await _trigger_batch(api, context, key, body)
@@ -243,7 +253,7 @@ def _accepted_batch(batch: Batch, accepted: RunsAccepted, index: int) -> HttpRes
 
 
 def _path_problems(path: str) -> list[FieldError]:
-    """Problems of the path behind the job's name, which becomes an environment variable of the container."""
+    """Problems of the path after the job's name, which becomes an environment variable of the container."""
     if not _UNSAFE_IN_PATH.search(path) and len(path) <= MAX_PATH_CHARACTERS:
         return []
     return [

@@ -36,6 +36,7 @@ from hypercorn.typing import (
 )
 
 from slimjobs.core.orchestrators.ports import OutputMissing
+from slimjobs.http.problems import DETAILS
 from slimjobs.http.server.budgets import ResponseBudget
 from slimjobs.http.server.client_stream import WRITE_BYTES, ClientStream
 from slimjobs.http.server.strict_h11 import HEAD_BYTES, StrictParser, closing_response, head_length
@@ -156,7 +157,7 @@ class AsgiRequest(TaskGroup, ABC):
             self._is_disconnected = True
 
     def _abort(self) -> None:
-        log.info("cut off a response that its client does not read, to free memory", address=self._client.peer[0])
+        log.info("aborted an unread response to free memory", address=self._client.peer[0])
         self.cancel_scope.cancel()
 
     @abstractmethod
@@ -188,7 +189,7 @@ async def serve_http1(context: ServerContext, client: ClientStream) -> None:
             log.info("received an invalid request", status=error.error_status_hint, address=client.peer[0])
             await client.write(closing_response(error.error_status_hint))
             return
-        await trio.lowlevel.checkpoint_if_cancelled()  # an evicted client could not be told the outcome
+        await trio.lowlevel.checkpoint_if_cancelled()  # an evicted client would never learn the outcome
         if not await _Http1Request(context, client).serve(length):
             return
 
@@ -235,7 +236,7 @@ class _Http1Request(AsgiRequest):
                 log.info("received an invalid request", status=protocol.error_status, address=client.peer[0])
                 await client.write(closing_response(protocol.error_status))
             elif not (self.is_responding or self._is_disconnected):
-                await client.write(closing_response(500, "Internal error; the log of this node has the cause."))
+                await client.write(closing_response(500, DETAILS[500]))
             elif not self.is_complete and self._scope["http_version"] == "1.0":
                 client.abort()
             return self.is_complete and self._keeps_alive

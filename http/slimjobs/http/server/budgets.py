@@ -1,6 +1,6 @@
-"""Limits the memory that long request bodies and long answers take, over all connections together.
+"""Limits the memory that large request bodies and responses take, over all connections together.
 
-A body takes room only for what has arrived, so a client cannot reserve any by announcing a length.
+A body is charged only for the bytes that have arrived, so a client cannot reserve memory by announcing a length.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ PARSE_SLICE_BYTES: Final = 64 * 1024  # parsing this much in short values blocks
 RESPONSE_BUDGET_BYTES: Final = 8 * 1024 * 1024
 STALLED_SECONDS: Final = 5.0  # a client that takes 64 KiB within this time is still reading
 
-# What is allowed however short memory is.
+# Always allowed, however short memory is.
 MINIMUM_CONNECTIONS: Final = 32
 MINIMUM_BODY_BYTES: Final = 256 * 1024
 MINIMUM_RESPONSE_BYTES: Final = 1024 * 1024
@@ -30,9 +30,9 @@ BODY_COPIES: Final = 8  # a complete body becomes JSON values, a command, a reco
 
 
 class BodyBudget:
-    """Room for bodies. A request takes it as its body grows, and gives it back after the answer.
+    """The memory for request bodies. A request is charged as its body grows, until its response is sent.
 
-    Complete bodies are parsed in turn.
+    Other tasks get to run between the parsing of complete bodies.
     """
 
     def __init__(self, budget: int, memory: MemoryBudget | None = None) -> None:
@@ -48,7 +48,7 @@ class BodyBudget:
         return self.size - self._free
 
     def take(self, size: int) -> str:
-        """Take room for this many more bytes. Returns the name of the limit that forbids it; empty if none does."""
+        """Reserve this many more bytes. Returns the name of the limit that forbids it; empty if none does."""
         if size > self._free:
             return LONG_BODIES
         if self.taken + size > MINIMUM_BODY_BYTES and not self._memory.allows(size):
@@ -67,7 +67,7 @@ class BodyBudget:
     async def parse_slot(self, size: int) -> None:
         """Wait until a body of this size may be parsed.
 
-        A leader that parses very many in one go, as external callers could arrange, sends no heartbeats.
+        Otherwise external callers could keep a leader parsing for so long that it misses its heartbeats.
         """
         self._parsed += size
         if self._parsed > PARSE_SLICE_BYTES:
@@ -75,7 +75,7 @@ class BodyBudget:
                 self._parsed = size
 
     def release(self, size: int, complete: int = 0) -> None:
-        """Give back room that `take` took, and what `complete` admitted."""
+        """Release the bytes that `take` reserved and `complete` admitted."""
         self._complete -= complete
         self._free += size
 
@@ -83,8 +83,8 @@ class BodyBudget:
 class BufferedBody:
     """The body of one request as it arrives.
 
-    When there is no room for more of it, `receive` reports a disconnect and `exceeded` names the limit. If `budget` is
-    None, nobody reads the body, and it is dropped.
+    When it exceeds the budget, `receive` reports a disconnect and `exceeded` names the limit. If `budget` is
+    None, the route takes no body, and it is dropped.
     """
 
     def __init__(self, receive: ASGIReceiveCallable, budget: BodyBudget | None) -> None:
@@ -115,15 +115,15 @@ class BufferedBody:
         return event
 
     def release(self) -> None:
-        """Give back all room that the body took."""
+        """Release the body's share of the budget."""
         if self._budget is not None:
             self._budget.release(self._taken, self._complete)
 
 
 class ResponseBudget:
-    """Long answers being sent. `taken` is how many of their bytes clients have not read yet.
+    """The memory for large responses. `taken` is how many of their bytes clients have not read yet.
 
-    Above `size`, the client that has read nothing for longest is cut off if it has stalled; above twice `size`, in any
+    Above `size`, the client that has read nothing for longest is aborted if it has stalled; above twice `size`, in any
     case, and so while memory is short. `on_abort` is called each time, with the name of the limit.
     """
 
@@ -134,7 +134,7 @@ class ResponseBudget:
         self._unsent: dict[Callable[[], None], tuple[int, float]] = {}  # ordered by the last time that the client read
 
     def hold(self, abort: Callable[[], None], remaining: int, now: float) -> None:
-        """Note that `remaining` bytes of an answer remain: at its start, and before each part. `abort` cuts it off."""
+        """Record the unsent bytes of a response, at its start and before each part. `abort` ends the response."""
         self.release(abort)
         self._unsent[abort] = remaining, now
         self.taken += remaining
@@ -149,5 +149,5 @@ class ResponseBudget:
             slowest()
 
     def release(self, abort: Callable[[], None]) -> None:
-        """Forget an answer that has ended."""
+        """Forget a response that has ended."""
         self.taken -= self._unsent.pop(abort, (0, 0.0))[0]

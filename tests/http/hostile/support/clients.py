@@ -1,4 +1,4 @@
-"""Many hostile clients at once. They come from many addresses of this machine, send a little, and stay."""
+"""Many hostile clients at once. They connect from many loopback addresses, send a little, and stay connected."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ POST: Final = b"POST /job/fibonacci HTTP/1.1"
 UPGRADE: Final = b"connection: upgrade, http2-settings"
 
 BEHAVIOURS: Final = {
-    "says nothing": b"",
+    "sends nothing": b"",
     "never ends its head": request(GET, b"x: " + b"y" * 10_000).removesuffix(b"\r\n\r\n"),
     "never ends its body": request(POST, b"content-length: 4096", body=b" " * 4095),
     "never ends its chunks": request(POST, b"transfer-encoding: chunked", body=b"1\r\n \r\n" * 1000),
@@ -27,7 +27,7 @@ BEHAVIOURS: Final = {
     + bytes(1000),
     "speaks TLS": b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03" + bytes(range(256)),
 }
-"""What each kind of client sends at once. None of it is a whole trigger."""
+"""The bytes that each kind of client sends. None of it is a whole trigger."""
 
 
 def connect_hostile(port: int, number: int, data: bytes) -> socket.socket:

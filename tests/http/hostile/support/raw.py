@@ -20,7 +20,7 @@ def request(line: bytes, *fields: bytes, body: bytes = b"") -> bytes:
 
 
 async def send_raw(client: Client, sent: bytes) -> bytes:
-    """Send these bytes and close that direction. Returns everything that the server answers."""
+    """Send these bytes and close that direction. Returns everything that the server sends."""
     received = b""
     with trio.fail_after(TIMEOUT_SECONDS):
         async with await client.connect() as stream:
@@ -30,10 +30,10 @@ async def send_raw(client: Client, sent: bytes) -> bytes:
                 while chunk := await stream.receive_some():
                     received += chunk
             except trio.BrokenResourceError:
-                pass  # the server has closed it, after an answer if it could
+                pass  # the server has closed it, after a response if it could
     return received
 
 
 def statuses(received: bytes) -> list[int]:
-    """The status codes of the answers, in order."""
+    """The status codes of the responses, in order."""
     return [int(found) for found in _STATUS.findall(received)]

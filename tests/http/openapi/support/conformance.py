@@ -1,4 +1,4 @@
-"""Checks against the OpenAPI document: every answer that a test of this package gets from a real server must conform.
+"""Checks against the OpenAPI document: every response that a test of this package gets from a real server must conform.
 
 This is stricter than a client may be: a member that the document does not name is an error.
 """
@@ -24,10 +24,10 @@ Schema = Mapping[str, Any]
 
 
 def check_response(method: str, target: str, status: int, headers: Mapping[str, str], body: bytes) -> None:
-    """Fail if the document does not allow this answer to this request. Header names are lower case."""
+    """Fail if the document does not allow this response to this request. Header names are lower case."""
     path = path_of(method, target.partition("?")[0])
     if path is None or method.lower() not in DOCUMENT["paths"][path]:
-        assert status in UNROUTED_STATUSES, f"{method} {target} is not in the document, and answered {status}"
+        assert status in UNROUTED_STATUSES, f"{method} {target} is not in the document, and got {status}"
         if method != "HEAD":
             check(PROBLEM, json.loads(body))
         return
@@ -90,7 +90,7 @@ def _check_headers(response: Schema, headers: Mapping[str, str]) -> None:
             check(header["schema"], int(value) if header["schema"].get("type") == "integer" else value)
     named = {name.lower() for name in response["headers"]}
     present = {"location", "retry-after", "link", "idempotent-replayed", "allow"} & headers.keys()
-    assert present <= named, f"the document has not told of {present - named}"
+    assert present <= named, f"the document does not list {present - named}"
 
 
 def _check_body(response: Schema, headers: Mapping[str, str], body: bytes) -> None:

@@ -40,7 +40,7 @@ def test_node_serves_among_hostile_clients(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("way", ["says nothing", "never ends its body"])
+@pytest.mark.parametrize("way", ["sends nothing", "never ends its body"])
 def test_idle_connections_block_no_client(tmp_path: Path, way: str) -> None:
     with node(tmp_path, JOBS) as served, ExitStack() as connections:
         served.trigger("fibonacci")

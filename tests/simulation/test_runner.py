@@ -53,7 +53,7 @@ def test_calls_are_limited() -> None:
     assert play(Scenario(3, SHORT, calls=2)).calls == 2
 
 
-@pytest.mark.usefixtures("a_server_that_releases_twice")
+@pytest.mark.usefixtures("double_release")
 def test_violation_names_invariant_and_has_timeline() -> None:
     result = play(Scenario(1, SHORT))
     assert "two objects of one run were released" in result.failure
@@ -61,7 +61,7 @@ def test_violation_names_invariant_and_has_timeline() -> None:
     assert result.event_lines
 
 
-@pytest.mark.usefixtures("a_server_that_releases_twice")
+@pytest.mark.usefixtures("double_release")
 def test_violation_exits_1_and_prints_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert run.main(["--seeds", "3", "--seconds", str(SHORT), "--processes", "1", "--minimise-seconds", "1"]) == 1
     printed = capsys.readouterr()

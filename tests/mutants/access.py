@@ -13,7 +13,7 @@ HISTORY: Final = f"{NEIGHBOURS}::test_whoever_is_trusted_was_an_insider_less_tha
 WHOSE: Final = "core/event_feed/test_filter.py"
 WORDS: Final = "core/event_feed/test_rendering.py"
 SMUGGLING: Final = "http/hostile/test_smuggling.py"
-MISREAD: Final = f"{SMUGGLING}::test_what_can_be_misread_is_refused_and_is_the_last_of_its_connection"
+MISREAD: Final = f"{SMUGGLING}::test_ambiguous_request_is_rejected_and_closes"
 
 MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
@@ -195,7 +195,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "http/server/adapter.py",
         "if is_stream or self._parser.body_length is None or",
         "if is_stream or",
-        (f"{SMUGGLING}::test_nothing_is_taken_from_behind_a_body_in_chunks",),
+        (f"{SMUGGLING}::test_no_request_follows_a_chunked_body",),
     ),
     Mutant(
         "external-bodies-use-internal-budget",

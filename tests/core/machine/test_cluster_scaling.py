@@ -97,7 +97,7 @@ def test_scale_down_removes_departed_members() -> None:
     world.crash(name(4))
     world.crash(name(3))
     world.run_for(10)
-    assert voters(world) == pods(0, 1, 2, 3, 4), "as far as anybody knows they come back"
+    assert voters(world) == pods(0, 1, 2, 3, 4), "they are expected to come back"
     restart(world, 3, 2, 1, 0)
     world.run_until(lambda: voters(world) == pods(0, 1, 2))
     assert accepts_triggers(world, 1)

@@ -140,7 +140,7 @@ def test_founding_waits_for_all_peers() -> None:
     assert isinstance(world.value_of(write_token), NoLeader)
     world.boot("node-2")
     world.run_until(lambda: all_ready(world) and is_caught_up(world))
-    assert world.consistency.state.cluster.startswith("node-0"), "the lowest of them founds"
+    assert world.consistency.state.cluster.startswith("node-0"), "the lowest ordinal founds the cluster"
     assert set(world.consistency.membership.voters) == {1, 2, 3}
 
 
@@ -260,7 +260,7 @@ def test_cluster_grows_while_serving() -> None:
     scale(world, 3)
     world.boot_all()
     world.run_for(5)
-    assert len(world.consistency.membership.voters) == 3, "strangers are not let in"
+    assert len(world.consistency.membership.voters) == 3, "unexpected nodes are rejected"
     scale(world, 5)
     write_token = world.call("node-1", trigger(1))
     assert_converged(world)
@@ -483,7 +483,7 @@ def test_failover_accepts_triggers_soon() -> None:
 
 
 def forward_to_dying_leader(*, done: bool) -> ClusterWorld:
-    """A follower forwards a trigger, and the leader dies before it can respond. `done`: the third node has the entry."""
+    """A follower forwards a trigger, and the leader dies before it responds. `done`: the third node has the entry."""
     world = three_nodes()
     leader, (one, other) = leader_of(world), followers(world)
     world.network.sever(leader.name, one.name)
@@ -658,10 +658,10 @@ def test_refused_trigger_not_run_by_reelected_leader() -> None:
 @pytest.mark.parametrize("paused", [True, False])
 def test_retried_pause_does_not_undo_later_one(paused: bool) -> None:
     world = three_nodes()
-    leader, asked, schedule = leader_of(world), followers(world)[0], ScheduleId(bytes(10))
+    leader, follower, schedule = leader_of(world), followers(world)[0], ScheduleId(bytes(10))
     world.request(leader.name, AddSchedule(schedule, "fib", Plan("0 0 1 1 *", "UTC"), internal=True, paused=not paused))
     lost = intercept_first(world, ForwardedResponse)
-    token = world.call(asked.name, PauseSchedule("fib", schedule, paused, internal=True))
+    token = world.call(follower.name, PauseSchedule("fib", schedule, paused, internal=True))
     world.run_until(lambda: bool(lost))
     world.request(leader.name, PauseSchedule("fib", schedule, not paused, internal=True))
     world.run_until(lambda: token in world.clients.responses)
@@ -862,7 +862,7 @@ def test_leader_without_quorum_deletes_no_orphan() -> None:
     )
     world.orchestrator_changed()
     world.run_for(0.8)
-    assert alone.machine.is_leader, "it does not know yet that it leads nobody"
+    assert alone.machine.is_leader, "it has not noticed the partition yet"
     assert not world.orchestrator.objects[name].ending
     world.run_until(lambda: not world.orchestrator.objects)
 

@@ -113,7 +113,7 @@ def test_crash_at_any_write_loses_and_repeats_nothing(settings: MachineSettings,
         world.check()
         if injector.writes > 0:
             break
-    assert writes > 25, "every write of the story was tried"
+    assert writes > 25, "every write of the scenario was tried"
 
 
 @pytest.mark.parametrize("between", range(1, 8))

@@ -535,7 +535,7 @@ def test_idle_node_deletes_orphan(world: World) -> None:
     world.orchestrator._jobs[name] = "fib"
     world.orchestrator._change(orphan)
     world.watch()
-    assert not world.in_flight, "first a read has to show that nobody wants it"
+    assert not world.in_flight, "a quorum read must confirm the orphan first"
     assert world.wake_at == world.now.monotonic_ns
     world.wake()
     assert [sent.effect for sent in world.in_flight] == [Delete(run_of(9), name, "uid-9")]

@@ -71,7 +71,7 @@ def test_founder_with_fast_disk_adds_peers() -> None:
         turn(PeerConnected(connected))
     write_all()
     while set(machine.state.members) != set(NAMES):
-        assert wakes[-1] is not None, "it sleeps for ever"
+        assert wakes[-1] is not None, "no timer is set"
         now = Now(now.wall_ms + 10, max(now.monotonic_ns, wakes[-1]))
         turn(Tick())
         write_all()
@@ -99,9 +99,9 @@ def test_idle_single_node_deletes_orphan() -> None:
             world.write()
         if any(isinstance(sent.effect, Delete) for sent in world.in_flight):
             return
-        assert world.wake_at is not None, "it sleeps for ever"
+        assert world.wake_at is not None, "no timer is set"
         world.wake()
-    raise AssertionError(f"nobody deletes {world.orphans()}")
+    raise AssertionError(f"orphans were not deleted: {world.orphans()}")
 
 
 def collects(world: World, step: object) -> bool:
@@ -122,7 +122,7 @@ def test_request_behind_blocked_trigger_is_served() -> None:
     requested_ns = world.now.monotonic_ns
     world.settle_node()
     while query not in world.responses:
-        assert world.wake_at is not None, "it sleeps for ever"
+        assert world.wake_at is not None, "no timer is set"
         world.wake()
         world.settle_node()
     assert SECOND <= world.now.monotonic_ns - requested_ns < 1.1 * SECOND

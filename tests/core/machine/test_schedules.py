@@ -241,4 +241,4 @@ class Failover:
         assert [event.run for event in events if isinstance(event, RunEnqueued)] == [event.run for event in fires]
         assert {event.reason for event in skips} <= {SkipReason.DEADLINE, SkipReason.NO_LEADER}
         self.fired = bool(fires)
-        assert self.fired or self.deadline_seconds < 200, "nobody was away for that long"
+        assert self.fired or self.deadline_seconds < 200, "no outage lasted that long"

@@ -95,7 +95,7 @@ def test_stale_readiness_is_not_trusted(world: World) -> None:
     world.settle()
     assert status_of(world, 1) is RunStatus.SUCCEEDED
     world.turn(DiscoveryObserved(world.watch_number, ServiceChanged(msgspec.structs.replace(ASLEEP, version="v2"))))
-    assert world.machine.state.dependencies["cache"].ready, "nobody needs it, so nobody wrote it down"
+    assert world.machine.state.dependencies["cache"].ready, "an unneeded service is not recorded"
     world.request(trigger(2, overrides=ON_CACHE))
     assert status_of(world, 2) is RunStatus.QUEUED
 
@@ -115,7 +115,7 @@ def test_dependent_runs_wait_for_first_list(world: World) -> None:
     world.settle()
     assert status_of(world, 1) is RunStatus.QUEUED
     world.turn(DiscoveryObserved(world.watch_number + 1, ServiceChanged(DB)))
-    assert status_of(world, 1) is RunStatus.QUEUED, "another watch than this reign's says nothing"
+    assert status_of(world, 1) is RunStatus.QUEUED, "events of an earlier watch are ignored"
 
 
 def test_service_is_scaled_up_for_run(world: World) -> None:

@@ -59,7 +59,7 @@ def test_leader_with_failed_watch_transfers() -> None:
     world.run_until(lambda: leader_name(world) not in ("", first), 5)
     second = leader_name(world)
     world.run_for(60)
-    assert leader_name(world) == second, "it sees"
+    assert leader_name(world) == second, "the watch works"
 
 
 @pytest.mark.slow

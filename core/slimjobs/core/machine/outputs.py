@@ -50,7 +50,7 @@ class Observe(msgspec.Struct, frozen=True):
 
 
 class SaveSnapshot(msgspec.Struct, frozen=True):
-    """Write these frames as a snapshot, before the next call of the machine. A later output publishes or discards it."""
+    """Write these frames as a snapshot before the machine's next call. A later output publishes or discards it."""
 
     header: SnapshotHeader
     frames: Iterator[bytes]

@@ -82,16 +82,14 @@ class Checkpoints:
 
     def on_committed(self, applied: Applied) -> bool:
         """Handle a committed record. Returns True if the state must be saved before anything else is applied."""
-        saves = False
-        if _CHECKPOINT in applied.record.events:
-            is_own = self._pending is not None and self._pending.index == applied.index
-            # A snapshot must contain the state at exactly this index. A leader writes more in this call, and a deposed
-            # one may be ahead: neither has that state any more. Nor is a snapshot taken while another is being written.
-            is_follower = self._raft.role is not Role.LEADER and not self._journal.is_ahead
-            saves = is_follower and not is_own and self._pending is None
-            if saves:
-                self._save(applied, self._hashed_frames(applied))
-        return saves
+        # A snapshot must contain the state at exactly this index. A leader writes more in this call, and a deposed one
+        # may be ahead: neither has that state any more. Nor is a snapshot taken while another is being written.
+        if _CHECKPOINT not in applied.record.events or self._raft.role is Role.LEADER:
+            return False
+        if self._journal.is_ahead or self.is_busy:
+            return False
+        self._save(applied, self._hashed_frames(applied))
+        return True
 
     # The hash of a loaded snapshot is compared, but never reported: it may be a copy of another node's.
     def check_divergence(self, applied: Applied) -> str:

@@ -19,7 +19,7 @@ from typing import Final
 from slimjobs.core.decide.commands import Removed
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import NotPossible, Refusal
-from slimjobs.core.machine.cluster.reports import CheckpointHash, MemberReports, ReceivedReport
+from slimjobs.core.machine.cluster.reports import CheckpointHash, MemberReports
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.requests.queries import ClusterView, MemberRole, MemberRow
 from slimjobs.core.machine.settings import MachineSettings
@@ -247,21 +247,18 @@ class Members:
                 progress.lost_entries = False
                 yield self.name_of(node)
 
-    def next_naming_event(self) -> tuple[Event, ...]:
-        """The next `MemberNamed` event that is due, if any."""
-        event = next(self._names_due(), None)
-        return () if event is None else (event,)
-
     # A node that was removed or replaced never gets its name back, but a new incarnation may. A member never takes
     # another member's name: that would mean that the directories were swapped.
-    def _names_due(self) -> Iterator[Event]:
+    def next_naming_event(self) -> tuple[Event, ...]:
+        """The next `MemberNamed` event that is due, if any."""
         members = self._journal.state.members
         for hello in (self.hello, *self._connected.values()):
             holder = members.get(hello.name, NO_NODE)
             is_new = not (hello.cluster or hello.has_log or self._is_former(hello.node))
             belongs = is_new or (hello.node in members.values() and holder == NO_NODE)
             if holder != hello.node and belongs and self._is_silent(holder):
-                yield MemberNamed(hello.name, hello.node)
+                return (MemberNamed(hello.name, hello.node),)
+        return ()
 
     # A removed node from which the cluster was recovered has a name again, and is no former member.
     def _is_former(self, node: NodeId) -> bool:
@@ -336,12 +333,8 @@ class Members:
         """Whether a majority of the remaining voters follows this leader now."""
         raft = self._raft
         staying = [voter for voter in raft.membership.voters if voter not in leaving]
-        following = [voter for voter in staying if voter == raft.id or self._is_following(voter)]
-        return len(following) > len(staying) // 2
-
-    def _is_following(self, node: NodeId) -> bool:
-        progress = self._raft.progress.get(node)
-        return progress is not None and progress.match > 0 and self.is_connected(node)
+        following = {node for node, progress in raft.progress.items() if progress.match > 0 and self.is_connected(node)}
+        return sum(voter == raft.id or voter in following for voter in staying) > len(staying) // 2
 
     # Status ---------------------------------------------------------------------------------------------------------
 
@@ -387,7 +380,7 @@ class Members:
         is_own, is_leader = node == raft.id, raft.role is Role.LEADER
         progress = raft.progress.get(node)
         index = raft.last_index if is_own else progress.match if progress is not None else -1
-        checkpoint = self._reports.own if is_own else _checkpoint_of(received)
+        checkpoint = self._reports.own if is_own else received.checkpoint if received is not None else CheckpointHash()
         peer = self._connected.get(name)
         peer_version = peer.version if peer is not None and peer.node == node else ""
         silence_ms = -1 if received is None else max(0, self._reports.now_ns - received.at_ns) // 1_000_000
@@ -410,10 +403,6 @@ class Members:
         if node not in membership.voters:
             return MemberRole.LEARNER if node in membership.learners else MemberRole.ABSENT
         return MemberRole.LEADER if node == self._raft.leader else MemberRole.FOLLOWER
-
-
-def _checkpoint_of(received: ReceivedReport | None) -> CheckpointHash:
-    return CheckpointHash() if received is None else CheckpointHash(received.report.checkpoint, received.report.digest)
 
 
 def pod_ordinal(name: str) -> tuple[int, str]:

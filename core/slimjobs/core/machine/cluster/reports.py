@@ -32,6 +32,10 @@ class ReceivedReport(msgspec.Struct, frozen=True):
     at_ns: int
     clock_ms: int
 
+    @property
+    def checkpoint(self) -> CheckpointHash:
+        return CheckpointHash(self.report.checkpoint, self.report.digest)
+
 
 class CheckpointHash(NamedTuple):
     """The hash of the state at a checkpoint; empty if there was none."""
@@ -156,9 +160,7 @@ class MemberReports:
     def agreement(self, own: CheckpointHash) -> CheckpointAgreed | None:
         """A new checkpoint at which a majority of the voters had the same state; None if there is none."""
         voters = self._raft.membership.voters
-        hashes = [
-            CheckpointHash(received.report.checkpoint, received.report.digest) for received in self._voter_reports
-        ]
+        hashes = [received.checkpoint for received in self._voter_reports]
         if self._raft.is_voter and len(voters) > 1:  # a sole voter would always agree with itself
             hashes.append(own)
         candidates = [checkpoint for checkpoint in hashes if checkpoint.digest and checkpoint.at > self._agreed]

@@ -196,7 +196,10 @@ class Leader:
         self._dispatcher.notify_waiters(changed_runs, self.services.observed, now)
         self._journal.propose()
         if is_full_pass:
-            self._change_membership()
+            change = self._members.next_change()
+            if change is not None and self._raft.change_membership(change) is not None:
+                node = self._members.name_of(change.node) or f"{change.node:x}"
+                self._outbox.log("membership change", step=change.kind.value, node=node)
         self._transfer.start()
 
     # All nodes must be connected, or nobody knows which has the newest backup. An interrupted founder waits for them
@@ -238,12 +241,6 @@ class Leader:
         agreement = self._reports.agreement(self._checkpoints.last)
         if agreement is not None and self._journal.record((agreement,), "checkpoint", now.wall_ms):
             self._reports.on_agreed(agreement.index)
-
-    def _change_membership(self) -> None:
-        change = self._members.next_change()
-        if change is not None and self._raft.change_membership(change) is not None:
-            node = self._members.name_of(change.node) or f"{change.node:x}"
-            self._outbox.log("membership change", step=change.kind.value, node=node)
 
     # Conditions are in the log so that every node can report them, and the history shows when a watch was down.
     def _record_conditions(self, now: Now) -> None:

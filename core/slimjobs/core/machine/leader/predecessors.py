@@ -64,16 +64,11 @@ class Predecessors:
             self._next_record_ns = now.monotonic_ns + RECORD_INTERVAL_NS
         else:
             self._is_record_due = event.clusters != state.foreign_clusters
-        self._hold_back(held)
-
-    def _hold_back(self, held: Mapping[str, int]) -> None:
-        """Find the admitted runs that exceed the cap."""
-        state = self._journal.state
-        reasons: dict[RunId, Why] = {}
+        reasons: dict[RunId, Why] = {}  # the admitted runs that exceed the cap
         for name, count in held.items():
             queue = state.queues[name]
             reasons.update(dict.fromkeys(without_slot(state, queue, count), why_held_back(queue, count)))
-        self._supervisor.hold_back(reasons)
+        supervisor.hold_back(reasons)
 
     def _held_slots(self) -> dict[str, int]:
         """The running Jobs of predecessors by definition. Names without a definition count for Default."""

@@ -51,7 +51,12 @@ class RunReconciler:
         """Reconcile every run that is due."""
         self._predecessors.reconcile(dependencies_seen, now)
         self._output_keeper.record_results(now)
-        self._check_orphans(now)
+        # An unknown Job may belong to a run that a newer leader admitted. So it is deleted only after a quorum read,
+        # begun after the Job was observed, confirms that its run does not need it.
+        while self._supervisor.has_capacity and (run := self._confirmed_orphan()) is not None:
+            del self._orphans[run]
+            if self._supervisor.step(run, now.monotonic_ns) is Step.CHECK_ORPHAN:
+                self._start(run, Step.DELETE, now)
         for run in self._supervisor.due(now.monotonic_ns):
             self._record(run, dependencies_seen, now)
             self._output_keeper.reconcile(run, now)
@@ -65,7 +70,9 @@ class RunReconciler:
             elif step is not Step.NOTHING:
                 self._start(run, step, now)
         self._output_keeper.start_reads(now)
-        self._expire(now)
+        while (run := self._supervisor.next_to_expire(now.monotonic_ns)) is not None:
+            if self._supervisor.step(run, now.monotonic_ns) is Step.EXPIRE:
+                self._start(run, Step.EXPIRE, now)
 
     @property
     def is_synced(self) -> bool:
@@ -99,11 +106,6 @@ class RunReconciler:
         due = (self._supervisor.next_due_ns(), self._predecessors.next_due_ns)
         return min((each for each in due if each is not None), default=None)
 
-    def _expire(self, now: Now) -> None:
-        while (run := self._supervisor.next_to_expire(now.monotonic_ns)) is not None:
-            if self._supervisor.step(run, now.monotonic_ns) is Step.EXPIRE:
-                self._start(run, Step.EXPIRE, now)
-
     @property
     def has_work(self) -> bool:
         """Whether work is ready without further input: a quorum read has confirmed an orphan."""
@@ -135,14 +137,6 @@ class RunReconciler:
         started = self._supervisor.start(run, step, self._lookup, now.monotonic_ns)
         if started is not None:
             self._outbox.outputs.append(StartEffect(*started))
-
-    # An unknown Job may belong to a run that a newer leader admitted. So it is deleted only after a quorum read, begun
-    # after the Job was observed, confirms that its run does not need it.
-    def _check_orphans(self, now: Now) -> None:
-        while self._supervisor.has_capacity and (run := self._confirmed_orphan()) is not None:
-            del self._orphans[run]
-            if self._supervisor.step(run, now.monotonic_ns) is Step.CHECK_ORPHAN:
-                self._start(run, Step.DELETE, now)
 
 
 def lookup_in(journal: Journal) -> RunLookup:

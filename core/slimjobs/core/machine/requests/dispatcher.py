@@ -321,19 +321,12 @@ class RequestDispatcher:
         if isinstance(query, ShowCluster):
             return self._members.view()
         view = self.memory.admit_view(read(self._journal.state, query, dependencies_seen, self.problems.describe))
-        return (
-            self._with_retry_reasons(query.run, view)
-            if isinstance(query, ShowRun) and isinstance(view, RunDetail)
-            else view
-        )
+        if isinstance(query, ShowRun) and isinstance(view, RunDetail) and view.row.status not in _FINAL:
+            return msgspec.structs.replace(view, why=(*view.why, *self._retry_reasons(query.run, view)))
+        return view
 
     # An admitted run keeps its slot while its effects are retried, and its view shows the error. A deleted run has no
     # view, so its error is shown for the runs that wait for its slot.
-    def _with_retry_reasons(self, run: RunId, view: RunDetail) -> RunDetail:
-        if view.row.status in _FINAL:
-            return view
-        return msgspec.structs.replace(view, why=(*view.why, *self._retry_reasons(run, view)))
-
     def _retry_reasons(self, run: RunId, view: RunDetail) -> Iterator[Why]:
         if (held_back := self._supervisor.held_back.get(run)) is not None:
             yield held_back
@@ -390,22 +383,20 @@ class RequestDispatcher:
 
     def on_step_down(self) -> None:
         """Requeue long polls and held reads for the next leader. Pending deletions stay here."""
-        self.requeue(self._as_retry(wait) for _, _, wait in self._status_waits.clear())
+        self.requeue(
+            msgspec.structs.replace(as_retry(wait.request), until_ns=wait.until_ns + self._timeout_ns)
+            for _, _, wait in self._status_waits.clear()
+        )
         self.requeue(self.responses.on_step_down())
-
-    def _as_retry(self, wait: _StatusWait) -> PendingRequest:
-        until_ns = wait.until_ns + self._timeout_ns
-        return msgspec.structs.replace(as_retry(wait.request), until_ns=until_ns)
 
     def reject_forwarded(self) -> None:
         """As a follower: reject the requests that other nodes have forwarded."""
-        forwarded = [request for request in self.waiting if self._outbox.is_forwarded(request.token)]
-        if forwarded:
+        if self.waiting and any(self._outbox.is_forwarded(request.token) for request in self.waiting):
             for request in self.waiting.take_all():
-                if not self._outbox.is_forwarded(request.token):
+                if self._outbox.is_forwarded(request.token):
+                    self._outbox.reject_not_leader(request.token)
+                else:
                     self.waiting.append(request)
-        for guest in forwarded:
-            self._outbox.reject_not_leader(guest.token)
 
     # Only the forwarding node knows whether its request is still pending: another leader may have refused it.
     def release_due(self) -> None:

@@ -93,7 +93,13 @@ class Forwarder:
         if waiting:
             for request in list(self._route(waiting.take_all(), leader, now)):
                 waiting.append(request)
-        self._retry_overdue(now)
+        # Messages may be lost. A request that is forwarded again gets another number, and only the response to that one
+        # counts: the leader may refuse the first copy and accept the second, never the reverse (see `forwarded_order`).
+        for number, in_flight in list(self._in_flight.items()):
+            if in_flight.retry_ns <= now.monotonic_ns < in_flight.until_ns:
+                del self._in_flight[number]
+                self._outbox.messages.append(RequestCancelled(self._outbox.node, in_flight.leader, number))
+                self._forward(self._as_retry(in_flight), in_flight.leader, now)
 
     def _reachable_leader(self, now: Now) -> NodeId:
         leader = self._raft.leader
@@ -153,31 +159,18 @@ class Forwarder:
     def _forward(self, request: PendingRequest, leader: NodeId, now: Now) -> None:
         long_poll_ns = int(request.payload.wait_seconds * 1e9) if isinstance(request.payload, ShowRun) else 0
         self._last_number += 1
-        self._numbers[request.token] = self._last_number
-        self._in_flight[self._last_number] = _InFlight(
+        number = self._numbers[request.token] = self._last_number
+        self._in_flight[number] = _InFlight(
             request,
             leader,
             request.until_ns + long_poll_ns,
             retry_ns=request.until_ns + long_poll_ns if long_poll_ns else now.monotonic_ns + self._retry_interval_ns,
         )
-        self._send(self._last_number, request, leader)
-
-    def _send(self, number: int, request: PendingRequest, leader: NodeId) -> None:
-        cause, actor = "" if isinstance(request.message, QueryRequest) else request.message.cause, request.actor
+        cause = "" if isinstance(request.message, QueryRequest) else request.message.cause
+        node, term = self._outbox.node, self._raft.term
         self._outbox.messages.append(
-            ForwardedRequest(
-                self._outbox.node, leader, number, request.payload, cause, self._raft.term, self._session, actor
-            )
+            ForwardedRequest(node, leader, number, request.payload, cause, term, self._session, request.actor)
         )
-
-    # Messages may be lost. A request that is forwarded again gets another number, and only the response to that one
-    # counts: the leader may refuse the first copy and accept the second, never the reverse (see `forwarded_order`).
-    def _retry_overdue(self, now: Now) -> None:
-        for number, in_flight in list(self._in_flight.items()):
-            if in_flight.retry_ns <= now.monotonic_ns < in_flight.until_ns:
-                del self._in_flight[number]
-                self._outbox.messages.append(RequestCancelled(self._outbox.node, in_flight.leader, number))
-                self._forward(self._as_retry(in_flight), in_flight.leader, now)
 
     def requeue_all(self) -> None:
         """Requeue all forwarded requests and pending reads. Responses with their old numbers are ignored."""
@@ -196,7 +189,7 @@ class Forwarder:
         return msgspec.structs.replace(as_retry(in_flight.request), until_ns=in_flight.until_ns)
 
     def on_response(self, message: ForwardedResponse) -> None:
-        """Pass on the leader's response. If it could not decide, an earlier leader may still have applied the request."""
+        """Pass on the leader's response. If it could not decide, an earlier leader may have applied the request."""
         in_flight = self._take(message.token)
         if in_flight is None:
             return

@@ -25,7 +25,7 @@ Value = Result | View | Refusal
 
 
 class PendingRequest(msgspec.Struct, frozen=True, gc=False):
-    """A caller waits until `until_ns` (monotonic). `was_forwarded`: another node may have applied the request already."""
+    """A caller waits until `until_ns` (monotonic). `was_forwarded`: another node may have applied the request."""
 
     message: CommandRequest | QueryRequest
     until_ns: int

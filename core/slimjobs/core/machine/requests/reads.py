@@ -41,7 +41,8 @@ Readable = ListRuns | ShowRun | ListSchedules | ListFires | ShowStatus | ShowBac
 def read(state: State, query: Readable, observed: Collection[str], problems: Problems) -> View | Refusal:
     """Serve a query from the current state."""
     if isinstance(query, ShowStatus):
-        return _status(state, query, problems)
+        is_visible = (lambda _: True) if query.internal else partial(is_public, state)
+        return Status(status_of_definitions(state, is_visible), tuple(problems(state)) if query.internal else ())
     if isinstance(query, ShowBackup):
         return backup_view(state)
     if isinstance(query, ShowGauges):
@@ -50,38 +51,21 @@ def read(state: State, query: Readable, observed: Collection[str], problems: Pro
         return refusal
     match query:
         case ListRuns():
-            return _list(state, query)
+            try:
+                after = parse_cursor(query.cursor) if query.cursor is not None else first_page(state)
+            except BadCursor:
+                text = "'continue' must be taken unchanged from the Link header of the previous page."
+                return Invalid((FieldError("", text),))
+            return page_of_runs(state, query.job, query.status, query.limit, after)
         case ShowRun():
-            return _show(state, query, observed)
+            detail = detail_of_run(state, query.run, observed)
+            if detail is None or detail.job != query.job:
+                return unknown_run(state, query.job, query.run)
+            return detail
         case ListSchedules(job):
             return schedules_of(state, job)
         case ListFires():
-            return _fires(state, query)
-
-
-def _fires(state: State, query: ListFires) -> View | Refusal:
-    schedule = state.schedules.by_id.get(query.schedule)
-    if schedule is None or schedule.job != query.job:
-        return UnknownSchedule(query.job, query.schedule)
-    return fires_of(schedule, query.from_ms, query.to_ms, query.limit)
-
-
-def _list(state: State, query: ListRuns) -> View | Refusal:
-    try:
-        after = parse_cursor(query.cursor) if query.cursor is not None else first_page(state)
-    except BadCursor:
-        detail = "'continue' must be taken unchanged from the Link header of the previous page."
-        return Invalid((FieldError("", detail),))
-    return page_of_runs(state, query.job, query.status, query.limit, after)
-
-
-def _show(state: State, query: ShowRun, observed: Collection[str]) -> View | Refusal:
-    detail = detail_of_run(state, query.run, observed)
-    if detail is None or detail.job != query.job:
-        return unknown_run(state, query.job, query.run)
-    return detail
-
-
-def _status(state: State, query: ShowStatus, problems: Problems) -> Status:
-    is_visible = (lambda _: True) if query.internal else partial(is_public, state)
-    return Status(status_of_definitions(state, is_visible), tuple(problems(state)) if query.internal else ())
+            schedule = state.schedules.by_id.get(query.schedule)
+            if schedule is None or schedule.job != query.job:
+                return UnknownSchedule(query.job, query.schedule)
+            return fires_of(schedule, query.from_ms, query.to_ms, query.limit)

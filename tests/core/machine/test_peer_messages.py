@@ -95,7 +95,7 @@ def one(
 
 
 @pytest.mark.parametrize(
-    ("request", "error"),
+    ("command", "error"),
     [
         (one(), ""),
         (one(Overrides(("42",), depends_on=("db",), resources=Resources({"cpu": "100m"})), "a/path"), ""),
@@ -112,9 +112,9 @@ def one(
         (one(key=IdempotencyKey(bytes(1_000_000), b"")), "an idempotency key of the wrong length"),
     ],
 )
-def test_invalid_request_is_detected(request: Trigger, error: str) -> None:
-    assert validate_message(ForwardedRequest(A, ME, 1, request, "external")).startswith(error)
-    assert bool(validate_message(ForwardedRequest(A, ME, 1, request, "external"))) == bool(error)
+def test_invalid_request_is_detected(command: Trigger, error: str) -> None:
+    assert validate_message(ForwardedRequest(A, ME, 1, command, "external")).startswith(error)
+    assert bool(validate_message(ForwardedRequest(A, ME, 1, command, "external"))) == bool(error)
     assert validate_message(ForwardedRequest(A, ME, 1, one(), "x" * 1000)) == "a cause of 1000 characters"
 
 

@@ -13,12 +13,13 @@ import trio
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.clock import SystemClock
 from slimjobs.core.node.program import Node
-from slimjobs.core.node.startup import open_machine
+from slimjobs.core.node.startup import node_id, open_machine
 from slimjobs.core.orchestrators.process import RunnerSettings, open_runner
-from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared
+from slimjobs.eventlog.events.cluster import ClusterFounded, DefinitionDeclared, MemberNamed
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.record import Event, Record, encode_record
 from slimjobs.eventlog.events.runs import RunEnqueued, RunId
+from slimjobs.eventlog.raft import Membership, encode_membership
 from slimjobs.eventlog.raft.types import Entry, EntryKind, HardState, Index, NodeId, Term
 from slimjobs.eventlog.storage.files import DirectoryOnDisk
 from slimjobs.eventlog.storage.store import Storage, StorageOptions
@@ -47,9 +48,10 @@ def main() -> list[Row]:
 
 def _write(directory: Path) -> None:
     storage = Storage.open(DirectoryOnDisk(directory), secrets.token_hex(16))
-    storage.write_hard_state(HardState(Term(1), NodeId(int(storage.incarnation[:15], 16))))
-    waiting: list[Entry] = []
-    for index, events in enumerate(_decisions(), 1):
+    node = node_id(storage.incarnation)
+    storage.write_hard_state(HardState(Term(1), node))
+    waiting = [Entry(Index(1), Term(1), EntryKind.CONFIGURATION, encode_membership(Membership((node,))))]
+    for index, events in enumerate(_decisions(node), 2):
         payload = encode_record(Record(1_000_000 + index, "internal", events))
         waiting.append(Entry(Index(index), Term(1), EntryKind.RECORD, payload))
         if len(waiting) == BATCH:
@@ -59,8 +61,8 @@ def _write(directory: Path) -> None:
     storage.close()
 
 
-def _decisions() -> Iterator[tuple[Event, ...]]:
-    yield (ClusterFounded("bench"),)
+def _decisions(node: NodeId) -> Iterator[tuple[Event, ...]]:
+    yield (ClusterFounded("bench"), MemberNamed(MachineSettings().name, node))
     yield (DefinitionDeclared(1, "default", Source.BUILT_IN, Definition(command=("true",), number_parallel_job=1)),)
     for _ in range(RECORDS):
         yield (RunEnqueued(RunId(secrets.token_bytes(10)), "fibonacci", 1, Overrides(args=("42",))),)
@@ -71,7 +73,7 @@ def _scan(directory: Path) -> float:
     storage = Storage.open(DirectoryOnDisk(directory), secrets.token_hex(16))
     found = sum(1 for _ in storage.entries(Index(1)))
     taken = time.perf_counter() - started
-    assert found == RECORDS + 2, found
+    assert found == RECORDS + 3, found
     storage.close()
     return taken
 
@@ -86,7 +88,8 @@ async def _start(directory: Path) -> float:
     ):
         node = Node(opened.machine, opened.start_disk, runner, SystemClock())
         await nursery.start(node.run)
-        await node.until_ready()
+        with trio.fail_after(60):
+            await node.until_ready()
         taken = time.perf_counter() - started
         nursery.cancel_scope.cancel()
     return taken

@@ -184,7 +184,7 @@ class Application:
 
 
 class _Responder:
-    """Sends the response to a request, and remembers its status, the log index that it reflects and a refusal's body."""
+    """Sends a response, and keeps its status, its log index and an error's body for the request log."""
 
     def __init__(self, send: ASGISendCallable, api: ApiContext, context: RequestContext) -> None:
         self._send = send

@@ -52,13 +52,7 @@ METRICS: Final = (
     Metric("wait_seconds", H, LOG, BY_DEFINITION, "Time that runs waited for a slot."),
     Metric("run_seconds", H, LOG, BY_DEFINITION, "Time that runs held their slot until they succeeded or failed."),
     Metric("queued_runs", G, LOG, BY_DEFINITION, "Queued runs."),
-    Metric(
-        "runs_waiting_for_dependencies",
-        G,
-        LOG,
-        BY_DEFINITION,
-        "Queued runs that wait for a dependency.",
-    ),
+    Metric("runs_waiting_for_dependencies", G, LOG, BY_DEFINITION, "Queued runs that wait for a dependency."),
     Metric(
         "runs_waiting_for_nothing",
         G,

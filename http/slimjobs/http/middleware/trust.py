@@ -151,7 +151,8 @@ class TrustPolicy:
         return Caller(address, False) if _is_cross_site(headers) else await self._by_token(address, headers)
 
     async def _by_token(self, address: str, headers: Headers) -> Caller:
-        token = _bearer(headers)
+        match = _BEARER.fullmatch(headers.get(b"authorization", b""))
+        token = match[1].decode() if match else None
         if token is None or not await self._authenticator.has_token(token, address):
             return Caller(address, False)
         return Caller(address, True, self._authenticator.workload_of(token))
@@ -216,12 +217,6 @@ def _parse_forwarded(forwarded: str) -> Sequence[str]:
 def _without_port(node: str) -> str:
     match = _WITH_PORT.fullmatch(node)
     return (match["v6"] or match["v4"]) if match else node
-
-
-def _bearer(headers: Headers) -> str | None:
-    """The bearer token of a request."""
-    match = _BEARER.fullmatch(headers.get(b"authorization", b""))
-    return match[1].decode() if match else None
 
 
 def _is_cross_site(headers: Headers) -> bool:

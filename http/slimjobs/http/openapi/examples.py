@@ -20,13 +20,7 @@ from slimjobs.core.history.rendering import (
 )
 from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.eventlog.events.actors import ActorKind
-from slimjobs.eventlog.events.definitions import (
-    Definition,
-    EnvironmentVariable,
-    Resources,
-    Source,
-    Visibility,
-)
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Resources, Source, Visibility
 from slimjobs.eventlog.events.runs import RunEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.eventlog.events.type_names import TYPE_NAMES

@@ -115,7 +115,8 @@ def response_of(kinds: Sequence[RefusalKind]) -> Schema:
         "properties": {"type": {"enum": types}, "status": {"const": status}},
     }
     if OutcomeUnknown in kinds:
-        examples["outcome-unknown-of-batch"] = {"value": _batch_example()}
+        batch = unknown_outcomes(OutcomeUnknown().detail, [("fibonacci", RUN)], "/jobs")
+        examples["outcome-unknown-of-batch"] = {"value": msgspec.json.decode(batch.body)}
     return {
         "description": "; ".join(dict.fromkeys(each["value"]["title"] for each in examples.values())) + ".",
         "content": {PROBLEM_JSON.decode(): {"schema": schema, "examples": examples}},
@@ -130,11 +131,5 @@ def _example(kind: RefusalKind) -> Schema:
         response = unknown_outcome(OutcomeUnknown().detail, "/job/fibonacci", RUN, "/job/fibonacci")
     else:
         response = refusal_response(EXAMPLES[kind], "/job/fibonacci")
-    document: Schema = msgspec.json.decode(response.body)
-    return document
-
-
-def _batch_example() -> Schema:
-    response = unknown_outcomes(OutcomeUnknown().detail, [("fibonacci", RUN)], "/jobs")
     document: Schema = msgspec.json.decode(response.body)
     return document

@@ -31,12 +31,7 @@ from slimjobs.http.openapi.wire import ClockResetJson, MemberRemovedJson, Restor
 from slimjobs.http.problems import PROBLEM_TYPES, problem
 from slimjobs.http.responses import HttpResponse, json_response
 from slimjobs.http.routes.declaration import JSON_TYPE, READ, WRITE, BodySpec, RouteGroup, json_spec
-from slimjobs.http.routes.parameters import (
-    STALE,
-    RouteArguments,
-    bad_request,
-    in_path,
-)
+from slimjobs.http.routes.parameters import STALE, RouteArguments, bad_request, in_path
 from slimjobs.http.schemas.requests import BadBody, node_name_error, read_transfer
 from slimjobs.http.schemas.responses import cluster_json
 

@@ -260,7 +260,7 @@ async def _invalid_id(
 
 
 async def _refusal(api: ApiContext, reply: Reply, context: RequestContext) -> HttpResponse:
-    """The response to a refused request about a run. The 404 for a run that has left the lists points to its history."""
+    """The response to a refused request about a run. The 404 for an expired run points to its history."""
     if isinstance(unknown := reply.value, UnknownRun):
         past = (
             None

@@ -15,14 +15,7 @@ from slimjobs.core.decide.commands import (
     ScheduleCreated,
     ScheduleUpdated,
 )
-from slimjobs.core.decide.errors import (
-    DeclaredElsewhere,
-    Invalid,
-    KeyReused,
-    QueueFull,
-    TooManyKeys,
-    UnknownSchedule,
-)
+from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, KeyReused, QueueFull, TooManyKeys, UnknownSchedule
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -124,8 +117,7 @@ async def list_schedules(
 )
 async def show(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
-    schedule = _schedule_id(text)
-    if schedule is None:
+    if (schedule := _schedule_id(text)) is None:
         return await _invalid_id(api, context, job, text)
     reply = await api.view(ListSchedules(job, context.caller.internal), arguments[STALE])
     if not isinstance(reply.value, ScheduleList):
@@ -146,8 +138,7 @@ async def show(api: ApiContext, context: RequestContext, arguments: RouteArgumen
 )
 async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
-    schedule = _schedule_id(text)
-    if schedule is None:
+    if (schedule := _schedule_id(text)) is None:
         return await _invalid_id(api, context, job, text)
     query = ListFires(job, schedule, context.caller.internal, arguments[FROM], arguments[TO], arguments[LIMIT])
     reply = await api.view(query, arguments[STALE])
@@ -166,8 +157,7 @@ async def list_fires(api: ApiContext, context: RequestContext, arguments: RouteA
 )
 async def remove(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text = arguments[JOB], arguments[SCHEDULE]
-    schedule = _schedule_id(text)
-    if schedule is None:
+    if (schedule := _schedule_id(text)) is None:
         return await _invalid_id(api, context, job, text)
     reply = await api.command(RemoveSchedule(job, schedule, context.caller.internal), context)
     if not isinstance(reply.value, ScheduleUpdated):
@@ -238,8 +228,7 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
 
 
 def _schedule_id(text: str) -> ScheduleId | None:
-    run = parse_run_id(text)
-    return None if run is None else ScheduleId(run)
+    return None if (run := parse_run_id(text)) is None else ScheduleId(run)
 
 
 async def _invalid_id(api: ApiContext, context: RequestContext, job: str, text: str) -> HttpResponse:

@@ -26,13 +26,7 @@ from slimjobs.http.problems import refusal_response, unknown_outcome, unknown_ou
 from slimjobs.http.responses import JSON, NDJSON, HttpResponse, json_response
 from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, NDJSON_TYPE, BodySpec, ResponseSpec, Route, RouteGroup
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
-from slimjobs.http.routes.parameters import (
-    JOB,
-    KEY,
-    Parameter,
-    RouteArguments,
-    in_path,
-)
+from slimjobs.http.routes.parameters import JOB, KEY, Parameter, RouteArguments, in_path
 from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, Batch, NamedTrigger, ParsedBody, read_batch, read_trigger
 from slimjobs.http.server.budgets import PARSE_SLICE_BYTES
 

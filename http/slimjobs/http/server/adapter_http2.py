@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Any, Final
 
 import h2.events
 import trio
@@ -25,9 +25,6 @@ from slimjobs.http.server.adapter import CONFIG, WORKER, AsgiRequest, ServerCont
 from slimjobs.http.server.client_stream import READ_BYTES, WRITE_SECONDS, ClientStream
 from slimjobs.http.server.strict_h11 import HEAD_BYTES
 
-if TYPE_CHECKING:
-    from hyperframe.frame import Frame
-
 RESETS: Final = 200  # streams that may be reset or refused in a row; each complete response allows one more
 PARSED_BYTES: Final = 4096  # are parsed before other tasks run
 UNPARSED_BYTES: Final = 2 * READ_BYTES  # h2 would collect 1 MiB of CONTINUATION frames before it checks their size
@@ -42,7 +39,7 @@ class _BoundedH2Connection(H2Connection):
     unparsed_bytes = 0
 
     # Called for each complete frame or header block, also if it yields no event, like DATA on a stream that we reset.
-    def _receive_frame(self, frame: Frame) -> list[h2.events.Event]:
+    def _receive_frame(self, frame: Any) -> list[h2.events.Event]:
         self.unparsed_bytes = 0
         return super()._receive_frame(frame)
 

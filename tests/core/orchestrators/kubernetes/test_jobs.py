@@ -299,7 +299,7 @@ async def test_output_is_the_pod_log(api: FakeApi, jobs: KubernetesJobs) -> None
 
 
 @pytest.mark.parametrize(
-    ("message", "kind", "why"),
+    ("message", "kind", "reason"),
     [
         (refused(404, "NotFound", 'pods "pod-1" not found'), OutputMissing, 'pods "pod-1" not found'),
         (refused(400, "BadRequest", "is waiting to start"), OutputMissing, "is waiting to start"),
@@ -308,12 +308,12 @@ async def test_output_is_the_pod_log(api: FakeApi, jobs: KubernetesJobs) -> None
     ],
 )
 async def test_unavailable_log_has_a_reason(
-    api: FakeApi, jobs: KubernetesJobs, message: CannedResponse, kind: type[OutputMissing], why: str
+    api: FakeApi, jobs: KubernetesJobs, message: CannedResponse, kind: type[OutputMissing], reason: str
 ) -> None:
     api.responses["GET", f"{JOBS}/{NAME}"] = CannedResponse(200, job_json(failed=1))
     api.responses["GET", PODS] = listing(pod_json("Failed", container(ended(1))))
     api.responses["GET", f"{PODS}/pod-1/log"] = message
-    with pytest.raises(OutputMissing, match=why) as raised:
+    with pytest.raises(OutputMissing, match=reason) as raised:
         await output(jobs)
     assert type(raised.value) is kind
 

@@ -77,7 +77,7 @@ def test_failed_init_container_has_the_output() -> None:
 
 
 @pytest.mark.parametrize(
-    ("pods", "lost", "attempt", "why"),
+    ("pods", "lost", "attempt", "reason"),
     [
         ((), 0, None, f"no attempt of {NAME} has started yet"),
         ((pod_object(),), 0, 1, f"no attempt of {NAME} has started yet"),
@@ -87,8 +87,8 @@ def test_failed_init_container_has_the_output() -> None:
         ((pod_object("Running", CRASHED),), 0, 2, f"the output of attempt 2 of {NAME} does not exist .*: 3, 4"),
     ],
 )
-def test_missing_output_has_a_reason(pods: tuple[PodObject, ...], lost: int, attempt: int | None, why: str) -> None:
-    with pytest.raises(OutputMissing, match=why):
+def test_missing_output_has_a_reason(pods: tuple[PodObject, ...], lost: int, attempt: int | None, reason: str) -> None:
+    with pytest.raises(OutputMissing, match=reason):
         find_container(NAME, pods, lost, attempt)
 
 

@@ -135,7 +135,7 @@ async def test_concurrent_callers_share_one_review(tmp_path: Path) -> None:
     judge.gate = trio.Event()
     async with reviewer_for(judge, tmp_path) as (server, reviewer), trio.open_nursery() as nursery:
 
-        async def ask() -> None:
+        async def authenticate() -> None:
             assert await reviewer.accept(token(), CALLER_ADDRESS)
 
         with trio.CancelScope() as cancelled:
@@ -143,7 +143,7 @@ async def test_concurrent_callers_share_one_review(tmp_path: Path) -> None:
             await server.until(lambda: len(server.requests) == 1)
             cancelled.cancel()
         for _ in range(20):
-            nursery.start_soon(ask)
+            nursery.start_soon(authenticate)
         await trio.testing.wait_all_tasks_blocked()
         judge.gate.set()
     assert len(server.requests) == 1
@@ -179,13 +179,13 @@ async def test_reviews_and_cache_are_bounded(tmp_path: Path) -> None:
     async with reviewer_for(ReviewApi(), tmp_path) as (server, reviewer):
         accepted = list[int]()
 
-        async def ask(number: int) -> None:
+        async def authenticate(number: int) -> None:
             if await reviewer.accept(token(number=number), f"198.51.100.{number}"):
                 accepted.append(number)
 
         async with trio.open_nursery() as nursery:
             for number in range(10 * REVIEW_BURST):
-                nursery.start_soon(ask, number)
+                nursery.start_soon(authenticate, number)
         assert len(accepted) == len(server.requests)
         assert REVIEW_BURST <= len(server.requests) <= 2 * REVIEW_BURST
 

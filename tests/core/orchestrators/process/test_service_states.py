@@ -25,14 +25,14 @@ READY = probed(STARTING, True)
 TWO = probed(started(started(scaled(ASLEEP, 2, "v2"), 0), 1), True)
 
 
-def reason_of(kept: ServiceState) -> str:
-    shown = observed(kept)
+def reason_of(state: ServiceState) -> str:
+    shown = observed(state)
     assert shown.ready == (shown.reason == "")
     return shown.reason or "ready"
 
 
 @pytest.mark.parametrize(
-    ("kept", "reason"),
+    ("state", "reason"),
     [
         (ASLEEP, "it is scaled to 0"),
         (scaled(ASLEEP, 1, "v2"), "nothing answers on port 8081 yet"),
@@ -52,12 +52,12 @@ def reason_of(kept: ServiceState) -> str:
         (scaled(TWO, 1, "v3"), "ready"),
     ],
 )
-def test_unready_reason(kept: ServiceState, reason: str) -> None:
-    assert reason_of(kept) == reason
+def test_unready_reason(state: ServiceState, reason: str) -> None:
+    assert reason_of(state) == reason
 
 
 @pytest.mark.parametrize(
-    ("kept", "doubtful"),
+    ("state", "needs_probe"),
     [
         (ASLEEP, False),
         (scaled(ASLEEP, 1, "v2"), False),
@@ -72,8 +72,8 @@ def test_unready_reason(kept: ServiceState, reason: str) -> None:
         (scaled(READY, 2, "v3"), False),
     ],
 )
-def test_port_is_probed_only_while_uncertain(kept: ServiceState, doubtful: bool) -> None:
-    assert kept.needs_probe == doubtful
+def test_port_is_probed_only_while_uncertain(state: ServiceState, needs_probe: bool) -> None:
+    assert state.needs_probe == needs_probe
 
 
 def test_version_tracks_replicas_and_declaration() -> None:

@@ -149,13 +149,13 @@ async def test_dead_process_is_replaced(tmp_path: Path) -> None:
 async def test_probe_of_a_dead_process_is_ignored(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     watching, seen = trio.Event(), trio.Event()
 
-    async def answers_late(port: int) -> bool:
+    async def slow_probe(port: int) -> bool:
         first = not watching.is_set()
         watching.set()
         await seen.wait()
         return first
 
-    monkeypatch.setattr(service_manager, "is_listening", answers_late)
+    monkeypatch.setattr(service_manager, "is_listening", slow_probe)
     async with serving(tmp_path / "runner", {"web": server_service(tmp_path)}) as world:
         await world.scale("web", 1)
         await watching.wait()
@@ -195,12 +195,12 @@ async def test_sleep_resets_the_backoff(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("program", "why"), [("no-such-program", "No such file or directory"), ("/etc/passwd", "Permission denied")]
+    ("program", "reason"), [("no-such-program", "No such file or directory"), ("/etc/passwd", "Permission denied")]
 )
-async def test_start_error_is_the_reason(tmp_path: Path, program: str, why: str) -> None:
+async def test_start_error_is_the_reason(tmp_path: Path, program: str, reason: str) -> None:
     async with serving(tmp_path, {"web": Service((program,), free_port())}) as world:
         await world.scale("web", 1)
-        await world.wait_for_reason(f"its program cannot be started: {why}")
+        await world.wait_for_reason(f"its program cannot be started: {reason}")
 
 
 async def test_taken_port_blocks_the_start(tmp_path: Path) -> None:

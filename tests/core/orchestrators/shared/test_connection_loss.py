@@ -101,11 +101,11 @@ async def test_broken_request_has_unknown_outcome() -> None:
     with free_address() as address:
         async with open_remote(address) as remote, trio.open_nursery() as nursery:
 
-            async def ask() -> None:
+            async def send_effect() -> None:
                 outcomes.append(await remote.carry_out(Create(make_job("true"))))
 
             async with served(orchestrator, address):
-                nursery.start_soon(ask)
+                nursery.start_soon(send_effect)
                 await until(lambda: bool(orchestrator.effects))
         message = f"the runner at unix:{address.path} closed the connection; the request may have arrived"
         assert outcomes == [Unavailable(message)]
@@ -125,11 +125,11 @@ async def test_effects_share_one_connection() -> None:
     with free_address() as address:
         async with served(orchestrator, address), open_remote(address) as remote, trio.open_nursery() as nursery:
 
-            async def ask() -> None:
+            async def send_effect() -> None:
                 outcomes.append(await remote.carry_out(Create(make_job("true"))))
 
             for _ in range(2 * handlers.MAX_CONCURRENT_EFFECTS):
-                nursery.start_soon(ask)
+                nursery.start_soon(send_effect)
             await until(lambda: len(orchestrator.effects) == handlers.MAX_CONCURRENT_EFFECTS)
             orchestrator.gate.set()
         assert outcomes == [Accepted()] * 2 * handlers.MAX_CONCURRENT_EFFECTS

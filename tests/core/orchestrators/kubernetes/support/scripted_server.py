@@ -76,11 +76,11 @@ class ScriptedServer:
     async def serve(self, stream: trio.SocketStream) -> None:
         """Follow the script on one connection."""
         self.open += 1
-        self._tell()
+        self._notify()
         try:
             while exchange := await self._next(stream):
                 self.requests.append(exchange)
-                self._tell()
+                self._notify()
                 await self.script(self.requests[-1])
         except (trio.BrokenResourceError, trio.ClosedResourceError):
             pass
@@ -88,9 +88,9 @@ class ScriptedServer:
             self.open -= 1
             with trio.CancelScope(shield=True):
                 await stream.aclose()
-            self._tell()
+            self._notify()
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         self._changed.set()
         self._changed = trio.Event()
 

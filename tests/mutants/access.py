@@ -9,7 +9,7 @@ from tests.mutants.mutant import Mutant
 
 NEIGHBOURS: Final = "core/orchestrators/kubernetes/test_namespace_pods.py"
 TOKENS: Final = "core/orchestrators/kubernetes/test_tokens.py"
-HISTORY: Final = f"{NEIGHBOURS}::test_whoever_is_trusted_was_an_insider_less_than_half_a_minute_ago"
+HISTORY: Final = f"{NEIGHBOURS}::test_trust_is_at_most_30_seconds_stale"
 WHOSE: Final = "core/event_feed/test_filter.py"
 WORDS: Final = "core/event_feed/test_rendering.py"
 SMUGGLING: Final = "http/hostile/test_smuggling.py"
@@ -35,17 +35,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/orchestrators/kubernetes/manifest.py",
         '    return text.replace("$", "$$")',
         "    return text",
-        (
-            "core/orchestrators/kubernetes/test_manifest.py"
-            "::test_what_a_caller_chose_stays_as_it_is_and_names_no_secrets",
-        ),
+        ("core/orchestrators/kubernetes/test_manifest.py::test_overrides_are_not_expanded",),
     ),
     Mutant(
         "shared-pod-address-is-trusted",
         "core/orchestrators/kubernetes/namespace_pods.py",
         "None if address in self._holders else pod",
         "pod",
-        (f"{NEIGHBOURS}::test_an_address_that_two_are_said_to_have_is_nobodys_until_one_of_them_is_gone", HISTORY),
+        (f"{NEIGHBOURS}::test_shared_address_is_untrusted", HISTORY),
     ),
     Mutant(
         "changed-pod-keeps-old-address",
@@ -59,7 +56,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/orchestrators/kubernetes/namespace_pods.py",
         " if now - self._confirmed_at < MAX_STALE_SECONDS else None",
         "",
-        (f"{NEIGHBOURS}::test_a_pod_that_never_was_heard_of_again_is_trusted_for_half_a_minute", HISTORY),
+        (f"{NEIGHBOURS}::test_trust_expires_after_30_seconds", HISTORY),
     ),
     Mutant(
         "watch-error-counts-as-progress",
@@ -73,28 +70,28 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/orchestrators/kubernetes/namespace_pods.py",
         "        and pod.metadata.deletion_timestamp is None\n",
         "",
-        (f"{NEIGHBOURS}::test_a_pod_that_runs_and_may_be_trusted_is_known_by_its_exact_address",),
+        (f"{NEIGHBOURS}::test_running_pod_is_trusted_by_exact_address",),
     ),
     Mutant(
         "token-audience-is-not-checked",
         "core/orchestrators/kubernetes/tokens.py",
         "return status.authenticated and AUDIENCE in status.audiences and",
         "return status.authenticated and",
-        (f"{TOKENS}::test_a_review_lets_in_who_is_a_service_account_of_the_namespace_and_speaks_to_us",),
+        (f"{TOKENS}::test_review_accepts_own_namespace_and_audience",),
     ),
     Mutant(
         "namespace-is-matched-by-prefix",
         "core/orchestrators/kubernetes/tokens.py",
         'f"system:serviceaccount:{namespace}:"',
         'f"system:serviceaccount:{namespace}"',
-        (f"{TOKENS}::test_a_review_lets_in_who_is_a_service_account_of_the_namespace_and_speaks_to_us",),
+        (f"{TOKENS}::test_review_accepts_own_namespace_and_audience",),
     ),
     Mutant(
         "token-reviews-have-no-per-caller-limit",
         "core/orchestrators/kubernetes/tokens.py",
         "is_busy and not self._per_caller.try_acquire(address)",
         "False",
-        (f"{TOKENS}::test_who_makes_tokens_up_takes_no_turns_from_others",),
+        (f"{TOKENS}::test_forged_tokens_do_not_starve_other_callers",),
     ),
     Mutant(
         "unverified-address-is-trusted",

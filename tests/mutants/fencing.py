@@ -197,20 +197,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/orchestrators/kubernetes/fencing.py",
         "        return await self._await_controller(name, uid) if _is_awaited(job, uid) else None",
         "        return None",
-        (
-            "core/orchestrators/kubernetes/test_fencing.py"
-            "::test_a_job_is_not_deleted_before_its_controller_has_confirmed",
-        ),
+        ("core/orchestrators/kubernetes/test_fencing.py::test_delete_waits_for_the_controller",),
     ),
     Mutant(
         "job-vanishes-before-its-pod-is-seen",
         "core/orchestrators/kubernetes/object_cache.py",
         "        if live.reported.phase not in FINAL and not live.knows_all_pods:",
         "        if False:",
-        (
-            "core/orchestrators/kubernetes/test_object_cache.py"
-            "::test_a_job_that_is_gone_before_its_pod_was_heard_of_is_listed_anew",
-        ),
+        ("core/orchestrators/kubernetes/test_object_cache.py::test_job_deleted_before_its_pod_is_seen_relists",),
     ),
     Mutant(
         "object-expires-before-its-output-is-kept",

@@ -48,7 +48,7 @@ class DeclaredServices:
         return await self._host.scale(effect)
 
     def watch(self) -> AsyncIterator[DiscoveryEvent]:
-        """Observe the declared services for ever. They are declared for as long as the caller iterates. See the port."""
+        """Observe the declared services for ever. They stay declared while the caller iterates. See the port."""
         return _Events(self._host.watch_services(), self._declaration)
 
 

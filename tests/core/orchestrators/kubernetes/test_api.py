@@ -385,10 +385,10 @@ class HangingAccess:
     """Credentials from a plugin that hangs."""
 
     def __init__(self) -> None:
-        self.asked, self.ends = 0, threading.Event()
+        self.loads, self.ends = 0, threading.Event()
 
     def load(self) -> Configuration:
-        self.asked += 1
+        self.loads += 1
         self.ends.wait(SECONDS)
         return Configuration(host="http://127.0.0.1:1")
 
@@ -399,7 +399,7 @@ async def test_hanging_plugin_runs_once_and_times_out() -> None:
         for _ in range(3):
             with pytest.raises(NoResponse, match=r"no complete response within 0\.1 s"):
                 await api.call("GET", PODS, timeout_seconds=0.1)
-        assert access.asked == 1
+        assert access.loads == 1
         access.ends.set()
         with pytest.raises(NoResponse, match="refused"):
             await api.call("GET", PODS)

@@ -110,7 +110,7 @@ def authorization_header(configuration: Configuration) -> str:
 
 
 def connection_target(configuration: Configuration) -> Target:
-    """The address, TLS context and proxy for connections. Blocks, since it reads certificates. Raises `AccessUnusable`."""
+    """The address, TLS context and proxy for connections. Blocks to read certificates. Raises `AccessUnusable`."""
     try:
         address = urlsplit(configuration.host)
         host, tls = address.hostname or "", _tls(configuration) if address.scheme == "https" else None

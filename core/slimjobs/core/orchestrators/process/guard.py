@@ -162,7 +162,7 @@ def run_keeper(channel: int) -> None:
 
 
 class Keeper:
-    """Supervises one process: handles the node's commands, stores the output, and ends only when all descendants have."""
+    """Supervises one process: handles commands, stores the output, and exits after all its descendants."""
 
     def __init__(self, channel: int, pid: int, pipe: int, output: OutputRing) -> None:
         self._channel = channel

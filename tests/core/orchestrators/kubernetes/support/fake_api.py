@@ -115,7 +115,7 @@ class FakeApi:
         server = self
 
         class Handler(BaseHTTPRequestHandler):
-            def answer(self) -> None:
+            def respond(self) -> None:
                 where = urlsplit(self.path)
                 content = self.rfile.read(int(self.headers["Content-Length"] or 0))
                 body = json.loads(content) if content else None
@@ -133,7 +133,7 @@ class FakeApi:
                 self.end_headers()
                 self.wfile.write(text)
 
-            do_GET = do_POST = do_PATCH = do_DELETE = answer
+            do_GET = do_POST = do_PATCH = do_DELETE = respond
 
             def watch(self, path: str) -> None:
                 self.send_response(200)

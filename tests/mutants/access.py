@@ -140,24 +140,21 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/event_feed/filter.py",
         "(self._resolver.is_public(owner.job) and not owner.private)",
         "self._resolver.is_public(owner.job)",
-        (f"{WHOSE}::test_what_was_private_stays_so_when_its_name_falls_back_to_a_public_default",),
+        (f"{WHOSE}::test_removed_private_job_stays_hidden",),
     ),
     Mutant(
         "external-callers-see-values-in-events",
         "core/event_feed/rendering.py",
         "_add_fields(fields, visible, internal)",
         "_add_fields(fields, value, internal)",
-        (f"{WORDS}::test_outsiders_see_no_value_no_template_and_no_cause_but_their_own",),
+        (f"{WORDS}::test_external_form_hides_values_and_causes",),
     ),
     Mutant(
         "event-filter-uses-uncommitted-state",
         "core/event_feed/feed.py",
         "(query.internal or await self._is_committed(state, state_index))",
         "True",
-        (
-            "core/event_feed/test_feed.py"
-            "::test_outsiders_are_told_by_what_is_committed_and_not_by_what_the_leader_is_about_to_write",
-        ),
+        ("core/event_feed/test_feed.py::test_visibility_uses_committed_state",),
     ),
     Mutant(
         "two-content-lengths-are-accepted",

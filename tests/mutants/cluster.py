@@ -83,10 +83,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/requests/dispatcher.py",
         "        if not self._forwarded_order.admit(message):",
         "        if False:",
-        (
-            "core/machine/test_peer_messages.py"
-            "::test_a_request_that_its_repetition_has_overtaken_is_not_done_after_that_was_refused",
-        ),
+        ("core/machine/test_peer_messages.py::test_overtaken_request_is_ignored",),
     ),
     Mutant(
         "request-for-old-term-is-accepted",
@@ -107,10 +104,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/journal.py",
         "or (new_work and self.quorum_lacks_space):",
         "or False:",
-        (
-            "core/machine/test_cluster_scenarios.py::"
-            "test_where_a_majority_of_the_disks_is_full_new_work_is_refused_whoever_leads_and_the_rest_goes_on",
-        ),
+        ("core/machine/test_cluster_scenarios.py::test_full_quorum_refuses_only_new_work",),
     ),
     Mutant(
         "uncommitted-removal-rejects-leader",
@@ -124,50 +118,35 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/journal.py",
         "        self._is_loading = True\n        self.member_change_index = Index(0)\n",
         "        self._is_loading = True\n",
-        (
-            "core/machine/test_cluster_scenarios.py::"
-            "test_a_removal_that_came_to_nothing_holds_up_no_change_of_the_membership",
-        ),
+        ("core/machine/test_cluster_scenarios.py::test_lost_removal_blocks_no_membership_change",),
     ),
     Mutant(
         "refused-snapshot-is-confused-with-download",
         "core/machine/routing.py",
         "        self._parts.checkpoints.on_snapshot_done(refused.index)",
         "            return\n        self._parts.checkpoints.on_snapshot_done(refused.index)",
-        (
-            "core/machine/test_cluster_disk_faults.py::"
-            "test_a_snapshot_that_is_refused_while_the_same_was_to_be_fetched_is_not_the_last",
-        ),
+        ("core/machine/test_cluster_disk_faults.py::test_snapshots_resume_after_refused_download",),
     ),
     Mutant(
         "old-single-node-copy-leads-beside-cluster",
         "core/machine/cluster/members.py",
         "return any(peer.votes_by > own for peer in self._connected.values())",
         "return False",
-        (
-            "core/machine/test_cluster_disk_faults.py::"
-            "test_an_old_copy_of_when_a_node_was_alone_does_not_lead_beside_the_others",
-        ),
+        ("core/machine/test_cluster_disk_faults.py::test_stale_sole_voter_does_not_lead_beside_peers",),
     ),
     Mutant(
         "isolated-node-leads-alone",
         "core/machine/cluster/ticker.py",
         "(members.peer_has_newer_log or not members.enough_connected)",
         "members.peer_has_newer_log",
-        (
-            "core/machine/test_cluster_disk_faults.py::"
-            "test_an_old_copy_of_when_a_node_was_alone_does_not_lead_where_it_meets_nobody",
-        ),
+        ("core/machine/test_cluster_disk_faults.py::test_stale_sole_voter_does_not_lead_in_isolation",),
     ),
     Mutant(
         "copied-directory-is-accepted",
         "core/machine/cluster/members.py",
         "if hello.name != owner and (owner in self._expected or self._is_present(hello.node, owner)):",
         "if False:",
-        (
-            "core/machine/test_cluster_scenarios.py::"
-            "test_a_directory_under_another_members_name_is_refused_and_costs_nobody_the_name",
-        ),
+        ("core/machine/test_cluster_scenarios.py::test_directory_under_other_name_is_refused",),
     ),
     Mutant(
         "record-time-goes-backwards",
@@ -209,20 +188,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/requests/dispatcher.py",
         "            if self._outbox.is_forwarded(request.token):\n                self._outbox.reject_not_leader",
         "            if False:\n                self._outbox.reject_not_leader",
-        (
-            "core/machine/test_cluster_scenarios.py::"
-            "test_a_trigger_that_the_next_leader_refused_is_not_done_when_the_first_leads_again",
-        ),
+        ("core/machine/test_cluster_scenarios.py::test_refused_trigger_not_run_by_reelected_leader",),
     ),
     Mutant(
         "repeated-pause-undoes-a-later-resume",
         "core/decide/schedules/management.py",
         "if command.repeated and switched_at > at - REPEATED_WITHIN_MS:",
         "if False:",
-        (
-            "core/machine/test_cluster_scenarios.py::"
-            "test_a_pause_or_resume_that_is_passed_on_again_does_not_undo_a_later_one",
-        ),
+        ("core/machine/test_cluster_scenarios.py::test_retried_pause_does_not_undo_later_one",),
     ),
     Mutant(
         "minority-agrees-on-a-checkpoint",
@@ -257,20 +230,14 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/cluster/members.py",
         "return self.name_of(node) not in self._expected",
         "return not self.name_of(node)",
-        (
-            "core/machine/test_cluster_scenarios.py::"
-            "test_who_is_no_longer_expected_leaves_and_comes_back_with_what_it_has",
-        ),
+        ("core/machine/test_cluster_scenarios.py::test_unexpected_node_leaves_and_rejoins",),
     ),
     Mutant(
         "leadership-goes-to-leaving-node",
         "core/machine/leader/transfer.py",
         "min(voters, key=lambda each: pod_ordinal(self._members.name_of(each)), default=NO_NODE)",
         "self.best_successor()",
-        (
-            "core/machine/test_cluster_scenarios.py::"
-            "test_leadership_ends_with_the_one_that_stays_however_far_the_others_are",
-        ),
+        ("core/machine/test_cluster_scenarios.py::test_leadership_ends_on_remaining_node",),
     ),
     Mutant(
         "founder-that-wrote-only-its-term-is-not-blank",
@@ -284,10 +251,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/machine/cluster/members.py",
         "all(peer.empty for peer in self._connected.values())",
         "all(peer.empty for peer in self._connected_peers())",
-        (
-            "core/machine/test_cluster_scenarios.py::"
-            "test_who_has_just_lost_its_disk_when_all_others_are_to_go_has_what_they_had",
-        ),
+        ("core/machine/test_cluster_scenarios.py::test_wiped_node_catches_up_before_scale_down",),
     ),
     Mutant(
         "nothing-is-written-while-more-nodes-are-to-come",

@@ -237,9 +237,6 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "eventlog/raft/core.py",
         " and self.last_index >= self.leader_commit",
         "",
-        (
-            "core/machine/test_cluster_scenarios.py"
-            "::test_a_voter_that_comes_back_is_not_ready_until_it_has_what_it_missed",
-        ),
+        ("core/machine/test_cluster_scenarios.py::test_returning_voter_not_ready_until_caught_up",),
     ),
 )

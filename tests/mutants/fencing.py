@@ -97,30 +97,21 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "core/supervisor/job_cache.py",
         "            self._ahead_of_watch.add(job.run)",
         "            pass",
-        (
-            "core/machine/test_machine.py"
-            "::test_what_the_watch_tells_late_of_a_lost_creation_ends_no_run_and_frees_no_slot",
-        ),
+        ("core/machine/test_machine.py::test_late_event_of_lost_creation_is_ignored",),
     ),
     Mutant(
         "response-from-old-term-is-accepted",
         "core/supervisor/supervisor.py",
         "        if effect_id < self._first_of_term:",
         "        if False:",
-        (
-            "core/supervisor/test_supervisor.py"
-            "::test_what_an_earlier_reign_is_answered_says_nothing_of_what_was_seen_since",
-        ),
+        ("core/supervisor/test_supervisor.py::test_outcome_of_earlier_term_is_ignored",),
     ),
     Mutant(
         "object-removed-before-list-is-not-recreated",
         "core/supervisor/supervisor.py",
         "            for run in self.cache.unlisted:",
         "            for run in ():",
-        (
-            "core/machine/test_machine.py"
-            "::test_an_object_that_came_and_went_before_the_list_was_made_holds_no_slot_for_ever",
-        ),
+        ("core/machine/test_machine.py::test_job_gone_before_list_frees_its_slot",),
     ),
     Mutant(
         "objects-of-another-cluster-are-listed-as-own",

@@ -122,7 +122,7 @@ def test_release_serves_a_trimmed_directory_after_a_rollback(tmp_path):
         "SlimData__Directory": str(directory),
         "SlimData__HoldEventLevel": "true",
         "SlimData__SnapshotIntervalEntries": "10",
-        "SlimData__RetentionBytes": "3Mi",
+        "SlimData__RetentionBytes": "0",
     }
     runs = set()
     for options in ({"program": release}, {}, {"program": release}, {}):

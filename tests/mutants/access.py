@@ -208,8 +208,8 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "external-callers-see-actors",
         "core/event_feed/rendering.py",
-        "if internal and (actor :=",
-        "if (actor :=",
+        "if internal and type(event) is not RunAdmitted",
+        "if type(event) is not RunAdmitted",
         ("http/middleware/test_actors.py::test_external_callers_see_no_actors",),
     ),
     Mutant(

@@ -72,9 +72,12 @@ async def test_failing_store_is_a_problem_until_it_works_again(tmp_path):
         with pytest.raises(HistoryUnavailable, match="cannot be written"):
             await count_runs(node)
         await trigger(node)
+        budget = node.history._source.budget
+        assert budget.store_start is None, "the log must not wait for this store"
         (tmp_path / STORE_NAME).rmdir()
         await until(node, lambda: not node.problems())
         assert await count_runs(node) == 2
+        assert budget.store_start == 1
 
 
 async def test_stalled_writer_blocks_only_queries(tmp_path, monkeypatch):

@@ -167,13 +167,11 @@ class EventFeed:
         page = self._read(cursor.index, cursor.near, through, READ_BYTES)
         if isinstance(page, Compacted):
             return page
-        return _Records(
-            [
-                (each.index, decode_record(each.payload) if each.kind is EntryKind.RECORD else None)
-                for each in page.entries
-            ],
-            page.near,
-        )
+        records = [
+            (entry.index, decode_record(entry.payload) if entry.kind is EntryKind.RECORD else None)
+            for entry in page.entries
+        ]
+        return _Records(records, page.near)
 
 
 def _complete_from(cursor: Cursor, begin: Cursor) -> Index | None:

@@ -5,9 +5,9 @@ A failed watch removes nothing: whatever was seen stays until there is a complet
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
 from contextlib import aclosing, asynccontextmanager
-from typing import Final, Generic, Literal, TypeVar
+from typing import Final, Literal, TypeVar
 
 import trio
 
@@ -75,37 +75,27 @@ class KubernetesDiscovery:
 
     async def _produce(self, send: Send[DiscoveryEvent]) -> None:
         combined = _Combined(self._stateful_sets)
-        watches: tuple[_Watch[CronJob] | _Watch[Workload], ...] = (
-            _Watch(ResourceKind(cron_jobs_path(self._namespace), CronJob), "definitions", combined.apply_cron_jobs),
-            _Watch(ResourceKind(deployments_path(self._namespace), Workload), "services", combined.deployments.apply),
-            _Watch(
-                ResourceKind(stateful_sets_path(self._namespace), Workload), "services", combined.stateful_sets.apply
-            ),
-        )
+        cron_jobs = ResourceKind(cron_jobs_path(self._namespace), CronJob)
+        deployments = ResourceKind(deployments_path(self._namespace), Workload)
+        stateful_sets = ResourceKind(stateful_sets_path(self._namespace), Workload)
         async with trio.open_nursery() as nursery:
-            for watch in watches:
-                nursery.start_soon(watch.run, self._api, send)
+            nursery.start_soon(lambda: self._watch(cron_jobs, "definitions", combined.apply_cron_jobs, send))
+            nursery.start_soon(lambda: self._watch(deployments, "services", combined.deployments.apply, send))
+            nursery.start_soon(lambda: self._watch(stateful_sets, "services", combined.stateful_sets.apply, send))
 
-
-class _Watch(Generic[T]):
-    """Watches one kind, and turns its changes into discovery events."""
-
-    def __init__(
+    async def _watch(
         self,
         kind: ResourceKind[T],
         subject: Literal["services", "definitions"],
         apply: Callable[[FullList[T] | Put[T] | Removal[T]], DiscoveryEvent | None],
+        send: Send[DiscoveryEvent],
     ) -> None:
-        self._kind = kind
-        self._subject = subject
-        self._apply = apply
-
-    async def run(self, api: Api, send: Callable[[DiscoveryEvent], Awaitable[None]]) -> None:
+        """Watch one kind, and turn its changes into discovery events."""
         reported = ""
-        async with aclosing(list_and_watch(api, self._kind)) as changes:
+        async with aclosing(list_and_watch(self._api, kind)) as changes:
             async for change in changes:
                 if not isinstance(change, Relisting):
-                    event = self._apply(change)
+                    event = apply(change)
                     del change  # may be a whole list: freed before waiting
                     if event is not None:
                         await send(event)
@@ -113,7 +103,7 @@ class _Watch(Generic[T]):
                     reported = ""
                 elif change.detail and change.detail != reported:
                     reported = change.detail
-                    await send(DiscoveryUnavailable(self._subject, reported))
+                    await send(DiscoveryUnavailable(subject, reported))
 
 
 class _Workloads:

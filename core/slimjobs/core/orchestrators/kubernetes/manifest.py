@@ -76,7 +76,7 @@ def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject]:
     """The final pod template, and its labels."""
     template = _template(job.definition)
     spec = _child(template, "spec", "PodTemplate")
-    main, *others = _containers(spec)
+    main, *others = _expected(spec.get("containers"), list[dict[str, object]], "PodTemplate.spec.containers") or [{}]
     main = _container(job, main)
     spec["restartPolicy"] = job.definition.restart_policy.value
     spec["containers"] = [main, *others]
@@ -97,11 +97,6 @@ def _template(definition: Definition) -> JsonObject:
     if definition.pod_template is None:
         return {}
     return _expected(msgspec.json.decode(definition.pod_template), dict[str, object], "PodTemplate")
-
-
-def _containers(spec: JsonObject) -> list[JsonObject]:
-    where = "PodTemplate.spec.containers"
-    return _expected(spec.get("containers"), list[dict[str, object]], where) or [{}]
 
 
 def _container(job: Job, container: JsonObject) -> JsonObject:

@@ -28,20 +28,21 @@ OWNER_NAME: Final = "batch.kubernetes.io/job-name"
 
 def jobs_path(namespace: str, name: str = "") -> str:
     """The path of a namespace's Jobs, or of the one with this name."""
-    return _path(f"/apis/batch/v1/namespaces/{quote(namespace, '')}/jobs", name)
+    return object_path(f"/apis/batch/v1/namespaces/{quote(namespace, '')}/jobs", name)
 
 
 def pods_path(namespace: str, name: str = "") -> str:
     """The path of a namespace's pods, or of the one with this name."""
-    return _path(f"/api/v1/namespaces/{quote(namespace, '')}/pods", name)
+    return object_path(f"/api/v1/namespaces/{quote(namespace, '')}/pods", name)
 
 
 def events_path(namespace: str) -> str:
     """The path of a namespace's events, where Kubernetes reports what it does, and what fails."""
-    return _path(f"/api/v1/namespaces/{quote(namespace, '')}/events", "")
+    return f"/api/v1/namespaces/{quote(namespace, '')}/events"
 
 
-def _path(collection: str, name: str) -> str:
+def object_path(collection: str, name: str) -> str:
+    """The path of an object in a collection, or without a name, of the collection."""
     return f"{collection}/{quote(name, '')}" if name else collection
 
 

@@ -115,7 +115,7 @@ class _Source:
         except OutputMissing as missing:
             await send(missing)
         except ApiError as rejected:
-            await send(_output_error(rejected))
+            await send((OutputMissing if rejected.status in _MISSING_STATUSES else OutputUnavailable)(str(rejected)))
         except NoResponse as error:
             await send(OutputUnavailable(str(error)))
 
@@ -127,7 +127,8 @@ class _Source:
             raise OutputMissing(f"{name} is gone, and so is its output")
         query = urlencode({"labelSelector": f"{OWNER_UID}={uid}"})
         pods = _decode(await self._get(f"{pods_path(self._namespace)}?{query}"), PodList).items
-        return find_container(name, pods, _lost(job, pods), attempt)
+        lost = pod_counts(job).lost(len(pods), sum(pod.status.phase in TERMINAL_PHASES for pod in pods))
+        return find_container(name, pods, lost, attempt)
 
     async def _get(self, path: str) -> ApiResponse:
         return await self._api.get(path, timeout_seconds=TIMEOUT_SECONDS)
@@ -171,10 +172,6 @@ def find_container(name: str, pods: Sequence[PodObject], lost: int, attempt: int
     return refs[number]
 
 
-def _lost(job: JobObject, pods: Sequence[PodObject]) -> int:
-    return pod_counts(job).lost(len(pods), sum(pod.status.phase in TERMINAL_PHASES for pod in pods))
-
-
 def _decode(response: ApiResponse, kind: type[T]) -> T:
     if response.status != 200:
         raise api_error(response)
@@ -182,7 +179,3 @@ def _decode(response: ApiResponse, kind: type[T]) -> T:
         return msgspec.json.decode(response.body, type=kind)
     except msgspec.DecodeError as error:
         raise OutputUnavailable(f"the API server's response cannot be read: {error}") from None
-
-
-def _output_error(rejected: ApiError) -> OutputMissing:
-    return (OutputMissing if rejected.status in _MISSING_STATUSES else OutputUnavailable)(str(rejected))

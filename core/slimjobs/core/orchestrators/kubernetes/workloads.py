@@ -9,6 +9,7 @@ from urllib.parse import quote
 import msgspec
 
 from slimjobs.core.orchestrators.kubernetes.annotations import parse_integer
+from slimjobs.core.orchestrators.kubernetes.objects import object_path
 from slimjobs.core.orchestrators.kubernetes.server_messages import WithMessage
 from slimjobs.core.orchestrators.ports import ObservedService, Scaling
 
@@ -22,17 +23,12 @@ MAX_VALUE: Final = 2**31 - 1
 
 def deployments_path(namespace: str, name: str = "") -> str:
     """The path of a namespace's Deployments, or of one of them."""
-    return _path(namespace, "deployments", name)
+    return object_path(f"/apis/apps/v1/namespaces/{quote(namespace, '')}/deployments", name)
 
 
 def stateful_sets_path(namespace: str, name: str = "") -> str:
     """The path of a namespace's StatefulSets, or of one of them."""
-    return _path(namespace, "statefulsets", name)
-
-
-def _path(namespace: str, kind: str, name: str) -> str:
-    collection = f"/apis/apps/v1/namespaces/{quote(namespace, '')}/{kind}"
-    return f"{collection}/{quote(name, '')}" if name else collection
+    return object_path(f"/apis/apps/v1/namespaces/{quote(namespace, '')}/statefulsets", name)
 
 
 class WorkloadMeta(msgspec.Struct, frozen=True, rename="camel"):

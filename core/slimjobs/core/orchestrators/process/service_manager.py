@@ -87,7 +87,9 @@ class ServiceManager:
     def declare(self, declared: Mapping[str, Service]) -> None:
         """Have exactly these services. Those that are declared as before are not touched."""
         for name in self._states.keys() - declared.keys():
-            self._forget(name)
+            del self._states[name]
+            self.watchers.publish(ServiceVanished(name))
+            self._reconcile(name)
         for name, service in declared.items():
             if name in self._states:
                 self._change(name, partial(redeclared, declared=service, version=self._next_version()))
@@ -103,11 +105,6 @@ class ServiceManager:
             await self._idle.wait()
 
     # State changes -----------------------------------------------------------------------------------------------
-
-    def _forget(self, name: str) -> None:
-        del self._states[name]
-        self.watchers.publish(ServiceVanished(name))
-        self._reconcile(name)
 
     def _change(self, name: str, step: Step) -> None:
         """Apply a step to a service, if it still exists."""
@@ -142,17 +139,14 @@ class ServiceManager:
             return
         for ordinal in range(state.replicas):
             if (name, ordinal) not in self._replicas:
-                self._replicas[name, ordinal] = self._replica(name, ordinal)
+                output, get = self._outputs / f"{name}.{ordinal}.output", partial(self._states.get, name)
+                self._replicas[name, ordinal] = Replica(
+                    self._context, ordinal, output, get, partial(self._change, name)
+                )
                 self._nursery.start_soon(self._run_replica, name, ordinal)
         if state.needs_probe and name not in self._probing:
             self._probing.add(name)
             self._nursery.start_soon(self._probe_port, name)
-
-    def _replica(self, name: str, ordinal: int) -> Replica:
-        output = self._outputs / f"{name}.{ordinal}.output"
-        return Replica(
-            self._context, ordinal, output, lambda: self._states.get(name), lambda step: self._change(name, step)
-        )
 
     async def _run_replica(self, name: str, ordinal: int) -> None:
         await self._replicas[name, ordinal].run()

@@ -54,12 +54,8 @@ class _PullStream:
     def __init__(self, address: RunnerAddress, purpose: Purpose) -> None:
         self._address = address
         self._purpose = purpose
+        self.backoff = ReconnectBackoff()
         self._connection: ClientConnection | None = None
-
-    @property
-    def is_connected(self) -> bool:
-        """Whether there is a connection now."""
-        return self._connection is not None
 
     @asynccontextmanager
     async def requesting(self, request: Next | DeclareServices = NEXT) -> AsyncIterator[ClientConnection]:
@@ -68,6 +64,7 @@ class _PullStream:
         # only after a complete exchange.
         connection, self._connection = self._connection, None
         if connection is None:
+            await self.backoff.wait()
             connection = await dial(self._address, self._purpose)
         try:
             await connection.send(request)
@@ -93,7 +90,6 @@ class RemoteObservations(AsyncIterator[Observation]):
 
     def __init__(self, address: RunnerAddress) -> None:
         self._stream = _PullStream(address, ForObservations())
-        self._backoff = ReconnectBackoff()
         self._error = ""
 
     async def __anext__(self) -> Observation:
@@ -106,13 +102,11 @@ class RemoteObservations(AsyncIterator[Observation]):
                     return Unobserved(self._error)
 
     async def _next(self) -> Observation:
-        if not self._stream.is_connected:
-            await self._backoff.wait()
         async with self._stream.requesting() as connection:
             observation = await _observation(connection)
         if isinstance(observation, Listed):
             self._error = ""
-            self._backoff.reset()
+            self._stream.backoff.reset()
         return observation
 
 
@@ -186,7 +180,6 @@ class RemoteServiceWatch:
 
     def __init__(self, address: RunnerAddress) -> None:
         self._stream = _PullStream(address, ForServices())
-        self._backoff = ReconnectBackoff()
         self._error = ""
 
     async def next(self, declared: Mapping[str, Service]) -> DiscoveryEvent:
@@ -200,13 +193,11 @@ class RemoteServiceWatch:
                     return DiscoveryUnavailable("services", self._error)
 
     async def _next(self, request: DeclareServices) -> DiscoveryEvent:
-        if not self._stream.is_connected:
-            await self._backoff.wait()
         async with self._stream.requesting(request) as connection:
             event = await _receive_reply(connection)
             if not isinstance(event, DISCOVERY_EVENTS):
                 raise connection.lost("sent a message that is not a discovery event")
         if isinstance(event, ServicesListed):
             self._error = ""
-            self._backoff.reset()
+            self._stream.backoff.reset()
         return event

@@ -18,7 +18,7 @@ from urllib.parse import parse_qsl, urlsplit
 import trio
 
 from slimjobs.core.orchestrators.kubernetes.access import find_access
-from slimjobs.core.orchestrators.kubernetes.api import open_api
+from slimjobs.core.orchestrators.kubernetes.api import Api, open_api
 from slimjobs.core.orchestrators.kubernetes.jobs import KubernetesJobs, open_jobs
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
 from tests.mock_server import MockServer
@@ -154,6 +154,13 @@ class FakeApi:
 @asynccontextmanager
 async def jobs_of(api: FakeApi, directory: Path, ownership=Ownership) -> AsyncIterator[KubernetesJobs]:
     """The orchestrator, connected to this server, in the namespace `demo`."""
+    async with connected_to(api, directory) as opened, open_jobs(opened, "demo", ownership) as jobs:
+        yield jobs
+
+
+@asynccontextmanager
+async def connected_to(api: FakeApi, directory: Path) -> AsyncIterator[Api]:
+    """Run the server, and open a client of it."""
     with api.running() as address:
         kubeconfig = directory / "kubeconfig"
         kubeconfig.write_text(
@@ -169,5 +176,5 @@ async def jobs_of(api: FakeApi, directory: Path, ownership=Ownership) -> AsyncIt
             )
         )
         access = find_access({"KUBECONFIG": str(kubeconfig)}, directory)
-        async with open_api(access) as opened, open_jobs(opened, "demo", ownership) as jobs:
-            yield jobs
+        async with open_api(access) as opened:
+            yield opened

@@ -64,8 +64,8 @@ class CommittedLog:
 def replay_directory(directory: Path, entries: list[Entry], up_to: int) -> State:
     """The state that a stopped node's files give at this index. Fails if its log differs from `entries`."""
     reader, files = read_log(directory), DirectoryOnDisk(directory)
-    result = reader.stat()
-    state = State() if result.first_index <= 1 else restore(SnapshotReader(files, min(result.snapshots)).frames())
+    extent = reader.stat()
+    state = State() if extent.first_index <= 1 else restore(SnapshotReader(files, min(extent.snapshots)).frames())
     for entry in reader.entries():
         if entry.index <= up_to:
             assert entry == entries[entry.index - 1], (directory, entry, entries[entry.index - 1])
@@ -77,11 +77,11 @@ def replay_directory(directory: Path, entries: list[Entry], up_to: int) -> State
 
 def assert_same_everywhere(cluster: Cluster, log: CommittedLog, up_to: int) -> None:
     """Check that the files of all nodes, each replayed separately, give the same state and the same chain."""
-    result = {machine.name: replay_directory(machine.directory, log.entries, up_to) for machine in cluster.machines}
-    assert len({state.chain for state in result.values()}) == 1, {
-        name: state.chain.hex() for name, state in result.items()
+    states = {machine.name: replay_directory(machine.directory, log.entries, up_to) for machine in cluster.machines}
+    assert len({state.chain for state in states.values()}) == 1, {
+        name: state.chain.hex() for name, state in states.items()
     }
-    assert len({state_hash(state) for state in result.values()}) == 1
+    assert len({state_hash(state) for state in states.values()}) == 1
 
 
 class RunRecord(msgspec.Struct):
@@ -102,57 +102,57 @@ class RunRecord(msgspec.Struct):
 
 def run_records(log: CommittedLog) -> list[RunRecord]:
     """All runs. Fails if an id was enqueued twice."""
-    result: dict[bytes, RunRecord] = {}
+    runs: dict[bytes, RunRecord] = {}
     for entry, record, _ in log.states():
         for event in record.events if record is not None else ():
             match event:
                 case RunEnqueued(run, job, _, overrides):
-                    assert run not in result, run_id_text(run)
+                    assert run not in runs, run_id_text(run)
                     [token] = overrides.args or ()
-                    result[run] = RunRecord(run_id_text(run), job, token, entry.index)
+                    runs[run] = RunRecord(run_id_text(run), job, token, entry.index)
                 case RunSucceeded(run) | RunFailed(run):
-                    assert not result[run].deleted, result[run]
-                    result[run].ends.append(type(event))
+                    assert not runs[run].deleted, runs[run]
+                    runs[run].ends.append(type(event))
                 case RunDeleted(run):
-                    assert not result[run].deleted, result[run]
-                    result[run].deleted_at = entry.index
+                    assert not runs[run].deleted, runs[run]
+                    runs[run].deleted_at = entry.index
                 case AttemptStarted(run, attempt):
-                    result[run].attempts.append(attempt)
-    return list(result.values())
+                    runs[run].attempts.append(attempt)
+    return list(runs.values())
 
 
-def assert_kept(history: ClientHistory, result: list[RunRecord]) -> None:
+def assert_kept(history: ClientHistory, runs: list[RunRecord]) -> None:
     """Check that every acknowledged run is in the log once, at or before the index of the response.
 
     The log has no run that was not requested.
     """
-    by_token = {run.token: run for run in result}
-    assert len(by_token) == len(result), "something was enqueued twice"
-    for observation in history.accepted:
-        present = [by_token[token] for token in observation.intent.tokens]
-        assert [(run.id, run.job) for run in present] == [(each, observation.intent.job) for each in observation.ids], (
-            observation,
+    by_token = {run.token: run for run in runs}
+    assert len(by_token) == len(runs), "something was enqueued twice"
+    for trigger in history.accepted:
+        present = [by_token[token] for token in trigger.intent.tokens]
+        assert [(run.id, run.job) for run in present] == [(each, trigger.intent.job) for each in trigger.ids], (
+            trigger,
             present,
         )
-        assert all(run.enqueued_at <= observation.response.index for run in present), (observation, present)
-    by_id = {run.id: run for run in result}
+        assert all(run.enqueued_at <= trigger.response.index for run in present), (trigger, present)
+    by_id = {run.id: run for run in runs}
     for deleted in history.deleted:
         at = by_id[deleted.id].deleted_at
         assert at is not None, deleted
         assert at <= deleted.response.index, (deleted, at)
     intents = [
-        *(observation.intent for observation in history.accepted),
-        *(observation.intent for observation in history.unknown),
+        *(trigger.intent for trigger in history.accepted),
+        *(trigger.intent for trigger in history.unknown),
     ]
     assert by_token.keys() <= {token for intent in intents for token in intent.tokens}
 
 
-def assert_refused_absent(history: ClientHistory, result: list[RunRecord]) -> None:
+def assert_refused_absent(history: ClientHistory, runs: list[RunRecord]) -> None:
     """Check that what was refused is not in the log.
 
     A run whose outcome is unknown is there with the id that the response named, if it named one, or is not there.
     """
-    ids = {run.token: run.id for run in result}
+    ids = {run.token: run.id for run in runs}
     for intent in history.rejected:
         assert not ids.keys() & set(intent.tokens), (intent, "was refused, and done")
     for unknown in history.unknown:
@@ -160,14 +160,14 @@ def assert_refused_absent(history: ClientHistory, result: list[RunRecord]) -> No
         assert present in ((), unknown.ids) or not unknown.ids, (unknown, present)
 
 
-def assert_ended(result: list[RunRecord], starts: Counter[str], max_attempts: Mapping[str, int]) -> None:
+def assert_ended(runs: list[RunRecord], starts: Counter[str], max_attempts: Mapping[str, int]) -> None:
     """Check that every run ended once, with as many processes as the log counts attempts.
 
     Nobody watched the end of a deleted run. So it may have had more processes than the log knows, up to `max_attempts`
     for its job.
     """
-    assert starts.keys() <= {run.id for run in result}
-    for run in result:
+    assert starts.keys() <= {run.id for run in runs}
+    for run in runs:
         assert len(run.ends) == 1 or (run.deleted and not run.ends), run
         assert len(set(run.attempts)) == len(run.attempts), run
         if run.ends:
@@ -178,8 +178,8 @@ def assert_ended(result: list[RunRecord], starts: Counter[str], max_attempts: Ma
 
 def assert_reads_consistent(history: ClientHistory, log: CommittedLog) -> int:
     """Check every list and run that was shown against the log at the index of its response. Returns their number."""
-    observation: list[ListedRuns | ShownRun] = [*history.listed, *history.shown]
-    following = iter(sorted(observation, key=lambda each: each.response.index))
+    reads: list[ListedRuns | ShownRun] = [*history.listed, *history.shown]
+    following = iter(sorted(reads, key=lambda each: each.response.index))
     each = next(following, None)
     for entry, _, state in log.states():
         while each is not None and each.response.index == entry.index:
@@ -187,4 +187,4 @@ def assert_reads_consistent(history: ClientHistory, log: CommittedLog) -> int:
             assert not problem, problem
             each = next(following, None)
     assert each is None, (each, "has an index beyond the log")
-    return len(observation)
+    return len(reads)

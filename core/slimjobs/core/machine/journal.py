@@ -6,7 +6,7 @@ The state runs ahead of what is committed, so each decision sees those that stil
 only if `disk` has space for it.
 
 A decision is always in one record. Decisions that only queue runs share one if they are consecutive and have the same
-cause, whoever their actors are. With many callers, this saves a quarter of all nodes' processor time.
+cause, even with different actors. With many callers, this saves a quarter of all nodes' processor time.
 """
 
 from __future__ import annotations

@@ -20,7 +20,7 @@ SEEDS = 5_000 if os.environ.get("SLIMJOBS_SOAK") else 10
 
 def run_scenario(seed: int) -> Chaos:
     chaos = Chaos(ClusterWorld(NAMES, dict(DEFINITIONS), seed), FAULTS)
-    run_or_report(chaos, f"{os.path.relpath(__file__)}::test_promises_are_kept_whatever_happens[{seed}]")
+    run_or_report(chaos, f"{os.path.relpath(__file__)}::test_invariants_hold_under_random_faults[{seed}]")
     return chaos
 
 

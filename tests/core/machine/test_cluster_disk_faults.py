@@ -489,7 +489,7 @@ def test_deferring_node_votes_after_leader_failure() -> None:
 
 def run_scenario(seed: int) -> DiskChaos:
     chaos = DiskChaos(StoredWorld(NAMES, dict(DEFINITIONS), seed))
-    run_or_report(chaos, f"{os.path.relpath(__file__)}::test_promises_are_kept_whatever_disks_do[{seed}]")
+    run_or_report(chaos, f"{os.path.relpath(__file__)}::test_invariants_hold_under_disk_faults[{seed}]")
     return chaos
 
 

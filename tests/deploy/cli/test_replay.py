@@ -48,7 +48,7 @@ def test_explain_marks_early_run_as_incomplete(compacting: Node) -> None:
     rebuilt = slimjobs("explain", run, *directory)
     assert "RunEnqueued" in rebuilt.stdout
     assert "Actor=" not in rebuilt.stdout
-    assert rebuilt.stderr.startswith(f"slimjobs: incomplete: {run} was triggered before the history begins")
+    assert rebuilt.stderr.startswith(f"slimjobs: incomplete: {run} began before the history")
 
 
 @pytest.mark.slow

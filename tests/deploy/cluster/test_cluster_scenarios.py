@@ -43,8 +43,8 @@ HELD: Final[Definitions] = {"held": {"Command": ["/bin/sleep", "1000"]}}
 MISCOUNTING: Final = (
     sys.executable,
     "-c",
-    "from slimjobs.projections import snapshot; counters_of = snapshot._counters_of\n"
-    "snapshot._counters_of = lambda state: snapshot.msgspec.structs.replace(counters_of(state), next_version=1000)\n"
+    "from slimjobs.projections import snapshot; header_of = snapshot._header_of\n"
+    "snapshot._header_of = lambda state: snapshot.msgspec.structs.replace(header_of(state), next_version=1000)\n"
     + SLIMJOBS[-1],
 )
 """A node with a defect: one number in its snapshots is wrong."""

@@ -53,9 +53,9 @@ def test_programs_are_clean_and_deterministic() -> None:
 
 def test_scenario_restores_trio_internals() -> None:
     before = run_of_trio._ALLOW_DETERMINISTIC_SCHEDULING, run_of_trio._r.getstate(), trio.to_thread.run_sync
-    outputs = play(Scenario(0, seconds=1))
-    assert not outputs.failure
-    assert outputs.simulated_seconds > 1
+    result = play(Scenario(0, seconds=1))
+    assert not result.failure
+    assert result.simulated_seconds > 1
     after = run_of_trio._ALLOW_DETERMINISTIC_SCHEDULING, run_of_trio._r.getstate(), trio.to_thread.run_sync
     assert before == after
 
@@ -69,12 +69,12 @@ def test_violation_is_reported_and_minimised(
     monkeypatch.setattr("tests.simulation.programs.simulation.FAULT_NAMES", names)
     tier = PROGRAMS._replace(faults=names)
     assert main(["--seeds", "1", "--first", "1", "--processes", "1", "--minimise-seconds", "30"], tier) == 1
-    outputs = capsys.readouterr().err
-    assert "two and two are five" in outputs
-    assert "node-0" in outputs
-    *_, command = outputs.splitlines()
+    stderr = capsys.readouterr().err
+    assert "two and two are five" in stderr
+    assert "node-0" in stderr
+    *_, command = stderr.splitlines()
     assert "to repeat it: python -m tests.simulation.programs.run --seeds 1 --first 1" in command
-    assert "--faults 'breaks_a_promise'" in command
+    assert "--faults 'failing_fault'" in command
 
     arguments = shlex.split(command.partition("tests.simulation.programs.run ")[2])
     assert main([*arguments, "--processes", "1", "--minimise-seconds", "0"], tier) == 1

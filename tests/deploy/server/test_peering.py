@@ -72,7 +72,7 @@ def entries(*positions: tuple[int, int]) -> tuple[Entry, ...]:
     ],
 )
 def test_invalid_raft_message_is_rejected(message: PeerMessage) -> None:
-    with pytest.raises((ValueError, msgspec.MsgspecError), match=r"Expected `int` <=|cannot be|follow"):
+    with pytest.raises((ValueError, msgspec.MsgspecError), match=r"Expected `int` <=|non-consecutive|invalid terms"):
         MessageCodec().decode(encode_message(message), hello(PEER))
 
 

@@ -47,11 +47,11 @@ def bare_fdatasync(directory: Path) -> list[float]:
 
 def submit_to_callback(directory: Path) -> list[float]:
     """The seconds from submitting ten entries to the callback that they are durable, one request at a time."""
-    answered: queue.SimpleQueue[float] = queue.SimpleQueue()
+    done_at: queue.SimpleQueue[float] = queue.SimpleQueue()
 
     def deliver(responses: Sequence[DiskResponse]) -> None:
         if any(isinstance(response, Persisted) for response in responses):
-            answered.put(time.perf_counter())
+            done_at.put(time.perf_counter())
 
     disk = DiskThread(opened(directory), deliver, on_failure=lambda failure: sys.exit(str(failure)))
     disk.start()
@@ -60,7 +60,7 @@ def submit_to_callback(directory: Path) -> list[float]:
         request = Persist(Ticket(number + 1), entries(1 + number * BATCH, BATCH))
         started = time.perf_counter()
         disk.submit(request)
-        taken.append(answered.get() - started)
+        taken.append(done_at.get() - started)
     disk.stop()
     return taken
 

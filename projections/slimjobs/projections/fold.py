@@ -235,7 +235,7 @@ def _discovery_refused(state: State, event: DiscoveryRefused) -> None:
         del state.refused[event.name]
 
 
-def _sight_lost(state: State, event: SightLost) -> None:
+def _watch_failed(state: State, event: SightLost) -> None:
     state.conditions[event.what] = Condition(event.detail, state.at)
 
 
@@ -437,7 +437,7 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     DefinitionRemoved: _removed,
     DependencyChanged: _dependency,
     DiscoveryRefused: _discovery_refused,
-    SightLost: _sight_lost,
+    SightLost: _watch_failed,
     EffectsFailing: _effects_failing,
     ForeignJobsChanged: _foreign_jobs_changed,
     RunEnqueued: _enqueued,

@@ -181,8 +181,8 @@ def test_instant_fires_or_skips_once_on_failover() -> None:
     scenarios = [Failover(seed) for seed in range(200)]
     for scenario in scenarios:
         scenario.play()
-        scenario.judge()
-    assert {scenario.harm for scenario in scenarios} == {"crash", "pause", "partition", "transfer"}
+        scenario.check()
+    assert {scenario.fault for scenario in scenarios} == {"crash", "pause", "partition", "transfer"}
     assert {scenario.fired for scenario in scenarios} == {True, False}
 
 
@@ -193,7 +193,7 @@ class Failover:
         self.random = Random(f"{seed} failover")
         self.world = ClusterWorld(NAMES, {"fib": definition(cap=2)}, seed)
         self.deadline_seconds = self.random.choice([1, 5, 200])
-        self.harm = self.random.choice(["crash", "pause", "partition", "transfer"])
+        self.fault = self.random.choice(["crash", "pause", "partition", "transfer"])
         self.instant = 0
         self.fired = False
 
@@ -219,7 +219,7 @@ class Failover:
 
     def _harm(self, leader: str) -> None:
         world, until = self.world, self.random.randint(1, 10) * SECOND
-        match self.harm:
+        match self.fault:
             case "crash":
                 world.crash(leader, self.random.randrange(4), self.random.randrange(4))
                 world.timeline.after(until, partial(world.boot, leader))
@@ -232,7 +232,7 @@ class Failover:
             case "transfer":
                 world.call(leader, TransferLeadership())
 
-    def judge(self) -> None:
+    def check(self) -> None:
         """The instant must have fired or been skipped, once. The world has checked every record already."""
         events = [event for record in records_of(self.world.consistency.entries) for event in record.events]
         fires = [event for event in events if isinstance(event, ScheduleFired)]

@@ -24,7 +24,7 @@ class Clients:
     """`triggered`: all requested runs, accepted or not. `keyed`: the runs that were returned for each key."""
 
     def __init__(self, cluster: ProgramCluster) -> None:
-        self.calls = self.answered = 0
+        self.calls = self.responses = 0
         self.triggered: list[tuple[str, RunId]] = []
         self.keyed: dict[str, set[RunId]] = {}
         self.waiting = 0
@@ -61,7 +61,7 @@ class Clients:
         began_at = trio.current_time()
         reply = await self._cluster.request(self._random.choice(serving), message, timeout, stale=stale)
         self.waiting -= 1
-        self.answered += reply is not None
+        self.responses += reply is not None
         waited = trio.current_time() - began_at
         assert waited < TIMEOUT_SECONDS, f"no response to {message} for {waited} s"
         return reply

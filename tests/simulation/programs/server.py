@@ -72,7 +72,7 @@ class OrchestratorServer:
         self.in_flight += 1
         self._nursery.start_soon(self._serve, request)
         with trio.move_on_after(TIMEOUT_SECONDS):
-            await request.answered.wait()
+            await request.done.wait()
         return request.outcome
 
     async def output(self, name: str, uid: str, attempt: int) -> bytes:
@@ -93,7 +93,7 @@ class OrchestratorServer:
         if self._random.random() >= self.lost:
             await trio.sleep(self._random.uniform(0.001, self.slowest_seconds))
             request.outcome = outcome
-            request.answered.set()
+            request.done.set()
 
     # Objects ----------------------------------------------------------------------------------------------------------
 
@@ -119,7 +119,7 @@ class Request:
     def __init__(self, effect: Effect) -> None:
         self.effect = effect
         self.outcome: Outcome = Unavailable("no response")
-        self.answered = trio.Event()
+        self.done = trio.Event()
 
 
 class OrchestratorClient:

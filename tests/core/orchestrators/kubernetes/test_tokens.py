@@ -111,18 +111,18 @@ class ReviewApi:
 
 
 @asynccontextmanager
-async def reviewer_for(judge: ReviewApi, directory: Path) -> AsyncIterator[tuple[ScriptedServer, TokenReviewer]]:
-    async with client_of(judge.respond, directory) as (server, api), trio.open_nursery() as nursery:
+async def reviewer_for(review_api: ReviewApi, directory: Path) -> AsyncIterator[tuple[ScriptedServer, TokenReviewer]]:
+    async with client_of(review_api.respond, directory) as (server, api), trio.open_nursery() as nursery:
         yield server, TokenReviewer(api, "demo", nursery)
         nursery.cancel_scope.cancel()
 
 
 async def test_review_is_cached_for_ten_seconds(tmp_path: Path, clock: trio.testing.MockClock) -> None:
-    judge = ReviewApi()
-    async with reviewer_for(judge, tmp_path) as (server, reviewer):
+    review_api = ReviewApi()
+    async with reviewer_for(review_api, tmp_path) as (server, reviewer):
         assert [await reviewer.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [True] * 3
         assert len(server.requests) == 1
-        judge.verdict = {"authenticated": False, "error": "the token has expired"}
+        review_api.verdict = {"authenticated": False, "error": "the token has expired"}
         clock.jump(CACHE_SECONDS / 2)
         assert await reviewer.accept(token(), CALLER_ADDRESS)
         clock.jump(CACHE_SECONDS / 2)
@@ -131,9 +131,9 @@ async def test_review_is_cached_for_ten_seconds(tmp_path: Path, clock: trio.test
 
 
 async def test_concurrent_callers_share_one_review(tmp_path: Path) -> None:
-    judge = ReviewApi()
-    judge.gate = trio.Event()
-    async with reviewer_for(judge, tmp_path) as (server, reviewer), trio.open_nursery() as nursery:
+    review_api = ReviewApi()
+    review_api.gate = trio.Event()
+    async with reviewer_for(review_api, tmp_path) as (server, reviewer), trio.open_nursery() as nursery:
 
         async def authenticate() -> None:
             assert await reviewer.accept(token(), CALLER_ADDRESS)
@@ -145,33 +145,33 @@ async def test_concurrent_callers_share_one_review(tmp_path: Path) -> None:
         for _ in range(20):
             nursery.start_soon(authenticate)
         await trio.testing.wait_all_tasks_blocked()
-        judge.gate.set()
+        review_api.gate.set()
     assert len(server.requests) == 1
 
 
 async def test_forbidden_review_rejects_and_is_cached(tmp_path: Path) -> None:
-    judge = ReviewApi()
-    judge.status = 403
-    async with reviewer_for(judge, tmp_path) as (server, reviewer):
+    review_api = ReviewApi()
+    review_api.status = 403
+    async with reviewer_for(review_api, tmp_path) as (server, reviewer):
         assert [await reviewer.accept(token(), CALLER_ADDRESS) for _ in range(3)] == [False] * 3
         assert len(server.requests) == 1
 
 
 async def test_timed_out_review_rejects_and_is_not_cached(tmp_path: Path, clock: trio.testing.MockClock) -> None:
-    judge = ReviewApi()
-    judge.gate = trio.Event()
-    async with reviewer_for(judge, tmp_path) as (_, reviewer):
+    review_api = ReviewApi()
+    review_api.gate = trio.Event()
+    async with reviewer_for(review_api, tmp_path) as (_, reviewer):
         clock.rate = 20.0
         assert not await reviewer.accept(token(), CALLER_ADDRESS)
         clock.rate = 1.0
-        judge.gate.set()
+        review_api.gate.set()
         assert await reviewer.accept(token(), CALLER_ADDRESS)
 
 
 async def test_unreadable_review_rejects(tmp_path: Path) -> None:
-    judge = ReviewApi()
-    judge.verdict = "yes"
-    async with reviewer_for(judge, tmp_path) as (_, reviewer):
+    review_api = ReviewApi()
+    review_api.verdict = "yes"
+    async with reviewer_for(review_api, tmp_path) as (_, reviewer):
         assert not await reviewer.accept(token(), CALLER_ADDRESS)
 
 
@@ -191,8 +191,8 @@ async def test_reviews_and_cache_are_bounded(tmp_path: Path) -> None:
 
 
 async def test_forged_tokens_do_not_starve_other_callers(tmp_path: Path) -> None:
-    judge = ReviewApi()
-    async with reviewer_for(judge, tmp_path) as (server, reviewer):
+    review_api = ReviewApi()
+    async with reviewer_for(review_api, tmp_path) as (server, reviewer):
         for number in range(2 * REVIEW_BURST):
             await reviewer.accept(token(number=number), "203.0.113.7")
         assert len(server.requests) < REVIEW_BURST
@@ -200,9 +200,9 @@ async def test_forged_tokens_do_not_starve_other_callers(tmp_path: Path) -> None
 
 
 async def test_token_is_never_stored_or_logged(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    judge = ReviewApi()
-    judge.status = 500
-    async with reviewer_for(judge, tmp_path) as (_, reviewer):
+    review_api = ReviewApi()
+    review_api.status = 500
+    async with reviewer_for(review_api, tmp_path) as (_, reviewer):
         shown = token()
         assert not await reviewer.accept(shown, CALLER_ADDRESS)
         assert shown not in repr(vars(reviewer))

@@ -1,6 +1,6 @@
 package main
 
-// A container is a child process in a process group of its own, with the container's arguments and environment.
+// A container is a child process in its own process group, with the container's arguments and environment.
 
 import (
 	"context"
@@ -19,22 +19,22 @@ import (
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// argv is what a container runs; nil if its image cannot be had.
+// argv returns the container's command line, or nil if its image cannot be pulled.
 func (n *node) argv(c core.Container) []string {
 	if len(c.Command) > 0 {
 		return slices.Concat(c.Command, c.Args)
 	}
 	for image, entrypoint := range n.images {
-		prefix, wild := strings.CutSuffix(image, "*")
-		if image == c.Image || wild && strings.HasPrefix(c.Image, prefix) {
+		prefix, isPrefix := strings.CutSuffix(image, "*")
+		if image == c.Image || isPrefix && strings.HasPrefix(c.Image, prefix) {
 			return slices.Concat(entrypoint, c.Args)
 		}
 	}
 	return nil
 }
 
-// execute runs a container to its end and gives its exit code: 128 if it could not be prepared, 127 if it could not be
-// started, 137 if a signal ended it.
+// execute runs a container until it exits and returns the exit code: 128 if it could not be prepared, 127 if it could
+// not be started, 137 if a signal killed it.
 func (n *node) execute(ctx context.Context, pod *core.Pod, c core.Container, argv []string) int {
 	path := n.outputPath(pod.Namespace, pod.Name, c.Name)
 	out, err := n.openOutput(path)
@@ -50,18 +50,18 @@ func (n *node) execute(ctx context.Context, pod *core.Pod, c core.Container, arg
 	}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = env, out, out
-	// The death signal comes when the *thread* that started the process ends, so this one is kept until it is over.
+	// Pdeathsig is sent when the *thread* that started the process exits, so keep this thread until the process exits.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, n.endingSignal()) }
-	cmd.WaitDelay = grace(pod)
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, n.stopSignal()) }
+	cmd.WaitDelay = gracePeriod(pod)
 	err = cmd.Run()
 	if cmd.ProcessState == nil {
 		fmt.Fprintln(out, err)
 		return 127
 	}
-	// What the container's first process left behind has no container any more.
+	// Kill any processes that the container's main process left behind.
 	syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 	if code := cmd.ProcessState.ExitCode(); code >= 0 {
 		return code
@@ -69,16 +69,16 @@ func (n *node) execute(ctx context.Context, pod *core.Pod, c core.Container, arg
 	return 137
 }
 
-// endingSignal is for containers: those of a deleted pod are asked to end, those of an ending node just end.
-func (n *node) endingSignal() syscall.Signal {
-	if n.life.Err() != nil {
+// stopSignal returns the signal that stops a container: SIGTERM if its pod is deleted, SIGKILL if the node shuts down.
+func (n *node) stopSignal() syscall.Signal {
+	if n.lifetime.Err() != nil {
 		return syscall.SIGKILL
 	}
 	return syscall.SIGTERM
 }
 
-// grace is how long a container may take to end, at most five seconds here.
-func grace(pod *core.Pod) time.Duration {
+// gracePeriod returns the pod's termination grace period, capped at five seconds.
+func gracePeriod(pod *core.Pod) time.Duration {
 	seconds := pod.Spec.TerminationGracePeriodSeconds
 	if seconds == nil {
 		return 5 * time.Second
@@ -90,7 +90,7 @@ func (n *node) openOutput(path string) (*os.File, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, err
 	}
-	if err := os.Rename(path, previous(path)); err != nil && !os.IsNotExist(err) {
+	if err := os.Rename(path, previousPath(path)); err != nil && !os.IsNotExist(err) {
 		return nil, err
 	}
 	n.mu.Lock()

@@ -1,8 +1,8 @@
 package main
 
-// Kubernetes' own reading of cron expressions, as its CronJob controller has it: each line on stdin is a time zone, Unix
-// seconds, a count and an expression, with tabs between; it is answered with a line of JSON, the so many next instants
-// in Unix seconds, or null if the expression cannot be read. There are fewer where none follows within five years.
+// Evaluates cron expressions as the Kubernetes CronJob controller does. Each line on stdin has four tab-separated
+// fields: a time zone, Unix seconds, a count and an expression. The output is one line of JSON with the next `count`
+// instants in Unix seconds, or null if the expression is invalid. The list ends early at a gap of more than five years.
 
 import (
 	"bufio"
@@ -17,22 +17,22 @@ import (
 )
 
 func runCron() error {
-	answers := json.NewEncoder(os.Stdout)
+	encoder := json.NewEncoder(os.Stdout)
 	lines := bufio.NewScanner(os.Stdin)
 	for lines.Scan() {
-		words := strings.SplitN(lines.Text(), "\t", 4)
-		if len(words) != 4 {
-			return fmt.Errorf("not four words: %q", lines.Text())
+		fields := strings.SplitN(lines.Text(), "\t", 4)
+		if len(fields) != 4 {
+			return fmt.Errorf("expected four fields: %q", lines.Text())
 		}
-		after, err := strconv.ParseInt(words[1], 10, 64)
+		after, err := strconv.ParseInt(fields[1], 10, 64)
 		if err != nil {
 			return err
 		}
-		count, err := strconv.Atoi(words[2])
+		count, err := strconv.Atoi(fields[2])
 		if err != nil {
 			return err
 		}
-		if err := answers.Encode(instants(words[0], words[3], after, count)); err != nil {
+		if err := encoder.Encode(instants(fields[0], fields[3], after, count)); err != nil {
 			return err
 		}
 	}

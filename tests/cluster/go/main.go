@@ -1,6 +1,7 @@
-// The foreign parts of the tests in one binary: a Kubernetes control plane, etcd, a worker node without a container
-// runtime, callers of etcd, and the reader of CronJobs' schedules. The first argument names the part, the rest are its
-// flags. Every part ends with its stdin, which whoever started it holds: so none outlives a test that is killed.
+// The third-party components of the tests in one binary: a Kubernetes control plane, etcd, a worker node without a
+// container runtime, a load generator for etcd, and the CronJob schedule parser. The first argument names the
+// component, and the rest are its flags. Every component exits when its stdin is closed, so none outlives a test that
+// is killed.
 package main
 
 import (
@@ -18,51 +19,51 @@ import (
 
 func main() {
 	if len(os.Args) < 2 {
-		fmt.Fprintln(os.Stderr, "usage: cluster PART FLAGS; see main.go for the parts")
+		fmt.Fprintln(os.Stderr, "usage: cluster COMPONENT FLAGS; see main.go for the components")
 		os.Exit(2)
 	}
-	part, args := os.Args[1], os.Args[2:]
-	os.Args = append([]string{part}, args...) // cobra and etcd read the process's own arguments
-	switch part {
+	component, args := os.Args[1], os.Args[2:]
+	os.Args = append([]string{component}, args...) // cobra and etcd read the process's own arguments
+	switch component {
 	case "etcd":
-		go endWithStdin()
+		go exitOnStdinClose()
 		etcdmain.Main(os.Args)
 	case "kube-apiserver":
-		go endWithStdin()
+		go exitOnStdinClose()
 		os.Exit(cli.Run(apiserver.NewAPIServerCommand()))
 	case "kube-controller-manager":
-		go endWithStdin()
+		go exitOnStdinClose()
 		os.Exit(cli.Run(controllers.NewControllerManagerCommand()))
 	case "kube-scheduler":
-		go endWithStdin()
+		go exitOnStdinClose()
 		os.Exit(cli.Run(scheduler.NewSchedulerCommand()))
 	case "node":
-		exitWith(part, runNode(args))
+		exitOnError(component, runNode(args))
 	case "puts":
-		exitWith(part, runPuts(args))
+		exitOnError(component, runPuts(args))
 	case "cron":
-		exitWith(part, runCron())
+		exitOnError(component, runCron())
 	case "key":
-		exitWith(part, printKey())
+		exitOnError(component, printKey())
 	default:
-		fmt.Fprintln(os.Stderr, "cluster: no part", part)
+		fmt.Fprintln(os.Stderr, "cluster: unknown component", component)
 		os.Exit(2)
 	}
 }
 
-func endWithStdin() {
+func exitOnStdinClose() {
 	io.Copy(io.Discard, os.Stdin)
 	os.Exit(0)
 }
 
-func exitWith(part string, err error) {
+func exitOnError(component string, err error) {
 	if err != nil {
-		fmt.Fprintln(os.Stderr, part+":", err)
+		fmt.Fprintln(os.Stderr, component+":", err)
 		os.Exit(1)
 	}
 }
 
-// printKey prints a new private key, with which service accounts' tokens are signed.
+// printKey prints a new private key for signing service account tokens.
 func printKey() error {
 	key, err := keyutil.MakeEllipticPrivateKeyPEM()
 	if err != nil {

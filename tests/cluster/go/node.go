@@ -1,15 +1,16 @@
 package main
 
-// A worker node without a container runtime: it registers itself and takes every pod that is bound to it through its
-// phases, with containers that are child processes (container.go) and whose output it serves (output.go).
+// A worker node without a container runtime. It registers itself and takes every pod that is bound to it through its
+// phases. Containers are child processes (container.go), and the node serves their output (output.go).
 //
-// What an image is here: -images maps an image (exact, or a prefix ending in '*') to the argv that stands for its
-// entrypoint. An image that is not in the map cannot be pulled (ImagePullBackOff). A container that gives its own
-// `command` runs it as it is. Only the first container of a pod is run, and no init containers. Every pod has a
-// loopback address of its own, which its processes may bind.
+// -images maps an image (exact, or a prefix ending in '*') to the argv of its entrypoint. An image that is not in the
+// map cannot be pulled (ImagePullBackOff). A container with its own `command` runs that unchanged. Only the first
+// container of a pod is run, and no init containers. Every pod has its own loopback address, which its processes may
+// bind.
 //
-// The node ends with its stdin and takes its containers with it. One that is killed loses them too; started again, it
-// treats them as a kubelet does after a reboot: failed, and begun anew where the restart policy says so.
+// The node exits when its stdin is closed, and kills its containers. They also die if the node is killed. After a
+// restart it treats them as a kubelet does after a reboot: they have failed, and are restarted if the restart policy
+// says so.
 
 import (
 	"context"
@@ -36,24 +37,24 @@ import (
 )
 
 type node struct {
-	name   string
-	client kubernetes.Interface
-	images map[string][]string
-	logs   string
-	port   int             // of the containers' output
-	life   context.Context // ends with the node
+	name     string
+	client   kubernetes.Interface
+	images   map[string][]string
+	logs     string
+	port     int             // serves the containers' output
+	lifetime context.Context // cancelled when the node stops
 
 	mu         sync.Mutex
-	pods       map[types.UID]*ownPod
-	addresses  int             // given out so far
-	writing    map[string]bool // files of output whose container still runs
+	pods       map[types.UID]*podWorker
+	addresses  int             // pod IPs allocated so far
+	writing    map[string]bool // output files of running containers
 	containers sync.WaitGroup
 }
 
-// ownPod is a pod that this node has seen and that still exists.
-type ownPod struct {
-	stop  context.CancelFunc
-	ended bool // its containers have, for good
+// podWorker tracks a pod that this node has seen and that still exists.
+type podWorker struct {
+	stop     context.CancelFunc
+	finished bool // its container has exited and will not be restarted
 }
 
 func runNode(args []string) error {
@@ -68,13 +69,13 @@ func runNode(args []string) error {
 	if err != nil {
 		return err
 	}
-	life, end := context.WithCancel(context.Background())
+	lifetime, cancel := context.WithCancel(context.Background())
 	go func() {
 		io.Copy(io.Discard, os.Stdin)
-		end()
+		cancel()
 	}()
-	n := &node{name: *name, client: client, images: map[string][]string{}, logs: *logs, life: life,
-		pods: map[types.UID]*ownPod{}, writing: map[string]bool{}}
+	n := &node{name: *name, client: client, images: map[string][]string{}, logs: *logs, lifetime: lifetime,
+		pods: map[types.UID]*podWorker{}, writing: map[string]bool{}}
 	if err := n.readImages(*images); err != nil {
 		return err
 	}
@@ -85,7 +86,7 @@ func runNode(args []string) error {
 		return err
 	}
 	go n.heartbeat()
-	n.followPods()
+	n.watchPods()
 	n.containers.Wait()
 	return nil
 }
@@ -96,12 +97,12 @@ func connectToAPI(kubeconfig string) (kubernetes.Interface, error) {
 		return nil, err
 	}
 	config.QPS, config.Burst = 1000, 2000
-	config.Dial = dialUntilAnswered
+	config.Dial = dialWithRetry
 	return kubernetes.NewForConfig(config)
 }
 
-// dialUntilAnswered waits for a server that is away, where client-go would ask for it ever less often: up to a minute apart.
-func dialUntilAnswered(request context.Context, network, address string) (net.Conn, error) {
+// dialWithRetry retries an unreachable server every 100 ms. client-go would back off for up to a minute.
+func dialWithRetry(request context.Context, network, address string) (net.Conn, error) {
 	for {
 		connection, err := new(net.Dialer).DialContext(request, network, address)
 		if err == nil || request.Err() != nil {
@@ -122,20 +123,20 @@ func (n *node) readImages(file string) error {
 	return json.Unmarshal(text, &n.images)
 }
 
-// register makes the node's object anew, with room for everything.
+// register recreates the Node object, with enough capacity for any test.
 func (n *node) register() error {
 	nodes := n.client.CoreV1().Nodes()
-	if err := nodes.Delete(n.life, n.name, meta.DeleteOptions{}); err != nil && !errors.IsNotFound(err) {
+	if err := nodes.Delete(n.lifetime, n.name, meta.DeleteOptions{}); err != nil && !errors.IsNotFound(err) {
 		return err
 	}
 	labels := map[string]string{"kubernetes.io/hostname": n.name}
-	if _, err := nodes.Create(n.life, &core.Node{ObjectMeta: meta.ObjectMeta{Name: n.name, Labels: labels}}, meta.CreateOptions{}); err != nil {
+	if _, err := nodes.Create(n.lifetime, &core.Node{ObjectMeta: meta.ObjectMeta{Name: n.name, Labels: labels}}, meta.CreateOptions{}); err != nil {
 		return err
 	}
-	room := core.ResourceList{
+	capacity := core.ResourceList{
 		core.ResourceCPU: resource.MustParse("1000"), core.ResourceMemory: resource.MustParse("4Ti"),
 		core.ResourcePods: resource.MustParse("20000"), core.ResourceEphemeralStorage: resource.MustParse("4Ti")}
-	status := core.NodeStatus{Capacity: room, Allocatable: room,
+	status := core.NodeStatus{Capacity: capacity, Allocatable: capacity,
 		Addresses: []core.NodeAddress{{Type: core.NodeInternalIP, Address: "127.0.0.1"}},
 		Conditions: []core.NodeCondition{{Type: core.NodeReady, Status: core.ConditionTrue, Reason: "Ready",
 			LastHeartbeatTime: meta.Now(), LastTransitionTime: meta.Now()}}}
@@ -145,83 +146,83 @@ func (n *node) register() error {
 		return err
 	}
 	// A patch, not an update: the node controller may have touched the node meanwhile.
-	_, err = nodes.Patch(n.life, n.name, types.MergePatchType, patch, meta.PatchOptions{}, "status")
+	_, err = nodes.Patch(n.lifetime, n.name, types.MergePatchType, patch, meta.PatchOptions{}, "status")
 	return err
 }
 
-// heartbeat renews the node's lease; what fails is tried again at the next beat.
+// heartbeat renews the node's lease. A failed renewal is retried at the next interval.
 func (n *node) heartbeat() {
 	leases := n.client.CoordinationV1().Leases("kube-node-lease")
 	seconds := int32(40)
-	for ; n.life.Err() == nil; time.Sleep(10 * time.Second) {
+	for ; n.lifetime.Err() == nil; time.Sleep(10 * time.Second) {
 		now := meta.NowMicro()
-		lease, err := leases.Get(n.life, n.name, meta.GetOptions{})
+		lease, err := leases.Get(n.lifetime, n.name, meta.GetOptions{})
 		if errors.IsNotFound(err) {
-			leases.Create(n.life, &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: n.name},
+			leases.Create(n.lifetime, &coordination.Lease{ObjectMeta: meta.ObjectMeta{Name: n.name},
 				Spec: coordination.LeaseSpec{HolderIdentity: &n.name, LeaseDurationSeconds: &seconds, RenewTime: &now}}, meta.CreateOptions{})
 		} else if err == nil {
 			lease.Spec.RenewTime = &now
-			leases.Update(n.life, lease, meta.UpdateOptions{})
+			leases.Update(n.lifetime, lease, meta.UpdateOptions{})
 		}
 	}
 }
 
-func (n *node) followPods() {
+func (n *node) watchPods() {
 	bound := fields.OneTermEqualSelector("spec.nodeName", n.name)
 	_, informer := cache.NewInformerWithOptions(cache.InformerOptions{
 		ListerWatcher: cache.NewListWatchFromClient(n.client.CoreV1().RESTClient(), "pods", "", bound),
 		ObjectType:    &core.Pod{},
 		Handler: cache.ResourceEventHandlerFuncs{
-			AddFunc:    func(o any) { n.seen(o.(*core.Pod)) },
-			UpdateFunc: func(_, o any) { n.seen(o.(*core.Pod)) },
-			DeleteFunc: n.gone,
+			AddFunc:    func(o any) { n.onPodChanged(o.(*core.Pod)) },
+			UpdateFunc: func(_, o any) { n.onPodChanged(o.(*core.Pod)) },
+			DeleteFunc: n.onPodDeleted,
 		}})
-	informer.Run(n.life.Done())
+	informer.Run(n.lifetime.Done())
 }
 
-func (n *node) seen(pod *core.Pod) {
+func (n *node) onPodChanged(pod *core.Pod) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	own, known := n.pods[pod.UID]
+	worker, known := n.pods[pod.UID]
 	deleted := pod.DeletionTimestamp != nil
 	switch {
-	case deleted && known && !own.ended:
-		own.stop()
+	case deleted && known && !worker.finished:
+		worker.stop()
 	case deleted:
 		go n.remove(pod)
 	case !known && (pod.Status.Phase == core.PodPending || pod.Status.Phase == core.PodRunning):
-		ctx, stop := context.WithCancel(n.life)
-		own = &ownPod{stop: stop}
-		n.pods[pod.UID] = own
-		mine := pod.DeepCopy()
-		if mine.Status.PodIP == "" {
-			mine.Status.PodIP = n.nextAddress()
+		ctx, stop := context.WithCancel(n.lifetime)
+		worker = &podWorker{stop: stop}
+		n.pods[pod.UID] = worker
+		podCopy := pod.DeepCopy()
+		if podCopy.Status.PodIP == "" {
+			podCopy.Status.PodIP = n.nextAddress()
 		}
-		n.containers.Go(func() { n.run(ctx, own, mine) })
+		n.containers.Go(func() { n.run(ctx, worker, podCopy) })
 	}
 }
 
-// nextAddress is a pod's: the second octet is the node's.
+// nextAddress allocates a pod IP. The second octet identifies the node.
 func (n *node) nextAddress() string {
 	subnet, count := 1+crc32.ChecksumIEEE([]byte(n.name))%200, n.addresses
 	n.addresses++
 	return fmt.Sprintf("127.%d.%d.%d", subnet, count/250%250, count%250+1)
 }
 
-func (n *node) gone(object any) {
+func (n *node) onPodDeleted(object any) {
 	if tombstone, ok := object.(cache.DeletedFinalStateUnknown); ok {
 		object = tombstone.Obj
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	pod := object.(*core.Pod)
-	if own, known := n.pods[pod.UID]; known {
-		own.stop() // deleted by force
+	if worker, known := n.pods[pod.UID]; known {
+		worker.stop() // force-deleted
 		delete(n.pods, pod.UID)
 	}
 }
 
-// remove takes the last step of a deletion, which is the node's.
+// remove completes a graceful deletion, as a kubelet does once the containers have stopped.
 func (n *node) remove(pod *core.Pod) {
 	now := meta.NewDeleteOptions(0)
 	now.Preconditions = meta.NewUIDPreconditions(string(pod.UID))
@@ -231,14 +232,14 @@ func (n *node) remove(pod *core.Pod) {
 	}
 }
 
-// run takes a pod through its phases until its container has ended for good, or the pod or the node ends.
-func (n *node) run(ctx context.Context, own *ownPod, pod *core.Pod) {
+// run takes a pod through its phases until its container will not be restarted, the pod is deleted, or the node stops.
+func (n *node) run(ctx context.Context, worker *podWorker, pod *core.Pod) {
 	n.runContainer(ctx, pod)
-	if n.life.Err() != nil {
+	if n.lifetime.Err() != nil {
 		return
 	}
 	n.mu.Lock()
-	own.ended = true
+	worker.finished = true
 	deleted := ctx.Err() != nil
 	n.mu.Unlock()
 	if deleted {
@@ -252,9 +253,9 @@ func (n *node) runContainer(ctx context.Context, pod *core.Pod) {
 	for wait := time.Second; argv == nil; wait = min(2*wait, 30*time.Second) {
 		n.report(pod, core.PodPending, core.ContainerState{Waiting: &core.ContainerStateWaiting{
 			Reason: "ImagePullBackOff", Message: "no such image: " + container.Image}}, core.ContainerState{}, 0)
-		if !pause(ctx, wait) {
-			if n.life.Err() == nil {
-				// As a kubelet does: every container of a deleted pod gets an end, even if it never started.
+		if !sleep(ctx, wait) {
+			if n.lifetime.Err() == nil {
+				// As a kubelet does, report a deleted pod's container as terminated, even if it never started.
 				n.report(pod, core.PodFailed, core.ContainerState{Terminated: &core.ContainerStateTerminated{
 					ExitCode: 137, Reason: "ContainerStatusUnknown"}}, core.ContainerState{}, 0)
 			}
@@ -272,24 +273,24 @@ func (n *node) runContainer(ctx context.Context, pod *core.Pod) {
 			code = n.execute(ctx, pod, container, argv)
 		}
 		lost = false
-		if n.life.Err() != nil {
-			return // as if the power were cut: nobody is told
+		if n.lifetime.Err() != nil {
+			return // like a power failure: no status is reported
 		}
-		if ctx.Err() != nil || !restarted(pod.Spec.RestartPolicy, code) {
+		if ctx.Err() != nil || !shouldRestart(pod.Spec.RestartPolicy, code) {
 			n.report(pod, finalPhase(code), terminated(code, started), last, restarts)
 			return
 		}
-		// While it waits, the container that ended is the latest: the count grows when the next one begins.
+		// During the backoff, the terminated container is still the latest: the count grows when the next one starts.
 		last = terminated(code, started)
 		n.report(pod, core.PodRunning, core.ContainerState{Waiting: &core.ContainerStateWaiting{Reason: "CrashLoopBackOff"}}, last, restarts)
-		if !pause(ctx, min(time.Second<<min(restarts, 4), 10*time.Second)) {
+		if !sleep(ctx, min(time.Second<<min(restarts, 4), 10*time.Second)) {
 			return
 		}
 	}
 }
 
-// pause says whether the time has passed; false if the pod ended first.
-func pause(ctx context.Context, wait time.Duration) bool {
+// sleep waits for the duration. It returns false if the context is cancelled first.
+func sleep(ctx context.Context, wait time.Duration) bool {
 	select {
 	case <-ctx.Done():
 		return false
@@ -298,7 +299,7 @@ func pause(ctx context.Context, wait time.Duration) bool {
 	}
 }
 
-func restarted(policy core.RestartPolicy, code int) bool {
+func shouldRestart(policy core.RestartPolicy, code int) bool {
 	return policy == core.RestartPolicyAlways || policy == core.RestartPolicyOnFailure && code != 0
 }
 
@@ -318,7 +319,7 @@ func terminated(code int, started meta.Time) core.ContainerState {
 		ExitCode: int32(code), Reason: reason, StartedAt: started, FinishedAt: meta.Now()}}
 }
 
-// report writes how the pod is; `last` is how its container ended before it was begun again.
+// report patches the pod's status. `last` is the container's termination state before its latest restart.
 func (n *node) report(pod *core.Pod, phase core.PodPhase, state, last core.ContainerState, restarts int32) {
 	now := meta.Now()
 	if pod.Status.StartTime == nil {
@@ -332,7 +333,7 @@ func (n *node) report(pod *core.Pod, phase core.PodPhase, state, last core.Conta
 		return core.PodCondition{Type: kind, Status: status, LastTransitionTime: now}
 	}
 	container := pod.Spec.Containers[0]
-	// Strategic: conditions that others have set, such as why the pod was evicted, stay.
+	// A strategic merge patch keeps the conditions that others have set, such as why the pod was evicted.
 	patch, err := json.Marshal(map[string]any{"status": core.PodStatus{
 		Phase: phase, StartTime: pod.Status.StartTime,
 		PodIP: pod.Status.PodIP, PodIPs: []core.PodIP{{IP: pod.Status.PodIP}}, HostIP: "127.0.0.1",
@@ -341,11 +342,11 @@ func (n *node) report(pod *core.Pod, phase core.PodPhase, state, last core.Conta
 		ContainerStatuses: []core.ContainerStatus{{Name: container.Name, Image: container.Image, State: state,
 			LastTerminationState: last, RestartCount: restarts, Ready: isReady}},
 	}})
-	for again := err == nil; again; {
+	for retry := err == nil; retry; {
 		_, err = n.client.CoreV1().Pods(pod.Namespace).Patch(
 			context.Background(), pod.Name, types.StrategicMergePatchType, patch, meta.PatchOptions{}, "status")
-		// As a kubelet does: an API server that is away is told when it is back.
-		again = err != nil && errors.ReasonForError(err) == meta.StatusReasonUnknown && pause(n.life, 200*time.Millisecond)
+		// As a kubelet does, retry until an unreachable API server is back.
+		retry = err != nil && errors.ReasonForError(err) == meta.StatusReasonUnknown && sleep(n.lifetime, 200*time.Millisecond)
 	}
 	if err != nil && !errors.IsNotFound(err) {
 		fmt.Fprintln(os.Stderr, "status of", pod.Name, err)

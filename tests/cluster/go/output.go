@@ -1,7 +1,7 @@
 package main
 
-// What containers wrote is a file each, LOGS/NAMESPACE/POD/CONTAINER.log, and is served to the API server the way a
-// kubelet does.
+// Each container's output is stored in LOGS/NAMESPACE/POD/CONTAINER.log and served to the API server as a kubelet
+// would.
 
 import (
 	"io"
@@ -19,13 +19,13 @@ func (n *node) outputPath(namespace, pod, container string) string {
 	return filepath.Join(n.logs, namespace, pod, container+".log")
 }
 
-// previous is where the output of a container is kept when it is begun again.
-func previous(path string) string {
+// previousPath returns where a container's output is kept after a restart.
+func previousPath(path string) string {
 	return path + ".previous"
 }
 
-// serveOutput answers /containerLogs/{namespace}/{pod}/{container}[?follow=true&previous=true&tailLines=N] on a port of
-// its own.
+// serveOutput serves /containerLogs/{namespace}/{pod}/{container}[?follow=true&previous=true&tailLines=N] on its own
+// port.
 func (n *node) serveOutput() error {
 	certificate, key, err := certutil.GenerateSelfSignedCertKey("127.0.0.1", []net.IP{net.IPv4(127, 0, 0, 1)}, nil)
 	if err != nil {
@@ -53,10 +53,10 @@ func (n *node) serveOutput() error {
 }
 
 func (n *node) output(w http.ResponseWriter, r *http.Request) {
-	part := func(name string) string { return filepath.Base(r.PathValue(name)) }
-	path := n.outputPath(part("namespace"), part("pod"), part("container"))
+	segment := func(name string) string { return filepath.Base(r.PathValue(name)) }
+	path := n.outputPath(segment("namespace"), segment("pod"), segment("container"))
 	if r.URL.Query().Get("previous") == "true" {
-		path = previous(path)
+		path = previousPath(path)
 	}
 	file, err := os.Open(path)
 	if err != nil {
@@ -65,14 +65,14 @@ func (n *node) output(w http.ResponseWriter, r *http.Request) {
 	}
 	defer file.Close()
 	if lines, err := strconv.Atoi(r.URL.Query().Get("tailLines")); err == nil {
-		if err := skipToLast(file, lines); err != nil {
+		if err := seekToTail(file, lines); err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 			return
 		}
 	}
 	follow := r.URL.Query().Get("follow") == "true"
 	for r.Context().Err() == nil {
-		// Asked before reading: what was written until the end is then surely read.
+		// Check before reading, so that the last read includes everything that the container wrote.
 		more := follow && n.isWriting(path)
 		if _, err := io.Copy(w, file); err != nil {
 			return
@@ -91,22 +91,22 @@ func (n *node) isWriting(path string) bool {
 	return n.writing[path]
 }
 
-// skipToLast leaves so many lines of a file to be read.
-func skipToLast(file *os.File, lines int) error {
+// seekToTail seeks to the start of the file's last `lines` lines.
+func seekToTail(file *os.File, lines int) error {
 	text, err := io.ReadAll(file)
 	if err != nil {
 		return err
 	}
-	place := len(text)
-	// A line feed at the end begins no line of its own.
-	for ; place > 0 && lines > 0; place-- {
-		if text[place-1] == '\n' && place < len(text) {
+	offset := len(text)
+	// A trailing line feed does not start a new line.
+	for ; offset > 0 && lines > 0; offset-- {
+		if text[offset-1] == '\n' && offset < len(text) {
 			lines--
 			if lines == 0 {
 				break
 			}
 		}
 	}
-	_, err = file.Seek(int64(place), io.SeekStart)
+	_, err = file.Seek(int64(offset), io.SeekStart)
 	return err
 }

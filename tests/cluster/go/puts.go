@@ -1,11 +1,11 @@
 package main
 
-// Callers of etcd: each puts one key after the other, as fast as it is answered. What they saw is printed as one line
-// of JSON when their time is over.
+// A load generator for etcd: each caller sends its next put as soon as the previous one returns. At the end, the
+// results are printed as one line of JSON.
 //
-// With -marks, every line on stdin is a mark, and is answered at once with a line on stdout when the first put that was
-// *begun* after it is acknowledged: the Unix nanoseconds of that instant. An answer of a leader that is already dead,
-// which may still have been on its way, is thus never taken for one of its successor. The callers end with stdin.
+// With -marks, every line on stdin is a mark. When the first put that *started* after the mark is acknowledged, that
+// time is printed in Unix nanoseconds. So a response of a dead leader that was still in flight is never mistaken for
+// one of its successor. The callers stop when stdin is closed.
 
 import (
 	"bufio"
@@ -37,15 +37,15 @@ type putsOptions struct {
 	marks     bool
 }
 
-// putsResult is what the callers saw after warming up, over all of them.
+// putsResult contains the results of all callers after the warm-up.
 type putsResult struct {
 	Total   int     `json:"total"`  // acknowledged
-	Failed  int     `json:"failed"` // not known to have been done
-	Rate    float64 `json:"rate"`   // acknowledged a second
+	Failed  int     `json:"failed"` // failed or timed out
+	Rate    float64 `json:"rate"`   // acknowledged per second
 	P50Us   float64 `json:"p50_us"`
 	P90Us   float64 `json:"p90_us"`
 	P99Us   float64 `json:"p99_us"`
-	LongUs  float64 `json:"longest_us"`
+	MaxUs   float64 `json:"longest_us"`
 	Seconds float64 `json:"seconds"`
 }
 
@@ -54,7 +54,7 @@ func runPuts(args []string) error {
 	if err != nil {
 		return err
 	}
-	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard)) // a killed member is no news
+	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard)) // tests kill members on purpose
 	client, err := connect(options)
 	if err != nil {
 		return err
@@ -79,8 +79,8 @@ func readPutsOptions(args []string) (putsOptions, error) {
 	warmUp := flags.Float64("warm-up", 0, "seconds before counting starts")
 	seconds := flags.Float64("seconds", 5, "seconds of counting")
 	bytes := flags.Int("bytes", 128, "size of a value")
-	timeout := flags.Float64("timeout", 10, "seconds after which a put is given up and the next one begun")
-	marks := flags.Bool("marks", false, "answer marks on stdin, and end with it")
+	timeout := flags.Float64("timeout", 10, "seconds after which a put is abandoned and the next one started")
+	marks := flags.Bool("marks", false, "read marks from stdin, and exit when it is closed")
 	if err := flags.Parse(args); err != nil {
 		return putsOptions{}, err
 	}
@@ -97,8 +97,8 @@ func duration(seconds float64) time.Duration {
 	return time.Duration(seconds * float64(time.Second))
 }
 
-// connect opens the connection to every endpoint that all callers share: measured, more of them are no faster. A read
-// makes sure of it, so that nobody's first put pays for it.
+// connect opens one connection per endpoint, shared by all callers; more connections were measured to be no faster. An
+// initial read establishes it, so that no put includes the time to connect.
 func connect(options putsOptions) (*etcd.Client, error) {
 	client, err := etcd.New(etcd.Config{Endpoints: options.endpoints, Logger: zap.NewNop()})
 	if err != nil {
@@ -110,7 +110,7 @@ func connect(options putsOptions) (*etcd.Client, error) {
 	return client, err
 }
 
-// caller is one of the concurrent callers and what it saw.
+// caller is one of the concurrent callers, with its results.
 type caller struct {
 	client    *etcd.Client
 	key       string
@@ -136,11 +136,11 @@ func measure(ctx context.Context, options putsOptions, client *etcd.Client, mark
 	return summary(callers, counted)
 }
 
-// run puts until the time is over, and then only waits for its last one, which does not count. A put that failed is not
-// repeated: another one is begun, after a pause that keeps refusals without a leader from becoming a load of their own.
+// run sends puts until the time is up, then waits for the last one, which is not counted. A failed put is not retried.
+// The next one starts after a pause, so that rejections by a cluster without a leader do not add load.
 func (c *caller) run(ctx context.Context, value string, timeout time.Duration, countFrom time.Time, markers *markers) {
 	for ctx.Err() == nil {
-		begun := time.Now()
+		started := time.Now()
 		putCtx, cancel := context.WithTimeout(context.Background(), timeout)
 		_, err := c.client.Put(putCtx, c.key, value)
 		cancel()
@@ -150,9 +150,9 @@ func (c *caller) run(ctx context.Context, value string, timeout time.Duration, c
 			time.Sleep(5 * time.Millisecond)
 			continue
 		}
-		markers.acknowledged(begun, ended)
+		markers.acknowledged(started, ended)
 		if ended.After(countFrom) && ctx.Err() == nil {
-			c.latencies = append(c.latencies, ended.Sub(begun))
+			c.latencies = append(c.latencies, ended.Sub(started))
 		}
 	}
 }
@@ -168,27 +168,29 @@ func summary(callers []*caller, counted time.Duration) putsResult {
 		return result
 	}
 	slices.Sort(all)
-	at := func(part float64) float64 { return float64(all[int(part*float64(len(all)-1))].Nanoseconds()) / 1000 }
+	latencyAt := func(quantile float64) float64 {
+		return float64(all[int(quantile*float64(len(all)-1))].Nanoseconds()) / 1000
+	}
 	result.Total, result.Rate = len(all), float64(len(all))/counted.Seconds()
-	result.P50Us, result.P90Us, result.P99Us, result.LongUs = at(0.5), at(0.9), at(0.99), at(1)
+	result.P50Us, result.P90Us, result.P99Us, result.MaxUs = latencyAt(0.5), latencyAt(0.9), latencyAt(0.99), latencyAt(1)
 	return result
 }
 
-// markers is the instant of the mark that waits for its answer, in Unix nanoseconds; 0 if none does.
+// markers holds the time of the pending mark in Unix nanoseconds, or 0 if there is none.
 type markers struct {
 	waiting atomic.Int64
 }
 
-// read takes marks until stdin ends.
+// read reads marks until stdin is closed.
 func (m *markers) read(stdin *os.File) {
 	for lines := bufio.NewScanner(stdin); lines.Scan(); {
 		m.waiting.Store(time.Now().UnixNano())
 	}
 }
 
-func (m *markers) acknowledged(begun, ended time.Time) {
+func (m *markers) acknowledged(started, ended time.Time) {
 	mark := m.waiting.Load()
-	if mark != 0 && begun.UnixNano() > mark && m.waiting.CompareAndSwap(mark, 0) {
+	if mark != 0 && started.UnixNano() > mark && m.waiting.CompareAndSwap(mark, 0) {
 		fmt.Println(ended.UnixNano())
 	}
 }

@@ -1,10 +1,10 @@
-// What Helm makes of a chart:
+// Renders a chart with Helm's engine:
 //
 //	helm CHART RELEASE NAMESPACE [install|upgrade SERVER CA_FILE TOKEN] < VALUES.json
 //
-// prints {"CHART/templates/FILE": "its text", ...}. The engine, the merging of values and the check of their schema are
-// Helm's own, so that a chart is tested by what people install it with. With a server, `lookup` reads from
-// it, as in `helm install` and `helm upgrade`; without one, this is `helm template`.
+// prints {"CHART/templates/FILE": "its text", ...}. The engine, the merging of values and their schema validation are
+// Helm's own, so the chart is tested with the code that installs it. With a server, `lookup` reads from it, as in `helm
+// install` and `helm upgrade`; without one, this is `helm template`.
 package main
 
 import (
@@ -37,15 +37,15 @@ func main() {
 }
 
 func render(path string, release chartutil.ReleaseOptions, cluster *rest.Config) (map[string]string, error) {
-	var given map[string]any
-	if err := json.NewDecoder(os.Stdin).Decode(&given); err != nil {
+	var overrides map[string]any
+	if err := json.NewDecoder(os.Stdin).Decode(&overrides); err != nil {
 		return nil, err
 	}
 	chart, err := loader.Load(path)
 	if err != nil {
 		return nil, err
 	}
-	values, err := chartutil.ToRenderValues(chart, given, release, nil)
+	values, err := chartutil.ToRenderValues(chart, overrides, release, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -257,6 +257,16 @@ def test_cancelled_query_is_interrupted_inside_sqlite(log, builder, monkeypatch)
         history.runs(RunFilter(text="nothing"), 10)
 
 
+def test_change_from_or_to_an_empty_list_shows_only_its_items(log, builder):
+    with_variable = msgspec.structs.replace(FIB, environments=(EnvironmentVariable("MODE", "fast"),))
+    for definition in (FIB, with_variable, FIB):
+        builder.configure({"fib": definition})
+    with log.history() as history:
+        removed, added = history.changes(ChangeFilter(job="fib"), 2).value
+    assert [(f.field, f.before, f.after) for f in added.fields] == [("Environments.MODE.value", None, "fast")]
+    assert [(f.field, f.before, f.after) for f in removed.fields] == [("Environments.MODE.value", "fast", None)]
+
+
 def test_changes_are_listed_field_by_field(log, builder):
     variables = EnvironmentVariable("MODE", "fast"), EnvironmentVariable("SAME", "1")
     builder.configure({"fib": msgspec.structs.replace(FIB, environments=variables)})

@@ -45,7 +45,7 @@ def past(tmp_path_factory):
         failed = trigger(running, "report", "orders", **{"Idempotency-Key": "orders"})
         hostile = trigger(running, "report", HOSTILE, user="bob")
         succeeded, deleted = trigger(running, "greet", "100%"), trigger(running, "asleep")
-        running.client.request("DELETE", f"/job/{deleted}")
+        running.client.request("DELETE", f"/job/{deleted}", None, {"X-User": "carol"})
         running.until_status(*succeeded.split("/"), "Succeeded")
         for run in (failed, hostile):
             running.until_status(*run.split("/"), "Failed")
@@ -103,6 +103,10 @@ def test_filters_select_runs(command, past):
         (["--schedule", "greet/aaaaaaaaaaaaaaaa"], []),
     ]:
         assert names(command("history", *filters, "--json")) == expected, filters
+
+
+def test_show_names_who_deleted_a_run(command, past):
+    assert "RunDeleted  by carol (internal 127.0.0.1)\n" in command("show", past.deleted).stdout
 
 
 def test_csv_has_every_run(command):
@@ -263,6 +267,14 @@ def test_period_before_the_history_exits_with_1(tmp_path):
             assert names(slimjobs("history", "--since", since, "--json", *source)) == [run]
             unbounded = slimjobs("history", "--status", "Queued", *source)
             assert (unbounded.returncode, "the history begins at" in unbounded.stderr) == (0, True)
+        for period, code in (
+            (["--since", "1h"], 1),
+            (["--until", "1h"], 1),
+            (["--since", since], 0),
+            (["--until", since], 0),
+            ([], 0),
+        ):
+            assert slimjobs("events", *period, "--url", running.url).returncode == code, period
 
 
 @pytest.mark.slow

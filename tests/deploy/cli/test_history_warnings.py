@@ -45,6 +45,15 @@ def test_output_of_earlier_attempt_is_labelled(log):
     assert '"OutputAttempt": 1' in offline(log, "history", "--failed", "--tail", "1", "--json").stdout
 
 
+def test_directory_does_not_call_live_output_gone(log):
+    run = log.builder.enqueue("fib")
+    log.builder.observe(run, Phase.SUCCEEDED, ObservedAttempt(1, 1, 2, 0, "Completed"))
+    log.write()
+    result = slimjobs("logs", f"fib/{run_id_text(run)}", "--directory", str(log.directory))
+    assert result.returncode == 1
+    assert ("--url" in result.stderr, "is gone" in result.stderr) == (True, False)
+
+
 def test_service_labels_output_of_earlier_attempt(tmp_path):
     script = f"test -e {tmp_path}/ran || {{ touch {tmp_path}/ran; echo boom; exit 1; }}"
     with node(tmp_path / "data", {"flaky": {"Command": ["sh", "-c", script], "BackoffLimit": 1}}) as running:
@@ -64,6 +73,18 @@ def test_partial_history_is_reported_with_since(log):
     log.write()
     write_log_start(log.files, LogStart(log.snapshots[0], DropReason.AGE))
     assert "partial" in offline(log, "history", "--since", str(builder.now)).stderr
+
+
+@pytest.mark.parametrize("command", ["show", "explain"])
+def test_partial_run_is_reported(log, command):
+    builder = log.builder
+    early = builder.enqueue("fib")
+    log.snapshot()
+    late = builder.enqueue("fib")
+    log.write()
+    write_log_start(log.files, LogStart(log.snapshots[0], DropReason.AGE))
+    assert "incomplete" in offline(log, command, f"fib/{run_id_text(early)}").stderr
+    assert offline(log, command, f"fib/{run_id_text(late)}").stderr == ""
 
 
 @pytest.mark.parametrize("arguments", [["history", "--since"], ["history", "--active-at"], ["changes", "--since"]])

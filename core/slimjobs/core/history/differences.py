@@ -27,9 +27,16 @@ def changed_fields(change: StoredChange, *, internal: bool) -> tuple[FieldChange
         return (FieldChange("Paused", not paused, paused),)
     before, after = _fields(change.before, internal), _fields(change.after, internal)
     is_whole = change.before is None or change.after is None
+    names = after | before
+    # An empty list or object is a leaf. If it has items on the other side, those already show the change.
+    parents = {name[:end] for name in names for end, character in enumerate(name) if character == "."}
+    for fields in (before, after):
+        for name in parents & fields.keys():
+            if fields[name] in ([], {}):
+                del fields[name]
     return tuple(
         FieldChange(name, before.get(name), after.get(name))
-        for name in after | before
+        for name in names
         if before.get(name) != after.get(name) and not (is_whole and [] in (before.get(name), after.get(name)))
     )
 

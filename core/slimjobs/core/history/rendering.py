@@ -265,8 +265,13 @@ def why_no_run(run: RunId, start: HistoryStart) -> str:
     return f"The history has no run {run_id_text(run)}.{begins}"
 
 
-def why_no_output(detail: HistoryRunDetail, attempt: int | None, kept: HistoryOutput | None, internal: bool) -> str:
-    """The error for a run that has no live output, and no kept one or only the reason why it could not be read."""
+def why_no_output(
+    detail: HistoryRunDetail, attempt: int | None, kept: HistoryOutput | None, internal: bool, *, offline: bool = False
+) -> str:
+    """The error for a run that has no live output, and no kept one or only the reason why it could not be read.
+
+    `offline`: nobody looked for live output, so it may still exist.
+    """
     run = detail.run
     if kept is not None:
         return f"The output of attempt {kept.attempt} could not be kept: {redacted(kept.error, internal)}"
@@ -276,6 +281,11 @@ def why_no_output(detail: HistoryRunDetail, attempt: int | None, kept: HistoryOu
         return "The run never started, so it has written nothing."
     if attempt is not None and attempt > run.attempts:
         return f"The run has no attempt {attempt}; it had {run.attempts}."
+    if offline:
+        return (
+            "The log keeps only the end of a failed attempt's output (KeepFailedOutputBytes), and has none here. "
+            "Until the run expires, ask the service with --url."
+        )
     return "The output is gone. Only the end of a failed attempt's output is kept (KeepFailedOutputBytes)."
 
 

@@ -24,6 +24,7 @@ from slimjobs.deploy.cli.client import (
 )
 from slimjobs.deploy.cli.options import TimeParameter, client_options
 from slimjobs.deploy.cli.tables import print_line
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 
 IDLE_TIMEOUT_SECONDS: Final = 40.0
@@ -70,11 +71,21 @@ def print_events(
     parameters = {name: value for name, value in filters.items() if value is not None}
     path = f"/events?{urlencode(parameters)}"
     client = Client(url)
-    events = _follow(client, path) if follow else map(json.loads, _lines(client.stream(path, on_headers=_warn_of_gap)))
+    has_gap, is_empty = False, True
+
+    def on_headers(headers: HTTPMessage) -> None:
+        nonlocal has_gap
+        has_gap = COMPLETE_FROM in headers
+        _warn_of_gap(headers)
+
+    events = _follow(client, path) if follow else map(json.loads, _lines(client.stream(path, on_headers=on_headers)))
     for event in events:
         if "Index" not in event:  # the log no longer has the next events, and this is the problem document
             raise RequestRefused(event["status"], event)
         print_line(format_event(event, as_json=as_json))
+        is_empty = False
+    if has_gap and (since is not None or (until is not None and is_empty)):
+        raise CommandError(ExitCode.FAILED, "the events of this node do not cover the requested period")
 
 
 def _warn_of_gap(headers: HTTPMessage) -> None:

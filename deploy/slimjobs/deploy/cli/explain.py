@@ -13,10 +13,9 @@ from slimjobs.core.event_feed.rendering import format_event
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.history_source import find_run, open_source
 from slimjobs.deploy.cli.options import data_directory, history_options
-from slimjobs.deploy.cli.runs import split_name_and_id
+from slimjobs.deploy.cli.runs import split_name_and_id, warn_if_partial
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
-from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.runs import parse_run_id
 from slimjobs.eventlog.storage.identity import IDENTITY
 
@@ -46,8 +45,7 @@ def explain(name_id: str, as_json: bool, url: str, directory: Path | None) -> No
     if run is None:
         with open_source(url, directory) as source:
             run = find_run(source, job, run_id)
-    if run["Partial"]:
-        print_stderr(f"slimjobs: incomplete: {name_id} began before the history or had too many events to keep")
+    warn_if_partial(run)
     if as_json:
         print_line(json.dumps({"Job": run["Job"], "Events": run["LogEvents"], "HeldBack": run["Waits"]}))
         return

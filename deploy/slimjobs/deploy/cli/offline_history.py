@@ -86,7 +86,7 @@ class OfflineHistory:
             raise OutputNotFound(f"The history no longer has the run {run_id}.")
         kept = self._value(self._queries.output(detail.run.id, attempt))
         if kept is None or kept.error:
-            raise OutputNotFound(why_no_output(detail, attempt, kept, internal=True))
+            raise OutputNotFound(why_no_output(detail, attempt, kept, internal=True, offline=True))
         self.truncated, self.kept_attempt = kept.truncated, kept.attempt
         yield last_lines(kept.output, tail)
 

@@ -301,6 +301,7 @@ def show_run(run: str, url: str, directory: Path | None, as_json: bool) -> None:
 
 def print_run(detail: Row, as_json: bool) -> None:
     """Print a run, as the lists or the history have it."""
+    warn_if_partial(detail)
     if as_json:
         click.echo(json.dumps(detail))
         return
@@ -313,7 +314,15 @@ def print_run(detail: Row, as_json: bool) -> None:
     for why in detail["Why"] if "Why" in detail else (wait for wait in detail["Waits"] if wait["Until"] < 0):
         print_line(f"  waiting ({why['Kind']}): {why['Detail']} {' '.join(why['Ids'])}".rstrip())
     for event in detail["Events"]:
-        print_line(f"  {local_time(event['At'])}  {event['Type']}  {event['Detail']}".rstrip())
+        by = f"by {actor}" if event["Type"] != "RunEnqueued" and (actor := actor_text(event)) else ""
+        print_line("  " + "  ".join(filter(None, (local_time(event["At"]), event["Type"], event["Detail"], by))))
+
+
+def warn_if_partial(run: Row) -> None:
+    """Say on stderr that the history lacks details of this run, if it does."""
+    if run.get("Partial"):
+        name = f"{run['Job']}/{run['Id']}"
+        print_stderr(f"slimjobs: incomplete: {name} began before the history or had too many events to keep")
 
 
 def actor_text(row: Row) -> str:

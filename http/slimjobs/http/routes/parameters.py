@@ -12,7 +12,7 @@ from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.history.filters import TIME_FORMS, parse_time
-from slimjobs.eventlog.events.names import job_name
+from slimjobs.eventlog.events.names import MAX_JOB_NAME, job_name
 from slimjobs.http.context import BadRequest, parse_job_name
 from slimjobs.http.openapi.examples import ID as EXAMPLE_ID
 from slimjobs.http.openapi.wire import ID, JOB_NAME
@@ -145,7 +145,8 @@ def instant(name: str, description: str) -> Parameter[int | None]:
 def job_filter(description: str) -> Parameter[str | None]:
     """The query parameter `job`."""
     schema = {"type": "string", "pattern": JOB_NAME}
-    return Parameter("job", "query", schema, "fibonacci", description, job_name, None, "the name of a job")
+    expected = f"the name of a job: 3 to {MAX_JOB_NAME} characters of a-z, 0-9 and '-'"
+    return Parameter("job", "query", schema, "fibonacci", description, job_name, None, expected)
 
 
 JOB: Final = msgspec.structs.replace(

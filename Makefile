@@ -8,7 +8,7 @@
 #   make soak             run both, with many more seeds for the random tests
 #   make sim              run the fault simulator   (SEEDS=100 FIRST=0)
 #   make mutants          check that the tests detect deliberate faults   (ARGS="NAME ...", "--check" for stale ones)
-#   make e2e              test the image, and against a real Kubernetes control plane (compiled once, in 6 minutes)
+#   make e2e              test the image, and against a real Kubernetes control plane (compiled once, which takes minutes)
 #   make e2e KUBECONFIG=FILE   test against your own cluster, in temporary namespaces
 #   make image            build the container image   (ENGINE=podman, ARGS="--platform ...")
 #   make format           format the code

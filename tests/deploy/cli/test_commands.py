@@ -775,9 +775,9 @@ class _WithoutOutputs(_OtherServer):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("elsewhere", [_WithoutOutputs], indirect=True)
-def test_run_logs_survives_proxy_and_output_errors(elsewhere: str) -> None:
-    result = slimjobs("run", "echo", "--logs", "--url", elsewhere)
+@pytest.mark.parametrize("other_server", [_WithoutOutputs], indirect=True)
+def test_run_logs_survives_proxy_and_output_errors(other_server: str) -> None:
+    result = slimjobs("run", "echo", "--logs", "--url", other_server)
     assert (result.returncode, result.stdout) == (0, "")
     assert "(it answered 502); check --url; retrying" in result.stderr
     assert "the output of attempt 1 is not available: 503 Away: its machine is lost" in result.stderr
@@ -792,10 +792,10 @@ class _OtherJson(_OtherServer):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("elsewhere", [_OtherServer, _OtherJson], indirect=True)
+@pytest.mark.parametrize("other_server", [_OtherServer, _OtherJson], indirect=True)
 @pytest.mark.parametrize("arguments", CLIENTS)
-def test_other_server_is_reported_in_one_line(arguments: list[str], elsewhere: str) -> None:
-    result = slimjobs(*arguments, "--url", elsewhere)
+def test_other_server_is_reported_in_one_line(arguments: list[str], other_server: str) -> None:
+    result = slimjobs(*arguments, "--url", other_server)
     assert (result.returncode, result.stdout) == (1, "")
     assert "is not slimjobs" in result.stderr
     assert len(result.stderr.splitlines()) == 1

@@ -72,7 +72,7 @@ MUTANTS: Final[Sequence[Mutant]] = (
         "eventlog/storage/recovery.py",
         "if scanned.chain.number > scanned.proven:",
         "if False:",
-        ("eventlog/storage/test_crashes.py::test_power_loss_keeps_durable_data[13]",),
+        ("eventlog/storage/test_crashes.py::test_recovery_rewrites_after_failed_sync",),
     ),
     Mutant(
         "failed-sync-is-ignored",

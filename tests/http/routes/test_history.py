@@ -44,6 +44,8 @@ def orchestrator():
 async def node(tmp_path, orchestrator, monkeypatch):
     monkeypatch.setattr(tables, "MIN_LISTED_SECONDS", 0)  # a TTL of 0 then takes effect at once
     async with node_with_history(tmp_path / "data", DEFINITIONS, orchestrator) as started:
+        # The routes of live runs do without the history until the store has been built.
+        await started.history.read(lambda history: history.last_ended(), internal=True)
         yield started
 
 

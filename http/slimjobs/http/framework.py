@@ -17,7 +17,7 @@ from werkzeug.routing import PathConverter
 
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import DETAILS, plain_problem, too_large
-from slimjobs.http.responses import NO_CONTENT, Header, HttpResponse, StreamingResponse
+from slimjobs.http.responses import NO_CONTENT, WITHOUT_CONTENT, Header, HttpResponse, StreamingResponse
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.declaration import Route
 from slimjobs.http.routes.parameters import RawRequest
@@ -98,7 +98,7 @@ class QuartApp(QuartTrio):
         if isinstance(result, StreamingResponse):
             return TrioResponse(result.chunks, 200, headers)
         response = TrioResponse(result.body, result.status, headers)
-        if result.status == NO_CONTENT:
+        if result.status in WITHOUT_CONTENT:
             del response.headers["Content-Type"], response.headers["Content-Length"]  # the framework adds them
         return response
 

@@ -12,6 +12,8 @@ NDJSON: Final = b"application/x-ndjson"
 EVENT_STREAM: Final = b"text/event-stream"
 
 NO_CONTENT: Final = 204
+NOT_MODIFIED: Final = 304
+WITHOUT_CONTENT: Final = (NO_CONTENT, NOT_MODIFIED)
 """Such a response has neither Content-Type nor Content-Length (RFC 9110 §8.6)."""
 
 CHUNK_BYTES: Final = 64 * 1024
@@ -32,7 +34,7 @@ class HttpResponse(msgspec.Struct, frozen=True):
         """All headers. A response that does not depend on the log carries `newest`, the newest index sent so far."""
         index = newest if self.index is None else self.index
         headers: list[Header] = [(b"x-slimfaas-index", str(index).encode()), *self.headers]
-        if self.status == NO_CONTENT:
+        if self.status in WITHOUT_CONTENT:
             return headers
         length = str(len(self.body)).encode()
         return [(b"content-type", self.content_type), (b"content-length", length), *headers]

@@ -71,6 +71,7 @@ HEADERS: Final[Mapping[str, Schema]] = {
         "description": "Whether this is the response to an earlier request with the same key.",
         "schema": {"const": "true"},
     },
+    "ETag": {"description": "Identifies the content of a file, for `If-None-Match`.", "schema": {"type": "string"}},
     "Allow": {"description": "The methods that the path supports.", "schema": {"type": "string"}},
     "Accept-Encoding": {
         "description": "The supported content codings of a request body.",

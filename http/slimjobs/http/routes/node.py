@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from slimjobs.http.context import ApiContext, RequestContext
-from slimjobs.http.dashboard.page import dashboard
 from slimjobs.http.metrics import page
 from slimjobs.http.openapi.wire import HealthJson
 from slimjobs.http.problems import plain_problem
@@ -48,17 +47,6 @@ async def ready(api: ApiContext, context: RequestContext, arguments: RouteArgume
 )
 async def show_metrics(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     return await page.show_metrics(api, context)
-
-
-@group.add(
-    "GET /",
-    "showDashboard",
-    "Show the dashboard",
-    ResponseSpec(200, "A web page that uses the other routes.", {"text/html": ({"type": "string"}, "<!doctype html>")}),
-    refusals=(429,),
-)
-async def show_dashboard(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    return dashboard()
 
 
 @group.add(

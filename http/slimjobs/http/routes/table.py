@@ -6,10 +6,12 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.http.routes import cluster, events, history, node, runs, schedules, triggers
+from slimjobs.http.routes import cluster, dashboard, events, history, node, runs, schedules, triggers
 
 ROUTES: Final = tuple(
-    route for module in (triggers, runs, schedules, history, events, cluster, node) for route in module.group.routes
+    route
+    for module in (triggers, runs, schedules, history, events, cluster, node, dashboard)
+    for route in module.group.routes
 )
 
 TAGS: Final[Mapping[str, str]] = {

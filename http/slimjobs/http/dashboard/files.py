@@ -1,0 +1,63 @@
+"""Serves the files of `static/`.
+
+A file is read for each request and not kept. Its ETag is a hash of its content, so it is the same on every node of a
+release. Browsers revalidate each file at each load, and therefore never run a stale module after an upgrade.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+from slimjobs.http.responses import NOT_MODIFIED, HttpResponse
+
+DIRECTORY: Final = Path(__file__).with_name("static")
+INDEX: Final = "index.html"
+
+# Not from `mimetypes`, whose results depend on the system: a browser refuses a module with a wrong type.
+MEDIA_TYPES: Final[Mapping[str, str]] = {"js": "text/javascript", "css": "text/css", "svg": "image/svg+xml"}
+
+FOLDER_NAME: Final = "[A-Za-z0-9_-]{1,64}"
+FILE_NAME: Final = rf"{FOLDER_NAME}\.({'|'.join(MEDIA_TYPES)})"
+_PATH: Final = re.compile(f"(?:{FOLDER_NAME}/)?{FILE_NAME}")
+
+# Nothing that a user or a job wrote can run: there is no inline code, and `nosniff` keeps a browser from loading a
+# job's output, which has the same origin, as a script or a style.
+_SECURITY_HEADERS: Final = (
+    (
+        b"content-security-policy",
+        b"default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self' data:; "
+        b"base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    ),
+    (b"x-content-type-options", b"nosniff"),
+    (b"referrer-policy", b"same-origin"),  # with `no-referrer`, a browser may send `Origin: null` with the page's POST
+    (b"cross-origin-opener-policy", b"same-origin"),
+    (b"cache-control", b"no-cache"),
+)
+
+
+def index_response(if_none_match: bytes) -> HttpResponse | None:
+    """The page itself; None if the installation lacks it."""
+    return _response(INDEX, "text/html", if_none_match)
+
+
+def file_response(path: str, if_none_match: bytes) -> HttpResponse | None:
+    """A file that the page loads, by its path in `static/`; None if there is no such file."""
+    found = _PATH.fullmatch(path)
+    return None if found is None else _response(path, MEDIA_TYPES[found[1]], if_none_match)
+
+
+def _response(path: str, media_type: str, if_none_match: bytes) -> HttpResponse | None:
+    try:
+        content = (DIRECTORY / path).read_bytes()
+    except (FileNotFoundError, NotADirectoryError, IsADirectoryError):
+        return None
+    etag = b'"%b"' % hashlib.sha256(content).hexdigest()[:32].encode()
+    headers = (*_SECURITY_HEADERS, (b"etag", etag))
+    # The comparison is weak (RFC 9110 §13.1.2): a proxy that compresses the file puts `W/` before its ETag.
+    if {etag, b"*"} & {each.strip().removeprefix(b"W/") for each in if_none_match.split(b",")}:
+        return HttpResponse(NOT_MODIFIED, b"", headers=headers)
+    return HttpResponse(200, content, f"{media_type}; charset=utf-8".encode(), headers)

@@ -1,0 +1,70 @@
+"""The routes that serve the dashboard's files. They ignore query parameters, which belong to the page."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.dashboard import files
+from slimjobs.http.dashboard.page import dashboard
+from slimjobs.http.problems import DETAILS, plain_problem
+from slimjobs.http.responses import NOT_MODIFIED, HttpResponse
+from slimjobs.http.routes.declaration import ResponseSpec, RouteGroup
+from slimjobs.http.routes.parameters import Parameter, RouteArguments, in_path
+
+group: Final = RouteGroup("node", ignores_query=True)
+
+FILES_PREFIX: Final = "/dashboard/"
+
+FOLDER: Final = in_path("folder", f"^{files.FOLDER_NAME}$", "views", "A folder of the dashboard.")
+FILE: Final = in_path("file", f"^{files.FILE_NAME}$", "main.js", "A script, style sheet or image of the dashboard.")
+IF_NONE_MATCH: Final[Parameter[bytes]] = Parameter(
+    "If-None-Match",
+    "header",
+    {"type": "string"},
+    '"9f86d081884c7d659a2feaa0c55ad015"',
+    "The `ETag` of a cached copy.",
+    lambda text: text.encode("latin-1"),
+    b"",
+)
+
+_UNCHANGED: Final = ResponseSpec(NOT_MODIFIED, "The cached copy is current.", headers=("ETag",))
+_FILE: Final = ResponseSpec(
+    200, "The file.", {media: ({"type": "string"}, "") for media in files.MEDIA_TYPES.values()}, ("ETag",)
+)
+
+
+@group.add(
+    "GET /",
+    "showDashboard",
+    "Show the dashboard",
+    ResponseSpec(200, "A web page that uses the other routes.", {"text/html": ({"type": "string"}, "<!doctype html>")}),
+    _UNCHANGED,
+    refusals=(404, 429),
+    parameters=(IF_NONE_MATCH,),
+)
+async def show_dashboard(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    return files.index_response(arguments[IF_NONE_MATCH]) or dashboard()
+
+
+@group.add(
+    "GET /dashboard/{folder}/{file}",
+    "showDashboardFileInFolder",
+    "Show a file in a folder of the dashboard",
+    _FILE,
+    _UNCHANGED,
+    refusals=(429,),
+    parameters=(FOLDER, FILE, IF_NONE_MATCH),
+)
+@group.add(
+    "GET /dashboard/{file}",
+    "showDashboardFile",
+    "Show a file of the dashboard",
+    _FILE,
+    _UNCHANGED,
+    refusals=(429,),
+    parameters=(FILE, IF_NONE_MATCH),
+)
+async def show_file(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    response = files.file_response(context.path.removeprefix(FILES_PREFIX), arguments[IF_NONE_MATCH])
+    return response or plain_problem(404, DETAILS[404], context.path)

@@ -13,7 +13,8 @@ from slimjobs.deploy.cli.main import slimjobs
 CliRunner().invoke(slimjobs, ["serve"], env={"SlimFaas__HttpPort": "no port"})
 import slimjobs.deploy.server.serve
 unused = ("kubernetes", "rich", "pygments", "greenlet", "jinja2", "h2", "hpack", "priority", "wsproto")
-print(*(name for name in sys.modules if name.partition(".")[0] in unused))
+unused += ("importlib.metadata", "slimjobs.core.orchestrators.process", "slimjobs.core.orchestrators.shared")
+print(*(name for name in sys.modules if name in unused or name.partition(".")[0] in unused))
 import rich.table
 """
 

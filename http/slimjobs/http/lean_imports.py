@@ -15,6 +15,11 @@ UNUSED_BY_SERVER: Final = (
     "hypercorn.protocol.ws_stream",
     "hypercorn.trio.run",
     "http.server",
+    "importlib.metadata",
+    "itsdangerous",
+    "aiofiles",
+    "aiofiles.base",
+    "aiofiles.threadpool.binary",
     "logging.config",
     "multiprocessing.synchronize",
     "quart.testing",
@@ -25,7 +30,7 @@ UNUSED_BY_SERVER: Final = (
     "werkzeug.test",
     "wsgiref.simple_server",
 )
-"""Imported for templates, WebSockets, configuration files, and servers and clients that a node does not use: 7 MiB.
+"""Imported for templates, WebSockets, sessions, plugins, files, and servers and clients that a node never uses: 8 MiB.
 
 HTTP/2 is loaded by its first connection.
 """

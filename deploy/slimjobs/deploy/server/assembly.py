@@ -9,7 +9,6 @@ import sys
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from functools import partial
-from importlib.metadata import version
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 import msgspec
@@ -33,15 +32,13 @@ from slimjobs.core.node.startup import OpenedNode, open_machine
 from slimjobs.core.orchestrators.kubernetes.access import Access
 from slimjobs.core.orchestrators.ports import Authenticator, Discovery, NullAuthenticator
 from slimjobs.core.orchestrators.ports import Orchestrator as JobsOrchestrator
-from slimjobs.core.orchestrators.process import open_runner
-from slimjobs.core.orchestrators.shared import claim_runner, open_remote
+from slimjobs.core.version import VERSION
 from slimjobs.deploy.local_token import write_local_token
 from slimjobs.deploy.server.directory import lock_directory, prepare_directory
 from slimjobs.deploy.server.heap import memory_budget
 from slimjobs.deploy.server.peer_discovery import OwnPod
 from slimjobs.deploy.server.peering import create_transport, has_peers, listen_for_peers, peers_by_name, update_peers
 from slimjobs.deploy.server.process import raise_descriptor_limit
-from slimjobs.deploy.server.runner import runner_settings
 from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.storage.retention import Retention
 from slimjobs.eventlog.storage.store import StorageOptions
@@ -241,7 +238,14 @@ async def open_backend(
             access, settings.namespace, settings.installation or "", lambda: opened.machine.state.cluster
         ) as backend:
             yield backend
-    elif settings.runner is not None:
+        return
+
+    # Imported only here, for the same reason as Kubernetes above.
+    from slimjobs.core.orchestrators.process import open_runner
+    from slimjobs.core.orchestrators.shared import claim_runner, open_remote
+    from slimjobs.deploy.server.runner import runner_settings
+
+    if settings.runner is not None:
         with claim_runner(settings.runner, opened.incarnation):
             async with open_remote(settings.runner) as remote:
                 yield Backend(remote, DeclaredServices(remote, declaration), NullAuthenticator())
@@ -281,7 +285,7 @@ def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize) -> Mac
         name=settings.node_name,
         peers=peers_by_name(settings.peers),
         hold_event_level=settings.hold_event_level,
-        version=version("slimjobs"),
+        version=VERSION,
         max_clock_skew_seconds=settings.max_clock_skew_seconds,
         default_time_zone=settings.job_default_time_zone,
     )

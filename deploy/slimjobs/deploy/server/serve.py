@@ -14,9 +14,8 @@ from slimjobs.core.configuration.host import SERVICE_ACCOUNT, detect_environment
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.source import ConfigurationSource
 from slimjobs.core.node.program import StateDiverged, VersionTooOld
+from slimjobs.core.orchestrators.errors import AddressTaken, DamagedObject
 from slimjobs.core.orchestrators.kubernetes.access import Access, AccessUnusable, PodAccess, find_access
-from slimjobs.core.orchestrators.process import DamagedObject
-from slimjobs.core.orchestrators.shared import AddressTaken
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.server.assembly import RunningNode, run_node
 from slimjobs.deploy.server.directory import DirectoryUnusable

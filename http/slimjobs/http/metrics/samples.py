@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from importlib.metadata import version
 from typing import Final, NamedTuple
 
 from slimjobs.core.decide.errors import QueueLimit
 from slimjobs.core.machine.cluster.status import RaftStatus
+from slimjobs.core.version import VERSION
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.schedules import SkipReason
 from slimjobs.eventlog.histogram import Histogram
@@ -94,7 +94,7 @@ def node_samples(raft: RaftStatus, ready: bool, usage: Usage | None, metrics: Pr
         yield Sample("http_requests_total", request, count)
     for route, durations in metrics.durations.items():
         yield _durations("http_request_seconds", (route,), durations, US)
-    yield Sample("build_info", (version("slimjobs"),), 1)
+    yield Sample("build_info", (VERSION,), 1)
 
 
 def limit_samples(

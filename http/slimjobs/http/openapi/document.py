@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
-from importlib.metadata import version
 from itertools import groupby
 from typing import Any, Final
 
@@ -19,6 +18,7 @@ from slimjobs.core.history.rendering import (
     OUTPUT_SOURCE,
     OUTPUT_TRUNCATED,
 )
+from slimjobs.core.version import VERSION
 from slimjobs.http.openapi.refusals import SCHEMAS, name_of, response_of, status_of
 from slimjobs.http.openapi.schemas import schemas_of
 from slimjobs.http.routes.declaration import Media, RefusalKind, ResponseSpec, Route
@@ -118,7 +118,7 @@ def build(routes: Sequence[Route]) -> Schema:
         "jsonSchemaDialect": DIALECT,
         "info": {
             "title": "slimjobs",
-            "version": version("slimjobs"),
+            "version": VERSION,
             "description": DESCRIPTION,
             "license": {"name": "MIT", "identifier": "MIT"},
         },

@@ -15,7 +15,7 @@ The runner is also a `ServiceHost`: `services.py` (a service and what can happen
 services).
 """
 
-from slimjobs.core.orchestrators.process.files import DamagedObject
+from slimjobs.core.orchestrators.errors import DamagedObject
 from slimjobs.core.orchestrators.process.run_drivers import RunnerSettings
 from slimjobs.core.orchestrators.process.runner import ProcessRunner, open_runner
 

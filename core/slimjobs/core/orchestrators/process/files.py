@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.core.orchestrators.errors import DamagedObject
 from slimjobs.core.orchestrators.process.states import RunObject
 from slimjobs.eventlog.events.levels import canonical
 from slimjobs.eventlog.storage.files import (
@@ -24,10 +25,6 @@ from slimjobs.eventlog.storage.files import (
 
 FORMAT: Final = 1
 _SUFFIX: Final = ".json"
-
-
-class DamagedObject(Exception):
-    """An object's file, named in the message, cannot be read. The runner starts nothing beside an unknown object."""
 
 
 class _Versioned(msgspec.Struct, frozen=True):

@@ -12,7 +12,8 @@ In reading order: `protocol.py` (the messages), `address.py` (listens, connects,
 (effects) and `streams.py` (observations, output and services).
 """
 
-from slimjobs.core.orchestrators.shared.address import AddressTaken, Listening, claim_runner, listening, shown
+from slimjobs.core.orchestrators.errors import AddressTaken
+from slimjobs.core.orchestrators.shared.address import Listening, claim_runner, listening, shown
 from slimjobs.core.orchestrators.shared.remote import RemoteRunner, open_remote
 from slimjobs.core.orchestrators.shared.server import serve_runner
 

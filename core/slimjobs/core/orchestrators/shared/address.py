@@ -21,14 +21,11 @@ from typing import Final
 import trio
 
 from slimjobs.core.configuration.setting_types import LoopbackAddress, RunnerAddress, UnixAddress
+from slimjobs.core.orchestrators.errors import AddressTaken
 
 BACKLOG: Final = 128
 _SOCKET_MODE: Final = 0o600
 _LOCK_TIMEOUT_SECONDS: Final = 1.0
-
-
-class AddressTaken(Exception):
-    """This process cannot use the address. The message is for the operator."""
 
 
 Listening = trio.SocketListener

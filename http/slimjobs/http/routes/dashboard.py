@@ -14,7 +14,7 @@ from slimjobs.http.routes.parameters import Parameter, RouteArguments, in_path
 
 group: Final = RouteGroup("node", ignores_query=True)
 
-FILES_PREFIX: Final = "/dashboard/"
+FILES_PREFIX: Final = "/static/"
 
 FOLDER: Final = in_path("folder", f"^{files.FOLDER_NAME}$", "views", "A folder of the dashboard.")
 FILE: Final = in_path("file", f"^{files.FILE_NAME}$", "main.js", "A script, style sheet or image of the dashboard.")
@@ -48,7 +48,7 @@ async def show_dashboard(api: ApiContext, context: RequestContext, arguments: Ro
 
 
 @group.add(
-    "GET /dashboard/{folder}/{file}",
+    "GET /static/{folder}/{file}",
     "showDashboardFileInFolder",
     "Show a file in a folder of the dashboard",
     _FILE,
@@ -57,7 +57,7 @@ async def show_dashboard(api: ApiContext, context: RequestContext, arguments: Ro
     parameters=(FOLDER, FILE, IF_NONE_MATCH),
 )
 @group.add(
-    "GET /dashboard/{file}",
+    "GET /static/{file}",
     "showDashboardFile",
     "Show a file of the dashboard",
     _FILE,

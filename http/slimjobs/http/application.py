@@ -27,6 +27,7 @@ from slimjobs.http.middleware.trust import TrustPolicy
 from slimjobs.http.problems import DETAILS, plain_problem, too_large
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.routes import triggers
+from slimjobs.http.routes.dashboard import FILES_PREFIX
 from slimjobs.http.routes.declaration import Route
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import route_of
@@ -34,6 +35,9 @@ from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, MINIMUM_CONNECTIONS,
 
 # Health checks come from any address, and are exempt from the rate limit.
 PROBES: Final = frozenset({"/health", "/ready"})
+
+# The dashboard loads dozens of files at once and fails without any one of them, so they have their own rate limit.
+FILES_PER_SECOND, FILES_BURST = 50, 500
 
 log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
@@ -71,6 +75,7 @@ class Application:
             settings.names,
             settings.local_token,
             settings.user_header,
+            settings.access_tokens,
         )
         budget_bytes = max(BODY_BUDGET_BYTES, self._framework.max_body_bytes)
         memory = api.metrics.memory
@@ -81,6 +86,7 @@ class Application:
         self._in_progress = 0
         per_second = settings.external_requests_per_second
         self._rate = KeyedRateLimiter(per_second, max(1.0, per_second)) if per_second else None
+        self._file_rate = KeyedRateLimiter(max(per_second, FILES_PER_SECOND), FILES_BURST)
 
     async def __call__(self, scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable) -> None:
         """Handle one request, count it and log it."""
@@ -94,8 +100,13 @@ class Application:
             await self._trust.classify(peer, headers, local, scope["scheme"]), scope["path"], trace_of(headers)
         )
         responder = _Responder(send, self._api, context)
+        tokens, token = self._api.settings.access_tokens, context.caller.token
         try:
-            await self._dispatch(scope, headers, context, receive, responder)
+            if tokens is None or token is None or scope["method"] != "GET":  # a command must get its response
+                await self._dispatch(scope, headers, context, receive, responder)
+            else:
+                with tokens.until_revoked(token):
+                    await self._dispatch(scope, headers, context, receive, responder)
         finally:
             route, seconds = route_of(scope["method"], context.path), trio.current_time() - started
             self._api.metrics.count_response(route, scope["method"], responder.status, seconds)
@@ -150,7 +161,8 @@ class Application:
         """The 429 for an external caller above its rate; None if the request may go on."""
         if self._rate is None or context.caller.internal or context.path in PROBES:
             return None
-        if self._rate.try_acquire(host_of(context.caller.address)):
+        rate = self._file_rate if context.path.startswith(FILES_PREFIX) else self._rate
+        if rate.try_acquire(host_of(context.caller.address)):
             return None
         self._api.metrics.refusals[EXTERNAL_REQUESTS] += 1
         return plain_problem(429, DETAILS[429], context.path, ((b"retry-after", b"1"),))

@@ -7,13 +7,13 @@ from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from itertools import product
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 import msgspec
 import trio
 
 from slimjobs.core.configuration.json_tree import printable
-from slimjobs.core.configuration.settings import Settings
+from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.stateful_set import parse_pod_name
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, Refusal
@@ -29,6 +29,9 @@ from slimjobs.http.problems import refusal_response
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.server import ConnectionLimits
 from slimjobs.projections.views import RunDetail
+
+if TYPE_CHECKING:
+    from slimjobs.core.configuration.access_tokens import AccessTokens
 
 MAX_CONCURRENT_VIEWS: Final = 4
 """How many queries with a potentially large result run at once for internal callers; the same for external ones."""
@@ -53,9 +56,13 @@ class ApiSettings(msgspec.Struct, frozen=True):
     connections: ConnectionLimits = ConnectionLimits()
     local_token: str | None = None
     user_header: str | None = None
+    access_tokens: AccessTokens | None = None
+    service_account_tokens: bool = False
 
 
-def api_settings(settings: Settings, local_token: str | None = None) -> ApiSettings:
+def api_settings(
+    settings: Settings, local_token: str | None = None, access_tokens: AccessTokens | None = None
+) -> ApiSettings:
     """The part of a node's settings that the REST API uses. Only a node in a pod has a `local_token`."""
     return ApiSettings(
         trusted_networks=settings.trusted_networks,
@@ -70,6 +77,8 @@ def api_settings(settings: Settings, local_token: str | None = None) -> ApiSetti
         ),
         local_token=local_token,
         user_header=settings.trusted_proxy_user_header,
+        access_tokens=access_tokens,
+        service_account_tokens=settings.orchestrator is OrchestratorKind.KUBERNETES,
     )
 
 

@@ -27,7 +27,7 @@ from slimjobs.core.decide.errors import (
 )
 from slimjobs.core.history.api import HistoryError, HistoryRefused, HistoryTooLarge
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.http.responses import Header, HttpResponse
+from slimjobs.http.responses import Header, HttpResponse, StreamingResponse
 
 PROBLEM_JSON: Final = b"application/problem+json"
 
@@ -93,6 +93,20 @@ def history_problem(error: HistoryError, instance: str) -> HttpResponse:
     if isinstance(error, HistoryTooLarge):
         return refusal_response(Invalid((FieldError("", str(error)),)), instance)
     return plain_problem(503, str(error), instance, ((b"retry-after", b"5"),))
+
+
+def with_token_error(response: HttpResponse | StreamingResponse, reason: str) -> HttpResponse | StreamingResponse:
+    """The response for a caller that is external although it sent a token. A 403 gets the reason in its `detail`.
+
+    It is no 401: the token may be meant for a gateway, and public jobs need none.
+    """
+    if isinstance(response, HttpResponse) and response.status == 403:
+        document = msgspec.json.decode(response.body)
+        if reason not in document["detail"]:
+            document["detail"] += f" {reason}"
+        response = msgspec.structs.replace(response, body=msgspec.json.encode(document))
+    challenge = (b"www-authenticate", b'Bearer error="invalid_token"')  # any status may have it (RFC 9110 §11.6.1)
+    return msgspec.structs.replace(response, headers=(*response.headers, challenge))
 
 
 def unknown_outcome(detail: str, parent_path: str, resource: RunId, instance: str) -> HttpResponse:

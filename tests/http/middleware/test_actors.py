@@ -13,7 +13,7 @@ from slimjobs.core.orchestrators.ports import UNKNOWN_IDENTITY, CallerIdentity, 
 from slimjobs.http.context import ApiSettings, RequestContext
 from slimjobs.http.middleware.request_log import ADDRESS_LINES_BURST, LINES_BURST, RequestLog
 from slimjobs.http.middleware.tracing import Trace
-from slimjobs.http.middleware.trust import Caller, TrustPolicy
+from slimjobs.http.middleware.trust import SIDECAR, Caller, TrustPolicy
 from tests.http.conftest import LOOPBACK
 from tests.http.routes.test_events import client, events_of, external, node
 from tests.http.support.client import running
@@ -126,4 +126,6 @@ async def test_flood_of_refusals_is_limited(mock_clock):
 @pytest.mark.parametrize(("proxies", "user"), [("127.0.0.6/32", "ada"), ("10.1.0.0/16", "")])
 async def test_proxy_user_is_recorded_behind_a_sidecar(proxies, user):
     policy = TrustPolicy((), [ip_network(proxies)], Pods(), local_token="secret", user_header="X-User")
-    assert await policy.classify("127.0.0.6", {b"x-user": b"ada"}, "10.0.0.9") == Caller("127.0.0.6", False, user=user)
+    assert await policy.classify("127.0.0.6", {b"x-user": b"ada"}, "10.0.0.9") == Caller(
+        "127.0.0.6", False, user=user, reason=SIDECAR
+    )

@@ -163,6 +163,12 @@ class Settings:
         "",
         "header in which trusted proxies name the user, for the log",
     )
+    access_token_file: Path | None = setting(
+        "SlimFaas__AccessTokenFile",
+        kinds.optional(kinds.PATH),
+        "",
+        "file with one name:token per line; such a bearer token makes its caller internal; reloaded when it changes",
+    )
     trusted_networks: tuple[Network, ...] = setting(
         "SlimFaas__TrustedNetworks",
         kinds.NETWORKS,

@@ -106,6 +106,12 @@ class HistoryProblem(msgspec.Struct, frozen=True):
     problem: str
 
 
+class AccessTokenProblems(msgspec.Struct, frozen=True):
+    """What is wrong with this node's file of access tokens; empty if nothing is."""
+
+    problems: tuple[str, ...]
+
+
 class PeersExpected(msgspec.Struct, frozen=True):
     """The expected nodes from now on, including this one: their addresses by name."""
 
@@ -134,6 +140,7 @@ Input = (
     | ConfigurationRefused
     | BackupStatus
     | HistoryProblem
+    | AccessTokenProblems
     | MemoryMeasured
     | PeersExpected
     | HandOver

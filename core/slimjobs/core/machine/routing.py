@@ -42,6 +42,7 @@ class InputRouter:
         on(inputs.ConfigurationRefused, parts.dispatcher.problems.on_report)
         on(inputs.BackupStatus, parts.dispatcher.problems.on_report)
         on(inputs.HistoryProblem, parts.dispatcher.problems.on_report)
+        on(inputs.AccessTokenProblems, parts.dispatcher.problems.on_access_tokens)
 
         # Peers
         self.handlers |= dict.fromkeys(get_args(Message), lambda message, _: raft.step(message))

@@ -27,6 +27,7 @@ from slimjobs.core.machine.cluster.messages import BackfillMessage, BackfillRequ
 from slimjobs.core.machine.cluster.status import RaftStatus
 from slimjobs.core.machine.inputs import (
     Abandoned,
+    AccessTokenProblems,
     BackupStatus,
     CommandRequest,
     ConfigurationRefused,
@@ -209,6 +210,10 @@ class Node:
     def report_backup_status(self, problem: str) -> None:
         """Report what is wrong with this node's backups (empty: nothing any more). Queries show it."""
         self._post(BackupStatus(problem))
+
+    def report_access_token_problems(self, problems: tuple[str, ...]) -> None:
+        """Report what is wrong with this node's file of access tokens (empty: nothing any more). Queries show it."""
+        self._post(AccessTokenProblems(problems))
 
     def report_history_problem(self, problem: str) -> None:
         """Report what is wrong with this node's history store (empty: nothing any more). Queries show it."""

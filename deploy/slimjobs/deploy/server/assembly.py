@@ -33,6 +33,7 @@ from slimjobs.core.orchestrators.kubernetes.access import Access
 from slimjobs.core.orchestrators.ports import Authenticator, Discovery, NullAuthenticator
 from slimjobs.core.orchestrators.ports import Orchestrator as JobsOrchestrator
 from slimjobs.core.version import VERSION
+from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import write_local_token
 from slimjobs.deploy.server.directory import lock_directory, prepare_directory
 from slimjobs.deploy.server.heap import memory_budget
@@ -48,6 +49,7 @@ from slimjobs.http.metrics.process import ProcessMetrics
 from slimjobs.http.server import ServerCertificate, listen, port_of, serve
 
 if TYPE_CHECKING:
+    from slimjobs.core.configuration.access_tokens import AccessTokens
     from slimjobs.core.orchestrators.kubernetes.api import Api
     from slimjobs.deploy.server.scaling import StatefulSetPeers
 
@@ -93,6 +95,7 @@ async def run_node(
     start, and `DiskFailed` if it cannot go on.
     """
     sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
+    tokens = _access_tokens(settings)
     certificate = None
     if settings.http_tls_certificate is not None and settings.http_tls_key is not None:
         certificate = ServerCertificate(settings.http_tls_certificate, settings.http_tls_key)
@@ -134,9 +137,11 @@ async def run_node(
         nursery.start_soon(propose_forever, node, source, declaration, settings.job_default_time_zone)
         if folder is not None:
             nursery.start_soon(back_up_forever, node, folder, settings.node_name, settings.backup_interval_seconds)
+        if tokens is not None:
+            nursery.start_soon(tokens.reload_forever, node.report_access_token_problems)
         nursery.start_soon(log_problems_forever, node.problems)
         nursery.start_soon(_set_ready, node, running)
-        api_options = limit_connections(api_settings(settings, _local_token(settings) if in_pod else None))
+        api_options = limit_connections(api_settings(settings, _local_token(settings) if in_pod else None, tokens))
         task_status.started(running)
         closing = trio.Event()
         nursery.start_soon(_prepare_shutdown, node, settings, stateful_set, stop, closing)
@@ -148,6 +153,18 @@ async def run_node(
         await serve(app, listeners, api_options.connections, closing, metrics, certificate)
         nursery.cancel_scope.cancel()
     running.ended.set()
+
+
+def _access_tokens(settings: Settings) -> AccessTokens | None:
+    """The named tokens, if the settings have any. Raises `CommandError` with the problems of their file."""
+    if settings.access_token_file is None:
+        return None
+    from slimjobs.core.configuration.access_tokens import AccessTokens  # most nodes do not need it
+
+    tokens = AccessTokens(settings.access_token_file)
+    if tokens.problems:
+        raise CommandError(ExitCode.USAGE, *tokens.problems)
+    return tokens
 
 
 def _local_token(settings: Settings) -> str:

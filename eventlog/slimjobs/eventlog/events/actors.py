@@ -35,8 +35,8 @@ class ActorKind(enum.StrEnum):
 class Actor(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Who requested a change. Unknown fields are empty.
 
-    `user` is the name that a trusted proxy sent. `schedule` is also set when a caller runs a schedule by hand, and
-    `instant` (Unix ms) only when the schedule was due.
+    `user` is the name of an access token, or the one that a trusted proxy sent. `schedule` is also set when a caller
+    runs a schedule by hand, and `instant` (Unix ms) only when the schedule was due.
     """
 
     kind: ActorKind

@@ -3,13 +3,14 @@
 The first rule that applies decides:
 
     the request has the local token of this node's pod                                    ->  internal
-    sent by a page of another site                                                        ->  external
+    sent by a page of another origin                                                      ->  external
+    the request has a named token                                                         ->  internal
     the connection may be a sidecar's                                                     ->  only a token counts
     forwarded by something other than a trusted proxy                                     ->  external
     the caller's address belongs to a trusted pod or process                              ->  internal
     the address is in a trusted network, and the Host header has a name of this service
     or one that nobody can register                                                       ->  internal
-    the request has a trusted bearer token                                                ->  internal
+    the request has a service account's token                                             ->  internal
     anything else                                                                         ->  external
 
 The caller's address is the peer's. Behind trusted proxies, it is the address that the outermost of them saw. In any
@@ -26,7 +27,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from functools import lru_cache
 from ipaddress import IPv4Network, IPv6Network
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 import structlog
@@ -34,7 +35,11 @@ import structlog
 from slimjobs.core.addresses import IpAddress, parse_address
 from slimjobs.core.orchestrators.ports import UNKNOWN_IDENTITY, Authenticator, CallerIdentity
 from slimjobs.eventlog.events.actors import Actor, ActorKind, actor_text
+from slimjobs.http.middleware.origins import is_cross_origin
 from slimjobs.http.middleware.sidecars import LOCAL_TOKEN_HEADER, may_be_sidecar
+
+if TYPE_CHECKING:
+    from slimjobs.core.configuration.access_tokens import AccessTokens, NamedToken
 
 Network = IPv4Network | IPv6Network
 Headers = Mapping[bytes, bytes]
@@ -55,18 +60,40 @@ _NO_TOP_LEVEL: Final = re.compile(r"(?!xn--).*[0-9-]")
 _BEARER: Final = re.compile(rb"bearer +([A-Za-z0-9._~+/-]+=*)", re.IGNORECASE)
 """RFC 6750 §2.1. Two such headers are joined by a comma, which does not match."""
 
+# Why a caller is external.
+OTHER_ORIGIN: Final = "The request comes from a web page of another origin, or a proxy changed its Host header."
+UNKNOWN_HOST: Final = "The host name of the request is not in SlimFaas__HostNames."
+UNKNOWN_PROXY: Final = "The request came through a proxy that is not in SlimFaas__TrustedProxies, or names no client."
+UNKNOWN_ADDRESS: Final = "The caller's address is neither a trusted pod's nor in SlimFaas__TrustedNetworks."
+SIDECAR: Final = "The request may have come through a mesh sidecar, so the caller's address does not count."
+UNKNOWN_TOKEN: Final = "The bearer token is not accepted: it is unknown, revoked or expired, or could not be reviewed."
+UNKNOWN_TOKEN_BEHIND_PROXY: Final = (
+    "The bearer token is not accepted: it is unknown or revoked, or it is a service account's and came through a proxy "
+    "that is not in SlimFaas__TrustedProxies."
+)
+
 _LOCAL_TOKEN: Final = LOCAL_TOKEN_HEADER.lower().encode()
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.http")
 
 
 class Caller(msgspec.Struct, frozen=True):
-    """The sender of a request: its address, whether the caller is internal, and what else is known of it."""
+    """The sender of a request: its address, whether the caller is internal, and what else is known of it.
+
+    - `reason`: why it is external, as a sentence
+    - `cross_origin`: a web page of another origin sent the request, or may have done so by DNS rebinding
+    - `token`: its named token
+    - `token_refused`: it sent a bearer token that does not count
+    """
 
     address: str
     internal: bool
     identity: CallerIdentity = UNKNOWN_IDENTITY
     user: str = ""
+    reason: str = ""
+    cross_origin: bool = False
+    token: NamedToken | None = None
+    token_refused: bool = False
 
     def actor(self, request_id: str) -> Actor:
         """The caller as the log records it."""
@@ -93,7 +120,9 @@ class TrustPolicy:
         names: Collection[str] = (),
         local_token: str | None = None,
         user_header: str | None = None,
+        access_tokens: AccessTokens | None = None,
     ) -> None:
+        self._access_tokens = access_tokens
         self._networks = trusted_networks
         self._proxies = trusted_proxies
         self._authenticator = authenticator
@@ -112,35 +141,54 @@ class TrustPolicy:
         Header names are lower case, and repeated headers joined by commas. Waits only for the review of a token, if
         that decides.
         """
+        bearer = _BEARER.fullmatch(headers[b"authorization"]) if b"authorization" in headers else None
+        cross_origin = is_cross_origin(headers, scheme)
+        named = None
+        if bearer is not None and self._access_tokens is not None and not cross_origin:
+            named = self._access_tokens.find(bearer[1])
+        token = None if bearer is None or named is not None else bearer[1].decode()
         if self._local_token and hmac.compare_digest(headers.get(_LOCAL_TOKEN, b""), self._local_token):
-            return Caller(self._by_network(peer).address, True)
-        if scheme == "https" and headers.get(b"origin", b"").lower().startswith(b"http:"):
-            headers = {**headers, b"origin": b"null"}  # port 80 of the same host is another origin, and easy to forge
-        if self._in_pod and self._may_be_sidecar(peer, local):
-            caller = await self._behind_sidecar(self._by_network(peer).address, headers)
+            caller = Caller(self._by_network(peer).address, True)
         else:
-            caller = await self._by_address(peer, headers)
-            pod = self._authenticator.workload_at(caller.address)
-            if pod is not UNKNOWN_IDENTITY and caller.identity is UNKNOWN_IDENTITY:
-                caller = msgspec.structs.replace(caller, identity=pod)
-        if self._user_header is not None and self._user_header in headers and self._is_proxy(peer):
-            user = actor_text(headers[self._user_header].decode(errors="replace"))
-            caller = msgspec.structs.replace(caller, user=user)
+            if self._in_pod and self._may_be_sidecar(peer, local):
+                caller = await self._behind_sidecar(self._by_network(peer).address, token, cross_origin)
+            else:
+                caller = await self._by_address(peer, headers, token, cross_origin)
+                pod = self._authenticator.workload_at(caller.address)
+                if pod is not UNKNOWN_IDENTITY and caller.identity is UNKNOWN_IDENTITY:
+                    caller = msgspec.structs.replace(caller, identity=pod)
+            if self._user_header is not None and self._user_header in headers and self._is_proxy(peer):
+                user = actor_text(headers[self._user_header].decode(errors="replace"))
+                caller = msgspec.structs.replace(caller, user=user)
+        if named is not None:
+            return Caller(caller.address, True, caller.identity, named.name, token=named)
+        if token is not None and not (caller.internal and caller.identity.service_account):
+            return msgspec.structs.replace(caller, token_refused=True)
         return caller
 
-    async def _by_address(self, peer: str, headers: Headers) -> Caller:
+    async def _by_address(self, peer: str, headers: Headers, token: str | None, cross_origin: bool) -> Caller:
         is_forwarded = any(name in headers for name in FORWARDING_HEADERS)
         client = self._forwarded_client(peer, headers) if is_forwarded else peer
+        caller = self._by_network(client or peer)
+        if cross_origin:
+            return Caller(caller.address, False, reason=OTHER_ORIGIN, cross_origin=True)
         if client is None:
-            return Caller(self._by_network(peer).address, False)
-        caller = self._by_network(client)
-        if _is_cross_site(headers):
-            return Caller(caller.address, False)
+            reason = UNKNOWN_PROXY if token is None else UNKNOWN_TOKEN_BEHIND_PROXY
+            return Caller(caller.address, False, reason=reason)
         if self._authenticator.has_address(caller.address) or (caller.internal and self._is_safe_host(_host(headers))):
             return Caller(caller.address, True)
-        return await self._by_token(caller.address, headers)
+        # A browser whose requests arrive from loopback or a trusted network can reach what the page's author cannot.
+        # It sends `Sec-Fetch-Site` over HTTPS, where the certificate rules out DNS rebinding.
+        may_be_rebinding = (
+            b"origin" in headers
+            and b"sec-fetch-site" not in headers
+            and (caller.internal or caller.address.startswith("127.") or caller.address == "::1")
+            and not self._is_safe_host(_host(headers))
+        )
+        reason = UNKNOWN_HOST if caller.internal or may_be_rebinding else UNKNOWN_ADDRESS
+        return await self._by_token(Caller(caller.address, False, reason=reason, cross_origin=may_be_rebinding), token)
 
-    async def _behind_sidecar(self, address: str, headers: Headers) -> Caller:
+    async def _behind_sidecar(self, address: str, token: str | None, cross_origin: bool) -> Caller:
         if not self._has_seen_sidecar:
             self._has_seen_sidecar = True
             _log.warning(
@@ -148,14 +196,17 @@ class TrustPolicy:
                 "'Service meshes' in docs/access.md",
                 address=address,
             )
-        return Caller(address, False) if _is_cross_site(headers) else await self._by_token(address, headers)
+        if cross_origin:
+            return Caller(address, False, reason=OTHER_ORIGIN, cross_origin=True)
+        return await self._by_token(Caller(address, False, reason=SIDECAR), token)
 
-    async def _by_token(self, address: str, headers: Headers) -> Caller:
-        match = _BEARER.fullmatch(headers.get(b"authorization", b""))
-        token = match[1].decode() if match else None
-        if token is None or not await self._authenticator.has_token(token, address):
-            return Caller(address, False)
-        return Caller(address, True, self._authenticator.workload_of(token))
+    async def _by_token(self, external: Caller, token: str | None) -> Caller:
+        """A caller that is external unless this is the token of a service account."""
+        if token is None:
+            return external
+        if not await self._authenticator.has_token(token, external.address):
+            return msgspec.structs.replace(external, reason=UNKNOWN_TOKEN)
+        return Caller(external.address, True, self._authenticator.workload_of(token))
 
     def _is_proxy(self, peer: str) -> bool:
         address = parse_address(peer)
@@ -217,18 +268,6 @@ def _parse_forwarded(forwarded: str) -> Sequence[str]:
 def _without_port(node: str) -> str:
     match = _WITH_PORT.fullmatch(node)
     return (match["v6"] or match["v4"]) if match else node
-
-
-def _is_cross_site(headers: Headers) -> bool:
-    """Whether a browser sent this for a page of another site. Then its user's address does not vouch for the page.
-
-    Bodies are read whatever their Content-Type. So no preflight request would keep such a page from triggering jobs on
-    its visitor's machine (Fetch standard, Origin header).
-    """
-    origin = headers.get(b"origin")
-    if origin is None:
-        return headers.get(b"sec-fetch-site") == b"cross-site"
-    return origin.partition(b"://")[2].lower() != headers.get(b"host", b"").lower()
 
 
 def _host(headers: Headers) -> str:

@@ -81,8 +81,9 @@ HEADERS: Final[Mapping[str, Schema]] = {
 TOKEN: Final[Schema] = {
     "type": "http",
     "scheme": "bearer",
-    "description": "On Kubernetes, a token of a service account of the namespace with the audience `slimfaas` makes "
-    "its caller internal from anywhere. Public jobs need no token.",
+    "description": "A named token of `SlimFaas__AccessTokenFile` makes its caller internal from anywhere, and so does "
+    "on Kubernetes the token of a service account of the namespace with the audience `slimfaas`. Public jobs need no "
+    "token. With one that is not accepted, the caller is external, and responses have `WWW-Authenticate`.",
 }
 LINK_PARAMETERS: Final = {"name": "$request.path.name", "id": "$response.body#/Id"}
 

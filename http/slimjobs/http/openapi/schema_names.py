@@ -42,6 +42,7 @@ from slimjobs.http.openapi.wire import (
     TriggerRequest,
     VariableRequest,
 )
+from slimjobs.http.routes.identity import WhoAmIJson
 from slimjobs.http.schemas.responses import (
     ClusterJson,
     DefinitionJson,
@@ -102,6 +103,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     VariableRequest: "VariableAsked",
     Visibility: "Visibility",
     HistoryWait: "Wait",
+    WhoAmIJson: "WhoAmI",
     Why: "Why",
     WhyKind: "WhyKind",
 }

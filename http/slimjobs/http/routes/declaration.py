@@ -22,7 +22,8 @@ from slimjobs.core.history.api import HistoryError
 from slimjobs.eventlog.events.names import job_name
 from slimjobs.http.context import ApiContext, ApiSettings, BadRequest, RequestContext
 from slimjobs.http.middleware.negotiation import not_acceptable
-from slimjobs.http.problems import history_problem, refusal_response
+from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS
+from slimjobs.http.problems import history_problem, refusal_response, with_token_error
 from slimjobs.http.responses import JSON, NDJSON, HttpResponse, StreamingResponse
 from slimjobs.http.routes.parameters import JOB, Parameter, RawRequest, RouteArguments
 
@@ -95,10 +96,24 @@ class Route(msgspec.Struct, frozen=True):
         self, api: ApiContext, context: RequestContext, request: RawRequest
     ) -> HttpResponse | StreamingResponse:
         """Check a request against this declaration, and call the handler."""
+        response = await self._respond(api, context, request)
+        caller = context.caller
+        return with_token_error(response, caller.reason) if caller.token_refused and not caller.internal else response
+
+    async def _respond(
+        self, api: ApiContext, context: RequestContext, request: RawRequest
+    ) -> HttpResponse | StreamingResponse:
         if (rejection := not_acceptable(request.headers.get(b"accept"), self.media, context.path)) is not None:
             return rejection
         if self.external_error and not context.caller.internal:
             return refusal_response(Forbidden(self.external_error), context.path)
+        if (
+            context.caller.cross_origin
+            and self.method != "GET"
+            and (self.method, self.path) not in OPEN_TO_OTHER_ORIGINS
+        ):
+            refusal = Forbidden(f"Only the service's own pages may do this from a browser. {context.caller.reason}")
+            return refusal_response(refusal, context.path)
         try:
             return await self.handler(api, context, RouteArguments(self.parameters, request, self.ignores_query))
         except BadRequest as error:

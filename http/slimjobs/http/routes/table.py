@@ -6,11 +6,11 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.http.routes import cluster, dashboard, events, history, node, runs, schedules, triggers
+from slimjobs.http.routes import cluster, dashboard, events, history, identity, node, runs, schedules, triggers
 
 ROUTES: Final = tuple(
     route
-    for module in (triggers, runs, schedules, history, events, cluster, node, dashboard)
+    for module in (triggers, runs, schedules, history, events, cluster, node, identity, dashboard)
     for route in module.group.routes
 )
 

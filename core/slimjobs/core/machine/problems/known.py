@@ -9,7 +9,7 @@ from itertools import filterfalse
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.clock import time_ahead
 from slimjobs.core.decide.runs.idempotency import key_problems
-from slimjobs.core.machine.inputs import BackupStatus, ConfigurationRefused, HistoryProblem, Now
+from slimjobs.core.machine.inputs import AccessTokenProblems, BackupStatus, ConfigurationRefused, HistoryProblem, Now
 from slimjobs.core.machine.problems.stalled_work import StalledWork
 from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
 from slimjobs.core.machine.settings import MachineSettings
@@ -35,6 +35,7 @@ class KnownProblems:
         self._unavailable_reason = unavailable_reason
         self._memory_problems = memory_problems
         self._of_configuration: tuple[str, ...] = ()
+        self._of_access_tokens: tuple[str, ...] = ()
         self._of_backups = self._of_history = ""
         self.of_disks: tuple[str, ...] = ()
         self._unknown_authors = UnknownAuthors()
@@ -50,6 +51,10 @@ class KnownProblems:
         else:
             self._of_history = report.problem
 
+    def on_access_tokens(self, report: AccessTokenProblems, _: Now) -> None:
+        """Store or clear the problems of the file of access tokens."""
+        self._of_access_tokens = report.problems
+
     def check_log_ahead(self, state: State, now: Now) -> bool:
         """Compare the log's time with this node's clock. True only when the log has just got ahead."""
         was_ahead = self._is_log_ahead
@@ -64,6 +69,7 @@ class KnownProblems:
         if reason := self._unavailable_reason():
             yield f"No run is accepted or started: {reason}"
         yield from self._of_configuration
+        yield from self._of_access_tokens
         yield from self.of_disks
         yield from self._memory_problems()
         yield from self.stalled.problems(state)

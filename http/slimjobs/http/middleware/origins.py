@@ -1,0 +1,46 @@
+"""Recognises requests that a browser sent for a web page of another origin.
+
+No response has CORS headers, so such a page can read none, and cannot send a token or a DELETE: their preflight fails.
+But a POST needs no preflight, whether it has no body or one that is labelled as text (Fetch standard, "CORS-safelisted
+request-header"). It arrives from the address of the page's visitor, which therefore must not vouch for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+OPEN_TO_OTHER_ORIGINS: Final = frozenset(
+    {
+        ("POST", "/job/{name}"),
+        ("POST", "/job/{name}/{id}"),
+        ("POST", "/job/{name}/{id}/logs"),
+        ("POST", "/jobs"),
+        ("DELETE", "/job/{name}/{id}"),
+        ("POST", "/job-schedules/{name}"),
+        ("POST", "/job-schedules/{name}/{id}/pause"),
+        ("POST", "/job-schedules/{name}/{id}/resume"),
+        ("POST", "/job-schedules/{name}/{id}/run"),
+        ("DELETE", "/job-schedules/{name}/{id}"),
+    }
+)
+"""Release 0.1.0 lets other origins use these as external callers, for example through a gateway that adds CORS headers.
+All other routes that change something refuse them."""
+
+
+def is_cross_origin(headers: Mapping[bytes, bytes], scheme: str) -> bool:
+    """Whether a page of another origin caused this request.
+
+    `Sec-Fetch-Site` is the browser's own verdict, so it holds behind a proxy that changes `Host` or ends TLS. Browsers
+    send it only to HTTPS and localhost. Elsewhere `Origin`, which comes with every POST, must match `Host`.
+    """
+    site, origin = headers.get(b"sec-fetch-site"), headers.get(b"origin")
+    if site == b"same-origin":
+        return False
+    if site == b"same-site":  # another port or subdomain, whose links its user may follow
+        return origin is not None or headers.get(b"sec-fetch-mode", b"navigate") != b"navigate"
+    if site == b"cross-site" or origin is None:
+        return site == b"cross-site"
+    origin_scheme, _, host = origin.lower().partition(b"://")
+    # Port 80 of the same host is another origin, and easy to forge.
+    return host != headers.get(b"host", b"").lower() or (scheme, origin_scheme) == ("https", b"http")

@@ -15,6 +15,7 @@ import trio
 from slimjobs.core.orchestrators.ports import NullAuthenticator
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
 from slimjobs.http.context import ApiSettings
+from slimjobs.http.middleware.trust import UNKNOWN_TOKEN
 from slimjobs.http.routes.table import ROUTES
 from tests.http.support.client import Client, Response, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
@@ -188,7 +189,8 @@ async def test_access_matrix(internal_client: Client, who: str, job: str) -> Non
         assert response.status == (case.status if may else case.denied), (case, response.body)
         if response.status == 403:
             shown.add(response.json["detail"])
-    assert shown == (set() if may else {"Job 'closed' is private: only internal callers may use it."})
+    detail = "Job 'closed' is private: only internal callers may use it."
+    assert shown == (set() if may else {f"{detail} {UNKNOWN_TOKEN}" if "authorization" in caller.headers else detail})
 
 
 @pytest.mark.parametrize("who", CALLERS)

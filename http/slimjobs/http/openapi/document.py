@@ -25,7 +25,7 @@ from slimjobs.http.routes.declaration import Media, RefusalKind, ResponseSpec, R
 from slimjobs.http.routes.parameters import Parameter, Schema
 from slimjobs.http.routes.table import ROUTES, TAGS
 
-VERSION: Final = "3.1.1"
+OPENAPI_VERSION: Final = "3.1.1"
 DIALECT: Final = "https://json-schema.org/draft/2020-12/schema"
 
 DESCRIPTION: Final = """\
@@ -115,7 +115,7 @@ def build(routes: Sequence[Route]) -> Schema:
     for path, item in paths.items():
         _add_implied_methods(path, item)
     return {
-        "openapi": VERSION,
+        "openapi": OPENAPI_VERSION,
         "jsonSchemaDialect": DIALECT,
         "info": {
             "title": "slimjobs",

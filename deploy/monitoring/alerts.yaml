@@ -82,10 +82,10 @@ groups:
         # At least five failures, and more than successes: a single failed run concerns only its owner.
         expr: >-
           sum by (job, definition) (max by (job, definition, outcome)
-          (increase(slimfaas_jobs_outcomes_total{outcome!~"Succeeded|Deleted"}[30m]))) > 4.5
+          (increase(slimfaas_jobs_outcomes_total{outcome!~"Succeeded|Deleted|Cancelled"}[30m]))) > 4.5
           and on (job, definition)
           sum by (job, definition) (max by (job, definition, outcome)
-          (increase(slimfaas_jobs_outcomes_total{outcome!~"Succeeded|Deleted"}[30m])))
+          (increase(slimfaas_jobs_outcomes_total{outcome!~"Succeeded|Deleted|Cancelled"}[30m])))
           > sum by (job, definition) (max by (job, definition, outcome)
           (increase(slimfaas_jobs_outcomes_total{outcome="Succeeded"}[30m])))
         labels:

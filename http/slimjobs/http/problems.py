@@ -24,6 +24,7 @@ from slimjobs.core.decide.errors import (
     TooManyKeys,
     UnknownRun,
     UnknownSchedule,
+    WrongState,
 )
 from slimjobs.core.history.api import HistoryError, HistoryRefused, HistoryTooLarge
 from slimjobs.eventlog.events.runs import RunId, run_id_text
@@ -46,6 +47,7 @@ PROBLEM_TYPES: Final[Mapping[type[Refusal], ProblemType]] = {
     Invalid: ProblemType(400, "invalid", "The request is invalid"),
     Forbidden: ProblemType(403, "forbidden", "The caller may not do this"),
     UnknownRun: ProblemType(404, "unknown-run", "The run does not exist"),
+    WrongState: ProblemType(409, "wrong-state", "The state of the run does not allow this"),
     UnknownSchedule: ProblemType(404, "unknown-schedule", "The schedule does not exist"),
     DeclaredElsewhere: ProblemType(
         409, "declared-elsewhere", "The schedule is declared by the configuration or a CronJob"
@@ -79,6 +81,8 @@ def refusal_response(refusal: Refusal, instance: str, lines: Sequence[int] | Non
     headers: list[Header] = []
     if isinstance(refusal, Invalid | Forbidden) and refusal.problems:
         members["errors"] = [_error(problem, lines) for problem in refusal.problems]
+    if isinstance(refusal, WrongState):
+        members |= {"Status": refusal.status, "Reason": refusal.reason}
     if isinstance(refusal, EventsGone):
         members["Oldest"] = refusal.oldest
     if isinstance(refusal, QueueFull | TooManyKeys | DiskFull | NoLeader):

@@ -29,9 +29,11 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
+from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import Event, Record, extend_chain
 from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
+    CANCELLED,
     AttemptEnded,
     AttemptStarted,
     ImageGivenUp,
@@ -46,6 +48,7 @@ from slimjobs.eventlog.events.runs import (
     RunFailed,
     RunGone,
     RunsExpired,
+    RunStopping,
     RunSucceeded,
 )
 from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleFired, ScheduleId, ScheduleSkipped
@@ -257,7 +260,7 @@ def _foreign_jobs_changed(state: State, event: ForeignJobsChanged) -> None:
 def _enqueued(state: State, event: RunEnqueued) -> None:
     if (known := state.run_state(event.run)) is not None:
         raise _broken(state, event, f"is of a run that is {known}")
-    queued = QueuedRun(event.job, event.overrides, event.path)
+    queued = QueuedRun(event.job, event.overrides, event.path, retry_of=event.retry_of)
     version = state.versions[event.definition]
     queue = state.queues[version.name]
     queue.counters.accepted += 1
@@ -267,6 +270,12 @@ def _enqueued(state: State, event: RunEnqueued) -> None:
 
 
 def _admitted(state: State, event: RunAdmitted) -> None:
+    run = _dequeue(state, event)
+    state.queue_of(run.definition).counters.waited.add(state.at - run.enqueued_at)
+    enter_active(state, run)
+
+
+def _dequeue(state: State, event: RunAdmitted | RunFailed) -> Run:
     numbers, queued = leave_queue(state, event.run)
     run = Run(
         event.run,
@@ -279,11 +288,10 @@ def _admitted(state: State, event: RunAdmitted) -> None:
         state.next_admission,
         state.at,
     )
-    enqueued = RunEnqueued(event.run, queued.job, numbers.definition, queued.overrides, queued.path)
+    enqueued = RunEnqueued(event.run, queued.job, numbers.definition, queued.overrides, queued.path, queued.retry_of)
     run.history = [HistoryEvent(numbers.index, numbers.at, enqueued), HistoryEvent(state.index, state.at, event)]
     state.next_admission += 1
-    state.queue_of(numbers.definition).counters.waited.add(state.at - numbers.at)
-    enter_active(state, run)
+    return run
 
 
 # Active runs --------------------------------------------------------------------------------------------------------
@@ -336,12 +344,23 @@ def _image_given_up(state: State, event: ImageGivenUp) -> None:
     state.without_image.pop(event.run, None)
 
 
+def _stopping(state: State, event: RunStopping) -> None:
+    run = _record_active_event(state, event)
+    run.stop, run.given_up = event, True
+    state.without_image.pop(event.run, None)
+
+
 def _succeeded(state: State, event: RunSucceeded) -> None:
     _end(state, _record_active_event(state, event), RunStatus.SUCCEEDED, "", "")
 
 
 def _failed(state: State, event: RunFailed) -> None:
-    _end(state, _record_active_event(state, event), RunStatus.FAILED, event.reason, event.detail)
+    if event.reason == CANCELLED and event.run in state.queued:
+        run = _dequeue(state, event)
+        run.admitted_at = -1
+    else:
+        run = _record_active_event(state, event)
+    _end(state, run, RunStatus.FAILED, event.reason, event.detail)
 
 
 def _count(counts: dict[str, int], key: str, amount: int = 1) -> None:
@@ -350,11 +369,14 @@ def _count(counts: dict[str, int], key: str, amount: int = 1) -> None:
 
 def _end(state: State, run: Run, status: RunStatus, reason: str, detail: str) -> None:
     run.status, run.reason, run.detail, run.ended_at = status, reason, detail, state.at
-    leave_active(state, run)
     queue = state.queue_of(run.definition)
-    del queue.holders[run.run]
-    queue.counters.ran.add(state.at - run.admitted_at)
-    failure = reason if reason in REASONS else OTHER
+    if run.run in state.active:
+        leave_active(state, run)
+        del queue.holders[run.run]
+    is_cancelled = reason == CANCELLED and state.level > FIRST_LEVEL
+    if not is_cancelled:
+        queue.counters.ran.add(state.at - run.admitted_at)
+    failure = reason if is_cancelled or reason in REASONS else OTHER
     _count(queue.counters.outcomes, SUCCEEDED if status is RunStatus.SUCCEEDED else failure)
     state.schedules.finished(run.run)
     enter_finished(state, run)
@@ -449,6 +471,7 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     ImageNotPulled: _image_not_pulled,
     ImageWaitEnded: _image_wait_ended,
     ImageGivenUp: _image_given_up,
+    RunStopping: _stopping,
     RunSucceeded: _succeeded,
     RunFailed: _failed,
     RunDeleted: _deleted,

@@ -293,7 +293,9 @@ def run_histories(frames: Iterable[bytes]) -> Iterator[list[HistoryEvent]]:
             for row in _RESTORES[table].decoder.decode(encoded):
                 if table == _Table.QUEUED:
                     numbers, queued = queued_numbers(row[1]), unpack_queued(row[1])
-                    enqueued = RunEnqueued(row[0], queued.job, numbers.definition, queued.overrides, queued.path)
+                    enqueued = RunEnqueued(
+                        row[0], queued.job, numbers.definition, queued.overrides, queued.path, queued.retry_of
+                    )
                     yield [HistoryEvent(numbers.index, numbers.at, enqueued)]
                 else:
                     yield (row if table == _Table.ACTIVE else decode_run(row)).history

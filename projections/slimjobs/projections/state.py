@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.record import CHAIN_START, Event
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import RunId, RunStopping
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.runs.idempotency_keys import Keys
@@ -44,12 +44,14 @@ class Version(msgspec.Struct):
     runs: int = 0
 
 
+@added(2, "retry_of")
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form."""
 
     job: str
     overrides: Overrides
     path: str
+    retry_of: RunId | None = None
 
 
 class QueuedNumbers(msgspec.Struct, gc=False):
@@ -103,10 +105,12 @@ class HistoryEvent(msgspec.Struct, frozen=True, array_like=True):
     event: Event
 
 
+@added(2, "stop")
 class Run(msgspec.Struct, array_like=True):
     """A run that has left its queue, where it had this `ordinal`.
 
     `admission` numbers admissions in their order. `attempt` is the number of the latest attempt.
+    `admitted_at` is -1 for a run that was cancelled in its queue. `given_up`: no deadline for its image applies.
     """
 
     run: RunId
@@ -128,6 +132,7 @@ class Run(msgspec.Struct, array_like=True):
     history: list[HistoryEvent] = []
     without_image_since: int = -1
     given_up: bool = False
+    stop: RunStopping | None = None
 
 
 decode_run = msgspec.msgpack.Decoder(Run).decode

@@ -10,6 +10,7 @@ import enum
 import msgspec
 
 from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import Plan
 
 
@@ -45,6 +46,7 @@ class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):
     next_cursor: str | None = None
 
 
+@added(2, "STOPPING")
 class WhyKind(enum.StrEnum):
     """Why a run has not started yet."""
 
@@ -53,6 +55,7 @@ class WhyKind(enum.StrEnum):
     AHEAD = "Ahead"
     RETRY = "Retry"
     NO_LEADER = "NoLeader"
+    STOPPING = "Stopping"
 
 
 class Why(msgspec.Struct, frozen=True, rename="pascal"):

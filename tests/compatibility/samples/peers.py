@@ -2,12 +2,14 @@
 
 from slimjobs.core.decide.commands import (
     AddSchedule,
+    CancelRun,
     ClockResetResult,
     Configure,
     Configured,
     DeclaredDefinition,
     Deleted,
     DeleteRun,
+    EndRuns,
     IdempotencyKey,
     PauseSchedule,
     Removed,
@@ -19,6 +21,7 @@ from slimjobs.core.decide.commands import (
     RunRequest,
     RunsAccepted,
     RunSchedule,
+    RunsEnded,
     ScheduleCreated,
     ScheduleUpdated,
     TransferLeadership,
@@ -41,6 +44,7 @@ from slimjobs.core.decide.errors import (
     TooManyKeys,
     UnknownRun,
     UnknownSchedule,
+    WrongState,
 )
 from slimjobs.core.machine.cluster.messages import (
     BackfillRequest,
@@ -227,6 +231,9 @@ REQUESTS = {
     "Configure/kept-output": Configure({"fib": DeclaredDefinition(WITHOUT_KEPT_OUTPUT, Source.CONFIGURATION)}),
     "TransferLeadership": TransferLeadership("node-2"),
     "RemoveMember": RemoveMember("node-2"),
+    "CancelRun": CancelRun(RUN, internal=True, repeated=True),
+    "EndRuns": EndRuns((RUN,), delete=True, keep_slots=True, repeated=True),
+    "Trigger/retry": Trigger((RunRequest(RUN, "fib", retry_of=RUN, untrusted=True),), internal=True),
     "ResetClock": ResetClock(),
     "ListRuns": ListRuns(job="fib", internal=True, status=RunStatus.QUEUED, limit=50, cursor="q7"),
     "ListRuns/defaults": ListRuns(job="fib", internal=False),
@@ -249,6 +256,7 @@ RESULTS = {
     "Configured": Configured(True),
     "Transferred": Transferred("node-2"),
     "Removed": Removed("node-2"),
+    "RunsEnded": RunsEnded(2, (RUN,)),
     "ClockResetResult": ClockResetResult(True, AT + 86_400_000, AT),
 }
 
@@ -327,6 +335,7 @@ VIEWS = {
             Why(kind=WhyKind.NO_LEADER, detail="election"),
         ),
     ),
+    "RunDetail/stopping": RunDetail(FAILED, "fib", "", "uid", DEFINITION, (), (Why(WhyKind.STOPPING, "cancelled"),)),
     "ScheduleList": ScheduleList((SCHEDULE_ROW,)),
     "FireList": FireList(
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),
@@ -421,6 +430,7 @@ REFUSALS = {
     "NoLeader": NoLeader(why="an election", retry_after_seconds=7),
     "OutcomeUnknown": OutcomeUnknown((RUN,)),
     "EventsGone": EventsGone(oldest=501, why="compacted"),
+    "WrongState": WrongState(RUN, "Failed", "Cancelled", "it has ended"),
     "NotPossible": NotPossible("not a member"),
 }
 

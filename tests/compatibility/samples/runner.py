@@ -28,6 +28,7 @@ from slimjobs.core.orchestrators.ports import (
     ServiceChanged,
     ServicesListed,
     ServiceVanished,
+    Stop,
     Unavailable,
     Unobserved,
     Vanished,
@@ -69,6 +70,7 @@ EFFECTS = {
     "Expire": Expire(**TARGET, ttl_seconds=60),
     "Delete": Delete(**TARGET),
     "GiveUp": GiveUp(**TARGET),
+    "Stop": Stop(**TARGET),
     "Scale": Scale(name="db", version="v7", replicas=2),
 }
 
@@ -180,6 +182,7 @@ OBJECTS = {
     "Suspended": new_object(Stage.SUSPENDED),
     "Pending": new_object(Stage.PENDING),
     "Running": new_object(Stage.RUNNING),
+    "Running/stopping": RunObject(**IDENTITY, path="", program=Program(("a",)), stage=Stage.RUNNING, stopping=True),
     "BackingOff": new_object(Stage.BACKING_OFF),
     "Succeeded": new_object(Stage.SUCCEEDED),
     "Failed": RunObject(

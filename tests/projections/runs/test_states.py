@@ -11,6 +11,7 @@ from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.eventlog.events.cluster import DefinitionRemoved
 from slimjobs.eventlog.events.record import Event, Record, encode_record
 from slimjobs.eventlog.events.runs import (
+    CANCELLED,
     AttemptEnded,
     AttemptStarted,
     ImageGivenUp,
@@ -24,6 +25,7 @@ from slimjobs.eventlog.events.runs import (
     RunGone,
     RunId,
     RunsExpired,
+    RunStopping,
     RunSucceeded,
 )
 from slimjobs.eventlog.raft.types import Index
@@ -41,7 +43,8 @@ EVENTS: dict[type[Event], Callable[[RunId], Event]] = {
     ImageWaitEnded: ImageWaitEnded,
     ImageGivenUp: ImageGivenUp,
     RunSucceeded: RunSucceeded,
-    RunFailed: lambda run: RunFailed(run, "Reason"),
+    RunFailed: lambda run: RunFailed(run, CANCELLED),
+    RunStopping: lambda run: RunStopping(run, CANCELLED),
     RunDeleted: RunDeleted,
     RunGone: RunGone,
     RunsExpired: lambda run: RunsExpired((run,)),
@@ -102,6 +105,12 @@ def test_run_cannot_be_enqueued_twice(state: RunState) -> None:
         fold(builder, RunEnqueued(run, "fib", builder.state.current["fib"]))
 
 
+def test_queued_run_fails_only_by_cancellation() -> None:
+    builder, run = in_state(RunState.QUEUED)
+    with pytest.raises(BrokenLog, match="RunFailed"):
+        fold(builder, RunFailed(run, "Reason"))
+
+
 def test_unknown_definition_breaks_log() -> None:
     builder, _ = in_state(RunState.ADMITTED)
     for event in (RunEnqueued(run_of(99), "fib", 99), DefinitionRemoved("unheard-of")):
@@ -114,6 +123,8 @@ def test_unknown_definition_breaks_log() -> None:
     [
         (RunState.QUEUED, RunAdmitted, RunState.ADMITTED),
         (RunState.QUEUED, RunDeleted, RunState.LEFT),
+        (RunState.QUEUED, RunFailed, RunState.ENDED),
+        (RunState.BOUND, RunStopping, RunState.BOUND),
         (RunState.ADMITTED, RunBound, RunState.BOUND),
         (RunState.ADMITTED, RunFailed, RunState.ENDED),
         (RunState.ADMITTED, RunDeleted, RunState.LEFT),

@@ -18,14 +18,20 @@ MAX_PATH_CHARACTERS: Final = 4096
 """Of the part of a trigger's path that follows the job's name."""
 
 
+@added(2, "retry_of", "untrusted", name="retrying a run")
 class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One run of a trigger. `job` is a valid name; `pointer` is its JSON pointer in the body ("" or "/3")."""
+    """One run of a trigger. `job` is a valid name; `pointer` is its JSON pointer in the body ("" or "/3").
+
+    `untrusted`: the overrides are checked as those of an external caller, who may have written them.
+    """
 
     run: RunId
     job: str
     overrides: Overrides = Overrides()
     path: str = ""
     pointer: str = ""
+    retry_of: RunId | None = None
+    untrusted: bool = False
 
 
 DIGEST_BYTES: Final = 16
@@ -62,6 +68,31 @@ class DeleteRun(msgspec.Struct, frozen=True, array_like=True, tag="DeleteRun", g
     job: str
     run: RunId
     internal: bool
+    repeated: bool = False
+
+
+@added(2, name="cancelling a run")
+class CancelRun(msgspec.Struct, frozen=True, array_like=True, tag="CancelRun", gc=False):
+    """End a run as failed, and keep it in the lists: nothing of it may start any more. `repeated`: see `DeleteRun`."""
+
+    run: RunId
+    internal: bool
+    repeated: bool = False
+
+
+MAX_RUNS_TO_END: Final = 250
+
+
+@added(2, name="cancelling or deleting many runs")
+class EndRuns(msgspec.Struct, frozen=True, array_like=True, tag="EndRuns", gc=False):
+    """Cancel these runs, or `delete` them, for an internal caller. Those to which that does not apply are skipped.
+
+    With `keep_slots`, runs that hold a slot are left alone, so no other is admitted. `repeated`: see `DeleteRun`.
+    """
+
+    runs: tuple[RunId, ...]
+    delete: bool
+    keep_slots: bool
     repeated: bool = False
 
 
@@ -159,7 +190,16 @@ class ResetClock(msgspec.Struct, frozen=True, array_like=True, tag="ResetClock",
 
 ScheduleCommand = AddSchedule | RemoveSchedule | PauseSchedule | RunSchedule
 Command = (
-    Trigger | DeleteRun | Configure | ScheduleCommand | RestoreBackup | TransferLeadership | RemoveMember | ResetClock
+    Trigger
+    | DeleteRun
+    | CancelRun
+    | EndRuns
+    | Configure
+    | ScheduleCommand
+    | RestoreBackup
+    | TransferLeadership
+    | RemoveMember
+    | ResetClock
 )
 
 
@@ -171,9 +211,17 @@ class RunsAccepted(msgspec.Struct, frozen=True, tag="Accepted", gc=False):
 
 
 class Deleted(msgspec.Struct, frozen=True, tag="Deleted", gc=False):
-    """The run is deleted. `promised`: nothing of it can start any more; otherwise the orchestrator must confirm."""
+    """The run is deleted or cancelled. `promised`: nothing of it can start; otherwise the orchestrator must confirm."""
 
     promised: bool
+
+
+@added(2)
+class RunsEnded(msgspec.Struct, frozen=True, tag="RunsEnded", gc=False):
+    """How many runs were cancelled or deleted, and which were left alone because they hold a slot."""
+
+    count: int
+    holders: tuple[RunId, ...] = ()
 
 
 class ScheduleCreated(msgspec.Struct, frozen=True, tag="ScheduleMade", gc=False):
@@ -224,6 +272,7 @@ class ClockResetResult(msgspec.Struct, frozen=True, tag="ClockResetResult", gc=F
 Result = (
     RunsAccepted
     | Deleted
+    | RunsEnded
     | ScheduleCreated
     | ScheduleUpdated
     | Restored

@@ -51,6 +51,21 @@ class UnknownRun(msgspec.Struct, frozen=True, tag="UnknownRun"):
         return f"{message} {self.history}" if self.history else message
 
 
+@added(2)
+class WrongState(msgspec.Struct, frozen=True, tag="WrongState"):
+    """The action does not apply to a run with this status and reason. `rule` says to which runs it does."""
+
+    run: RunId
+    status: str
+    reason: str
+    rule: str
+
+    @property
+    def detail(self) -> str:
+        reason = f" ({self.reason})" if self.reason else ""
+        return f"The run {run_id_text(self.run)} is {self.status}{reason}; {self.rule}."
+
+
 class UnknownSchedule(msgspec.Struct, frozen=True, tag="UnknownSchedule"):
     """The job has no schedule with this id (any more)."""
 
@@ -184,6 +199,7 @@ Refusal = (
     Invalid
     | Forbidden
     | UnknownRun
+    | WrongState
     | UnknownSchedule
     | DeclaredElsewhere
     | QueueFull

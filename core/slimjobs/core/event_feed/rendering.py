@@ -161,6 +161,7 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "run": _id,
     "runs": _ids,
     "schedule": _id,
+    "retry_of": _id,
     "pod_template": _document,
     "detail": redacted,
     "error": redacted,

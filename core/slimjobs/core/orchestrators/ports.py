@@ -81,7 +81,19 @@ class GiveUp(msgspec.Struct, frozen=True, tag="GiveUp"):
     uid: str
 
 
-Effect = Create | Release | Expire | Delete | GiveUp
+@added(2)
+class Stop(msgspec.Struct, frozen=True, tag="Stop"):
+    """End everything that runs of the object. Once this is accepted, it starts nothing more.
+
+    An orchestrator that can keep the output of a stopped object lets it end. Any other deletes it.
+    """
+
+    run: RunId
+    name: str
+    uid: str
+
+
+Effect = Create | Release | Expire | Delete | GiveUp | Stop
 
 
 # Observations -------------------------------------------------------------------------------------------------------

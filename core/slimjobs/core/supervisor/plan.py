@@ -6,6 +6,7 @@
     Released    suspended or not seen yet       Release (the bound uid only)
                 runs, or was released           none
     GivenUp     exists, not accepted yet        GiveUp
+    Stopped     exists, not accepted yet        Stop
     Expires     exists, TTL not accepted yet    Expire
     Gone        exists, deletion not accepted   Delete
     any, bound  another one of the same name    Delete it: only the bound one is ever released
@@ -33,6 +34,7 @@ class Step(enum.Enum):
     CREATE = enum.auto()
     RELEASE = enum.auto()
     GIVE_UP = enum.auto()
+    STOP = enum.auto()
     EXPIRE = enum.auto()
     DELETE = enum.auto()
     CHECK_ORPHAN = enum.auto()
@@ -41,6 +43,7 @@ class Step(enum.Enum):
 _STEPS: Final[Mapping[DesiredPhase, Step]] = {
     DesiredPhase.RELEASED: Step.RELEASE,
     DesiredPhase.GIVEN_UP: Step.GIVE_UP,
+    DesiredPhase.STOPPED: Step.STOP,
     DesiredPhase.EXPIRES: Step.EXPIRE,
     DesiredPhase.GONE: Step.DELETE,
 }

@@ -32,6 +32,7 @@ from slimjobs.core.orchestrators.ports import (
     Phase,
     Rejected,
     Release,
+    Stop,
     Unavailable,
 )
 from slimjobs.core.supervisor.expiries import ExpiryQueue
@@ -52,6 +53,9 @@ MAX_CONCURRENT_EXPIRIES = 4
 EXPIRY_GRACE_SECONDS = 5
 """How long after its run has left the lists an object may take to expire by itself."""
 
+OUTPUT_WAIT_SECONDS = 10
+"""How long stopping an object waits for its output to be kept, which may disappear with it."""
+
 INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS = 1, 30
 
 FAILURES_TO_REPORT = 3
@@ -61,6 +65,7 @@ _STEPS: Final = {
     Create: Step.CREATE,
     Release: Step.RELEASE,
     GiveUp: Step.GIVE_UP,
+    Stop: Step.STOP,
     Expire: Step.EXPIRE,
     Delete: Step.DELETE,
 }
@@ -77,6 +82,7 @@ class EffectProgress(msgspec.Struct, gc=False):
     error: str = ""
     error_since_ms: int = -1
     rejected: str = ""
+    stop_by_ns: int | None = None
 
 
 _NO_PROGRESS = EffectProgress()
@@ -326,12 +332,12 @@ class Supervisor:
         return next(iter(self._failing.values()), "")
 
     def deletion_accepted(self, run: RunId) -> bool:
-        """Whether the orchestrator has accepted the deletion of the run's object, or the object is gone."""
+        """Whether the orchestrator has agreed to delete or stop the run's object, or the object has ended."""
         desired, seen = self.desired.runs.get(run), self.cache.get(run)
-        if desired is None or seen.gone or is_other_object(desired, seen):
+        if desired is None or desired.phase is DesiredPhase.EXPIRES or seen.gone or is_other_object(desired, seen):
             return True
         progress = self._progress.get(run, _NO_PROGRESS)
-        return progress.accepted is Step.DELETE and progress.accepted_uid == desired.uid
+        return progress.accepted in (Step.DELETE, Step.STOP) and progress.accepted_uid == desired.uid
 
     def step(self, run: RunId, now_ns: int) -> Step:
         """The next step for a run; NOTHING while an effect is in flight or a retry is not due yet."""
@@ -348,9 +354,19 @@ class Supervisor:
             step = Step.NOTHING
         if step in (Step.EXPIRE, Step.CHECK_ORPHAN) and self.output_reads.is_pending(run):
             step = Step.NOTHING
+        if step is Step.STOP and self.output_reads.is_pending(run) and self._stop_by_ns(run, now_ns) > now_ns:
+            step = Step.NOTHING
         if step is Step.NOTHING:
             self._failing.pop(run, None)  # a try that seemed to fail has worked after all
         return step
+
+    def _stop_by_ns(self, run: RunId, now_ns: int) -> int:
+        """When an object is stopped without its output. The first call sets this timer."""
+        progress = self._progress.setdefault(run, EffectProgress())
+        if progress.stop_by_ns is None:
+            progress.stop_by_ns = now_ns + OUTPUT_WAIT_SECONDS * 1_000_000_000
+            heapq.heappush(self._retries, (progress.stop_by_ns, run))
+        return progress.stop_by_ns
 
     def _accepted(self, run: RunId, uid: str) -> Step | None:
         """The last step that the orchestrator accepted, if it was about this object."""
@@ -449,6 +465,8 @@ def _effect(run: RunId, step: Step, desired: DesiredRun | None, seen: ObjectStat
             return Release(run, name, uid)
         case Step.GIVE_UP:
             return GiveUp(run, name, uid)
+        case Step.STOP:
+            return Stop(run, name, uid)
         case Step.EXPIRE:
             ttl = lookup.ttl_seconds(run)
             return None if ttl is None else Expire(run, name, uid, ttl)

@@ -50,6 +50,7 @@ from slimjobs.eventlog.events.runs import (
     RunGone,
     RunId,
     RunsExpired,
+    RunStopping,
     RunSucceeded,
 )
 from slimjobs.eventlog.events.schedules import (
@@ -90,6 +91,7 @@ Event = (
     | ImageNotPulled
     | ImageWaitEnded
     | ImageGivenUp
+    | RunStopping
     | RunSucceeded
     | RunFailed
     | RunDeleted

@@ -2,6 +2,7 @@
 
     RunEnqueued -> RunAdmitted -> RunBound -> AttemptStarted/AttemptEnded ... -> RunSucceeded | RunFailed -> RunsExpired
     RunDeleted may come at any time before RunsExpired. RunGone follows once the object of a bound run is gone.
+    A cancellation is a RunFailed, also of a queued run. A bound run first gets RunStopping.
 
 `slimjobs.projections.runs.states` has the states and their transitions.
 """
@@ -27,6 +28,9 @@ RUN_ID_BYTES: Final = 10
 
 DEFAULT_KEY_LIFETIME_MS: Final = 24 * 3600 * 1000
 """The lifetime of an idempotency key whose event names none. It is part of the format."""
+
+CANCELLED: Final = "Cancelled"
+"""The reason of a `RunFailed` that a caller requested."""
 
 _RUN_ID: Final = re.compile(r"[a-z2-7]{16}")
 
@@ -71,6 +75,7 @@ def job_object_name(job: str, run: RunId) -> str:
     return f"{job}-slimfaas-job-{run_id_text(run)}"
 
 
+@added(2, "retry_of", name="retrying a run")
 class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False):
     """A trigger was accepted. `definition` is the number of the definition version that accepted it."""
 
@@ -79,6 +84,7 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
     definition: int
     overrides: Overrides = Overrides()
     path: str = ""
+    retry_of: RunId | None = None
 
 
 class RunAdmitted(msgspec.Struct, frozen=True, array_like=True, tag=21, gc=False):
@@ -116,8 +122,8 @@ class AttemptEnded(msgspec.Struct, frozen=True, array_like=True, tag=24, gc=Fals
 class OutputKept(msgspec.Struct, frozen=True, array_like=True, tag=81, gc=False):
     """The last bytes that a failed attempt wrote. `truncated`: it wrote more. `error`: why they could not be read.
 
-    It changes nothing in the state. It follows the attempt's `AttemptEnded`, possibly after the run has ended or
-    expired, and after a failover it may come twice.
+    It changes nothing in the state. It follows the attempt's `AttemptEnded` or the run's `RunStopping`, possibly after
+    the run has ended or expired, and after a failover it may come twice.
     """
 
     run: RunId
@@ -145,6 +151,16 @@ class ImageGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=Fals
     """The run has waited for its image as long as its definition allows. Its object is to end as failed."""
 
     run: RunId
+
+
+@added(2)
+class RunStopping(msgspec.Struct, frozen=True, array_like=True, tag=55, gc=False):
+    """The run's object is to be stopped. Once nothing of it runs, the run ends as stated here, however it exits."""
+
+    run: RunId
+    reason: str
+    detail: str = ""
+    succeeded: bool = False
 
 
 class RunSucceeded(msgspec.Struct, frozen=True, array_like=True, tag=26, gc=False):

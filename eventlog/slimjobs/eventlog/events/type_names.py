@@ -43,6 +43,7 @@ from slimjobs.eventlog.events.runs import (
     RunFailed,
     RunGone,
     RunsExpired,
+    RunStopping,
     RunSucceeded,
 )
 from slimjobs.eventlog.events.schedules import (
@@ -83,6 +84,7 @@ TYPE_NAMES: Final[Mapping[type[Event], str]] = {
     ImageNotPulled: "ImageNotPulled",
     ImageWaitEnded: "ImageWaitEnded",
     ImageGivenUp: "ImageGivenUp",
+    RunStopping: "RunStopping",
     RunSucceeded: "RunSucceeded",
     RunFailed: "RunFailed",
     RunDeleted: "RunDeleted",

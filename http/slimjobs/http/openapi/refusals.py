@@ -23,6 +23,7 @@ from slimjobs.core.decide.errors import (
     TooManyKeys,
     UnknownRun,
     UnknownSchedule,
+    WrongState,
 )
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.runs import RunId
@@ -45,6 +46,7 @@ EXAMPLES: Final[Mapping[type[Refusal], Refusal]] = {
     Invalid: Invalid((FieldError("/Argz", "unknown key 'Argz'; did you mean 'Args'?"),)),
     Forbidden: Forbidden("Job 'secret' is private."),
     UnknownRun: UnknownRun("fibonacci", RUN),
+    WrongState: WrongState(RUN, "Running", "", "only a run that has ended can be retried"),
     UnknownSchedule: UnknownSchedule("fibonacci", ScheduleId(RUN)),
     DeclaredElsewhere: DeclaredElsewhere("fibonacci", ScheduleId(RUN), Source.CONFIGURATION),
     EventsGone: EventsGone(501, "older ones are no longer kept"),
@@ -75,6 +77,9 @@ SCHEMAS: Final[Mapping[str, Schema]] = {
             "errors": {"type": "array", "items": {"$ref": "#/components/schemas/Error"}},
             "History": {"type": "string"},
             "Oldest": {"type": "integer"},
+            "Status": {"type": "string"},
+            "Reason": {"type": "string"},
+            "Count": {"type": "integer"},
             "Id": {"type": "string"},
             "Location": {"type": "string"},
             "Ids": {"type": "array", "items": {"type": "string"}},

@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.histogram import Histogram, histogram
 
 MAX_NAMED: Final = 100
@@ -45,7 +46,7 @@ REASONS: Final = frozenset(
 )
 """The reasons for failures that are counted separately. A Job may have any reason; all others count as `OTHER`."""
 
-OUTCOMES: Final = (SUCCEEDED, DELETED, *sorted(REASONS), OTHER)
+OUTCOMES: Final = (SUCCEEDED, DELETED, CANCELLED, *sorted(REASONS), OTHER)
 
 
 class DefinitionCounters(msgspec.Struct, array_like=True):

@@ -22,6 +22,7 @@ from slimjobs.eventlog.events.runs import (
     RunGone,
     RunId,
     RunsExpired,
+    RunStopping,
     RunSucceeded,
 )
 from slimjobs.projections.state import State
@@ -31,6 +32,7 @@ class DesiredPhase(enum.StrEnum):
     EXISTS = "Exists"
     RELEASED = "Released"
     GIVEN_UP = "GivenUp"
+    STOPPED = "Stopped"
     EXPIRES = "Expires"
     GONE = "Gone"
 
@@ -45,6 +47,7 @@ class DesiredRun(msgspec.Struct, frozen=True, gc=False):
 # Most records only queue a run. This lookup takes a tenth of the time of a `match` without a matching case.
 _RELEVANT_EVENTS: Final = frozenset(
     {RunAdmitted, RunBound, ImageGivenUp, RunSucceeded, RunFailed, RunDeleted, RunGone, RunsExpired, ClusterFounded}
+    | {RunStopping}
 )
 
 
@@ -69,6 +72,8 @@ class Desired:
                     self.runs[run] = DesiredRun(DesiredPhase.RELEASED, uid)
                 case ImageGivenUp(run):
                     self._set_phase(run, DesiredPhase.GIVEN_UP)
+                case RunStopping(run):
+                    self._set_phase(run, DesiredPhase.STOPPED)
                 case RunSucceeded(run) | RunFailed(run):
                     self._set_phase(run, DesiredPhase.EXPIRES)
                 case RunDeleted(run):
@@ -102,6 +107,7 @@ def desired_of(state: State) -> Desired:
     desired = Desired()
     for run in state.active.values():
         bound = DesiredPhase.GIVEN_UP if run.given_up else DesiredPhase.RELEASED
+        bound = bound if run.stop is None else DesiredPhase.STOPPED
         desired.runs[run.run] = DesiredRun(bound if run.uid else DesiredPhase.EXISTS, run.uid)
     for run_id in state.finished:
         run_ended = state.left_queue(run_id)

@@ -22,13 +22,14 @@ from slimjobs.eventlog.events.runs import (
     RunEnqueued,
     RunFailed,
     RunId,
+    RunStopping,
     job_object_name,
     run_id_text,
 )
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.effective import effective
-from slimjobs.projections.runs.why import why_queued
+from slimjobs.projections.runs.why import why_queued, why_stopping
 from slimjobs.projections.schedules.listing import schedule_row
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import (
@@ -177,7 +178,7 @@ def detail_of_run(state: State, run: RunId, observed: Collection[str]) -> RunDet
     if (packed := state.queued.get(run)) is not None:
         numbers, queued = queued_numbers(packed), unpack_queued(packed)
         version = state.versions[numbers.definition]
-        enqueued = RunEnqueued(run, queued.job, version.number, queued.overrides, queued.path)
+        enqueued = RunEnqueued(run, queued.job, version.number, queued.overrides, queued.path, queued.retry_of)
         return RunDetail(
             queued_row(state, run),
             queued.job,
@@ -192,7 +193,7 @@ def detail_of_run(state: State, run: RunId, observed: Collection[str]) -> RunDet
         return None
     definition = effective(state.versions[found.definition].definition, found.overrides)
     events = tuple(map(_event_view, found.history))
-    return RunDetail(admitted_row(found), found.job, found.path, found.uid, definition, events, ())
+    return RunDetail(admitted_row(found), found.job, found.path, found.uid, definition, events, why_stopping(found))
 
 
 def _event_view(event: HistoryEvent) -> RunEvent:
@@ -209,7 +210,7 @@ def event_detail(event: Event) -> str:
         case AttemptEnded(attempt=attempt, exit_code=code, reason=reason):
             exited = "" if code is None else f", exit code {code}"
             return f"attempt {attempt}{exited}{f', {reason}' if reason else ''}"
-        case RunFailed(reason=reason, detail=detail):
+        case RunFailed(reason=reason, detail=detail) | RunStopping(reason=reason, detail=detail):
             return f"{reason}: {detail}" if detail else reason
         case ImageNotPulled(detail=detail):
             return detail

@@ -19,6 +19,7 @@ from slimjobs.eventlog.events.runs import (
     RunFailed,
     RunGone,
     RunsExpired,
+    RunStopping,
     RunSucceeded,
 )
 
@@ -35,7 +36,7 @@ class RunState(enum.StrEnum):
 
 
 RUN_STATES: Final[Mapping[RunState, frozenset[type[Event]]]] = {
-    RunState.QUEUED: frozenset({RunAdmitted, RunDeleted}),
+    RunState.QUEUED: frozenset({RunAdmitted, RunFailed, RunDeleted}),
     RunState.ADMITTED: frozenset({RunBound, RunFailed, RunDeleted}),
     RunState.BOUND: frozenset(
         {
@@ -44,6 +45,7 @@ RUN_STATES: Final[Mapping[RunState, frozenset[type[Event]]]] = {
             ImageNotPulled,
             ImageWaitEnded,
             ImageGivenUp,
+            RunStopping,
             RunSucceeded,
             RunFailed,
             RunDeleted,

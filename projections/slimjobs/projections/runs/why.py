@@ -10,7 +10,7 @@ from heapq import merge
 from itertools import chain, islice
 
 from slimjobs.eventlog.events.runs import RunId, run_id_text
-from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued
+from slimjobs.projections.state import Queue, Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.views import Why, WhyKind
 
 MAX_IDS = 10
@@ -65,6 +65,15 @@ def _cap_reason(state: State, queue: Queue) -> Why:
     held = f"{queue.taken} of {queue.slots} slots of '{queue.name}' are held"
     detail = f"{held}{_by_deleted(len(ending))}{_by_predecessors(queue.predecessors)}."
     return Why(WhyKind.CAP, detail, latest, tuple(map(run_id_text, islice(chain(ending, others), MAX_IDS))))
+
+
+def why_stopping(run: Run) -> tuple[Why, ...]:
+    """Why a run that is being stopped has not ended yet; nothing for any other."""
+    if run.stop is None or run.ended_at >= 0:
+        return ()
+    since = next((each.at for each in run.history if each.event == run.stop), -1)
+    detail = f"It is being stopped ({run.stop.reason}), and holds its slot until nothing of it runs."
+    return (Why(WhyKind.STOPPING, detail, since),)
 
 
 def why_held_back(queue: Queue, predecessors: int) -> Why:

@@ -12,6 +12,7 @@ from slimjobs.eventlog.events.cluster import DefinitionDeclared, DependencyChang
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import (
+    CANCELLED,
     RunAdmitted,
     RunBound,
     RunDeleted,
@@ -20,6 +21,7 @@ from slimjobs.eventlog.events.runs import (
     RunGone,
     RunId,
     RunsExpired,
+    RunStopping,
     RunSucceeded,
 )
 from slimjobs.projections.state import State
@@ -38,6 +40,7 @@ class LogChecker:
         self.bound: dict[RunId, str] = {}
         self.outcomes: dict[RunId, str] = {}
         self.deleting: set[RunId] = set()
+        self.cancelled: set[RunId] = set()
 
     def read(self, record: Record, observed: Collection[str]) -> None:
         """Check a record event by event. `observed`: the dependencies that the leader has seen itself."""
@@ -60,7 +63,16 @@ class LogChecker:
             case RunBound(run, uid):
                 assert run not in self.bound, "a run is bound once"
                 self.bound[run] = uid
+            case RunStopping(run, reason):
+                assert run in self.bound, "only a bound run is stopped"
+                assert run not in self.outcomes, "an ended run is not stopped"
+                assert run not in self.cancelled, "a cancellation is final"
+                if reason == CANCELLED:
+                    self.cancelled.add(run)
+            case RunFailed(run, reason) if reason == CANCELLED:
+                self._cancel(run)
             case RunSucceeded(run) | RunFailed(run):
+                assert run not in self.cancelled, "a cancelled run ends as cancelled"
                 self._end(run, type(event).__name__)
                 self.holders[self.queue_of(run)].remove(run)
             case RunDeleted(run):
@@ -86,6 +98,13 @@ class LogChecker:
     def _end(self, run: RunId, outcome: str) -> None:
         assert run not in self.outcomes, f"{run.hex()} ends twice: {self.outcomes.get(run)}, {outcome}"
         self.outcomes[run] = outcome
+
+    def _cancel(self, run: RunId) -> None:
+        assert run in self.cancelled or run not in self.bound, "a bound run is stopped before it ends as cancelled"
+        self.cancelled.add(run)
+        self._end(run, "RunFailed")
+        queue = self.queues[self.queue_of(run)]
+        (queue if run in queue else self.holders[self.queue_of(run)]).remove(run)
 
     def _delete(self, run: RunId) -> None:
         queue, holders = self.queues[self.queue_of(run)], self.holders.setdefault(self.queue_of(run), set())

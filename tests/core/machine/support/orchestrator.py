@@ -30,6 +30,7 @@ from slimjobs.core.orchestrators.ports import (
     Outcome,
     Phase,
     Release,
+    Stop,
     Unobserved,
     Vanished,
 )
@@ -122,7 +123,7 @@ class SimulatedOrchestrator:
                 self._change(msgspec.structs.replace(job, ttl_seconds=ttl_seconds))
             case GiveUp():
                 self._give_up(job)
-            case Delete():
+            case Delete() | Stop():
                 self._change(msgspec.structs.replace(job, ending=True))
         return Accepted()
 

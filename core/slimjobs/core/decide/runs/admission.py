@@ -68,13 +68,13 @@ def with_consequences(
         queue_freed = state.queues[name]
         events += admit_next(state, queue_freed, observed, queue_freed.free + count)
     surplus = [each for name, count in ended.items() for each in _surplus(state.queues[name], limits, count)]
-    return events + _expired(surplus + _over_byte_limit(state, limits, surplus) if ended else surplus)
+    return events + _expired(surplus + over_byte_limit(state, limits, surplus) if ended else surplus)
 
 
 def expire_surplus(state: State, limits: Limits) -> tuple[RunsExpired, ...]:
     """Remove the oldest ended runs from lists that are above their limit: for a new leader."""
     surplus = [each for queue in state.queues.values() for each in _surplus(queue, limits)]
-    return _expired(surplus + _over_byte_limit(state, limits, surplus))
+    return _expired(surplus + over_byte_limit(state, limits, surplus))
 
 
 def _expired(runs: Sequence[RunId]) -> tuple[RunsExpired, ...]:
@@ -89,7 +89,7 @@ def _surplus(queue: Queue, limits: Limits, ending: int = 0) -> Iterator[RunId]:
 # An ended run keeps its overrides, which may be long. Runs are evicted from the definition that uses most bytes, so
 # long arguments of one job do not push out the outcomes of others. A run that ends now is counted when the next one
 # ends.
-def _over_byte_limit(state: State, limits: Limits, leaving: Sequence[RunId]) -> list[RunId]:
+def over_byte_limit(state: State, limits: Limits, leaving: Sequence[RunId]) -> list[RunId]:
     """The ended runs that must leave, besides `leaving`, until the rest fits into `finished_bytes`."""
     kept = {name: queue.finished_bytes for name, queue in state.queues.items()}
     excess = sum(kept.values()) - limits.finished_bytes

@@ -21,6 +21,7 @@ from slimjobs.eventlog.events.runs import (
     RunFailed,
     RunGone,
     RunId,
+    RunStopping,
     RunSucceeded,
 )
 from slimjobs.projections.state import Run, State
@@ -54,6 +55,8 @@ def _active_run_events(run: Run, observed: ObjectState) -> tuple[Event, ...]:
         return _progress_events(run, job) + _end_events(run, job, observed.gone)
     if not _is_gone(observed, run.uid):
         return ()
+    if run.stop is not None:
+        return (_stopped(run.stop),)
     if job is None:
         return (_vanished(run.run),)
     detail = "Its Job was replaced from outside before it ended. The new one was deleted."
@@ -93,6 +96,8 @@ def _progress_events(run: Run, job: ObservedJob) -> tuple[Event, ...]:
 
 
 def _end_events(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
+    if run.stop is not None:
+        return (_stopped(run.stop),) if gone or job.phase in (Phase.SUCCEEDED, Phase.FAILED) else ()
     if job.phase is Phase.SUCCEEDED:
         return (RunSucceeded(run.run),)
     if job.phase is Phase.FAILED and run.given_up:
@@ -100,6 +105,10 @@ def _end_events(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
     if job.phase is Phase.FAILED:
         return (RunFailed(run.run, job.reason or "Failed", job.detail),)
     return (_vanished(run.run),) if gone else ()
+
+
+def _stopped(stop: RunStopping) -> RunSucceeded | RunFailed:
+    return RunSucceeded(stop.run) if stop.succeeded else RunFailed(stop.run, stop.reason, stop.detail)
 
 
 def _vanished(run: RunId) -> RunFailed:

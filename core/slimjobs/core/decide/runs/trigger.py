@@ -150,7 +150,11 @@ def validate_runs(
     forbidden: list[FieldError] = []
     for requested, version in resolved:
         found = check(
-            version.definition, requested.overrides, requested.pointer, image_required=image_required, internal=internal
+            version.definition,
+            requested.overrides,
+            requested.pointer,
+            image_required=image_required,
+            internal=internal and not requested.untrusted,
         )
         if found is NO_VIOLATIONS:
             continue
@@ -237,7 +241,11 @@ def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str])
     events: list[Event] = []
     admitted: dict[str, int] = {}
     for requested, version in resolved:
-        events.append(RunEnqueued(requested.run, requested.job, version.number, requested.overrides, requested.path))
+        events.append(
+            RunEnqueued(
+                requested.run, requested.job, version.number, requested.overrides, requested.path, requested.retry_of
+            )
+        )
         queue = state.queues[version.name]
         taken = admitted.get(version.name, 0)
         if queue.free <= taken or not_ready(state, state.depends_on(version.number, requested.overrides), observed):

@@ -15,9 +15,12 @@ from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
 from slimjobs.core.decide.commands import (
     DIGEST_BYTES,
     MAX_PATH_CHARACTERS,
+    MAX_RUNS_TO_END,
     AddSchedule,
+    CancelRun,
     Command,
     DeleteRun,
+    EndRuns,
     IdempotencyKey,
     RestoreBackup,
     Result,
@@ -191,6 +194,10 @@ def validate_request(request: Command | Query) -> str:
     match request:
         case DeleteRun(job=job, run=run) | ShowRun(job=job, run=run) if not _is_valid_run(job, run):
             return "a request with an invalid job name or run id"
+        case CancelRun(run) if len(run) != RUN_ID_BYTES:
+            return "a request with an invalid run id"
+        case EndRuns(runs) if len(runs) > MAX_RUNS_TO_END or any(len(run) != RUN_ID_BYTES for run in runs):
+            return "a request with too many runs or an invalid run id"
         case ShowRun(wait_seconds=seconds) if not 0 <= seconds <= MAX_WAIT_SECONDS:
             return f"a query that waits for {seconds} s"
         case RestoreBackup(backup=backup):
@@ -227,10 +234,10 @@ def _validate_plan(plan: Plan) -> str:
 
 def _validate_trigger(request: Trigger) -> str:
     runs = request.runs
-    if not runs and not request.problems:
+    if not runs and not request.problems and request.key is None:  # a bulk retry that matches nothing uses its key
         return "a trigger without runs"
     for each in runs:
-        if not _is_valid_run(each.job, each.run):
+        if not _is_valid_run(each.job, each.run) or (each.retry_of is not None and len(each.retry_of) != RUN_ID_BYTES):
             return "a trigger with an invalid job name or run id"
         if each.overrides != _NO_OVERRIDES and (error := _validate_overrides(each.overrides, bool(request.problems))):
             return error

@@ -3,6 +3,8 @@
 The end of a run and the release of its slot never wait for this. Only its object does: it gets no TTL, and is not
 removed as an orphan, until the output is committed or given up. So an object without a TTL tells a new leader that a
 read may be outstanding, and the state needs no field for it.
+
+The last attempt of a run that is being stopped is read while it still runs: Kubernetes deletes its pod with the output.
 """
 
 from __future__ import annotations
@@ -39,7 +41,9 @@ class OutputKeeper:
         cached = self._supervisor.cache.get(run)
         if cached.job is None or cached.gone or cached.job.ttl_seconds is not None or self._reads.is_pending(run):
             return
-        attempt = _next_failed_attempt(cached.job, self._reads.done.get(run, 0))
+        known = self._journal.state.active.get(run)
+        is_stopped = known is not None and known.stop is not None
+        attempt = _next_failed_attempt(cached.job, self._reads.done.get(run, 0), is_stopped)
         request = None if attempt is None else _read_for(self._journal.state, cached.job, attempt)
         if request is None:
             return
@@ -72,10 +76,10 @@ class OutputKeeper:
 
 
 # An attempt that is stopped at its deadline may exit with 0, and its run still fails.
-def _next_failed_attempt(job: ObservedJob, after: int) -> int | None:
+def _next_failed_attempt(job: ObservedJob, after: int, is_stopped: bool) -> int | None:
     for attempt in job.attempts:
         has_failed = attempt.exit_code != 0 or (job.phase is Phase.FAILED and attempt is job.attempts[-1])
-        if attempt.number > after and attempt.ended_at_ms is not None and has_failed:
+        if attempt.number > after and (is_stopped or (attempt.ended_at_ms is not None and has_failed)):
             return attempt.number
     return None
 
@@ -85,7 +89,8 @@ def _read_for(state: State, job: ObservedJob, attempt: int) -> ReadOutput | None
     if state.level == FIRST_LEVEL:
         return None
     if (run := state.left_queue(job.run)) is not None:
-        if run.uid != job.uid or (attempt, True) > (run.attempt, run.attempt_ended or run.ended_at >= 0):
+        is_final = run.attempt_ended or run.ended_at >= 0 or run.stop is not None
+        if run.uid != job.uid or (attempt, True) > (run.attempt, is_final):
             return None
         name, version = run.job, state.versions.get(run.definition)
     elif (departure := departure_of(state, job.run)) is not None and not departure.deleted:

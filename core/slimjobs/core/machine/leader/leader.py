@@ -32,7 +32,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.cluster import EffectsFailing, LevelRaised, SightLost
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import RunFailed, RunId, run_id_text
+from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, RunId, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason, schedule_id_text
 from slimjobs.eventlog.raft import Raft, Role, Term
 from slimjobs.projections.state import EFFECTS, Condition
@@ -265,6 +265,8 @@ class Leader:
     def log_failures(self, record: Record) -> None:
         """Log failed runs and missed instants. Only the leader does, so they appear in the messages of one node."""
         for event in record.events:
+            if type(event) is RunFailed and event.reason == CANCELLED:
+                continue  # a caller requested it, possibly for thousands of runs
             if type(event) is RunFailed and (run := self._journal.state.left_queue(event.run)) is not None:
                 failed = f"{run.job}/{run_id_text(event.run)}"
                 self._outbox.log("run failed", run=failed, reason=event.reason, detail=event.detail)

@@ -9,10 +9,12 @@ import msgspec
 from slimjobs.core.decide.clock import decide_clock_reset
 from slimjobs.core.decide.commands import (
     AddSchedule,
+    CancelRun,
     Command,
     Configure,
     Deleted,
     DeleteRun,
+    EndRuns,
     PauseSchedule,
     RemoveMember,
     RemoveSchedule,
@@ -27,6 +29,7 @@ from slimjobs.core.decide.commands import (
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.decide.errors import DiskFull, NoLeader, OutcomeUnknown, Refusal
+from slimjobs.core.decide.runs.cancellation import decide_cancellation, decide_ending
 from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules.management import (
@@ -71,7 +74,7 @@ MAX_RUNS_PER_BATCH = 2_000
 
 _FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
 _OMITTED_DEFINITION = Definition()
-_NO_NEW_WORK = frozenset({DeleteRun, RemoveSchedule, PauseSchedule, RemoveMember, ResetClock})
+_NO_NEW_WORK = frozenset({DeleteRun, CancelRun, EndRuns, RemoveSchedule, PauseSchedule, RemoveMember, ResetClock})
 _DELETION_UNCONFIRMED = Deleted(promised=False)
 
 
@@ -179,7 +182,7 @@ class RequestDispatcher:
             if isinstance(message, CommandRequest):
                 if not self._execute(request, message, dependencies_seen, now):
                     return
-                runs += len(message.command.runs) if type(message.command) is Trigger else 1
+                runs += len(message.command.runs) if isinstance(message.command, (Trigger, EndRuns)) else 1
             else:
                 self._read(request, message.query, dependencies_seen, now, stale=message.stale)
             self.waiting.popleft()
@@ -227,7 +230,7 @@ class RequestDispatcher:
             return False
         if position is None:
             self._hold(request, DiskFull())
-        elif type(command) is DeleteRun and decision.result == _DELETION_UNCONFIRMED:
+        elif type(decision.result) is Deleted and not decision.result.promised:
             self._wait_for_deletion(request, command, position.index)
         else:
             self.responses.hold_until_committed(request, position.index, position.term, decision.result)
@@ -240,7 +243,15 @@ class RequestDispatcher:
 
     def _decide_command(
         self,
-        command: Trigger | DeleteRun | Configure | ScheduleCommand | RestoreBackup | RemoveMember | ResetClock,
+        command: Trigger
+        | DeleteRun
+        | CancelRun
+        | EndRuns
+        | Configure
+        | ScheduleCommand
+        | RestoreBackup
+        | RemoveMember
+        | ResetClock,
         limits: Limits,
         dependencies_seen: Collection[str],
         now: Now,
@@ -251,6 +262,10 @@ class RequestDispatcher:
                 return decide_trigger(state, command, limits, dependencies_seen, image_required, now.wall_ms)
             case DeleteRun():
                 return decide_deletion(state, command, dependencies_seen)
+            case CancelRun():
+                return decide_cancellation(state, command, dependencies_seen, self.memory.limits_for_ended_runs())
+            case EndRuns():
+                return decide_ending(state, command, dependencies_seen, self.memory.limits_for_ended_runs())
             case Configure():
                 return decide_configuration(state, command, dependencies_seen, self._timetables, now.wall_ms)
             case AddSchedule():
@@ -289,7 +304,7 @@ class RequestDispatcher:
             self._hold(request, result)
 
     def _wait_for_deletion(self, request: PendingRequest, command: Command, index: Index) -> None:
-        if isinstance(command, DeleteRun):
+        if isinstance(command, DeleteRun | CancelRun):
             wait = _DeletionWait(request, index, self._journal.term)
             self._deletion_waits.add(request.token, command.run, request.until_ns, wait)
 

@@ -13,7 +13,16 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
-from slimjobs.core.decide.commands import Command, DeleteRun, Result, RunSchedule, ScheduleCommand, Trigger
+from slimjobs.core.decide.commands import (
+    CancelRun,
+    Command,
+    DeleteRun,
+    EndRuns,
+    Result,
+    RunSchedule,
+    ScheduleCommand,
+    Trigger,
+)
 from slimjobs.core.decide.errors import NoLeader, OutcomeUnknown, Refusal
 from slimjobs.core.machine.inputs import CommandRequest, QueryRequest, Token
 from slimjobs.core.machine.requests.queries import Query, ShowRun, View
@@ -22,6 +31,8 @@ from slimjobs.eventlog.events.runs import RunId
 
 Value = Result | View | Refusal
 """The value of a response."""
+
+_Repeatable = Trigger | DeleteRun | CancelRun | EndRuns | ScheduleCommand
 
 
 class PendingRequest(msgspec.Struct, frozen=True, gc=False):
@@ -58,7 +69,7 @@ def as_retry(request: PendingRequest) -> PendingRequest:
     change of a run gets its current status, since it may have missed the change.
     """
     match request.message:
-        case CommandRequest(token, command, cause, actor) if isinstance(command, Trigger | DeleteRun | ScheduleCommand):
+        case CommandRequest(token, command, cause, actor) if isinstance(command, _Repeatable):
             message: CommandRequest | QueryRequest = CommandRequest(
                 token, msgspec.structs.replace(command, repeated=True), cause, actor
             )

@@ -48,6 +48,7 @@ from slimjobs.core.orchestrators.ports import (
     Outcome,
     Rejected,
     Release,
+    Stop,
     Unavailable,
 )
 
@@ -85,6 +86,8 @@ class KubernetesJobs:
                     return await self._patch(effect, GIVE_UP_PATCH)
                 case Delete():
                     return await self._delete(effect)
+                case Stop(run, name, uid):  # a Job that fails deletes its running pods too, with their output
+                    return await self._delete(Delete(run, name, uid))
         except NoResponse as error:
             return Unavailable(str(error))
 

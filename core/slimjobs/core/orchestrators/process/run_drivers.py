@@ -92,7 +92,7 @@ class RunDriver:
         self.attempt: Attempt | None = None
 
     def interrupt(self) -> None:
-        """Wake the driver, because the object is to be removed or the node closes."""
+        """Wake the driver, because the object is to be stopped or removed, or the node closes."""
         self._interrupted.set()
 
     async def run(self) -> None:
@@ -123,7 +123,7 @@ class RunDriver:
         path, variables = outputs.path(run.uid, number), environment(run, os.environ)
         self.attempt = attempt = Attempt(number, path, max_output_bytes, run.program.command, variables)
         started = await self._persist(lambda run: attempt_started(run, self._context.now_ms()))
-        if started is not None and started.running:  # else it was deleted meanwhile
+        if started is not None and started.running:  # else it was stopped or deleted meanwhile
             await self._remove_output(run.uid, number - KEPT_ATTEMPTS)
             await self._supervise(attempt, started)
         self.attempt = None
@@ -141,7 +141,7 @@ class RunDriver:
             await self._record_exit(exit)
 
     async def _stop_when_due(self, attempt: Attempt, run: RunObject) -> None:
-        """Stop the attempt when the object is to be removed, its deadline has passed, or the node closes."""
+        """Stop the attempt when the object is to be stopped or removed, its deadline has passed, or the node closes."""
         await self._wait(run.deadline_ms)
         self._overdue = not self._interrupted.is_set()
         await self._context.terminate(attempt)

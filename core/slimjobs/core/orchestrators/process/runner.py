@@ -35,6 +35,7 @@ from slimjobs.core.orchestrators.ports import (
     Rejected,
     Release,
     Scale,
+    Stop,
     Unavailable,
 )
 from slimjobs.core.orchestrators.process.attempts import Guard
@@ -44,7 +45,7 @@ from slimjobs.core.orchestrators.process.outputs import Outputs, OutputStream
 from slimjobs.core.orchestrators.process.programs import problems, program
 from slimjobs.core.orchestrators.process.run_drivers import RunDriver, RunnerContext, RunnerSettings
 from slimjobs.core.orchestrators.process.service_manager import LocalServiceWatch, ServiceManager, prepare
-from slimjobs.core.orchestrators.process.states import ACTIVE, RunObject, deleted, expiring, observed, released
+from slimjobs.core.orchestrators.process.states import ACTIVE, RunObject, deleted, expiring, observed, released, stopped
 from slimjobs.core.orchestrators.process.store import Step, open_store
 from slimjobs.eventlog.storage.files import DirectoryOnDisk, Volume
 
@@ -127,8 +128,8 @@ class ProcessRunner:
                     return await self._change(effect, lambda run: expiring(run, ttl_seconds))
                 case Delete():
                     return await self._delete(effect)
-                case GiveUp():
-                    return Rejected("a process needs no image")
+                case GiveUp() | Stop():
+                    return await self._change(effect, lambda run: stopped(run, self._context.now_ms()))
         except OSError as error:
             return Unavailable(f"the runner's disk: {error.strerror or error}")
 
@@ -211,7 +212,7 @@ class ProcessRunner:
             return Accepted()
         return await self._change(effect, deleted)
 
-    async def _change(self, effect: Release | Expire | Delete, step: Step) -> Outcome:
+    async def _change(self, effect: Release | Expire | Delete | GiveUp | Stop, step: Step) -> Outcome:
         run = await self._context.store.change(effect.name, effect.uid, step)
         if run is None:
             return Missing()
@@ -220,12 +221,11 @@ class ProcessRunner:
 
     def _reconcile(self, run: RunObject) -> None:
         """Start or interrupt the object's driver, or schedule its collection, as its state requires."""
-        if run.stage in ACTIVE or run.ending:
-            if run.uid not in self._drivers and not self._context.closing.is_set():
-                self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid)
-                self._nursery.start_soon(self._drive, run.name, run.uid)
-            if run.ending and run.uid in self._drivers:
-                self._drivers[run.uid].interrupt()
+        if (run.stage in ACTIVE or run.ending) and run.uid not in self._drivers and not self._context.closing.is_set():
+            self._drivers[run.uid] = RunDriver(self._context, run.name, run.uid)
+            self._nursery.start_soon(self._drive, run.name, run.uid)
+        if (run.ending or run.stopping) and run.uid in self._drivers:
+            self._drivers[run.uid].interrupt()
         self._collector.schedule(run)
 
     async def _drive(self, name: str, uid: str) -> None:

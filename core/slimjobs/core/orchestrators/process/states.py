@@ -14,6 +14,7 @@ import msgspec
 
 from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
 from slimjobs.core.retries import BACKOFF_LIMIT_EXCEEDED, backoff, describe_backoff, describe_exhausted
+from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
 
 KEPT_ATTEMPTS: Final = 10
@@ -32,7 +33,7 @@ class Stage(enum.StrEnum):
 
 
 STAGES: Final[Mapping[Stage, frozenset[Stage]]] = {
-    Stage.SUSPENDED: frozenset({Stage.PENDING}),
+    Stage.SUSPENDED: frozenset({Stage.PENDING, Stage.FAILED}),
     Stage.PENDING: frozenset({Stage.RUNNING, Stage.FAILED}),
     Stage.RUNNING: frozenset({Stage.BACKING_OFF, Stage.SUCCEEDED, Stage.FAILED}),
     Stage.BACKING_OFF: frozenset({Stage.RUNNING, Stage.FAILED}),
@@ -64,6 +65,7 @@ class Program(msgspec.Struct, frozen=True):
     active_deadline_seconds: int | None = None
 
 
+@added(2, "stopping")
 class RunObject(msgspec.Struct, frozen=True):
     """An object. Times are Unix ms. Only ever append fields, with defaults: files outlive versions."""
 
@@ -83,6 +85,7 @@ class RunObject(msgspec.Struct, frozen=True):
     ttl_seconds: int | None = None
     reason: str = ""
     detail: str = ""
+    stopping: bool = False
 
     @property
     def running(self) -> bool:
@@ -140,8 +143,8 @@ def released(run: RunObject, now_ms: int) -> RunObject:
 
 
 def attempt_started(run: RunObject, now_ms: int) -> RunObject:
-    """Start another attempt, unless the object is being deleted."""
-    if run.ending:
+    """Start another attempt, unless the object is being deleted or was stopped."""
+    if run.ending or run.stopping:
         return run
     attempt = ObservedAttempt(number=run.last_attempt + 1, started_at_ms=now_ms)
     attempts = (*run.attempts, attempt)[-KEPT_ATTEMPTS:]
@@ -161,6 +164,8 @@ def attempt_ended(run: RunObject, exit: Exit, now_ms: int, backoff_seconds: floa
     run = msgspec.structs.replace(run, failures=run.failures + 1)
     if run.ending:
         return run
+    if run.stopping:
+        return stopped(run, now_ms)
     if run.failures > run.program.backoff_limit:
         return _failed(run, BACKOFF_LIMIT_EXCEEDED, describe_exhausted(run.failures, exit.reason, exit.code), now_ms)
     wait_seconds = backoff(run.failures, backoff_seconds)
@@ -177,10 +182,18 @@ def deadline_exceeded(run: RunObject, now_ms: int, code: int | None = None) -> R
     """Fail the object by its deadline, however its last attempt ended. The process must be gone."""
     if run.running:
         run = _with_end(run, Exit(code, "DeadlineExceeded"), now_ms)
-    if run.ending:
+    if run.ending or run.stage not in ACTIVE:
         return run
     seconds = run.program.active_deadline_seconds
     return _failed(run, "DeadlineExceeded", f"not finished {seconds} s after its start", now_ms)
+
+
+def stopped(run: RunObject, now_ms: int) -> RunObject:
+    """Fail the object, now or when its running attempt ends. Unlike a deleted one, it stays with its outputs."""
+    if run.ending or run.stage in (Stage.SUCCEEDED, Stage.FAILED):
+        return run
+    run = msgspec.structs.replace(run, stopping=True)
+    return run if run.running else _failed(run, "Stopped", "it was stopped on request", now_ms)
 
 
 def expiring(run: RunObject, ttl_seconds: int) -> RunObject:

@@ -12,7 +12,7 @@ from contextlib import asynccontextmanager
 import trio
 
 from slimjobs.core.configuration.setting_types import RunnerAddress
-from slimjobs.core.orchestrators.ports import Effect, Observation, Outcome, Scale
+from slimjobs.core.orchestrators.ports import Delete, Effect, GiveUp, Observation, Outcome, Rejected, Scale, Stop
 from slimjobs.core.orchestrators.shared.calls import EffectClient
 from slimjobs.core.orchestrators.shared.protocol import ForOutput
 from slimjobs.core.orchestrators.shared.streams import RemoteObservations, RemoteOutput, RemoteServiceWatch
@@ -27,7 +27,12 @@ class RemoteRunner:
 
     async def carry_out(self, effect: Effect) -> Outcome:
         """Request an effect. Returns its outcome within some 12 s, or `Unavailable` if it is unknown. See the port."""
-        return await self._calls.carry_out(effect)
+        if not isinstance(effect, Stop):
+            return await self._calls.carry_out(effect)
+        # The protocol has no `Stop`. A runner stops an object that is given up; one of release 0.1.0 rejects that.
+        target = effect.run, effect.name, effect.uid
+        outcome = await self._calls.carry_out(GiveUp(*target))
+        return await self._calls.carry_out(Delete(*target)) if isinstance(outcome, Rejected) else outcome
 
     def observe(self) -> AsyncIterator[Observation]:
         """See the port. `Unobserved` with the reason while the runner is unreachable."""

@@ -1,0 +1,100 @@
+"""Cancels a run, and cancels or deletes a batch of runs.
+
+A run without an object ends at once. A bound one gets `RunStopping`, and holds its slot until `observation` finds that
+nothing of it runs. The order in the log decides a race with its own end: after the cancellation, it ends as cancelled
+even if it exits with 0.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Sequence
+from itertools import chain, islice
+from typing import Final
+
+from slimjobs.core.decide.commands import CancelRun, Deleted, EndRuns, RunsEnded
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.errors import Refusal, UnknownRun, WrongState
+from slimjobs.core.decide.runs.admission import admit_next, over_byte_limit
+from slimjobs.core.decide.runs.trigger import is_public
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import CANCELLED, RunDeleted, RunFailed, RunId, RunsExpired, RunStopping
+from slimjobs.projections.runs.listing import departure_of
+from slimjobs.projections.state import State, queued_numbers
+
+CANCEL_RULE: Final = "only a run that has not ended can be cancelled"
+
+
+def decide_cancellation(
+    state: State, command: CancelRun, observed: Collection[str], limits: Limits
+) -> Decision | Refusal:
+    """Cancel a run. `promised` is false while the orchestrator has yet to stop its object."""
+    run, job = command.run, state.job_of(command.run)
+    if job is None or not (command.internal or is_public(state, job)):
+        return UnknownRun("", run)  # for an external caller, a run of a private job does not exist
+    known = state.left_queue(run)
+    if known is not None and run not in state.active:
+        if command.repeated and known.reason == CANCELLED:
+            return Decision(Deleted(promised=True))
+        return WrongState(run, known.status, known.reason, CANCEL_RULE)
+    return Decision(Deleted(promised=known is None or not known.uid), _cancel(state, [run], observed, limits))
+
+
+def decide_ending(state: State, command: EndRuns, observed: Collection[str], limits: Limits) -> Decision:
+    """Cancel or delete those runs of a batch to which that applies."""
+    runs, holders, done = list[RunId](), list[RunId](), 0
+    for run in dict.fromkeys(command.runs):
+        if run in state.active:
+            (holders if command.keep_slots else runs).append(run)
+        elif run in state.queued or (command.delete and run in state.finished):
+            runs.append(run)
+        elif command.repeated:
+            done += _was_ended(state, run, command.delete)
+    if command.delete:
+        events = (*map(RunDeleted, runs), *_admissions(state, runs, observed))
+    else:
+        events = _cancel(state, runs, observed, limits)
+    return Decision(RunsEnded(len(runs) + done, tuple(holders)), events)
+
+
+def _was_ended(state: State, run: RunId, deleted: bool) -> bool:
+    """Whether an earlier delivery of the same command may have cancelled or deleted this run."""
+    if (ended := state.left_queue(run)) is not None:
+        return ended.reason == CANCELLED
+    departure = departure_of(state, run)
+    return departure is not None and departure.deleted == deleted
+
+
+def _cancel(state: State, runs: Sequence[RunId], observed: Collection[str], limits: Limits) -> tuple[Event, ...]:
+    """The events that cancel these queued or active runs."""
+    events: list[Event] = []
+    ending: dict[str, list[RunId]] = {}
+    for run in runs:
+        active = state.active.get(run)
+        if active is None or not active.uid:
+            events.append(RunFailed(run, CANCELLED))
+            version = queued_numbers(state.queued[run]).definition if active is None else active.definition
+            ending.setdefault(state.versions[version].name, []).append(run)
+        elif active.stop is None or active.stop.reason != CANCELLED:
+            events.append(RunStopping(run, CANCELLED))
+    events += _admissions(state, runs, observed)
+    # A batch may be longer than a list of ended runs, so some of its own runs may have to leave.
+    expired: list[RunId] = []
+    for name, ended in ending.items():
+        listed = state.queues[name].finished
+        expired += islice(chain(listed, ended), max(0, len(listed) + len(ended) - max(limits.finished_jobs, 1)))
+    if ending:
+        expired += over_byte_limit(state, limits, [run for run in expired if run in state.finished])
+    return (*events, RunsExpired(tuple(expired))) if expired else tuple(events)
+
+
+def _admissions(state: State, runs: Sequence[RunId], observed: Collection[str]) -> list[Event]:
+    """Give the slots of the unbound ones among these runs to others."""
+    unbound = (active for run in runs if (active := state.active.get(run)) is not None and not active.uid)
+    events: list[Event] = []
+    for name, freed in Counter(state.versions[run.definition].name for run in unbound).items():
+        queue, leaving = state.queues[name], {run for run in runs if run in state.queued}
+        free = max(0, queue.free + freed)
+        candidates = admit_next(state, queue, observed, free + len(leaving))
+        events += islice((each for each in candidates if each.run not in leaving), free)
+    return events

@@ -22,6 +22,7 @@ from slimjobs.core.decide.errors import (
     QueueFull,
     Refusal,
     TooManyKeys,
+    UnknownQueue,
     UnknownRun,
     UnknownSchedule,
     WrongState,
@@ -49,6 +50,7 @@ PROBLEM_TYPES: Final[Mapping[type[Refusal], ProblemType]] = {
     UnknownRun: ProblemType(404, "unknown-run", "The run does not exist"),
     WrongState: ProblemType(409, "wrong-state", "The state of the run does not allow this"),
     UnknownSchedule: ProblemType(404, "unknown-schedule", "The schedule does not exist"),
+    UnknownQueue: ProblemType(404, "unknown-queue", "The job has no queue of its own"),
     DeclaredElsewhere: ProblemType(
         409, "declared-elsewhere", "The schedule is declared by the configuration or a CronJob"
     ),

@@ -14,6 +14,8 @@ import msgspec
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, encode
 from slimjobs.eventlog.events.schedules import BackupRestored
+from slimjobs.projections.runs.follow_ups import rebase_dropped_follow_ups
+from slimjobs.projections.runs.restrictions import rebase_restrictions
 from slimjobs.projections.runs.tables import expiry_of, keep_finished
 from slimjobs.projections.schedules.tables import SCHEDULE_FOLDS
 from slimjobs.projections.state import (
@@ -36,6 +38,8 @@ def apply_clock_reset(state: State, event: ClockReset) -> None:
     state.keys.rebase(at)
     state.schedules.rebase(at)
     _rebase_runs(state, at)
+    rebase_restrictions(state, at)
+    rebase_dropped_follow_ups(state, at)
     for name, dependency in state.dependencies.items():
         state.dependencies[name] = msgspec.structs.replace(dependency, since=min(dependency.since, at))
     for name, condition in state.conditions.items():

@@ -30,12 +30,15 @@ from slimjobs.eventlog.events.cluster import (
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Event, Record, extend_chain
 from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
     CANCELLED,
     AttemptEnded,
     AttemptStarted,
+    FollowUpDropped,
+    FollowUpEnqueued,
     ImageGivenUp,
     ImageNotPulled,
     ImageWaitEnded,
@@ -55,6 +58,8 @@ from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleFired, Sc
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.clock import apply_backup_restored, apply_clock_reset
 from slimjobs.projections.metrics.counters import DELETED, OTHER, REASONS, SUCCEEDED
+from slimjobs.projections.runs.follow_ups import apply_follow_up
+from slimjobs.projections.runs.restrictions import apply_queue_event, update_ceiling
 from slimjobs.projections.runs.states import RUN_STATES, RunState
 from slimjobs.projections.runs.tables import (
     count_names,
@@ -196,6 +201,7 @@ def _declared(state: State, event: DefinitionDeclared) -> None:
     if queue is None:
         state.counters.begin(event.name)
         queue = state.queues[event.name] = Queue(event.name, state.counters.of(event.name))
+        update_ceiling(state, event.name)
     queue.slots = event.definition.number_parallel_job
     queue.limit = event.definition.max_queued_jobs
     _set_visibility(state, queue, is_public=event.definition.visibility is Visibility.PUBLIC)
@@ -478,6 +484,11 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     RunGone: _gone,
     RunsExpired: _expired,
     KeyUsed: _key_used,
+    FollowUpEnqueued: apply_follow_up,
+    FollowUpDropped: apply_follow_up,
+    QueuePaused: apply_queue_event,
+    QueueResumed: apply_queue_event,
+    QueueLimitChanged: apply_queue_event,
     **{event: _of_schedules(fold) for event, fold in SCHEDULE_FOLDS.items()},
     ScheduleFired: _fired,
     ScheduleSkipped: _skipped,

@@ -30,6 +30,7 @@ from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import DefinitionCounters
 from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
+from slimjobs.projections.runs.restrictions import update_ceiling
 from slimjobs.projections.runs.tables import count_names, enter_active, enter_deleted, enter_finished, enter_queue
 from slimjobs.projections.schedules.tables import Schedule, from_snapshot, to_snapshot
 from slimjobs.projections.state import (
@@ -37,8 +38,10 @@ from slimjobs.projections.state import (
     Condition,
     DeletedRun,
     Dependency,
+    DroppedFollowUps,
     HistoryEvent,
     Queue,
+    Restrictions,
     Run,
     State,
     Version,
@@ -81,6 +84,8 @@ class _Table(enum.IntEnum):
     SCHEDULE = 20
     FOREIGN_CLUSTER = 75
     HELD_SLOTS = 76
+    RESTRICTIONS = 60
+    DROPPED_FOLLOW_UPS = 61
     KEY_CHUNK = 65
     CLOCK = 66
     HISTORY_DROPPED = 90
@@ -197,6 +202,9 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
     yield from _blocks_of(_Table.KEY_CHUNK, state.keys.chunk_rows(), 1)
     if state.clock != ClockState():
         yield _Table.CLOCK, (state.clock,)
+    if state.restrictions != Restrictions():
+        yield _Table.RESTRICTIONS, (state.restrictions,)
+    yield from _blocks_of(_Table.DROPPED_FOLLOW_UPS, state.dropped_follow_ups.items())
     yield from _blocks_of(_Table.REFUSED, sorted(state.refused.items()))
     yield from _blocks_of(_Table.CONDITION, sorted(state.conditions.items()))
     yield from _blocks_of(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)
@@ -382,6 +390,12 @@ def _clock(state: State, clock: ClockState) -> None:
     state.clock = clock
 
 
+def _restrictions(state: State, restrictions: Restrictions) -> None:
+    state.restrictions = restrictions
+    for name in (*restrictions.pauses, *restrictions.limits):
+        update_ceiling(state, name)
+
+
 def _schedule(state: State, schedule: Schedule) -> None:
     state.schedules.enter(from_snapshot(schedule))
 
@@ -425,6 +439,8 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.KEY: _rows_of(tuple[bytes, Key], _key),
     _Table.KEY_CHUNK: _rows_of(ChunkRow, lambda state, row: state.keys.restore_chunk(row)),
     _Table.CLOCK: _rows_of(ClockState, _clock),
+    _Table.RESTRICTIONS: _rows_of(Restrictions, _restrictions),
+    _Table.DROPPED_FOLLOW_UPS: _rows_of(tuple[str, DroppedFollowUps], _put_into(lambda s: s.dropped_follow_ups)),
     _Table.HISTORY_DROPPED: _rows_of(tuple[str, int], _put_into(lambda state: state.history_dropped)),
     _Table.REFUSED: _rows_of(tuple[str, tuple[str, ...]], _put_into(lambda state: state.refused)),
     _Table.CONDITION: _rows_of(tuple[str, Condition], _put_into(lambda state: state.conditions)),

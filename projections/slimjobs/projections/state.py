@@ -28,7 +28,7 @@ from slimjobs.projections.runs.order import Lane, QueueOrder
 from slimjobs.projections.runs.packed_table import PackedTable
 from slimjobs.projections.runs.states import RunState
 from slimjobs.projections.schedules.tables import Schedules
-from slimjobs.projections.views import RunStatus
+from slimjobs.projections.views import Restriction, RunStatus
 
 DEFAULT_DEFINITION = "default"
 """The definition for jobs without one of their own. Names are lower case."""
@@ -210,15 +210,36 @@ class ClockState(msgspec.Struct, frozen=True, array_like=True):
     backup_at: int = 0
 
 
+@added(2)
+class Restrictions(msgspec.Struct, array_like=True):
+    """The pauses and limits by the name of their queue, and when any of them last began, changed or ended."""
+
+    pauses: dict[str, Restriction] = {}
+    limits: dict[str, Restriction] = {}
+    changed_at: int = 0
+
+
+@added(2)
+class DroppedFollowUps(msgspec.Struct, frozen=True, array_like=True):
+    """How many follow-ups of one target were dropped recently, and the time, parent and reason of the last."""
+
+    count: int
+    at: int
+    parent: RunId
+    detail: str
+
+
 class Queue:
     """The queue of one definition: its order, its slots, and the runs that hold them.
 
     `lanes` groups the queued runs by their dependencies, so that a run whose dependency is not ready holds back no
     others. `counters` counts what happens to them. `is_public` is the definition's last visibility.
     `predecessors` is the number of slots that running Jobs of earlier clusters of this installation hold.
+    `ceiling` is the number of slots that a pause (0) or a limit leaves; it follows from `State.restrictions`.
     """
 
     __slots__ = (
+        "ceiling",
         "counters",
         "finished",
         "finished_bytes",
@@ -235,6 +256,7 @@ class Queue:
     def __init__(self, name: str, counters: DefinitionCounters, first_ordinal: int = 0) -> None:
         self.name = name
         self.slots = 1
+        self.ceiling: int | None = None
         self.predecessors = 0
         self.limit: int | None = None
         self.order = QueueOrder(first_ordinal)
@@ -253,7 +275,20 @@ class Queue:
     @property
     def free(self) -> int:
         """The number of free slots; negative after the limit was lowered, until enough runs have ended."""
-        return self.slots - self.taken
+        return self.cap - self.taken
+
+    @property
+    def cap(self) -> int:
+        """The number of slots that may be held now."""
+        return self.slots if self.ceiling is None else min(self.slots, self.ceiling)
+
+    @property
+    def is_paused(self) -> bool:
+        return self.ceiling == 0
+
+    def free_with(self, slots: int) -> int:
+        """What `free` would be with another number of slots."""
+        return (slots if self.ceiling is None else min(slots, self.ceiling)) - self.taken
 
 
 class JobIndex:
@@ -310,6 +345,8 @@ class State:
         self.named: dict[str, int] = {}
         self.queues: dict[str, Queue] = {}
         self.jobs: dict[str, JobIndex] = {}
+        self.restrictions = Restrictions()
+        self.dropped_follow_ups: dict[str, DroppedFollowUps] = {}
         self.queued = PackedTable()
         self.queued_bytes = 0
         self.active: dict[RunId, Run] = {}

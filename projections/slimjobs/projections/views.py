@@ -47,6 +47,7 @@ class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):
 
 
 @added(2, "STOPPING")
+@added(2, "PAUSED", "LIMIT")
 class WhyKind(enum.StrEnum):
     """Why a run has not started yet."""
 
@@ -55,6 +56,8 @@ class WhyKind(enum.StrEnum):
     AHEAD = "Ahead"
     RETRY = "Retry"
     NO_LEADER = "NoLeader"
+    PAUSED = "Paused"
+    LIMIT = "Limit"
     STOPPING = "Stopping"
 
 
@@ -76,6 +79,16 @@ class RunEvent(msgspec.Struct, frozen=True, rename="pascal"):
     detail: str = ""
 
 
+@added(2)
+class FollowUp(msgspec.Struct, frozen=True, rename="pascal"):
+    """A job of `OnSuccess` or `OnFailure`: the `Id` of its run, or the `Error` for which it has none."""
+
+    job: str
+    id: str
+    error: str
+
+
+@added(2, "parent", "follow_ups", optional=True)
 class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     """The details of one run. `definition` is the effective one. `uid` is empty until the run is bound."""
 
@@ -86,6 +99,8 @@ class RunDetail(msgspec.Struct, frozen=True, tag="RunDetail"):
     definition: Definition
     events: tuple[RunEvent, ...]
     why: tuple[Why, ...]
+    parent: str = ""
+    follow_ups: tuple[FollowUp, ...] = ()
 
 
 class ScheduleRow(msgspec.Struct, frozen=True):
@@ -138,6 +153,17 @@ class FireList(msgspec.Struct, frozen=True, tag="FireList"):
     kept_from: int
 
 
+@added(2)
+class Restriction(msgspec.Struct, frozen=True, array_like=True):
+    """A queue's pause, with 0 `slots`, or its limit. `until` is None if only an operator ends it."""
+
+    slots: int
+    since: int
+    until: int | None = None
+    note: str = ""
+
+
+@added(2, "pause", "limit", optional=True)
 class DefinitionStatus(msgspec.Struct, frozen=True):
     """A definition with its queued and active runs. `queue` and `active` have the first 100 of them.
 
@@ -155,6 +181,8 @@ class DefinitionStatus(msgspec.Struct, frozen=True):
     schedules: tuple[ScheduleRow, ...] = ()
     is_removed: bool = False
     last_ended: RunRow | None = None
+    pause: Restriction | None = None
+    limit: Restriction | None = None
 
 
 class Status(msgspec.Struct, frozen=True, tag="Status"):
@@ -162,3 +190,12 @@ class Status(msgspec.Struct, frozen=True, tag="Status"):
 
     definitions: tuple[DefinitionStatus, ...]
     problems: tuple[str, ...]
+
+
+@added(2)
+class DryRun(msgspec.Struct, frozen=True, tag="DryRun"):
+    """A trigger would be accepted into this `queue`, with this effective definition."""
+
+    queue: str
+    starts_at_once: bool
+    definition: Definition

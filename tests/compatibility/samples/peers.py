@@ -12,12 +12,14 @@ from slimjobs.core.decide.commands import (
     EndRuns,
     IdempotencyKey,
     PauseSchedule,
+    QueueRestricted,
     Removed,
     RemoveMember,
     RemoveSchedule,
     ResetClock,
     RestoreBackup,
     Restored,
+    RestrictQueue,
     RunRequest,
     RunsAccepted,
     RunSchedule,
@@ -42,6 +44,7 @@ from slimjobs.core.decide.errors import (
     QueueFull,
     QueueLimit,
     TooManyKeys,
+    UnknownQueue,
     UnknownRun,
     UnknownSchedule,
     WrongState,
@@ -58,6 +61,7 @@ from slimjobs.core.machine.cluster.messages import (
     SnapshotChunk,
 )
 from slimjobs.core.machine.requests.queries import (
+    CheckTrigger,
     ClusterView,
     ListFires,
     ListRuns,
@@ -71,6 +75,7 @@ from slimjobs.core.machine.requests.queries import (
     ShowStatus,
 )
 from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored
 from slimjobs.eventlog.histogram import Histogram
@@ -97,9 +102,12 @@ from slimjobs.projections.metrics.gauges import DefinitionGauges, Gauges
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule, BackupView
 from slimjobs.projections.views import (
     DefinitionStatus,
+    DryRun,
     Fire,
     FireList,
     FireOutcome,
+    FollowUp,
+    Restriction,
     RunDetail,
     RunEvent,
     RunPage,
@@ -114,6 +122,7 @@ from slimjobs.projections.views import (
 from tests.compatibility.samples.common import (
     ACTORS,
     AT,
+    CHAINED,
     DAILY,
     DEFINITION,
     EXCLUSIVE,
@@ -238,6 +247,10 @@ REQUESTS = {
     "ListRuns": ListRuns(job="fib", internal=True, status=RunStatus.QUEUED, limit=50, cursor="q7"),
     "ListRuns/defaults": ListRuns(job="fib", internal=False),
     "ShowRun": ShowRun(job="fib", run=RUN, internal=True, wait_seconds=1.5),
+    "RestrictQueue/pause": RestrictQueue(QueuePaused("fib", AT, "maintenance"), repeated=True),
+    "RestrictQueue/resume": RestrictQueue(QueueResumed("fib")),
+    "RestrictQueue/limit": RestrictQueue(QueueLimitChanged("fib", 2, AT, "maintenance")),
+    "CheckTrigger": CheckTrigger(Trigger((RunRequest(RUN, "fib"),), internal=True)),
     "ListSchedules": ListSchedules(job="fib", internal=True),
     "ListFires": ListFires(job="fib", schedule=SCHEDULE, internal=True, from_ms=AT, to_ms=AT + 1, limit=50),
     "ShowStatus": ShowStatus(True),
@@ -252,6 +265,7 @@ RESULTS = {
     "Deleted": Deleted(True),
     "ScheduleMade": ScheduleCreated(schedule=SCHEDULE, replayed=True),
     "ScheduleSet": ScheduleUpdated(),
+    "QueueRestricted": QueueRestricted(Restriction(0, AT, AT + 1, "maintenance"), Restriction(2, AT)),
     "Restored": Restored(schedules=3, known=1),
     "Configured": Configured(True),
     "Transferred": Transferred("node-2"),
@@ -336,6 +350,29 @@ VIEWS = {
         ),
     ),
     "RunDetail/stopping": RunDetail(FAILED, "fib", "", "uid", DEFINITION, (), (Why(WhyKind.STOPPING, "cancelled"),)),
+    "RunDetail/follow-ups": RunDetail(
+        FAILED,
+        "fib",
+        "",
+        "uid",
+        DEFINITION,
+        (),
+        (Why(WhyKind.PAUSED, "paused"), Why(WhyKind.LIMIT, "limited")),
+        parent="id",
+        follow_ups=(FollowUp("report", "id", "full"),),
+    ),
+    "DryRun": DryRun("fib", True, CHAINED),
+    "Status/restrictions": Status(
+        (
+            DefinitionStatus(
+                "fib", Source.API, DEFINITION, 0, 0, (), (), pause=Restriction(0, AT), limit=Restriction(2, AT)
+            ),
+        ),
+        (),
+    ),
+    "Measures/restrictions": Gauges(
+        (DefinitionGauges("fib", TALLY, paused=1, withheld_slots=3),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10
+    ),
     "ScheduleList": ScheduleList((SCHEDULE_ROW,)),
     "FireList": FireList(
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),
@@ -415,6 +452,7 @@ REFUSALS = {
     "Forbidden": Forbidden(detail="private", problems=PROBLEMS),
     "UnknownRun": UnknownRun(job="fib", run=RUN, history="It expired."),
     "UnknownSchedule": UnknownSchedule(job="fib", schedule=SCHEDULE),
+    "UnknownQueue": UnknownQueue("fob", "; did you mean 'fib'?"),
     "DeclaredElsewhere": DeclaredElsewhere(job="fib", schedule=SCHEDULE, source=Source.CONFIGURATION),
     "QueueFull": QueueFull(detail="full", retry_after_seconds=7, limit=QueueLimit.BYTES),
     "QueueFull/memory": QueueFull(detail="short", memory=True),

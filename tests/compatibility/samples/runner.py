@@ -54,7 +54,7 @@ from slimjobs.core.orchestrators.shared.protocol import (
 )
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
-from tests.compatibility.samples.common import AT, DEFINITION, OVERRIDES, RESTRICTED, RUN, WITHOUT_KEPT_OUTPUT
+from tests.compatibility.samples.common import AT, CHAINED, DEFINITION, OVERRIDES, RESTRICTED, RUN, WITHOUT_KEPT_OUTPUT
 
 TARGET = {"run": RUN, "name": "fib-1", "uid": "uid"}
 IDENTITY = {**TARGET, "cluster": "c1"}
@@ -66,6 +66,7 @@ EFFECTS = {
     "Create/defaults": Create(Job(name="fib-1", cluster="c1", run=RUN, job="fib", path="", definition=Definition())),
     "Create/allowed-overrides": Create(Job("fib-1", "c1", RUN, "fib", "", RESTRICTED)),
     "Create/kept-output": Create(Job("fib-1", "c1", RUN, "fib", "", WITHOUT_KEPT_OUTPUT)),
+    "Create/follow-ups": Create(Job("fib-1", "c1", RUN, "fib", "", CHAINED)),
     "Release": Release(**TARGET),
     "Expire": Expire(**TARGET, ttl_seconds=60),
     "Delete": Delete(**TARGET),
@@ -169,6 +170,7 @@ REPLIES = {
     ),
     "DefinitionsFound/allowed-overrides": DefinitionsFound((FoundDefinition("fib", RESTRICTED),)),
     "DefinitionsFound/kept-output": DefinitionsFound((FoundDefinition("fib", WITHOUT_KEPT_OUTPUT),)),
+    "DefinitionsFound/follow-ups": DefinitionsFound((FoundDefinition("fib", CHAINED),)),
     "SurroundingsUnobserved/services": DiscoveryUnavailable(what="services", detail="restarting"),
     "SurroundingsUnobserved/definitions": DiscoveryUnavailable(what="definitions", detail="restarting"),
 }

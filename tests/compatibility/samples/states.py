@@ -20,11 +20,14 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged, HeldSlots
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
+    FollowUpDropped,
+    FollowUpEnqueued,
     ImageGivenUp,
     ImageNotPulled,
     ImageWaitEnded,
@@ -177,6 +180,25 @@ KEYS_OF_BOTH_LEVELS = [
 
 FOREIGN_JOBS = [*FOUNDING, [ForeignJobsChanged((ForeignCluster("c0", True, 12, 1),), (HeldSlots("fib", 1),))]]
 
+RESTRICTIONS = [
+    *FOUNDING,
+    [LevelRaised(2)],
+    [QueuePaused("fib", AT + 60_000, "maintenance"), QueueLimitChanged("fib", 2), QueuePaused("default")],
+    [QueueResumed("default")],
+]
+
+FOLLOW_UPS = [
+    *FOUNDING,
+    [LevelRaised(2)],
+    *started(1),
+    [
+        RunSucceeded(run(1)),
+        RunEnqueued(run(2), "default", 1),
+        FollowUpEnqueued(run(1), "default", run(2)),
+        FollowUpDropped(run(1), "report", "the queue is full"),
+    ],
+]
+
 SMALL_LOGS = {
     "foreign-jobs": FOREIGN_JOBS,
     "history-dropped": [*FOUNDING, [HistoryDropped("node-1", 1, DropReason.AGE)]],
@@ -185,6 +207,8 @@ SMALL_LOGS = {
     "every-table": EVERY_TABLE,
     "external-overrides": EXTERNAL_OVERRIDES,
     "keys": KEYS_OF_BOTH_LEVELS,
+    "restrictions": RESTRICTIONS,
+    "follow-ups": FOLLOW_UPS,
     "address-check": [[ClusterFounded("c1", checks_peer_addresses=True), LevelRaised(2)]],
     "clock-reset": [*EVERY_TABLE, [LevelRaised(2)], [ClockReset(AT + 86_400_000, AT + 10_000)]],
 }

@@ -49,6 +49,9 @@ SAMPLES = {
     "PodTemplate": {"spec": {"serviceAccountName": "confidential"}},
     "AllowedOverrides": ["Args"],
     "KeepFailedOutputBytes": 0,
+    "OnSuccess": ["confidential"],
+    "OnFailure": ["confidential"],
+    "AllowPublicParents": True,
 }
 
 
@@ -99,6 +102,7 @@ def test_definition_round_trips():
 
 def test_definition_is_redacted_for_external_callers():
     hidden = {"Args": [], "PodTemplate": None, "Environments": [{"name": "A"}, {"name": "B"}]}
+    hidden |= {"OnSuccess": [], "OnFailure": []}
     rendered = as_json(render_definition(full_definition(), internal=False))
     assert rendered == samples(DEFINITION_FIELDS) | hidden
     assert "confidential" not in json.dumps(rendered)

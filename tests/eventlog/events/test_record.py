@@ -36,6 +36,7 @@ from slimjobs.eventlog.events.definitions import (
     Visibility,
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged, HeldSlots
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import (
     CHAIN_START,
     Event,
@@ -51,6 +52,8 @@ from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
+    FollowUpDropped,
+    FollowUpEnqueued,
     ImageGivenUp,
     ImageNotPulled,
     ImageWaitEnded,
@@ -118,6 +121,7 @@ DEFINITION = Definition(
     allow_reference_overrides=True,
 )
 
+CHAINED = Definition(on_success=("report",), on_failure=("alert",), allow_public_parents=True)
 PLAN = Plan("0 0 * * 1", "Europe/Paris", OVERRIDES, ConcurrencyPolicy.REPLACE, 60)
 
 EVENTS: tuple[Event, ...] = (
@@ -158,6 +162,14 @@ EVENTS: tuple[Event, ...] = (
     RunFailed(RUN, "CreateRejected", "no such thing"),
     RunDeleted(RUN),
     RunGone(RUN),
+    FollowUpEnqueued(RUN, "report", RunId(b"9876543210")),
+    FollowUpDropped(RUN, "report", "the queue is full"),
+    QueuePaused("fib"),
+    QueuePaused("fib", AT, "maintenance"),
+    QueueResumed("fib"),
+    QueueLimitChanged("fib", 2, AT, "maintenance"),
+    QueueLimitChanged("fib"),
+    DefinitionDeclared(13, "fib", Source.CONFIGURATION, CHAINED),
     RunsExpired((RUN, RunId(b"9876543210"))),
     KeyUsed(b"k" * 16, b"b" * 16, RUN),
     KeyUsed(b"k" * 16, b"b" * 16, RUN, "fib", 60_000),

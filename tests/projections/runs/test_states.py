@@ -14,6 +14,8 @@ from slimjobs.eventlog.events.runs import (
     CANCELLED,
     AttemptEnded,
     AttemptStarted,
+    FollowUpDropped,
+    FollowUpEnqueued,
     ImageGivenUp,
     ImageNotPulled,
     ImageWaitEnded,
@@ -47,6 +49,8 @@ EVENTS: dict[type[Event], Callable[[RunId], Event]] = {
     RunStopping: lambda run: RunStopping(run, CANCELLED),
     RunDeleted: RunDeleted,
     RunGone: RunGone,
+    FollowUpEnqueued: lambda run: FollowUpEnqueued(run, "next", run_of(99)),
+    FollowUpDropped: lambda run: FollowUpDropped(run, "next", "full"),
     RunsExpired: lambda run: RunsExpired((run,)),
 }
 

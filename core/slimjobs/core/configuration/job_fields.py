@@ -15,6 +15,7 @@ from typing import Any, Final, get_args
 import msgspec
 
 from slimjobs.core.configuration.environments import read_environments
+from slimjobs.core.configuration.follow_ups import read_follow_ups
 from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, printable, to_builtins
 from slimjobs.core.configuration.names import DEPENDENCY_NAME, DEPENDENCY_NAME_RULE
 from slimjobs.core.configuration.nearest import did_you_mean
@@ -149,6 +150,9 @@ JOB_FIELDS: Final = (
     JobField("PodTemplate", _read_pod_template, _POD, redact=lambda _: None),
     JobField("AllowedOverrides", array_of(_read_allowed_override), "SlimFaas/AllowedOverrides"),
     JobField("KeepFailedOutputBytes", IntegerReader(0, MAX_KEPT_OUTPUT_BYTES)),
+    JobField("OnSuccess", read_follow_ups, "SlimFaas/OnSuccess", redact=lambda _: ()),  # they may name private jobs
+    JobField("OnFailure", read_follow_ups, "SlimFaas/OnFailure", redact=lambda _: ()),
+    JobField("AllowPublicParents", read_boolean, "SlimFaas/AllowPublicParents"),
 )
 """In the order in which responses show a definition."""
 

@@ -8,6 +8,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT, read_definition
+from slimjobs.core.configuration.follow_ups import follow_up_errors
 from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.names import DEFAULT, dependency_name_error, job_name_error
 from slimjobs.core.configuration.readers import JsonObject, Reader, known_keys
@@ -57,6 +58,8 @@ def read_configuration(source: str | bytes) -> ConfigurationResult:
     document = RelaxedDocument(source)
     sections = JsonObject(document.root, KEYS)
     definitions = sections.get("Configurations", _by_name(read_definition, job_name_error)) or {}
+    if definitions:
+        _check_follow_ups(sections.members["Configurations"], definitions)
     configuration = Configuration(
         definitions={DEFAULT: BUILT_IN_DEFAULT} | definitions,
         schedules=sections.get("Schedules", _by_name(read_schedules, job_name_error)) or {},
@@ -67,6 +70,13 @@ def read_configuration(source: str | bytes) -> ConfigurationResult:
     if document.unlisted:
         problems.append(ConfigurationProblem("$", 0, 0, f"and {document.unlisted} more problems"))
     return ConfigurationResult(None if problems else configuration, tuple(problems))
+
+
+# A target needs a definition in this text: CronJobs come and go, and a misspelt name would run Default.
+def _check_follow_ups(section: JsonLocation, definitions: Mapping[str, Definition]) -> None:
+    locations = {lower_case(name): member for name, member in reversed(list(section.members()))}
+    for job, key, text in follow_up_errors(definitions, definitions):
+        next(each for name, each in locations[job].members() if name.casefold() == key.lower()).error(text)
 
 
 def _by_name(reader: Reader[T], name_error: Callable[[str], str | None]) -> Reader[dict[str, T]]:

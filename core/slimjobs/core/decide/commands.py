@@ -10,9 +10,11 @@ import msgspec
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.queues import QueueEvent
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, Plan, ScheduleId
 from slimjobs.projections.schedules.backups import Backup
+from slimjobs.projections.views import Restriction
 
 MAX_PATH_CHARACTERS: Final = 4096
 """Of the part of a trigger's path that follows the job's name."""
@@ -188,12 +190,21 @@ class ResetClock(msgspec.Struct, frozen=True, array_like=True, tag="ResetClock",
     """Set the log's time back to the leader's clock, if it is ahead."""
 
 
+@added(2, name="pausing or limiting a queue")
+class RestrictQueue(msgspec.Struct, frozen=True, array_like=True, tag="RestrictQueue", gc=False):
+    """Set or end the pause or the limit of a queue, as this event does. `repeated`: see `DeleteRun`."""
+
+    change: QueueEvent
+    repeated: bool = False
+
+
 ScheduleCommand = AddSchedule | RemoveSchedule | PauseSchedule | RunSchedule
 Command = (
     Trigger
     | DeleteRun
     | CancelRun
     | EndRuns
+    | RestrictQueue
     | Configure
     | ScheduleCommand
     | RestoreBackup
@@ -233,6 +244,14 @@ class ScheduleCreated(msgspec.Struct, frozen=True, tag="ScheduleMade", gc=False)
 
 class ScheduleUpdated(msgspec.Struct, frozen=True, tag="ScheduleSet", gc=False):
     """The schedule is as requested: paused, active again, or gone."""
+
+
+@added(2)
+class QueueRestricted(msgspec.Struct, frozen=True, tag="QueueRestricted", gc=False):
+    """The pause and the limit of a queue after the command."""
+
+    pause: Restriction | None
+    limit: Restriction | None
 
 
 class Restored(msgspec.Struct, frozen=True, tag="Restored", gc=False):
@@ -275,6 +294,7 @@ Result = (
     | RunsEnded
     | ScheduleCreated
     | ScheduleUpdated
+    | QueueRestricted
     | Restored
     | Configured
     | Transferred

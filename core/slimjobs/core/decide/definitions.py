@@ -13,6 +13,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.definitions import BUILT_IN_DEFAULT
+from slimjobs.core.configuration.follow_ups import follow_up_errors
 from slimjobs.core.decide.commands import Configure, Configured
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.runs.admission import admit_next
@@ -47,7 +48,7 @@ def decide_configuration(
         events.append(DefinitionDeclared(next_number, name, proposed.source, proposed.definition))
         next_number += 1
         if (queue := state.queues.get(name)) is not None:
-            events += admit_next(state, queue, observed, proposed.definition.number_parallel_job - queue.taken)
+            events += admit_next(state, queue, observed, queue.free_with(proposed.definition.number_parallel_job))
     absent = sorted(state.current.keys() - command.definitions.keys())
     events += (DefinitionRemoved(name) for name in absent if _source(state, name) is not Source.ANNOTATION)
     events += decide_declared(state, Source.CONFIGURATION, command.schedules, calendar, wall_ms)
@@ -68,6 +69,7 @@ def decide_discovery(
         for each in found
         if _source(state, each.name) is not Source.CONFIGURATION
     }
+    _refuse_invalid_follow_ups(state, discovered)
     valid = {name: each.definition for name, each in discovered.items() if each.definition is not None}
     events: list[Event] = [*_definitions(state, valid, discovered.keys(), observed)]
     events += _refusals(state, discovered)
@@ -82,6 +84,25 @@ def _within_level(found: FoundDefinition, level: int, time_zone: str) -> FoundDe
         return found
     problem = f"{needs_level(missing, level)}; it takes effect once all nodes are upgraded and the level has risen"
     return msgspec.structs.replace(found, definition=None, schedules=(), problems=(*found.problems, problem))
+
+
+# A refused CronJob keeps its last definition or has none, which may make the follow-ups of others invalid in turn.
+def _refuse_invalid_follow_ups(state: State, discovered: dict[str, FoundDefinition]) -> None:
+    """Treat the CronJobs whose follow-ups are invalid as broken."""
+    kept = {
+        name: state.versions[number].definition
+        for name, number in state.current.items()
+        if _source(state, name) is Source.CONFIGURATION
+        or (name in discovered and _source(state, name) is Source.ANNOTATION)
+    }
+    while True:
+        valid = {name: each.definition for name, each in discovered.items() if each.definition is not None}
+        errors = list(follow_up_errors(kept | valid, valid))
+        if not errors:
+            return
+        for job, key, text in errors:
+            problems = (*discovered[job].problems, f"the annotation SlimFaas/{key}: {text}")
+            discovered[job] = msgspec.structs.replace(discovered[job], definition=None, schedules=(), problems=problems)
 
 
 def _source(state: State, name: str) -> Source | None:
@@ -104,7 +125,7 @@ def _definitions(
         yield DefinitionDeclared(number, name, source, definition)
         number += 1
         if (queue := state.queues.get(name)) is not None:
-            yield from admit_next(state, queue, observed, definition.number_parallel_job - queue.taken)
+            yield from admit_next(state, queue, observed, queue.free_with(definition.number_parallel_job))
 
 
 def _is_in_force(state: State, name: str, source: Source, definition: Definition) -> bool:

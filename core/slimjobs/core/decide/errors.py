@@ -77,6 +77,18 @@ class UnknownSchedule(msgspec.Struct, frozen=True, tag="UnknownSchedule"):
         return f"No schedule {schedule_id_text(self.schedule)} of job '{self.job}' exists."
 
 
+@added(2)
+class UnknownQueue(msgspec.Struct, frozen=True, tag="UnknownQueue"):
+    """The name has no definition of its own. `hint` names a similar one, as the end of a sentence."""
+
+    job: str
+    hint: str = ""
+
+    @property
+    def detail(self) -> str:
+        return f"'{self.job}' is not defined{self.hint or '.'} Runs of undefined jobs are in the queue 'default'."
+
+
 class DeclaredElsewhere(msgspec.Struct, frozen=True, tag="DeclaredElsewhere"):
     """Callers may not remove this schedule: the configuration or a CronJob declares it."""
 
@@ -201,6 +213,7 @@ Refusal = (
     | UnknownRun
     | WrongState
     | UnknownSchedule
+    | UnknownQueue
     | DeclaredElsewhere
     | QueueFull
     | TooManyKeys

@@ -6,21 +6,25 @@ up every object of the old one. Nodes of the old cluster can join it only with e
 
 from __future__ import annotations
 
+from slimjobs.core.decide.runs.follow_ups import due_follow_ups
 from slimjobs.eventlog.events.cluster import ClusterFounded, MemberDropped, MemberNamed
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import RunFailed, RunGone
+from slimjobs.eventlog.events.runs import FollowUpDropped, RunFailed, RunGone
 from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.projections.state import State
 
 REASON = "ClusterRecovered"
 
 _DETAIL = "the cluster was recovered from one node; its Job or process, if any, belongs to the former cluster"
+_OUTCOME_UNKNOWN = "the cluster was recovered, and the parent may still be running or may have succeeded"
 
 
 def recover(state: State, cluster: str, name: str, node: NodeId) -> tuple[Event, ...]:
     """The events that make this node the only member of a new cluster. Queued runs stay queued."""
+    failed = [RunFailed(run, REASON, _DETAIL) for run in state.active]
     return (
-        *(RunFailed(run, REASON, _DETAIL) for run in state.active),
+        *failed,
+        *(FollowUpDropped(each.parent, each.target, _OUTCOME_UNKNOWN) for each in due_follow_ups(state, failed)),
         *(RunGone(run) for run in state.deleted),
         *(MemberDropped(member) for member in state.members if member != name),
         ClusterFounded(cluster, state.checks_peer_addresses),

@@ -14,7 +14,16 @@ from slimjobs.core.event_feed.cursor import EventQuery
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import OutputKept, RunBound, RunDeleted, RunEnqueued, RunGone, RunId, RunsExpired
+from slimjobs.eventlog.events.runs import (
+    FollowUpEvent,
+    OutputKept,
+    RunBound,
+    RunDeleted,
+    RunEnqueued,
+    RunGone,
+    RunId,
+    RunsExpired,
+)
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.runs.listing import departure_of, oldest_departure
@@ -59,6 +68,8 @@ class EventFilter:
         """The event, if this caller may see it and wants it."""
         query = self._query
         if query.types is not None and type_name(event) not in query.types:
+            return None
+        if not query.internal and isinstance(event, FollowUpEvent):  # the target may be private
             return None
         if query.run is not None:
             if isinstance(event, RunsExpired) and query.run in event.runs:

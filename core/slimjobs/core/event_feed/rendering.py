@@ -21,6 +21,7 @@ from slimjobs.core.event_feed.redaction import redacted
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.cluster import CheckpointAgreed, DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import (
     RUN_ID_BYTES,
@@ -151,6 +152,7 @@ _NAMES: Final[Mapping[tuple[type, str], str]] = {
     **{(kind, "runs"): "Ids" for kind in (RunsExpired, KeyUsed)},
     **{(kind, "name"): "Job" for kind in (DefinitionDeclared, DefinitionRemoved)},
     **{(kind, "index"): "BackupIndex" for kind in (BackupExpected, BackupRestored)},
+    **{(kind, "note"): "Reason" for kind in (QueuePaused, QueueLimitChanged)},
     (KeyUsed, "lifetime_ms"): "LifetimeMs",
     (BackupExpected, "at"): "BackupAt",
     (CheckpointAgreed, "index"): "Checkpoint",
@@ -165,6 +167,7 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "pod_template": _document,
     "detail": redacted,
     "error": redacted,
+    "note": lambda note, internal: note if internal else None,
     "output": _output,
     "author": lambda author, internal: author if internal else None,  # the kind of an actor
 }

@@ -58,6 +58,7 @@ class Resources(msgspec.Struct, frozen=True, array_like=True):
 
 
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
+@added(2, "on_success", "on_failure", "allow_public_parents")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -83,6 +84,9 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     allow_reference_overrides: bool = False
     allowed_overrides: tuple[str, ...] | None = None
     keep_failed_output_bytes: int = 4096
+    on_success: tuple[str, ...] = ()
+    on_failure: tuple[str, ...] = ()
+    allow_public_parents: bool = False
 
 
 class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -33,10 +33,13 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import added, encode
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
+    FollowUpDropped,
+    FollowUpEnqueued,
     ImageGivenUp,
     ImageNotPulled,
     ImageWaitEnded,
@@ -98,6 +101,11 @@ Event = (
     | RunGone
     | RunsExpired
     | KeyUsed
+    | FollowUpEnqueued
+    | FollowUpDropped
+    | QueuePaused
+    | QueueResumed
+    | QueueLimitChanged
     | ScheduleAdded
     | ScheduleRemoved
     | SchedulePaused

@@ -177,6 +177,27 @@ class RunFailed(msgspec.Struct, frozen=True, array_like=True, tag=27, gc=False):
     detail: str = ""
 
 
+@added(2)
+class FollowUpEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=63, gc=False):
+    """The run has ended in this record, which also enqueued `follow_up` as a run of the job `target`."""
+
+    run: RunId
+    target: str
+    follow_up: RunId
+
+
+@added(2)
+class FollowUpDropped(msgspec.Struct, frozen=True, array_like=True, tag=64, gc=False):
+    """The run has ended in this record, but no run of the job `target` could be enqueued. It is not tried again."""
+
+    run: RunId
+    target: str
+    detail: str
+
+
+FollowUpEvent = FollowUpEnqueued | FollowUpDropped
+
+
 class RunDeleted(msgspec.Struct, frozen=True, array_like=True, tag=28, gc=False):
     """The run was deleted. It leaves the lists, and nothing of it may start any more."""
 

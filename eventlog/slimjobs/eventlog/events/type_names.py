@@ -26,11 +26,14 @@ from slimjobs.eventlog.events.cluster import (
     SightLost,
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
+    FollowUpDropped,
+    FollowUpEnqueued,
     ImageGivenUp,
     ImageNotPulled,
     ImageWaitEnded,
@@ -91,6 +94,11 @@ TYPE_NAMES: Final[Mapping[type[Event], str]] = {
     RunGone: "RunGone",
     RunsExpired: "RunsExpired",
     KeyUsed: "KeyUsed",
+    FollowUpEnqueued: "FollowUpEnqueued",
+    FollowUpDropped: "FollowUpDropped",
+    QueuePaused: "QueuePaused",
+    QueueResumed: "QueueResumed",
+    QueueLimitChanged: "QueueLimitChanged",
     ScheduleAdded: "ScheduleAdded",
     ScheduleRemoved: "ScheduleRemoved",
     SchedulePaused: "SchedulePaused",

@@ -66,6 +66,8 @@ def _definition_samples(row: DefinitionGauges, now_ms: int) -> Iterator[Sample]:
     waited_ms = 0 if row.first_queued_at < 0 else max(0, now_ms - row.first_queued_at)
     yield Sample("oldest_queued_seconds", labels, waited_ms / MS)
     yield Sample("slots", labels, row.slots)
+    yield Sample("slots_allowed", labels, row.slots - row.withheld_slots)
+    yield Sample("queue_paused", labels, row.paused)
     for status in HOLDERS:
         yield Sample("slots_held", (row.definition, status), row.holders.get(status, 0))
     yield Sample("schedules", labels, row.schedules)

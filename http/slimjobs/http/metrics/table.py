@@ -52,7 +52,13 @@ METRICS: Final = (
     Metric("wait_seconds", H, LOG, BY_DEFINITION, "Time that runs waited for a slot."),
     Metric("run_seconds", H, LOG, BY_DEFINITION, "Time that runs held their slot until they succeeded or failed."),
     Metric("queued_runs", G, LOG, BY_DEFINITION, "Queued runs."),
-    Metric("runs_waiting_for_dependencies", G, LOG, BY_DEFINITION, "Queued runs that wait for a dependency."),
+    Metric(
+        "runs_waiting_for_dependencies",
+        G,
+        LOG,
+        BY_DEFINITION,
+        "Queued runs that wait for a dependency, except in a paused queue.",
+    ),
     Metric(
         "runs_waiting_for_nothing",
         G,
@@ -64,6 +70,8 @@ METRICS: Final = (
         "oldest_queued_seconds", G, LOG, BY_DEFINITION, "Waiting time of the oldest queued run; 0 if there is none."
     ),
     Metric("slots", G, LOG, BY_DEFINITION, "Number of slots (NumberParallelJob)."),
+    Metric("slots_allowed", G, LOG, BY_DEFINITION, "Slots that may be used: fewer under a limit, 0 while paused."),
+    Metric("queue_paused", G, LOG, BY_DEFINITION, "1 if the queue is paused; their number for several definitions."),
     Metric(
         "slots_held",
         G,

@@ -25,12 +25,14 @@ HOLDERS: Final = (RunStatus.PENDING, RunStatus.RUNNING, RunStatus.IMAGE_PULL_BAC
 """The possible statuses of a run that holds a slot."""
 
 
+@added(2, "paused", "withheld_slots", optional=True)
 class DefinitionGauges(msgspec.Struct, array_like=True):
     """The gauges and counters of one definition, or of several together.
 
     `startable` counts queued runs that could start: their dependencies are ready and a slot is free.
     `first_queued_at` is when the oldest queued run was enqueued (Unix ms; -1: none). `holders` counts the runs that
-    hold a slot by status.
+    hold a slot by status. `paused` counts paused queues, and `withheld_slots` the slots that pauses and limits take
+    away.
     """
 
     definition: str
@@ -42,6 +44,8 @@ class DefinitionGauges(msgspec.Struct, array_like=True):
     slots: int = 0
     holders: dict[str, int] = {}
     schedules: int = 0
+    paused: int = 0
+    withheld_slots: int = 0
 
 
 @added(2, "most_keys", optional=True)
@@ -104,11 +108,13 @@ def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
 def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
     row.queued += queue.order.length
     row.slots += queue.slots
+    row.paused += queue.is_paused
+    row.withheld_slots += queue.slots - queue.cap
     end = queue.order.next_ordinal
     blocked = sum(
         lane.before(end) for names, lane in queue.lanes.items() if not_ready(state, names, state.dependencies)
     )
-    row.waiting_for_dependencies += blocked
+    row.waiting_for_dependencies += 0 if queue.is_paused else blocked  # they wake no dependency
     row.startable += queue.order.length - blocked if queue.free > 0 else 0
     for first in islice(queue.order.after(-1), 1):
         at = queued_numbers(state.queued[queue.order.run_at(first)]).at

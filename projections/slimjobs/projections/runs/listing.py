@@ -17,6 +17,8 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
+    FollowUpDropped,
+    FollowUpEnqueued,
     ImageNotPulled,
     RunBound,
     RunEnqueued,
@@ -29,6 +31,7 @@ from slimjobs.eventlog.events.runs import (
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.effective import effective
+from slimjobs.projections.runs.follow_ups import follow_ups_of, parent_of
 from slimjobs.projections.runs.why import why_queued, why_stopping
 from slimjobs.projections.schedules.listing import schedule_row
 from slimjobs.projections.schedules.tables import Schedule
@@ -187,13 +190,24 @@ def detail_of_run(state: State, run: RunId, observed: Collection[str]) -> RunDet
             effective(version.definition, queued.overrides),
             (_event_view(HistoryEvent(numbers.index, numbers.at, enqueued)),),
             why_queued(state, run, observed),
+            parent=parent_of(state.cluster, run, queued.job, queued.overrides),
         )
     found = state.left_queue(run)
     if found is None:
         return None
     definition = effective(state.versions[found.definition].definition, found.overrides)
     events = tuple(map(_event_view, found.history))
-    return RunDetail(admitted_row(found), found.job, found.path, found.uid, definition, events, why_stopping(found))
+    return RunDetail(
+        admitted_row(found),
+        found.job,
+        found.path,
+        found.uid,
+        definition,
+        events,
+        why_stopping(found),
+        parent=parent_of(state.cluster, run, found.job, found.overrides),
+        follow_ups=follow_ups_of(each.event for each in found.history),
+    )
 
 
 def _event_view(event: HistoryEvent) -> RunEvent:
@@ -212,6 +226,10 @@ def event_detail(event: Event) -> str:
             return f"attempt {attempt}{exited}{f', {reason}' if reason else ''}"
         case RunFailed(reason=reason, detail=detail) | RunStopping(reason=reason, detail=detail):
             return f"{reason}: {detail}" if detail else reason
+        case FollowUpEnqueued(target=target, follow_up=follow_up):
+            return f"{target}/{run_id_text(follow_up)}"
+        case FollowUpDropped(target=target, detail=detail):
+            return f"{target}: {detail}"
         case ImageNotPulled(detail=detail):
             return detail
         case _:
@@ -264,6 +282,8 @@ def _status_of_definition(state: State, version: Version, is_visible: Callable[[
         tuple(admitted_row(run) for run in islice(active, MAX_STATUS_ROWS) if is_visible(run.job)),
         tuple(map(schedule_row, islice(schedules, MAX_STATUS_ROWS))),
         is_removed=version.name not in state.current,
+        pause=state.restrictions.pauses.get(version.name),
+        limit=state.restrictions.limits.get(version.name),
         last_ended=admitted_row(ended) if ended is not None and is_visible(ended.job) else None,
     )
 

@@ -10,6 +10,8 @@ from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
     AttemptStarted,
+    FollowUpDropped,
+    FollowUpEnqueued,
     ImageGivenUp,
     ImageNotPulled,
     ImageWaitEnded,
@@ -51,7 +53,7 @@ RUN_STATES: Final[Mapping[RunState, frozenset[type[Event]]]] = {
             RunDeleted,
         },
     ),
-    RunState.ENDED: frozenset({RunDeleted, RunsExpired}),
+    RunState.ENDED: frozenset({FollowUpEnqueued, FollowUpDropped, RunDeleted, RunsExpired}),
     RunState.DELETED: frozenset({RunGone}),
     RunState.LEFT: frozenset(),
 }

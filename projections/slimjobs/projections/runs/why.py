@@ -10,6 +10,7 @@ from heapq import merge
 from itertools import chain, islice
 
 from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.projections.runs.restrictions import why_restricted
 from slimjobs.projections.state import Queue, Run, State, queued_numbers, unpack_queued
 from slimjobs.projections.views import Why, WhyKind
 
@@ -31,7 +32,8 @@ def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why
     reasons = [_dependency_reason(state, name, numbers.at, name in observed) for name in waits_for]
     if not waits_for:
         reasons += _ahead_reason(state, queue, numbers.ordinal, numbers.at, observed)
-    if queue.free <= 0:
+    reasons[:0] = why_restricted(state, queue, numbers.at)
+    if queue.taken >= queue.slots:
         reasons.append(_cap_reason(state, queue))
     return tuple(reasons)
 

@@ -23,17 +23,19 @@ from slimjobs.core.decide.commands import (
     EndRuns,
     IdempotencyKey,
     RestoreBackup,
+    RestrictQueue,
     Result,
     RunSchedule,
     ScheduleCommand,
     Trigger,
 )
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.machine.requests.queries import ListFires, Query, ShowRun, View
+from slimjobs.core.machine.requests.queries import CheckTrigger, ListFires, Query, ShowRun, View
 from slimjobs.eventlog.events.actors import Actor, is_valid_actor
 from slimjobs.eventlog.events.definitions import Overrides, Resources
 from slimjobs.eventlog.events.levels import added, encode
 from slimjobs.eventlog.events.names import is_job_name
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 from slimjobs.eventlog.events.schedules import Plan
@@ -200,6 +202,12 @@ def validate_request(request: Command | Query) -> str:
             return "a request with too many runs or an invalid run id"
         case ShowRun(wait_seconds=seconds) if not 0 <= seconds <= MAX_WAIT_SECONDS:
             return f"a query that waits for {seconds} s"
+        case CheckTrigger(trigger=trigger):
+            return _validate_trigger(trigger) if len(trigger.runs) == 1 else "a dry run of other than one run"
+        case RestrictQueue() if not is_job_name(request.change.job):
+            return "a request with an invalid job name"
+        case RestrictQueue():
+            return _validate_text(getattr(request.change, "note", ""), "reason", MAX_NOTE_CHARACTERS)
         case RestoreBackup(backup=backup):
             return next(filter(None, map(_validate_backup_schedule, backup.schedules)), "")
     return _validate_schedule_request(request) if isinstance(request, ScheduleCommand | ListFires) else ""

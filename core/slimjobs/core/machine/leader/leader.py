@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterator
 
 from slimjobs.core.decide.runs.admission import admit_all, expire_surplus
 from slimjobs.core.decide.runs.deadlines import expire_due, give_up_overdue_pulls, next_expiry, next_pull_deadline
+from slimjobs.core.decide.runs.restrictions import end_due_restrictions, next_restriction_end
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
 from slimjobs.core.machine.cluster.compaction import Compaction
 from slimjobs.core.machine.cluster.level_gate import LevelGate
@@ -20,6 +21,7 @@ from slimjobs.core.machine.cluster.retention import RetentionTimer
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.discovery import DefinitionDiscovery
+from slimjobs.core.machine.leader.follow_ups import FollowUpRecorder
 from slimjobs.core.machine.leader.reconciler import RunReconciler
 from slimjobs.core.machine.leader.scheduler import Scheduler
 from slimjobs.core.machine.leader.services import ServiceTracker
@@ -32,7 +34,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.cluster import EffectsFailing, LevelRaised, SightLost
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, RunId, run_id_text
+from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RunFailed, RunId, run_id_text
 from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason, schedule_id_text
 from slimjobs.eventlog.raft import Raft, Role, Term
 from slimjobs.projections.state import EFFECTS, Condition
@@ -83,8 +85,9 @@ class Leader:
         self._reports = reports
         self._gate = gate
         self._dispatcher = dispatcher
+        follow_ups = FollowUpRecorder(journal, dispatcher.memory, settings)
         self._reconciler = RunReconciler(
-            journal, supervisor, dispatcher.responses, dispatcher.problems, dispatcher.memory, outbox
+            journal, supervisor, dispatcher.responses, dispatcher.problems, dispatcher.memory, follow_ups, outbox
         )
         self._scheduler = Scheduler(journal, timetables, dispatcher.memory, settings)
         self.services = ServiceTracker(journal, outbox)
@@ -179,6 +182,8 @@ class Leader:
         self._reconciler.reconcile(self.services.observed, now)
         if is_full_pass:
             self._journal.record(expire_due(self._journal.state, now.wall_ms), "time", now.wall_ms)
+            ended = end_due_restrictions(self._journal.state, self.services.observed, now.wall_ms)
+            self._journal.record(ended, "time", now.wall_ms)
             if self._reconciler.is_synced:  # otherwise an image may have been pulled unnoticed
                 self._journal.record(give_up_overdue_pulls(self._journal.state, now.wall_ms), "time", now.wall_ms)
             if self._has_enough_voters:
@@ -270,6 +275,10 @@ class Leader:
             if type(event) is RunFailed and (run := self._journal.state.left_queue(event.run)) is not None:
                 failed = f"{run.job}/{run_id_text(event.run)}"
                 self._outbox.log("run failed", run=failed, reason=event.reason, detail=event.detail)
+            elif type(event) is FollowUpDropped:
+                self._outbox.warn(
+                    "follow-up dropped", parent=run_id_text(event.run), job=event.target, detail=event.detail
+                )
             elif type(event) is ScheduleSkipped and event.reason not in INTENDED_SKIPS:
                 schedule = f"{event.job}/{schedule_id_text(event.schedule)}"
                 text, reason = "schedule did not fire", event.reason.value
@@ -285,7 +294,7 @@ class Leader:
         retry_ns = min((wake for wake in wakes if wake is not None), default=None)
         state = self._journal.state
         pull_deadline = next_pull_deadline(state) if self._reconciler.is_synced else None
-        times = (next_expiry(state), pull_deadline, self._scheduler.next_due_ms)
+        times = (next_expiry(state), next_restriction_end(state), pull_deadline, self._scheduler.next_due_ms)
         due = [each for each in times if each is not None] + [due_ms for _, due_ms in self._changed_conditions()]
         if not due:
             return retry_ns

@@ -8,6 +8,7 @@ from slimjobs.core.decide.runs.admission import with_consequences
 from slimjobs.core.decide.runs.observation import events_for_observation
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.leader.follow_ups import FollowUpRecorder
 from slimjobs.core.machine.leader.kept_output import OutputKeeper
 from slimjobs.core.machine.leader.predecessors import Predecessors
 from slimjobs.core.machine.memory_gauge import MemoryGauge
@@ -35,6 +36,7 @@ class RunReconciler:
         responses: PendingResponses,
         problems: KnownProblems,
         memory: MemoryGauge,
+        follow_ups: FollowUpRecorder,
         outbox: Outbox,
     ) -> None:
         self._journal = journal
@@ -42,6 +44,7 @@ class RunReconciler:
         self._responses = responses
         self._outbox = outbox
         self._memory = memory
+        self._follow_ups = follow_ups
         self._lookup = lookup_in(journal)
         self._predecessors = Predecessors(journal, supervisor, problems, outbox)
         self._output_keeper = OutputKeeper(journal, supervisor, outbox)
@@ -122,7 +125,7 @@ class RunReconciler:
         if not events:
             return
         all_events = with_consequences(state, events, dependencies_seen, self._memory.limits_for_ended_runs())
-        if not self._journal.record(all_events, "orchestrator", now.wall_ms):
+        if not self._follow_ups.record(all_events, "orchestrator", dependencies_seen, now):
             self._supervisor.requeue(run)
 
     def _events(self, state: State, run: RunId) -> tuple[Event, ...]:

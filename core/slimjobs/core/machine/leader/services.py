@@ -14,6 +14,7 @@ from slimjobs.core.machine.outputs import StartScaling
 from slimjobs.core.orchestrators.ports import DiscoveryEvent, Outcome
 from slimjobs.core.supervisor.autoscaler import Autoscaler
 from slimjobs.core.supervisor.service_cache import ServiceCache
+from slimjobs.projections.runs.restrictions import needed_now
 
 
 class ServiceTracker:
@@ -90,10 +91,12 @@ class ServiceTracker:
         """Scale needed services up, and idle ones down."""
         if self._cache.listed:
             state = self._journal.state
-            for number, scale in self._autoscaler.due(self._cache, state.needed, state.named, now.monotonic_ns):
+            for number, scale in self._autoscaler.due(self._cache, needed_now(state), state.named, now.monotonic_ns):
                 self._outbox.outputs.append(StartScaling(number, scale))
                 self._is_dirty = True  # a service that is scaled down is no longer ready
 
     def next_wake_ns(self) -> int | None:
         """When a service must be scaled up or down."""
-        return self._autoscaler.next_wake_ns(self._cache, self._journal.state.needed) if self._cache.listed else None
+        return (
+            self._autoscaler.next_wake_ns(self._cache, needed_now(self._journal.state)) if self._cache.listed else None
+        )

@@ -10,8 +10,10 @@ from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.runs.trigger import forbid_if_private, validate_runs
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
+from slimjobs.projections.runs.follow_ups import DROPS_LISTED_MS
+from slimjobs.projections.runs.restrictions import needed_now
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State
 
@@ -41,7 +43,8 @@ class StalledWork:
     def observe(self, state: State, now_ms: int) -> None:
         """Note the time, and since when runs wait for each dependency."""
         self._now_ms = now_ms
-        awaited = (name for name in state.needed if name in state.dependencies and not state.dependencies[name].ready)
+        needed = needed_now(state)
+        awaited = (name for name in needed if name in state.dependencies and not state.dependencies[name].ready)
         self._awaited_since = {name: min(self._awaited_since.get(name, now_ms), now_ms) for name in awaited}
 
     def problems(self, state: State) -> Iterator[str]:
@@ -49,6 +52,11 @@ class StalledWork:
         yield from self._schedule_problems(state)
         yield from _capped(self._queue_problems(state), "queues are full")
         yield from _capped(self._dependency_problems(state), "dependencies are not ready")
+        for target, dropped in state.dropped_follow_ups.items():
+            if dropped.at > self._now_ms - DROPS_LISTED_MS:
+                runs = "1 follow-up run" if dropped.count == 1 else f"{dropped.count} follow-up runs"
+                last = f"last after run {run_id_text(dropped.parent)}"
+                yield f"{runs} of '{target}' could not be enqueued, {last}: {dropped.detail}"
 
     def _queue_problems(self, state: State) -> Iterator[str]:
         limits = self._settings.limits

@@ -20,6 +20,7 @@ from slimjobs.core.decide.commands import (
     RemoveSchedule,
     ResetClock,
     RestoreBackup,
+    RestrictQueue,
     RunSchedule,
     ScheduleCommand,
     TransferLeadership,
@@ -31,6 +32,8 @@ from slimjobs.core.decide.definitions import decide_configuration
 from slimjobs.core.decide.errors import DiskFull, NoLeader, OutcomeUnknown, Refusal
 from slimjobs.core.decide.runs.cancellation import decide_cancellation, decide_ending
 from slimjobs.core.decide.runs.deletion import decide_deletion
+from slimjobs.core.decide.runs.dry_run import dry_run_of
+from slimjobs.core.decide.runs.restrictions import decide_restriction
 from slimjobs.core.decide.runs.trigger import decide_trigger
 from slimjobs.core.decide.schedules.management import (
     decide_add_schedule,
@@ -52,8 +55,8 @@ from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.forwarded_order import ForwardedOrder
 from slimjobs.core.machine.requests.pending import PendingRequest, RequestQueue, Value, as_retry, timeout_error
-from slimjobs.core.machine.requests.queries import Query, ShowCluster, ShowRun
-from slimjobs.core.machine.requests.reads import read
+from slimjobs.core.machine.requests.queries import CheckTrigger, Query, ShowCluster, ShowRun
+from slimjobs.core.machine.requests.reads import Readable, read
 from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.requests.waiters import RunWaiters
 from slimjobs.core.machine.settings import MachineSettings
@@ -74,7 +77,9 @@ MAX_RUNS_PER_BATCH = 2_000
 
 _FINAL = frozenset({RunStatus.SUCCEEDED, RunStatus.FAILED})
 _OMITTED_DEFINITION = Definition()
-_NO_NEW_WORK = frozenset({DeleteRun, CancelRun, EndRuns, RemoveSchedule, PauseSchedule, RemoveMember, ResetClock})
+_NO_NEW_WORK = frozenset(
+    {DeleteRun, RestrictQueue, CancelRun, EndRuns, RemoveSchedule, PauseSchedule, RemoveMember, ResetClock}
+)
 _DELETION_UNCONFIRMED = Deleted(promised=False)
 
 
@@ -247,6 +252,7 @@ class RequestDispatcher:
         | DeleteRun
         | CancelRun
         | EndRuns
+        | RestrictQueue
         | Configure
         | ScheduleCommand
         | RestoreBackup
@@ -266,6 +272,8 @@ class RequestDispatcher:
                 return decide_cancellation(state, command, dependencies_seen, self.memory.limits_for_ended_runs())
             case EndRuns():
                 return decide_ending(state, command, dependencies_seen, self.memory.limits_for_ended_runs())
+            case RestrictQueue():
+                return decide_restriction(state, command, dependencies_seen, now.wall_ms)
             case Configure():
                 return decide_configuration(state, command, dependencies_seen, self._timetables, now.wall_ms)
             case AddSchedule():
@@ -314,6 +322,9 @@ class RequestDispatcher:
     def _read(
         self, request: PendingRequest, query: Query, dependencies_seen: Collection[str], now: Now, *, stale: bool
     ) -> None:
+        if isinstance(query, CheckTrigger):
+            self._hold_view(request, self._check_trigger(query, dependencies_seen, now), now, stale=stale)
+            return
         view = self._view(query, dependencies_seen)
         if isinstance(query, ShowRun) and query.wait_seconds > 0 and isinstance(view, RunDetail):
             if view.row.status not in _FINAL:
@@ -325,6 +336,17 @@ class RequestDispatcher:
             view = _without_definition(view)
         self._hold_view(request, view, now, stale=stale)
 
+    def _check_trigger(self, query: CheckTrigger, dependencies_seen: Collection[str], now: Now) -> Value:
+        journal = self._journal
+        decision = self._gate.refusal(query, journal.state.level) or self.memory.decide_new_work(
+            lambda limits: self._decide_command(query.trigger, limits, dependencies_seen, now)
+        )
+        if not isinstance(decision, Decision):
+            return decision
+        if decision.events and (journal.disk.is_full or journal.quorum_lacks_space):
+            return DiskFull()
+        return dry_run_of(journal.state, query.trigger, decision)
+
     def _hold_view(self, request: PendingRequest, view: Value, now: Now, *, stale: bool) -> None:
         fresh = PendingRequest(request.message, now.monotonic_ns + self._timeout_ns, request.was_forwarded)
         if stale:
@@ -332,7 +354,7 @@ class RequestDispatcher:
         else:
             self._hold(fresh, view)
 
-    def _view(self, query: Query, dependencies_seen: Collection[str]) -> Value:
+    def _view(self, query: Readable | ShowCluster, dependencies_seen: Collection[str]) -> Value:
         if isinstance(query, ShowCluster):
             return self._members.view()
         view = self.memory.admit_view(read(self._journal.state, query, dependencies_seen, self.problems.describe))

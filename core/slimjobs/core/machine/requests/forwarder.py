@@ -19,7 +19,15 @@ from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.requests.dispatcher import RequestDispatcher
 from slimjobs.core.machine.requests.pending import PendingRequest, as_retry, timeout_error
-from slimjobs.core.machine.requests.queries import ListRuns, ShowBackup, ShowCluster, ShowGauges, ShowRun, ShowStatus
+from slimjobs.core.machine.requests.queries import (
+    CheckTrigger,
+    ListRuns,
+    ShowBackup,
+    ShowCluster,
+    ShowGauges,
+    ShowRun,
+    ShowStatus,
+)
 from slimjobs.core.machine.requests.reads import read
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
@@ -150,6 +158,7 @@ class Forwarder:
         if isinstance(message.query, ShowCluster):
             self._outbox.respond(request.token, self._journal.applied_index, self._members.view())
         else:
+            assert not isinstance(message.query, CheckTrigger), "only the leader decides a trigger"
             state = self._journal.state
             view = read(state, message.query, state.dependencies, self._dispatcher.problems.describe)
             self._outbox.respond(request.token, self._journal.applied_index, self._dispatcher.memory.admit_view(view))

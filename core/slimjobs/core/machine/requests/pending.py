@@ -18,6 +18,7 @@ from slimjobs.core.decide.commands import (
     Command,
     DeleteRun,
     EndRuns,
+    RestrictQueue,
     Result,
     RunSchedule,
     ScheduleCommand,
@@ -32,7 +33,7 @@ from slimjobs.eventlog.events.runs import RunId
 Value = Result | View | Refusal
 """The value of a response."""
 
-_Repeatable = Trigger | DeleteRun | CancelRun | EndRuns | ScheduleCommand
+_Repeatable = Trigger | DeleteRun | RestrictQueue | CancelRun | EndRuns | ScheduleCommand
 
 
 class PendingRequest(msgspec.Struct, frozen=True, gc=False):

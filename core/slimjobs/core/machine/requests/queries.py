@@ -6,12 +6,13 @@ from enum import StrEnum
 
 import msgspec
 
+from slimjobs.core.decide.commands import Trigger
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.projections.metrics.gauges import Gauges
 from slimjobs.projections.schedules.backups import BackupView
-from slimjobs.projections.views import FireList, RunDetail, RunPage, RunStatus, ScheduleList, Status
+from slimjobs.projections.views import DryRun, FireList, RunDetail, RunPage, RunStatus, ScheduleList, Status
 
 
 class ListRuns(msgspec.Struct, frozen=True, array_like=True, tag="ListRuns"):
@@ -35,6 +36,17 @@ class ShowRun(msgspec.Struct, frozen=True, array_like=True, tag="ShowRun"):
     run: RunId
     internal: bool
     wait_seconds: float = 0.0
+
+
+@added(2, name="a dry run")
+class CheckTrigger(msgspec.Struct, frozen=True, array_like=True, tag="CheckTrigger"):
+    """What the leader would decide about a trigger of one run."""
+
+    trigger: Trigger
+
+    @property
+    def internal(self) -> bool:
+        return self.trigger.internal
 
 
 class ListSchedules(msgspec.Struct, frozen=True, array_like=True, tag="ListSchedules"):
@@ -115,5 +127,7 @@ class ClusterView(msgspec.Struct, frozen=True, tag="ClusterView"):
     event_level: int = FIRST_LEVEL
 
 
-Query = ListRuns | ShowRun | ListSchedules | ListFires | ShowStatus | ShowBackup | ShowGauges | ShowCluster
-View = RunPage | RunDetail | ScheduleList | FireList | Status | BackupView | Gauges | ClusterView
+Query = (
+    ListRuns | ShowRun | CheckTrigger | ListSchedules | ListFires | ShowStatus | ShowBackup | ShowGauges | ShowCluster
+)
+View = RunPage | RunDetail | DryRun | ScheduleList | FireList | Status | BackupView | Gauges | ClusterView

@@ -140,6 +140,8 @@ def _from_annotation(field: JobField, annotations: Mapping[str, str]) -> object:
         return [word.strip() for word in text.split(",") if word.strip()]
     if text is not None and field.type is int and (number := parse_integer(text)) is not None:
         return number
+    if text is not None and field.type is bool:
+        return {"true": True, "false": False}.get(text.lower(), text)
     return text
 
 

@@ -1,0 +1,79 @@
+"""Reads `OnSuccess` and `OnFailure`, and checks them across definitions."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final, NamedTuple
+
+from slimjobs.core.configuration.json_tree import JsonLocation, printable
+from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.configuration.readers import checked_string, read_array
+from slimjobs.eventlog.events.definitions import Definition, Visibility
+from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
+
+MAX_FOLLOW_UPS: Final = 10
+"""Per list. The record that ends a run must stay small, since it is written even when the disk is nearly full."""
+
+_read_target: Final = checked_string(
+    lambda name: None if job_name(name) else f"'{printable(name)}' is not a valid job name: {JOB_NAME_RULE}"
+)
+
+
+class FollowUpError(NamedTuple):
+    """What is wrong with the list `key` of the definition `job`."""
+
+    job: str
+    key: str
+    text: str
+
+
+def read_follow_ups(location: JsonLocation) -> tuple[str, ...] | None:
+    """Names of jobs in lower case, each once."""
+    names = tuple(name.lower() for name in read_array(location, _read_target) or ())
+    if len(names) > MAX_FOLLOW_UPS:
+        location.error(f"a job has at most {MAX_FOLLOW_UPS} follow-ups per outcome")
+    elif (twice := next((name for name in names if names.count(name) > 1), None)) is not None:
+        location.error(f"'{twice}' is given twice (names are not case-sensitive)")
+    else:
+        return names
+    return None
+
+
+def follow_up_errors(definitions: Mapping[str, Definition], jobs: Iterable[str]) -> Iterator[FollowUpError]:
+    """The errors in the follow-ups of these jobs. `definitions` has them and all possible targets."""
+    for job in jobs:
+        parent = definitions[job]
+        for key, targets in (("OnSuccess", parent.on_success), ("OnFailure", parent.on_failure)):
+            for target in targets:
+                if target not in definitions:
+                    yield FollowUpError(job, key, f"'{target}' is not defined{did_you_mean(target, definitions)}")
+                elif path := _path(definitions, target, job):
+                    yield FollowUpError(job, key, f"follow-ups must not form a cycle: {' -> '.join((job, *path))}")
+                elif error := visibility_error(parent, target, definitions[target]):
+                    yield FollowUpError(job, key, error)
+
+
+def visibility_error(parent: Definition, name: str, target: Definition) -> str:
+    """Why a run of `parent` may not start `target`; empty if it may."""
+    if parent.visibility is Visibility.PRIVATE or target.visibility is Visibility.PUBLIC or target.allow_public_parents:
+        return ""
+    return (
+        f"'{name}' is private, and external callers could start it through this public job; "
+        f"to allow that, set AllowPublicParents to true in '{name}'"
+    )
+
+
+def _path(definitions: Mapping[str, Definition], start: str, end: str) -> list[str]:
+    """A shortest chain of follow-ups from one job to another, with both; empty if there is none."""
+    parents, pending = {start: ""}, deque([start])
+    while pending and end not in parents:
+        job = pending.popleft()
+        for target in (*definitions[job].on_success, *definitions[job].on_failure):
+            if target in definitions and target not in parents:
+                parents[target] = job
+                pending.append(target)
+    path = [end] if end in parents else []
+    while path and path[-1] != start:
+        path.append(parents[path[-1]])
+    return path[::-1]

@@ -1,0 +1,117 @@
+"""Decides the follow-ups of the runs that end in a record: each is enqueued in that record, or recorded as dropped.
+
+    RunSucceeded | RunFailed, RunAdmitted ...      the runs that were waiting get the freed slots first
+    RunEnqueued, FollowUpEnqueued, [RunAdmitted]   for each follow-up that is accepted
+    FollowUpDropped                                for each of the others
+
+A run ends once, so its follow-ups are decided once. Their names come from the definition that accepted the parent, and
+the targets are checked as they are now.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from typing import Final, NamedTuple
+
+from slimjobs.core.configuration.follow_ups import visibility_error
+from slimjobs.core.decide.commands import RunRequest, Trigger
+from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.errors import Refusal
+from slimjobs.core.decide.runs.admission import startable
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Visibility
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import (
+    CANCELLED,
+    FollowUpDropped,
+    FollowUpEnqueued,
+    RunAdmitted,
+    RunEnqueued,
+    RunFailed,
+    RunGone,
+    RunId,
+    RunSucceeded,
+    run_id_text,
+)
+from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE, follow_up_id
+from slimjobs.projections.runs.why import not_ready
+from slimjobs.projections.state import State, queued_numbers
+
+MAX_DETAIL_LENGTH: Final = 300
+
+TriggerDecider = Callable[[Trigger, bool], Decision | Refusal]
+"""Decides a trigger by the rules for callers. With True, it may use the share that is reserved for internal ones."""
+
+
+class DueFollowUp(NamedTuple):
+    """A job to start after a run of this definition."""
+
+    parent: RunId
+    definition: Definition
+    target: str
+
+
+def due_follow_ups(state: State, events: Sequence[Event]) -> list[DueFollowUp]:
+    """The follow-ups of the runs that these events end. Cancelled runs have none."""
+    due: list[DueFollowUp] = []
+    for event in events:
+        if type(event) is RunSucceeded or (type(event) is RunFailed and event.reason != CANCELLED):
+            definition = state.versions[state.active[event.run].definition].definition
+            targets = definition.on_success if type(event) is RunSucceeded else definition.on_failure
+            due += (DueFollowUp(event.run, definition, target) for target in targets)
+    return due
+
+
+def decide_follow_ups(
+    state: State, events: Sequence[Event], observed: Collection[str], decide: TriggerDecider
+) -> tuple[Event, ...]:
+    """What to append to a record that ends runs. `events` are not applied yet, and include their admissions."""
+    decided: list[Event] = []
+    accepted: list[RunRequest] = []
+    freed = _freed_slots(state, events)
+    for due in due_follow_ups(state, events):
+        overrides = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, run_id_text(due.parent)),))
+        request = RunRequest(follow_up_id(state.cluster, due.parent, due.target), due.target, overrides)
+        if error := _refusal(state, due, (*accepted, request), decide):
+            decided.append(FollowUpDropped(due.parent, due.target, error[:MAX_DETAIL_LENGTH]))
+            continue
+        accepted.append(request)
+        number, queue = state.current[due.target], state.queues[due.target]
+        decided.append(RunEnqueued(request.run, due.target, number, overrides))
+        decided.append(FollowUpEnqueued(due.parent, due.target, request.run))
+        if queue.free + freed[queue.name] <= 0 or not_ready(state, state.depends_on(number, overrides), observed):
+            continue
+        # Never overtake. If this record has freed slots of the queue and left one free, no startable run remains.
+        if queue.name in freed or next(startable(state, queue, observed), None) is None:
+            decided.append(RunAdmitted(request.run))
+            freed[queue.name] -= 1
+    return tuple(decided)
+
+
+def _refusal(state: State, due: DueFollowUp, requests: tuple[RunRequest, ...], decide: TriggerDecider) -> str:
+    """Why the last request is refused; empty if it is not. The earlier ones count towards the limits."""
+    if due.target not in state.current:
+        return f"'{due.target}' is not defined any more"
+    if state.run_state(requests[-1].run) is not None:
+        return f"the run {run_id_text(requests[-1].run)} exists already"
+    if error := visibility_error(due.definition, due.target, state.versions[state.current[due.target]].definition):
+        return error
+    decision = decide(Trigger(requests, internal=True), due.definition.visibility is Visibility.PRIVATE)
+    # The rest of a refusal tells a caller to try again.
+    return "" if isinstance(decision, Decision) else decision.detail.partition(". ")[0]
+
+
+def _freed_slots(state: State, events: Sequence[Event]) -> Counter[str]:
+    """For each queue whose slots these events free or take, how many more are free afterwards."""
+    freed = Counter[str]()
+    for event in events:
+        match event:
+            case RunSucceeded(run) | RunFailed(run) if run in state.active:
+                freed[state.queue_of(state.active[run].definition).name] += 1
+            case RunGone(run) if state.deleted[run].holds_slot:
+                freed[state.deleted[run].queue] += 1
+            case RunAdmitted(run):
+                freed[state.queue_of(queued_numbers(state.queued[run]).definition).name] -= 1
+            case _:
+                pass
+    return freed

@@ -1,0 +1,103 @@
+"""Decides about the pauses and limits of queues: an operator's requests, and their end by the leader.
+
+The record that loosens a restriction also admits the runs that it held back.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.decide.commands import QueueRestricted, RestrictQueue
+from slimjobs.core.decide.decision import Decision
+from slimjobs.core.decide.errors import FieldError, Invalid, OutcomeUnknown, Refusal, UnknownQueue
+from slimjobs.core.decide.runs.admission import admit_next
+from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS
+from slimjobs.eventlog.events.queues import QueueLimitChanged, QueueResumed
+from slimjobs.eventlog.events.record import Event
+from slimjobs.projections.runs.restrictions import event_of, restriction_of
+from slimjobs.projections.state import Queue, State
+from slimjobs.projections.views import Restriction
+
+MAX_UNTIL_DAYS: Final = 366
+
+
+def decide_restriction(
+    state: State, command: RestrictQueue, observed: Collection[str], wall_ms: int
+) -> Decision | Refusal:
+    """Set or end a pause or limit. No events if the queue is as requested."""
+    change, at = command.change, max(state.at, wall_ms)
+    if (queue := _restrictable(state, change.job)) is None:
+        return UnknownQueue(change.job, did_you_mean(change.job, state.current))
+    current = _restrictions_of(state, change.job)
+    is_limit = isinstance(change, QueueLimitChanged)
+    before, after = current.limit if is_limit else current.pause, restriction_of(change, at)
+    if after is None if before is None else event_of(change.job, before) == change:
+        return Decision(current)
+    # An earlier delivery may have been applied, and another caller reverted it since. Do not overwrite that.
+    if command.repeated and state.restrictions.changed_at > at - REPEATED_WITHIN_MS:
+        return OutcomeUnknown()
+    if after is not None and (problems := _problems(queue, after, wall_ms, is_limit=is_limit)):
+        return Invalid(problems)
+    if before is not None and after is not None and before.slots == after.slots:
+        after = msgspec.structs.replace(after, since=before.since)
+    result = QueueRestricted(current.pause, after) if is_limit else QueueRestricted(after, current.limit)
+    return Decision(result, (change, *_admissions(state, queue, result, observed)))
+
+
+def end_due_restrictions(state: State, observed: Collection[str], wall_ms: int) -> tuple[Event, ...]:
+    """End the restrictions whose time is over, and those of removed definitions that have no queued run left."""
+    events: list[Event] = []
+    for name in sorted({*state.restrictions.pauses, *state.restrictions.limits}):
+        queue, current = _restrictable(state, name), _restrictions_of(state, name)
+        pause, limit = current.pause, current.limit
+        if pause is not None and (queue is None or _is_over(pause, wall_ms)):
+            events.append(QueueResumed(name))
+            pause = None
+        if limit is not None and (queue is None or _is_over(limit, wall_ms)):
+            events.append(QueueLimitChanged(name))
+            limit = None
+        if queue is not None and (left := QueueRestricted(pause, limit)) != current:
+            events += _admissions(state, queue, left, observed)
+    return tuple(events)
+
+
+def next_restriction_end(state: State) -> int | None:
+    """When the next restriction ends by itself, in Unix ms; None if none does."""
+    restrictions = (*state.restrictions.pauses.values(), *state.restrictions.limits.values())
+    return min((each.until for each in restrictions if each.until is not None), default=None)
+
+
+# Not `definition_for`: a misspelt name must not pause Default.
+def _restrictable(state: State, name: str) -> Queue | None:
+    """The queue of a definition in force, or of a removed one that still has queued runs."""
+    queue = state.queues.get(name)
+    return queue if queue is not None and (name in state.current or queue.order.length) else None
+
+
+def _restrictions_of(state: State, name: str) -> QueueRestricted:
+    return QueueRestricted(state.restrictions.pauses.get(name), state.restrictions.limits.get(name))
+
+
+def _is_over(restriction: Restriction, wall_ms: int) -> bool:
+    return restriction.until is not None and restriction.until <= wall_ms
+
+
+def _problems(queue: Queue, restriction: Restriction, wall_ms: int, *, is_limit: bool) -> tuple[FieldError, ...]:
+    problems = []
+    if is_limit and not 1 <= restriction.slots < queue.slots:
+        allowed = f"from 1 to {queue.slots - 1}" if queue.slots > 1 else "at least 1"
+        detail = f"must be {allowed} and below the NumberParallelJob of '{queue.name}', which is {queue.slots}"
+        problems.append(FieldError("/Limit", f"{detail}; to start no runs at all, pause the queue"))
+    if restriction.until is not None and not 0 < restriction.until - wall_ms <= MAX_UNTIL_DAYS * 86_400_000:
+        problems.append(FieldError("/Until", f"must be in the future, at most {MAX_UNTIL_DAYS} days ahead"))
+    return tuple(problems)
+
+
+def _admissions(state: State, queue: Queue, left: QueueRestricted, observed: Collection[str]) -> tuple[Event, ...]:
+    """Admit the runs that find a slot once the queue has only these restrictions."""
+    cap = min([queue.slots, *(each.slots for each in (left.pause, left.limit) if each is not None)])
+    return admit_next(state, queue, observed, cap - queue.taken)

@@ -1,0 +1,77 @@
+"""Follow-ups in the state: their ids, the links between parents and follow-ups, and those that were dropped."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable
+from typing import Final
+
+import msgspec
+
+from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import (
+    RUN_ID_BYTES,
+    FollowUpDropped,
+    FollowUpEnqueued,
+    FollowUpEvent,
+    RunId,
+    parse_run_id,
+    run_id_text,
+)
+from slimjobs.projections.runs.tables import keep_finished
+from slimjobs.projections.state import DroppedFollowUps, HistoryEvent, State, unpack_finished
+from slimjobs.projections.views import FollowUp
+
+PARENT_VARIABLE: Final = "SLIMFAAS_PARENT_JOB_ID"
+
+DROPS_LISTED_MS: Final = 3_600_000
+"""A target is listed as a problem for this long after its last dropped follow-up."""
+
+DROPPED_TARGETS_KEPT: Final = 20
+
+
+# External callers know the ids of their own runs, but not that of the cluster. So they cannot compute the id of a
+# private follow-up, and test with it whether a job of some name exists.
+def follow_up_id(cluster: str, parent: RunId, target: str) -> RunId:
+    """The id of a follow-up: the same one, whichever leader records the end of its parent."""
+    content = parent + f"{target}/{cluster}".encode()
+    return RunId(hashlib.blake2b(content, digest_size=RUN_ID_BYTES, person=b"follow-up").digest())
+
+
+def parent_of(cluster: str, run: RunId, job: str, overrides: Overrides) -> str:
+    """The id of a follow-up's parent; empty for other runs. A caller can set the variable, but not the matching id."""
+    text = next((each.value for each in overrides.environments or () if each.name == PARENT_VARIABLE), None) or ""
+    parent = parse_run_id(text)
+    return text if parent is not None and follow_up_id(cluster, parent, job) == run else ""
+
+
+def follow_ups_of(events: Iterable[Event]) -> tuple[FollowUp, ...]:
+    """The follow-ups that the events of a run mention."""
+    return tuple(
+        FollowUp(each.target, run_id_text(each.follow_up), "")
+        if isinstance(each, FollowUpEnqueued)
+        else FollowUp(each.target, "", each.detail)
+        for each in events
+        if isinstance(each, FollowUpEvent)
+    )
+
+
+def apply_follow_up(state: State, event: FollowUpEvent) -> None:
+    """Adds the event to the history of the parent, which has just ended, and counts a dropped follow-up."""
+    parent = unpack_finished(state.finished[event.run])
+    parent.history.append(HistoryEvent(state.index, state.at, event))
+    keep_finished(state, parent)
+    if isinstance(event, FollowUpDropped):
+        dropped = state.dropped_follow_ups
+        last = dropped.pop(event.target, None)
+        earlier = last.count if last is not None and state.at - last.at < DROPS_LISTED_MS else 0
+        dropped[event.target] = DroppedFollowUps(earlier + 1, state.at, event.run, event.detail)
+        if len(dropped) > DROPPED_TARGETS_KEPT:
+            del dropped[next(iter(dropped))]
+
+
+def rebase_dropped_follow_ups(state: State, at: int) -> None:
+    """Clamps their times after a clock reset."""
+    for target, dropped in state.dropped_follow_ups.items():
+        state.dropped_follow_ups[target] = msgspec.structs.replace(dropped, at=min(dropped.at, at))

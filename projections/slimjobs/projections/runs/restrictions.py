@@ -1,0 +1,101 @@
+"""Pauses and limits of queues: their fold, and what follows from them for waiting runs and their dependencies.
+
+They belong to a queue's name, so they outlast changes of its definition. Admission sees them only in `Queue.free`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from datetime import UTC, datetime
+from typing import Final
+
+from slimjobs.eventlog.events.queues import QueueEvent, QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.projections.runs.tables import count_names
+from slimjobs.projections.state import Queue, State
+from slimjobs.projections.views import Restriction, Why, WhyKind
+
+NOTE_PREFIX: Final = " Reason: "
+"""Separates an operator's note from the rest of a `Why`. Only internal callers see the note."""
+
+
+def restriction_of(event: QueueEvent, since: int) -> Restriction | None:
+    """The restriction that an event sets; None if it ends one."""
+    if isinstance(event, QueuePaused):
+        return Restriction(0, since, event.until_ms, event.note)
+    if isinstance(event, QueueResumed) or event.limit is None:
+        return None
+    return Restriction(event.limit, since, event.until_ms, event.note)
+
+
+def event_of(job: str, restriction: Restriction) -> QueueEvent:
+    """The event that sets a restriction."""
+    if restriction.slots:
+        return QueueLimitChanged(job, restriction.slots, restriction.until, restriction.note)
+    return QueuePaused(job, restriction.until, restriction.note)
+
+
+def kind_of(event: QueueEvent) -> WhyKind:
+    """Whether an event is about the pause or the limit."""
+    return WhyKind.LIMIT if isinstance(event, QueueLimitChanged) else WhyKind.PAUSED
+
+
+def apply_queue_event(state: State, event: QueueEvent) -> None:
+    """Sets or ends a restriction. One that only gets another end or note keeps its start."""
+    restrictions = state.restrictions
+    table = restrictions.limits if isinstance(event, QueueLimitChanged) else restrictions.pauses
+    before, after = table.pop(event.job, None), restriction_of(event, state.at)
+    if after is not None:
+        table[event.job] = after
+        if before is not None and before.slots == after.slots:
+            table[event.job] = Restriction(after.slots, before.since, after.until, after.note)
+    restrictions.changed_at = state.at
+    update_ceiling(state, event.job)
+
+
+def update_ceiling(state: State, name: str) -> None:
+    """Copies the strictest restriction of this name to its queue, if that exists."""
+    if (queue := state.queues.get(name)) is not None:
+        strictest = state.restrictions.pauses.get(name) or state.restrictions.limits.get(name)
+        queue.ceiling = None if strictest is None else strictest.slots
+
+
+# An end is a time that an operator chose, not one that a wrong clock produced.
+def rebase_restrictions(state: State, at: int) -> None:
+    """Clamps the starts of restrictions after a clock reset."""
+    restrictions = state.restrictions
+    restrictions.changed_at = min(restrictions.changed_at, at)
+    for table in (restrictions.pauses, restrictions.limits):
+        for name, each in table.items():
+            table[name] = Restriction(each.slots, min(each.since, at), each.until, each.note)
+
+
+def needed_now(state: State) -> Collection[str]:
+    """The dependencies that runs need, except those for which only the runs in paused queues wait."""
+    if not state.restrictions.pauses:
+        return state.needed
+    needed = dict(state.needed)
+    for name in state.restrictions.pauses.keys() & state.queues.keys():
+        for names in state.queues[name].lanes:
+            count_names(needed, names, -1)
+    return needed
+
+
+def why_restricted(state: State, queue: Queue, enqueued_at: int) -> Iterator[Why]:
+    """The pause and the limit, as far as they hold back the runs of a queue."""
+    for kind, table in ((WhyKind.PAUSED, state.restrictions.pauses), (WhyKind.LIMIT, state.restrictions.limits)):
+        if (each := table.get(queue.name)) is not None and each.slots <= queue.taken and each.slots < queue.slots:
+            yield Why(kind, describe_restriction(queue.name, each), max(each.since, enqueued_at))
+
+
+def describe_restriction(name: str, restriction: Restriction) -> str:
+    """A restriction as a sentence, followed by its note."""
+    slots = "1 run" if restriction.slots == 1 else f"{restriction.slots} runs"
+    text = f"The queue of '{name}' is {f'limited to {slots} at a time' if restriction.slots else 'paused'}"
+    if restriction.until is not None:
+        text += f" until {datetime.fromtimestamp(restriction.until // 1000, UTC).isoformat()}"
+    return f"{text}.{NOTE_PREFIX}{restriction.note}" if restriction.note else f"{text}."
+
+
+def without_note(detail: str) -> str:
+    """A text of `describe_restriction` for external callers."""
+    return detail.partition(NOTE_PREFIX)[0]

@@ -37,6 +37,7 @@ def apply_clock_reset(state: State, event: ClockReset) -> None:
     state.clock = ClockState(state.clock.resets + 1)
     state.keys.rebase(at)
     state.schedules.rebase(at)
+    state.notifications.rebase(at)
     _rebase_runs(state, at)
     rebase_restrictions(state, at)
     rebase_dropped_follow_ups(state, at)

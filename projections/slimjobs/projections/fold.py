@@ -58,6 +58,7 @@ from slimjobs.eventlog.events.schedules import BackupRestored, ScheduleFired, Sc
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.projections.clock import apply_backup_restored, apply_clock_reset
 from slimjobs.projections.metrics.counters import DELETED, OTHER, REASONS, SUCCEEDED
+from slimjobs.projections.notifications.folds import NOTIFICATION_FOLDS, notify_of_end, notify_of_skip
 from slimjobs.projections.runs.follow_ups import apply_follow_up
 from slimjobs.projections.runs.restrictions import apply_queue_event, update_ceiling
 from slimjobs.projections.runs.states import RUN_STATES, RunState
@@ -134,7 +135,7 @@ def end_record(state: State, payload: bytes) -> None:
 
 
 def apply_without_runs(state: State, index: Index, record: Record) -> None:
-    """Folds a record but skips runs and idempotency keys, for readers of the log that need only schedules.
+    """Folds a record but skips runs, idempotency keys and notifications, for readers that need only schedules.
 
     Only the schedules, the cluster, the index and the time then match the full fold. Raises `BrokenLog`.
     """
@@ -142,7 +143,9 @@ def apply_without_runs(state: State, index: Index, record: Record) -> None:
     for event in record.events:
         if isinstance(event, runs.RunSucceeded | runs.RunFailed | runs.RunDeleted):
             state.schedules.finished(event.run)
-        elif type(event).__module__ != runs.__name__:
+        elif isinstance(event, ScheduleSkipped):
+            SCHEDULE_FOLDS[ScheduleSkipped](state.schedules, event, state.at)
+        elif type(event).__module__ != runs.__name__ and type(event) not in NOTIFICATION_FOLDS:
             apply_events(state, (event,))
 
 
@@ -385,6 +388,7 @@ def _end(state: State, run: Run, status: RunStatus, reason: str, detail: str) ->
     failure = reason if is_cancelled or reason in REASONS else OTHER
     _count(queue.counters.outcomes, SUCCEEDED if status is RunStatus.SUCCEEDED else failure)
     state.schedules.finished(run.run)
+    notify_of_end(state, run)
     enter_finished(state, run)
 
 
@@ -437,6 +441,7 @@ def _fired(state: State, event: ScheduleFired) -> None:
 
 def _skipped(state: State, event: ScheduleSkipped) -> None:
     _count_due(state, event.schedule, event.reason, event.count)
+    notify_of_skip(state, event)
     SCHEDULE_FOLDS[ScheduleSkipped](state.schedules, event, state.at)
 
 
@@ -492,5 +497,6 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     **{event: _of_schedules(fold) for event, fold in SCHEDULE_FOLDS.items()},
     ScheduleFired: _fired,
     ScheduleSkipped: _skipped,
+    **NOTIFICATION_FOLDS,
     BackupRestored: apply_backup_restored,
 }

@@ -29,6 +29,7 @@ from slimjobs.eventlog.events.runs import KeyUsed, RunEnqueued, RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import DefinitionCounters
+from slimjobs.projections.notifications.tables import WebhookQueue
 from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
 from slimjobs.projections.runs.restrictions import update_ceiling
 from slimjobs.projections.runs.tables import count_names, enter_active, enter_deleted, enter_finished, enter_queue
@@ -88,6 +89,8 @@ class _Table(enum.IntEnum):
     DROPPED_FOLLOW_UPS = 61
     KEY_CHUNK = 65
     CLOCK = 66
+    WEBHOOK = 67
+    NOTIFICATION = 68
     HISTORY_DROPPED = 90
 
 
@@ -210,6 +213,8 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
     yield from _blocks_of(_Table.SCHEDULE, map(to_snapshot, state.schedules.by_id.values()), 1)
     yield from _blocks_of(_Table.FOREIGN_CLUSTER, state.foreign_clusters)
     yield from _blocks_of(_Table.HELD_SLOTS, sorted(state.held_slots().items()))
+    yield from _blocks_of(_Table.WEBHOOK, state.notifications.queue_rows(), 1)
+    yield from _blocks_of(_Table.NOTIFICATION, state.notifications.pending_rows())
     yield from _blocks_of(_Table.HISTORY_DROPPED, sorted(state.history_dropped.items()))
 
 
@@ -438,6 +443,10 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.DEPARTURE: _rows_of(tuple[bytes, bytes], _put_into(lambda state: state.departures)),
     _Table.KEY: _rows_of(tuple[bytes, Key], _key),
     _Table.KEY_CHUNK: _rows_of(ChunkRow, lambda state, row: state.keys.restore_chunk(row)),
+    _Table.WEBHOOK: _rows_of(WebhookQueue, lambda state, row: state.notifications.restore_queue(row)),
+    _Table.NOTIFICATION: _rows_of(
+        tuple[str, bytes, bytes], lambda state, row: state.notifications.restore_pending(row)
+    ),
     _Table.CLOCK: _rows_of(ClockState, _clock),
     _Table.RESTRICTIONS: _rows_of(Restrictions, _restrictions),
     _Table.DROPPED_FOLLOW_UPS: _rows_of(tuple[str, DroppedFollowUps], _put_into(lambda s: s.dropped_follow_ups)),

@@ -23,6 +23,7 @@ from slimjobs.eventlog.events.record import CHAIN_START, Event
 from slimjobs.eventlog.events.runs import RunId, RunStopping
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
+from slimjobs.projections.notifications.tables import Notifications
 from slimjobs.projections.runs.idempotency_keys import Keys
 from slimjobs.projections.runs.order import Lane, QueueOrder
 from slimjobs.projections.runs.packed_table import PackedTable
@@ -357,6 +358,7 @@ class State:
         self.keys = Keys()
         self.expiries: list[tuple[int, RunId]] = []
         self.schedules = Schedules()
+        self.notifications = Notifications()
         self.counters = Counters()
         self.restored_from = Index(0), b""
 

@@ -4,9 +4,11 @@ from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.definitions import (
     Definition,
     EnvironmentVariable,
+    NotifyOutcome,
     Overrides,
     Resources,
     RestartPolicy,
+    Subscription,
     Visibility,
 )
 from slimjobs.eventlog.events.runs import RunId
@@ -52,6 +54,7 @@ DEFINITION = Definition(
 RESTRICTED = Definition(allowed_overrides=("Args", "Environments/A_*"))
 WITHOUT_KEPT_OUTPUT = Definition(keep_failed_output_bytes=0)
 CHAINED = Definition(on_success=("aaa",), on_failure=("bbb",), allow_public_parents=True)
+NOTIFYING = Definition(notify=(Subscription("ops", tuple(NotifyOutcome)),))
 ACTORS = (
     Actor(ActorKind.INTERNAL, "10.0.0.7", "r-1", "web-0", "jobs/web", "ada", "token", "node-1", SCHEDULE, AT),
     *(Actor(kind) for kind in ActorKind if kind is not ActorKind.INTERNAL),

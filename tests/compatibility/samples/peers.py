@@ -99,6 +99,7 @@ from slimjobs.eventlog.raft.types import Entry, EntryKind, Membership
 from slimjobs.eventlog.transport.hello import Hello
 from slimjobs.projections.metrics.counters import DefinitionCounters
 from slimjobs.projections.metrics.gauges import DefinitionGauges, Gauges
+from slimjobs.projections.metrics.webhooks import WebhookGauges
 from slimjobs.projections.schedules.backups import Backup, BackupSchedule, BackupView
 from slimjobs.projections.views import (
     DefinitionStatus,
@@ -126,6 +127,7 @@ from tests.compatibility.samples.common import (
     DAILY,
     DEFINITION,
     EXCLUSIVE,
+    NOTIFYING,
     OTHER_RUN,
     OVERRIDES,
     PLAN,
@@ -238,6 +240,7 @@ REQUESTS = {
     ),
     "Configure/allowed-overrides": Configure({"fib": DeclaredDefinition(RESTRICTED, Source.CONFIGURATION)}),
     "Configure/kept-output": Configure({"fib": DeclaredDefinition(WITHOUT_KEPT_OUTPUT, Source.CONFIGURATION)}),
+    "Configure/notify": Configure({"fib": DeclaredDefinition(NOTIFYING, Source.CONFIGURATION)}),
     "TransferLeadership": TransferLeadership("node-2"),
     "RemoveMember": RemoveMember("node-2"),
     "CancelRun": CancelRun(RUN, internal=True, repeated=True),
@@ -432,6 +435,7 @@ VIEWS = {
         problems=10,
     ),
     "Measures/most_keys": Gauges((), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, most_keys=4),
+    "Measures/webhooks": Gauges((), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10, webhooks=(WebhookGauges("ops", 1, AT, 2, 3),)),
     "ClusterView/level": ClusterView("c1", "node-1", 3, (), "node-2", event_level=2),
     "ClusterView": ClusterView(
         cluster_id="c1",

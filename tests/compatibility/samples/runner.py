@@ -54,7 +54,16 @@ from slimjobs.core.orchestrators.shared.protocol import (
 )
 from slimjobs.eventlog.events.definitions import Definition, Overrides
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
-from tests.compatibility.samples.common import AT, CHAINED, DEFINITION, OVERRIDES, RESTRICTED, RUN, WITHOUT_KEPT_OUTPUT
+from tests.compatibility.samples.common import (
+    AT,
+    CHAINED,
+    DEFINITION,
+    NOTIFYING,
+    OVERRIDES,
+    RESTRICTED,
+    RUN,
+    WITHOUT_KEPT_OUTPUT,
+)
 
 TARGET = {"run": RUN, "name": "fib-1", "uid": "uid"}
 IDENTITY = {**TARGET, "cluster": "c1"}
@@ -67,6 +76,7 @@ EFFECTS = {
     "Create/allowed-overrides": Create(Job("fib-1", "c1", RUN, "fib", "", RESTRICTED)),
     "Create/kept-output": Create(Job("fib-1", "c1", RUN, "fib", "", WITHOUT_KEPT_OUTPUT)),
     "Create/follow-ups": Create(Job("fib-1", "c1", RUN, "fib", "", CHAINED)),
+    "Create/notify": Create(Job("fib-1", "c1", RUN, "fib", "", NOTIFYING)),
     "Release": Release(**TARGET),
     "Expire": Expire(**TARGET, ttl_seconds=60),
     "Delete": Delete(**TARGET),
@@ -171,6 +181,7 @@ REPLIES = {
     "DefinitionsFound/allowed-overrides": DefinitionsFound((FoundDefinition("fib", RESTRICTED),)),
     "DefinitionsFound/kept-output": DefinitionsFound((FoundDefinition("fib", WITHOUT_KEPT_OUTPUT),)),
     "DefinitionsFound/follow-ups": DefinitionsFound((FoundDefinition("fib", CHAINED),)),
+    "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "SurroundingsUnobserved/services": DiscoveryUnavailable(what="services", detail="restarting"),
     "SurroundingsUnobserved/definitions": DiscoveryUnavailable(what="definitions", detail="restarting"),
 }

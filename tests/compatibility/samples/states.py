@@ -18,8 +18,15 @@ from slimjobs.eventlog.events.cluster import (
     MemberNamed,
     SightLost,
 )
-from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
+from slimjobs.eventlog.events.definitions import Definition, NotifyOutcome, Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged, HeldSlots
+from slimjobs.eventlog.events.notifications import (
+    GiveUpReason,
+    NotificationDelivered,
+    NotificationGivenUp,
+    NotificationReleased,
+    WebhookFailing,
+)
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Record, encode_record
 from slimjobs.eventlog.events.retention import DropReason, HistoryDropped
@@ -62,7 +69,17 @@ from slimjobs.eventlog.raft.types import Membership
 from slimjobs.eventlog.storage.requests import SnapshotHeader
 from slimjobs.projections.fold import apply
 from slimjobs.projections.state import State
-from tests.compatibility.samples.common import AT, DAILY, DEFINITION, EXCLUSIVE, OVERRIDES, PLAN, RESTRICTED, RUN
+from tests.compatibility.samples.common import (
+    AT,
+    DAILY,
+    DEFINITION,
+    EXCLUSIVE,
+    NOTIFYING,
+    OVERRIDES,
+    PLAN,
+    RESTRICTED,
+    RUN,
+)
 
 HEADERS = {"header": SnapshotHeader(index=50_000, term=3, membership=Membership((1 << 59, 2), (4,)), chain=b"c" * 32)}
 
@@ -199,7 +216,26 @@ FOLLOW_UPS = [
     ],
 ]
 
+
+def notifications_log():
+    """Notifications that were delivered and given up, and others that are pending or held."""
+    log = [*FOUNDING, [LevelRaised(2), DefinitionDeclared(3, "fib", Source.CONFIGURATION, NOTIFYING)]]
+    for number in range(3):
+        log += [*started(number, definition=3), [AttemptEnded(run(number), 1, AT, 1, "Error")]]
+        log.append([RunFailed(run(number), "BackoffLimitExceeded")])
+    first, second, _ = folded(log).notifications.queues["ops"].pending
+    return [
+        *log,
+        [NotificationDelivered(run(0), "fib", first, "ops", NotifyOutcome.FAILED)],
+        [NotificationGivenUp(run(1), "fib", second, "ops", NotifyOutcome.FAILED, GiveUpReason.DEADLINE)],
+        [ScheduleAdded(schedule(1), "fib", Source.API, DAILY, AT), WebhookFailing("ops", "503")],
+        [skipped(SkipReason.OVERLAP, 1), skipped(SkipReason.OVERLAP, 2), NotificationReleased("ops", "fib")],
+        [skipped(SkipReason.OVERLAP, 3), skipped(SkipReason.REFUSED, 4)],
+    ]
+
+
 SMALL_LOGS = {
+    "notifications": notifications_log(),
     "foreign-jobs": FOREIGN_JOBS,
     "history-dropped": [*FOUNDING, [HistoryDropped("node-1", 1, DropReason.AGE)]],
     "empty": [],

@@ -52,6 +52,7 @@ SAMPLES = {
     "OnSuccess": ["confidential"],
     "OnFailure": ["confidential"],
     "AllowPublicParents": True,
+    "Notify": [{"Webhook": "ops", "On": ["Failed", "ScheduleSkipped"]}],
 }
 
 

@@ -29,13 +29,23 @@ from slimjobs.eventlog.events.cluster import (
 from slimjobs.eventlog.events.definitions import (
     Definition,
     EnvironmentVariable,
+    NotifyOutcome,
     Overrides,
     Resources,
     RestartPolicy,
     Source,
+    Subscription,
     Visibility,
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster, ForeignJobsChanged, HeldSlots
+from slimjobs.eventlog.events.notifications import (
+    GiveUpReason,
+    NotificationDelivered,
+    NotificationGivenUp,
+    NotificationId,
+    NotificationReleased,
+    WebhookFailing,
+)
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import (
     CHAIN_START,
@@ -200,6 +210,18 @@ EVENTS: tuple[Event, ...] = (
     OutputKept(RUN, "fib", 1, b"no database\n\xff", truncated=True),
     OutputKept(RUN, "fib", 2, b"", error="the pod is gone"),
     DefinitionDeclared(12, "fib", Source.CONFIGURATION, Definition(keep_failed_output_bytes=0)),
+    DefinitionDeclared(
+        13, "fib", Source.CONFIGURATION, Definition(notify=(Subscription("ops", tuple(NotifyOutcome)),))
+    ),
+    NotificationDelivered(RUN, "fib", NotificationId(b"n" * 10), "ops", NotifyOutcome.FAILED),
+    *(
+        NotificationGivenUp(
+            None, "fib", NotificationId(b"n" * 10), "ops", NotifyOutcome.SCHEDULE_SKIPPED, reason, "503"
+        )
+        for reason in GiveUpReason
+    ),
+    NotificationReleased("ops", "fib"),
+    WebhookFailing("ops", "503"),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""
 

@@ -5,5 +5,6 @@ machine) do I/O. This module exports nothing, so that importing `quantities` doe
 
 Reading order: `json_tree`, which the parsers `strict_json` and `relaxed_json` build; `readers`, `resources` and
 `environments` (values); `job_fields` (the table of a job's fields) and `rendering`; `definitions`, `schedules`,
-`services` and `jobs` (the whole configuration); `source`. For a node's settings: `settings`, `setting_types`, `host`.
+`services`, `webhooks` and `jobs` (the whole configuration); `source`. For a node's settings: `settings`,
+`setting_types`, `host`.
 """

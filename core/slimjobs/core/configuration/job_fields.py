@@ -33,6 +33,7 @@ from slimjobs.core.configuration.readers import (
     read_string,
 )
 from slimjobs.core.configuration.resources import read_resources
+from slimjobs.core.configuration.webhooks import read_notify
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, RestartPolicy, Visibility
 
 MAX_IMAGE_CHARACTERS: Final = 1024
@@ -153,6 +154,7 @@ JOB_FIELDS: Final = (
     JobField("OnSuccess", read_follow_ups, "SlimFaas/OnSuccess", redact=lambda _: ()),  # they may name private jobs
     JobField("OnFailure", read_follow_ups, "SlimFaas/OnFailure", redact=lambda _: ()),
     JobField("AllowPublicParents", read_boolean, "SlimFaas/AllowPublicParents"),
+    JobField("Notify", read_notify, "SlimFaas/Notify"),
 )
 """In the order in which responses show a definition."""
 

@@ -15,12 +15,13 @@ from slimjobs.core.configuration.readers import JsonObject, Reader, known_keys
 from slimjobs.core.configuration.relaxed_json import ConfigurationProblem, RelaxedDocument
 from slimjobs.core.configuration.schedules import DeclaredSchedule, read_schedules
 from slimjobs.core.configuration.services import Service, read_service
+from slimjobs.core.configuration.webhooks import Webhook, read_webhooks, report_unknown_webhooks
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.names import lower_case
 
 T = TypeVar("T")
 
-KEYS: Final = known_keys("Configurations", "Schedules", "Dependencies")
+KEYS: Final = known_keys("Configurations", "Schedules", "Dependencies", "Webhooks")
 
 
 class Configuration(msgspec.Struct, frozen=True):
@@ -33,6 +34,7 @@ class Configuration(msgspec.Struct, frozen=True):
     schedules: Mapping[str, tuple[DeclaredSchedule, ...]] = {}
     services: Mapping[str, Service] = {}
     default_is_built_in: bool = True
+    webhooks: Mapping[str, Webhook] = {}
 
     def source_of(self, name: str) -> Source:
         """Where the definition of this name comes from."""
@@ -57,7 +59,14 @@ def read_configuration(source: str | bytes) -> ConfigurationResult:
         return ConfigurationResult(None, (ConfigurationProblem("$", 0, 0, BLANK),))
     document = RelaxedDocument(source)
     sections = JsonObject(document.root, KEYS)
-    definitions = sections.get("Configurations", _by_name(read_definition, job_name_error)) or {}
+    webhooks = sections.get("Webhooks", read_webhooks) or {}
+
+    def read_job(location: JsonLocation) -> Definition:
+        definition = read_definition(location)
+        report_unknown_webhooks(location, definition.notify, webhooks)
+        return definition
+
+    definitions = sections.get("Configurations", _by_name(read_job, job_name_error)) or {}
     if definitions:
         _check_follow_ups(sections.members["Configurations"], definitions)
     configuration = Configuration(
@@ -65,6 +74,7 @@ def read_configuration(source: str | bytes) -> ConfigurationResult:
         schedules=sections.get("Schedules", _by_name(read_schedules, job_name_error)) or {},
         services=sections.get("Dependencies", _by_name(read_service, dependency_name_error)) or {},
         default_is_built_in=DEFAULT not in definitions,
+        webhooks={name: webhook for name, webhook in webhooks.items() if webhook is not None},
     )
     problems = sorted(document.problems, key=lambda problem: (problem.line, problem.column))
     if document.unlisted:

@@ -43,6 +43,8 @@ _WORDS: Final = {"true": True, "false": False, "null": None}
 _ESCAPES: Final = {'"': '"', "\\": "\\", "/": "/", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 _UNREADABLE: Final = UnreadableJson()
 _IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+_PLAIN_KEY: Final = r"[A-Za-z0-9_-]{1,24}"
+_CREDENTIAL: Final = r"""(https?://|whsec_)[^\s"']+"""
 
 
 class ConfigurationProblem(msgspec.Struct, frozen=True):
@@ -115,6 +117,7 @@ class RelaxedDocument(JsonDocument):
         """Report an error at this character of the text."""
         self._reported.add(offset)
         if len(self.problems) < MAX_PROBLEMS:
+            path, message = _without_credentials(path, message)
             json_path = "$" + "".join(map(_path_segment, path))
             self.problems.append(ConfigurationProblem(json_path, *self.position(offset), message))
         else:
@@ -128,6 +131,17 @@ class RelaxedDocument(JsonDocument):
 
     def _offsets_of(self, location: JsonLocation) -> _Offsets:
         return self._offsets if location.parent is None else self._offsets_of(location.parent).children[location.index]
+
+
+def _without_credentials(path: Sequence[str | int], message: str) -> tuple[Sequence[str | int], str]:
+    """An error without the URL or secret of a webhook, which a mistake can put anywhere, even into a key."""
+    keys = [str(step).casefold() for step in path]
+    if keys[:1] in (["webhooks"], ["webhook"]) or keys[2:3] == ["notify"]:
+        path = [step if re.fullmatch(_PLAIN_KEY, str(step)) else "..." for step in path]
+        message = re.sub(r", found (?:'[^']{2,}'|\".*\"|the number .*)", "", message, flags=re.DOTALL)
+        message = re.sub(rf"(?<=unknown key ')(?!{_PLAIN_KEY}').*", "...'", message, flags=re.DOTALL)
+    hidden = [re.sub(_CREDENTIAL, r"\1...", step) if isinstance(step, str) else step for step in path]
+    return hidden, re.sub(_CREDENTIAL, r"\1...", message)
 
 
 def _path_segment(step: str | int) -> str:

@@ -8,7 +8,14 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, JOB_FIELDS, OVERRIDE_FIELDS, JobField
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources
+from slimjobs.eventlog.events.definitions import (
+    Definition,
+    EnvironmentVariable,
+    NotifyOutcome,
+    Overrides,
+    Resources,
+    Subscription,
+)
 
 _Job = TypeVar("_Job", bound=Definition | Overrides)
 
@@ -26,6 +33,13 @@ class ResourcesJson(msgspec.Struct, frozen=True, rename="pascal"):
     limits: Mapping[str, str]
 
 
+class SubscriptionJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The name of a webhook, and the outcomes that it is notified of."""
+
+    webhook: str
+    on: Sequence[NotifyOutcome]
+
+
 def render_variable(variable: EnvironmentVariable) -> VariableJson:
     reference = None if variable.value_from is None else msgspec.Raw(variable.value_from)
     return VariableJson(variable.name, variable.value, reference)
@@ -34,6 +48,10 @@ def render_variable(variable: EnvironmentVariable) -> VariableJson:
 _CONVERSIONS: Final[Mapping[object, tuple[object, Callable[[Any], object]]]] = {
     Resources: (ResourcesJson, lambda resources: ResourcesJson(resources.requests, resources.limits)),
     tuple[EnvironmentVariable, ...]: (Sequence[VariableJson], lambda variables: [*map(render_variable, variables)]),
+    tuple[Subscription, ...]: (
+        Sequence[SubscriptionJson],
+        lambda notify: [SubscriptionJson(each.webhook, each.on) for each in notify],
+    ),
     bytes: (msgspec.Raw, msgspec.Raw),
 }
 """For each stored type that is not rendered as it is: the rendered type, and the conversion."""

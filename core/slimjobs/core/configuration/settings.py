@@ -226,6 +226,12 @@ class Settings:
         "1000",
         "ended runs kept per definition, with their Jobs and output; at most 4 MiB in total",
     )
+    notification_deadline_seconds: int = setting(
+        "SlimFaas__NotificationDeadlineSeconds",
+        kinds.integer(1, 30 * 86_400, unit="seconds"),
+        "86400",
+        "time after which an undelivered notification is given up",
+    )
     max_schedules: int = setting(
         "SlimFaas__MaxSchedules",
         kinds.integer(unit="schedules"),

@@ -13,6 +13,7 @@ from slimjobs.core.decide.runs.trigger import forbid_if_private
 from slimjobs.core.event_feed.cursor import EventQuery
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
 from slimjobs.eventlog.events.definitions import Visibility
+from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import (
     FollowUpEvent,
@@ -82,7 +83,8 @@ class EventFilter:
             return VisibleEvent(RunsExpired(runs), query.job) if runs else None
         run = getattr(event, "run", None)
         owner = _job_of_event(event) if run is None else self._resolver.owner_of(run)
-        if owner is None and isinstance(event, OutputKept):  # it may come after its run has left
+        if owner is None and isinstance(event, OutputKept | NotificationDelivered | NotificationGivenUp):
+            # These may come after their run has left.
             owner = RunOwner(event.job, private=True)
         if not query.all_jobs and not self._matches(owner):
             return None

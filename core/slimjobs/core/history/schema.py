@@ -18,7 +18,7 @@ import msgspec
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE
 from slimjobs.projections.history.views import HistoryStatus
 
-SCHEMA_VERSION: Final = 2
+SCHEMA_VERSION: Final = 3
 """A file of any other version is rebuilt."""
 
 STORE_NAME: Final = "history.sqlite"

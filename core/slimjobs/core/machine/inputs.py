@@ -12,6 +12,7 @@ from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.orchestrators.ports import DiscoveryEvent, Observation, Outcome
 from slimjobs.core.supervisor.output_reads import OutputRead
 from slimjobs.eventlog.events.actors import Actor
+from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.storage.requests import DiskResponse
 from slimjobs.eventlog.transport.hello import PeerConnected, PeerDisconnected
 
@@ -81,6 +82,22 @@ class EffectEnded(msgspec.Struct, frozen=True):
     outcome: Outcome
 
 
+class DeliveryEnded(msgspec.Struct, frozen=True):
+    """The outcome of a `StartDelivery`. `error` is empty if it succeeded, and never quotes a URL or a response."""
+
+    webhook: str
+    notification: NotificationId
+    error: str = ""
+    retry_after_seconds: int = 0
+
+
+class WebhooksLoaded(msgspec.Struct, frozen=True):
+    """The names of the webhooks in this node's configuration, and why some of them cannot be used."""
+
+    names: frozenset[str]
+    problems: tuple[str, ...] = ()
+
+
 class ConfigurationRefused(msgspec.Struct, frozen=True):
     """The configuration could not be reloaded, and the one in force stays. Without problems: it is valid again."""
 
@@ -137,6 +154,8 @@ Input = (
     | ScalingEnded
     | EffectEnded
     | OutputRead
+    | DeliveryEnded
+    | WebhooksLoaded
     | ConfigurationRefused
     | BackupStatus
     | HistoryProblem

@@ -14,8 +14,10 @@ from slimjobs.core.machine.inputs import Token
 from slimjobs.core.machine.requests.queries import View
 from slimjobs.core.orchestrators.ports import Effect, Scale
 from slimjobs.core.supervisor.output_reads import ReadOutput
+from slimjobs.eventlog.events.notifications import NotificationId
 from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.requests import DiskRequest, SnapshotHeader
+from slimjobs.projections.notifications.tables import Notification
 
 
 class Response(msgspec.Struct, frozen=True, gc=False):
@@ -38,6 +40,14 @@ class StartScaling(msgspec.Struct, frozen=True):
 
     number: int
     scale: Scale
+
+
+class StartDelivery(msgspec.Struct, frozen=True):
+    """Send this notification once. The outcome comes back as `DeliveryEnded`, within a timeout."""
+
+    webhook: str
+    id: NotificationId
+    notification: Notification
 
 
 class Observe(msgspec.Struct, frozen=True):
@@ -96,6 +106,7 @@ Output = (
     | StartEffect
     | ReadOutput
     | StartScaling
+    | StartDelivery
     | Observe
     | SaveSnapshot
     | Send

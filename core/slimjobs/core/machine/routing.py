@@ -67,6 +67,10 @@ class InputRouter:
         on(inputs.ScalingEnded, lambda ended, now: parts.leader.services.on_scaled(ended.number, ended.outcome, now))
         on(OutputRead, lambda result, now: parts.supervisor.output_reads.ended(result, now.monotonic_ns))
 
+        # Webhooks
+        on(inputs.DeliveryEnded, parts.leader.notifier.on_ended)
+        on(inputs.WebhooksLoaded, parts.dispatcher.problems.on_webhooks_loaded)
+
         # The disk
         on(disk.Persisted, self._persisted)
         on(disk.FreeSpace, self._free_space)

@@ -34,3 +34,5 @@ class MachineSettings(msgspec.Struct, frozen=True):
     max_clock_skew_seconds: float = 5.0
     default_time_zone: str = "UTC"
     installation: str | None = None
+    notification_deadline_seconds: int = 86_400
+    max_pending_notifications: int = 5000

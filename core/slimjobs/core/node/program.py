@@ -9,7 +9,7 @@ arrives during a turn waits for the next, so many callers share one batch of rec
 from __future__ import annotations
 
 import math
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Protocol
 
@@ -31,6 +31,7 @@ from slimjobs.core.machine.inputs import (
     BackupStatus,
     CommandRequest,
     ConfigurationRefused,
+    DeliveryEnded,
     HandOver,
     HistoryProblem,
     Input,
@@ -40,6 +41,7 @@ from slimjobs.core.machine.inputs import (
     Started,
     Tick,
     Token,
+    WebhooksLoaded,
 )
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.outputs import (
@@ -49,6 +51,7 @@ from slimjobs.core.machine.outputs import (
     Response,
     SaveSnapshot,
     Send,
+    StartDelivery,
     StartEffect,
     StartScaling,
     Stop,
@@ -122,11 +125,15 @@ _STOPS = {
 }
 
 
+async def _without_webhooks(started: StartDelivery) -> DeliveryEnded:
+    return DeliveryEnded(started.webhook, started.id, "the leader has no webhooks")
+
+
 class Node:
     """A running node: the service that REST and the command line use (see `NodeService`).
 
     `post` sends messages to peers; set it before `run`, or they are dropped. Messages from peers go to `deliver`, and
-    those for the history store from there to `on_backfill`.
+    those for the history store from there to `on_backfill`. `send_notification` makes the requests to webhooks.
     """
 
     def __init__(
@@ -156,6 +163,7 @@ class Node:
         self.post: Callable[[Sequence[PeerMessage]], None] = lambda _: None
         self.on_backfill: Callable[[BackfillMessage], None] = lambda _: None
         self.history: HistoryService = NoHistory()
+        self.send_notification: Callable[[StartDelivery], Awaitable[DeliveryEnded]] = _without_webhooks
 
     # Service --------------------------------------------------------------------------------------------------------
 
@@ -218,6 +226,10 @@ class Node:
     def report_history_problem(self, problem: str) -> None:
         """Report what is wrong with this node's history store (empty: nothing any more). Queries show it."""
         self._post(HistoryProblem(problem))
+
+    def report_webhooks(self, loaded: WebhooksLoaded) -> None:
+        """Report which webhooks this node has, and what is wrong with them. Queries show it."""
+        self._post(loaded)
 
     async def _request(self, make_request: Callable[[Token], CommandRequest | QueryRequest]) -> Reply:
         self._last_token += 1
@@ -365,6 +377,8 @@ class Node:
                 nursery.start_soon(self._tasks.read_output, output)
             case StartScaling():
                 nursery.start_soon(self._tasks.scale, output)
+            case StartDelivery():
+                nursery.start_soon(self._notify, output)
             case Observe(watch):
                 self._tasks.watch(watch, nursery)
             case SaveSnapshot():
@@ -378,6 +392,9 @@ class Node:
                 self._fail(error(f"{reason.value}: {detail}. No data is lost; {remedy}"))
             case _:
                 disk.submit(output)
+
+    async def _notify(self, started: StartDelivery) -> None:
+        self._post(await self.send_notification(started))
 
     # The disk -------------------------------------------------------------------------------------------------------
 

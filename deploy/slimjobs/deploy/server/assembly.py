@@ -29,6 +29,7 @@ from slimjobs.core.node.declared_services import Declaration, DeclaredServices
 from slimjobs.core.node.problem_log import log_problems_forever
 from slimjobs.core.node.program import Node
 from slimjobs.core.node.startup import OpenedNode, open_machine
+from slimjobs.core.node.webhook_task import WebhookTask
 from slimjobs.core.orchestrators.kubernetes.access import Access
 from slimjobs.core.orchestrators.ports import Authenticator, Discovery, NullAuthenticator
 from slimjobs.core.orchestrators.ports import Orchestrator as JobsOrchestrator
@@ -132,6 +133,9 @@ async def run_node(
             nursery.start_soon(backfill.run)
             if stateful_set is not None:
                 nursery.start_soon(stateful_set.watch, partial(update_peers, node, peer_transport))
+        webhooks = WebhookTask(node, source)
+        node.send_notification = webhooks.send
+        nursery.start_soon(webhooks.run)
         await nursery.start(node.run)
         await nursery.start(history.run)
         nursery.start_soon(propose_forever, node, source, declaration, settings.job_default_time_zone)
@@ -305,6 +309,7 @@ def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize) -> Mac
         version=VERSION,
         max_clock_skew_seconds=settings.max_clock_skew_seconds,
         default_time_zone=settings.job_default_time_zone,
+        notification_deadline_seconds=settings.notification_deadline_seconds,
     )
 
 

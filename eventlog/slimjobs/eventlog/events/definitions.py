@@ -57,8 +57,24 @@ class Resources(msgspec.Struct, frozen=True, array_like=True):
     limits: Mapping[str, str] = {}
 
 
+class NotifyOutcome(enum.StrEnum):
+    """What a webhook can be notified of."""
+
+    FAILED = "Failed"
+    SUCCEEDED = "Succeeded"
+    SCHEDULE_SKIPPED = "ScheduleSkipped"
+
+
+class Subscription(msgspec.Struct, frozen=True, array_like=True):
+    """An entry of `Notify`: the name of a webhook, and the outcomes that it wants."""
+
+    webhook: str
+    on: tuple[NotifyOutcome, ...]
+
+
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
 @added(2, "on_success", "on_failure", "allow_public_parents")
+@added(2, "notify")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -87,6 +103,7 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     on_success: tuple[str, ...] = ()
     on_failure: tuple[str, ...] = ()
     allow_public_parents: bool = False
+    notify: tuple[Subscription, ...] = ()
 
 
 class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -33,6 +33,12 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
 from slimjobs.eventlog.events.levels import added, encode
+from slimjobs.eventlog.events.notifications import (
+    NotificationDelivered,
+    NotificationGivenUp,
+    NotificationReleased,
+    WebhookFailing,
+)
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
@@ -106,6 +112,10 @@ Event = (
     | QueuePaused
     | QueueResumed
     | QueueLimitChanged
+    | NotificationDelivered
+    | NotificationGivenUp
+    | NotificationReleased
+    | WebhookFailing
     | ScheduleAdded
     | ScheduleRemoved
     | SchedulePaused

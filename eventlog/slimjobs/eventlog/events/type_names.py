@@ -26,6 +26,12 @@ from slimjobs.eventlog.events.cluster import (
     SightLost,
 )
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged
+from slimjobs.eventlog.events.notifications import (
+    NotificationDelivered,
+    NotificationGivenUp,
+    NotificationReleased,
+    WebhookFailing,
+)
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.retention import HistoryDropped
@@ -99,6 +105,10 @@ TYPE_NAMES: Final[Mapping[type[Event], str]] = {
     QueuePaused: "QueuePaused",
     QueueResumed: "QueueResumed",
     QueueLimitChanged: "QueueLimitChanged",
+    NotificationDelivered: "NotificationDelivered",
+    NotificationGivenUp: "NotificationGivenUp",
+    NotificationReleased: "NotificationReleased",
+    WebhookFailing: "WebhookFailing",
     ScheduleAdded: "ScheduleAdded",
     ScheduleRemoved: "ScheduleRemoved",
     SchedulePaused: "SchedulePaused",

@@ -48,6 +48,12 @@ def log_samples(gauges: Gauges, now_ms: int) -> Iterator[Sample]:
     """The metrics counted in the log."""
     for each in gauges.definitions:
         yield from _definition_samples(each, now_ms)
+    for row in gauges.webhooks:
+        yield Sample("notifications_total", (row.webhook, "Delivered"), row.delivered)
+        yield Sample("notifications_total", (row.webhook, "GivenUp"), row.given_up)
+        yield Sample("pending_notifications", (row.webhook,), row.pending)
+        age_ms = max(0, now_ms - row.oldest_since) if row.pending else 0
+        yield Sample("oldest_notification_seconds", (row.webhook,), age_ms / MS)
     yield Sample("problems", (), gauges.problems)
 
 

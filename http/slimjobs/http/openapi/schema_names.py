@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from slimjobs.core.backups.document import BackupHead
-from slimjobs.core.configuration.rendering import ResourcesJson, VariableJson
+from slimjobs.core.configuration.rendering import ResourcesJson, SubscriptionJson, VariableJson
 from slimjobs.core.history.rendering import (
     AttemptJson,
     CallerJson,
@@ -23,7 +23,7 @@ from slimjobs.core.history.rendering import (
 )
 from slimjobs.core.machine.requests.queries import MemberRole, MemberRow
 from slimjobs.eventlog.events.actors import ActorKind
-from slimjobs.eventlog.events.definitions import RestartPolicy, Source, Visibility
+from slimjobs.eventlog.events.definitions import NotifyOutcome, RestartPolicy, Source, Visibility
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
 from slimjobs.http.openapi.wire import (
     BatchItemJson,
@@ -81,6 +81,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     MemberRemovedJson: "MemberRemoved",
     MemberRole: "MemberRole",
     MemberRow: "MemberRow",
+    NotifyOutcome: "NotifyOutcome",
     PausedJson: "Paused",
     PercentilesJson: "Percentiles",
     ResourcesJson: "Resources",
@@ -96,6 +97,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     Source: "Source",
     StatsJson: "Stats",
     StatusJson: "Status",
+    SubscriptionJson: "Subscription",
     TransferRequest: "TransferAsked",
     TransferJson: "TransferTold",
     TriggerRequest: "TriggerAsked",

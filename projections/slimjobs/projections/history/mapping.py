@@ -23,6 +23,7 @@ from slimjobs.eventlog.events.cluster import (
     MemberNamed,
 )
 from slimjobs.eventlog.events.definitions import Overrides, Visibility
+from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
@@ -99,6 +100,7 @@ _CHANGES: Final = frozenset(
 _OF_A_RUN: Final = frozenset(
     {RunAdmitted, RunBound, AttemptStarted, AttemptEnded, ImageNotPulled, ImageWaitEnded, ImageGivenUp}
     | {RunSucceeded, RunFailed, RunDeleted, RunGone}
+    | {NotificationDelivered, NotificationGivenUp}
 )
 
 
@@ -344,7 +346,9 @@ class RowMapper:
 
 def _earlier_runs(events: Sequence[Located]) -> set[RunId]:
     """The runs that these events name, but do not enqueue."""
-    named = {each.runs[0] if type(each) is RunsExpired else getattr(each, "run", NO_RUN) for _, _, _, each in events}
+    named = {
+        each.runs[0] if type(each) is RunsExpired else getattr(each, "run", None) or NO_RUN for _, _, _, each in events
+    }
     named.difference_update([each.run for _, _, _, each in events if type(each) is RunEnqueued])
     named.discard(NO_RUN)
     return named

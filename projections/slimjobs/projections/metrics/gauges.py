@@ -14,6 +14,7 @@ import msgspec
 
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.projections.metrics.counters import HIDDEN, OTHERS, DefinitionCounters, new_counters
+from slimjobs.projections.metrics.webhooks import WebhookGauges, webhook_gauges
 from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.state import Queue, State, queued_numbers
 from slimjobs.projections.views import RunStatus
@@ -48,7 +49,7 @@ class DefinitionGauges(msgspec.Struct, array_like=True):
     withheld_slots: int = 0
 
 
-@added(2, "most_keys", optional=True)
+@added(2, "most_keys", "webhooks", optional=True)
 class Gauges(msgspec.Struct, frozen=True, tag="Measures"):
     """The gauges of all definitions, and the usage of each limit.
 
@@ -68,6 +69,7 @@ class Gauges(msgspec.Struct, frozen=True, tag="Measures"):
     most_schedules: int
     problems: int
     most_keys: int | None = None
+    webhooks: tuple[WebhookGauges, ...] = ()
 
 
 def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
@@ -102,6 +104,7 @@ def gauges_of(state: State, *, internal: bool, problems: int) -> Gauges:
         max(schedules.values(), default=0),
         problems,
         None if state.level == FIRST_LEVEL else max(state.keys.counts(state.at).values(), default=0),
+        webhook_gauges(state, internal=internal),
     )
 
 

@@ -22,6 +22,7 @@ from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.discovery import DefinitionDiscovery
 from slimjobs.core.machine.leader.follow_ups import FollowUpRecorder
+from slimjobs.core.machine.leader.notifier import Notifier
 from slimjobs.core.machine.leader.reconciler import RunReconciler
 from slimjobs.core.machine.leader.scheduler import Scheduler
 from slimjobs.core.machine.leader.services import ServiceTracker
@@ -92,6 +93,7 @@ class Leader:
         self._scheduler = Scheduler(journal, timetables, dispatcher.memory, settings)
         self.services = ServiceTracker(journal, outbox)
         self.discovery = DefinitionDiscovery(journal, timetables, settings)
+        self.notifier = Notifier(journal, outbox, dispatcher.problems, settings)
         self._checkpoints = checkpoints
         self._compaction = compaction
         self._retention = retention
@@ -134,6 +136,7 @@ class Leader:
         self.discovery.on_elected()
         self._reconciler.on_elected()
         self._scheduler.on_elected(now)
+        self.notifier.on_elected()
         self._transfer.on_elected(now)
         self._journal.quorum_lacks_space = False  # it was computed in an earlier term
 
@@ -189,6 +192,7 @@ class Leader:
             if self._has_enough_voters:
                 self._scheduler.fire(self.services.observed, now)
             self.services.scale(now)
+            self.notifier.run(now)
             self._record_conditions(now)
             self._transfer.check_watch(self._reconciler.is_synced, now)
             self._transfer.check_disks()
@@ -290,11 +294,17 @@ class Leader:
         """When the next timer expires."""
         if self._reconciler.has_work or self._scheduler.has_more:
             return now.monotonic_ns
-        wakes = (self._reconciler.next_due_ns(), self.services.next_wake_ns())
+        wakes = (self._reconciler.next_due_ns(), self.services.next_wake_ns(), self.notifier.next_retry_ns(now))
         retry_ns = min((wake for wake in wakes if wake is not None), default=None)
         state = self._journal.state
         pull_deadline = next_pull_deadline(state) if self._reconciler.is_synced else None
-        times = (next_expiry(state), next_restriction_end(state), pull_deadline, self._scheduler.next_due_ms)
+        times = (
+            next_expiry(state),
+            next_restriction_end(state),
+            pull_deadline,
+            self._scheduler.next_due_ms,
+            self.notifier.next_due_ms,
+        )
         due = [each for each in times if each is not None] + [due_ms for _, due_ms in self._changed_conditions()]
         if not due:
             return retry_ns

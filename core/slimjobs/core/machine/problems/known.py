@@ -9,9 +9,17 @@ from itertools import filterfalse
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.clock import time_ahead
 from slimjobs.core.decide.runs.idempotency import key_problems
-from slimjobs.core.machine.inputs import AccessTokenProblems, BackupStatus, ConfigurationRefused, HistoryProblem, Now
+from slimjobs.core.machine.inputs import (
+    AccessTokenProblems,
+    BackupStatus,
+    ConfigurationRefused,
+    HistoryProblem,
+    Now,
+    WebhooksLoaded,
+)
 from slimjobs.core.machine.problems.stalled_work import StalledWork
 from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
+from slimjobs.core.machine.problems.webhooks import webhook_problems
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.projections.state import EFFECTS, State
@@ -41,6 +49,7 @@ class KnownProblems:
         self._unknown_authors = UnknownAuthors()
         self.of_foreign_jobs: tuple[ForeignCluster, ...] = ()  # what the leader cannot record at event level 1
         self._is_log_ahead = False
+        self.webhooks: WebhooksLoaded | None = None
 
     def on_report(self, report: ConfigurationRefused | BackupStatus | HistoryProblem, _: Now) -> None:
         """Store or clear a problem that was found outside the machine."""
@@ -54,6 +63,10 @@ class KnownProblems:
     def on_access_tokens(self, report: AccessTokenProblems, _: Now) -> None:
         """Store or clear the problems of the file of access tokens."""
         self._of_access_tokens = report.problems
+
+    def on_webhooks_loaded(self, loaded: WebhooksLoaded, _: Now) -> None:
+        """Store which webhooks this node has."""
+        self.webhooks = loaded
 
     def check_log_ahead(self, state: State, now: Now) -> bool:
         """Compare the log's time with this node's clock. True only when the log has just got ahead."""
@@ -85,6 +98,7 @@ class KnownProblems:
         if (expected := state.schedules.expected) is not None:
             yield f"The schedules in the backup of {expected.node} are not restored yet"
         yield from self._unknown_authors.problems(state)
+        yield from webhook_problems(state, self.webhooks, self.wall_ms)
         yield from map(_describe_foreign_jobs, state.foreign_clusters or self.of_foreign_jobs)
         for name, problems in sorted(state.refused.items()):
             yield from (f"CronJob '{name}': {problem}" for problem in problems)

@@ -1,0 +1,175 @@
+"""Reads `Webhooks` at the top of the configuration, and a definition's `Notify`, which refers to them by name.
+
+URLs and secrets are credentials, and may be written in the wrong place. So no message of this module quotes a value,
+other than a valid name.
+"""
+
+from __future__ import annotations
+
+import binascii
+import enum
+import re
+from collections.abc import Callable, Collection
+from typing import Final
+from urllib.parse import SplitResult, urlsplit
+
+import msgspec
+
+from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers
+from slimjobs.core.configuration.nearest import did_you_mean
+from slimjobs.core.configuration.readers import (
+    JsonObject,
+    alternatives,
+    checked_string,
+    known_keys,
+    one_of,
+    read_array,
+)
+from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
+
+MAX_WEBHOOKS: Final = 16
+MAX_URL_CHARACTERS: Final = 4096
+MAX_SECRETS: Final = 4
+SECRET_PREFIX: Final = "whsec_"
+
+_NAME: Final = r"[a-z0-9]([a-z0-9-]{0,38}[a-z0-9])?"
+_NAME_RULE: Final = "a webhook's name has at most 40 lower-case letters, digits and '-'"
+_KEYS: Final = known_keys("Url", "UrlFile", "UrlVariable", "Secret", "SecretFile", "SecretVariable", "Format")
+_NOTIFY_KEYS: Final = known_keys("Webhook", "On")
+_OUTCOMES: Final = [outcome.value for outcome in NotifyOutcome]
+
+
+class WebhookFormat(enum.StrEnum):
+    """The body of a request: the payload of Standard Webhooks, or a message for Slack."""
+
+    STANDARD = "Standard"
+    SLACK = "Slack"
+
+
+class Credential(msgspec.Struct, frozen=True):
+    """A URL or secret, the name of its file, or that of its variable. `key` says which, for example `UrlFile`."""
+
+    key: str
+    text: str
+
+    def __repr__(self) -> str:
+        return f"Credential({self.key})"
+
+
+class Webhook(msgspec.Struct, frozen=True):
+    """A receiver of notifications. Without a secret, its requests are not signed."""
+
+    url: Credential
+    secret: Credential | None
+    format: WebhookFormat
+
+
+def parse_url(text: str) -> SplitResult:
+    """Split the URL of a webhook. Raises `ValueError`, whose message does not quote it."""
+    if len(text) > MAX_URL_CHARACTERS or not re.fullmatch(r"[!-~]*", text):
+        raise ValueError(f"a URL has at most {MAX_URL_CHARACTERS} ASCII characters and no spaces")
+    try:
+        url = urlsplit(text)
+        is_valid = url.scheme in ("http", "https") and re.fullmatch(r"[\w:][\w.:-]*", url.hostname or "")
+        if is_valid and url.port != 0:
+            return url
+    except ValueError:
+        pass  # its message may quote the URL
+    raise ValueError("expected an http or https URL with a valid host and port")
+
+
+def parse_secrets(text: str) -> tuple[bytes, ...]:
+    """The signing keys in this text, separated by white space. Raises `ValueError`, whose message does not quote it."""
+    try:
+        encoded = [word.removeprefix(SECRET_PREFIX).rstrip("=") for word in text.split()]
+        keys = tuple(binascii.a2b_base64(word + "=" * (-len(word) % 4), strict_mode=True) for word in encoded)
+    except ValueError:
+        keys = ()
+    if not keys or not all(24 <= len(key) <= 64 for key in keys):
+        raise ValueError(f"expected '{SECRET_PREFIX}' and 24 to 64 bytes in base64, as from 'openssl rand -base64 32'")
+    if len(keys) > MAX_SECRETS:
+        raise ValueError(f"a webhook has at most {MAX_SECRETS} secrets")
+    return keys
+
+
+def read_webhooks(location: JsonLocation) -> dict[str, Webhook | None]:
+    """The webhooks by name; None for an invalid one."""
+    webhooks: dict[str, Webhook | None] = {}
+    for name, member in location.members():
+        if not re.fullmatch(_NAME, name):
+            member.error(_NAME_RULE, at_key=True)
+        webhooks[name] = _read_webhook(member)
+    if len(webhooks) > MAX_WEBHOOKS:
+        location.error(f"at most {MAX_WEBHOOKS} webhooks are allowed")
+    return webhooks
+
+
+def _read_webhook(location: JsonLocation) -> Webhook | None:
+    fields = JsonObject(location, _KEYS)
+    kind = fields.get_or("Format", one_of(WebhookFormat), WebhookFormat.STANDARD)
+    url = _read_credential(fields, "Url", parse_url, is_required=True)
+    secret = _read_credential(fields, "Secret", parse_secrets, is_required=False)
+    return None if url is None else Webhook(url, secret, kind)
+
+
+def _read_credential(
+    fields: JsonObject, noun: str, parse: Callable[[str], object], *, is_required: bool
+) -> Credential | None:
+    def literal_error(text: str) -> str | None:
+        try:
+            parse(text)
+        except ValueError as error:
+            return str(error)
+        return None
+
+    checks: dict[str, Callable[[str], str | None]] = {
+        noun: literal_error,
+        f"{noun}File": lambda text: None if text and "://" not in text else "expected the name of a file",
+        f"{noun}Variable": lambda text: None if text.isidentifier() else "expected the name of a variable",
+    }
+    given = [key for key in checks if key in fields.members and fields.members[key].value is not None]
+    if len(given) > 1 or (is_required and not given and fields.is_object):
+        fields.location.error(f"expected {'exactly' if is_required else 'at most'} one of {alternatives(checks)}")
+    elif given and (text := fields.get(given[0], checked_string(checks[given[0]]))) is not None:
+        return Credential(given[0], text)
+    return None
+
+
+def read_notify(location: JsonLocation) -> tuple[Subscription, ...] | None:
+    """The webhooks of a definition. Each is `{"Webhook", "On"}`, or as in an annotation `name:Failed+Succeeded`."""
+    if not isinstance(location.value, list):
+        location.error('expected an array such as [{"Webhook": "ops", "On": ["Failed"]}]')
+        return None
+    subscriptions = read_array(location, _read_subscription) or ()
+    if len({each.webhook for each in subscriptions}) < len(subscriptions):
+        location.error("a webhook is given twice")
+    if len(subscriptions) > MAX_WEBHOOKS:
+        location.error(f"at most {MAX_WEBHOOKS} webhooks are allowed")
+    return subscriptions
+
+
+def _read_subscription(location: JsonLocation) -> Subscription | None:
+    name: object = location.value
+    wanted: object = [NotifyOutcome.FAILED]
+    if isinstance(location.value, JsonMembers):
+        members = JsonObject(location, _NOTIFY_KEYS).members
+        name = members["Webhook"].value if "Webhook" in members else None
+        wanted = members["On"].value if "On" in members and members["On"].value is not None else wanted
+    elif isinstance(name, str) and ":" in name and "://" not in name:
+        name, _, outcomes = name.partition(":")
+        wanted = [word.strip() for word in outcomes.split("+")]
+    if type(name) is not str or not re.fullmatch(_NAME, name):
+        location.error(f"expected the name of one of the configuration's 'Webhooks', never a URL; {_NAME_RULE}")
+    elif not isinstance(wanted, list) or not wanted or any(each not in _OUTCOMES for each in wanted):
+        location.error(f"expected a list of outcomes, each of them {alternatives(_OUTCOMES)}")
+    else:
+        return Subscription(name, tuple(outcome for outcome in NotifyOutcome if outcome in wanted))
+    return None
+
+
+def report_unknown_webhooks(definition: JsonLocation, notify: tuple[Subscription, ...], known: Collection[str]) -> None:
+    """Report the webhooks that a definition names although the configuration does not have them."""
+    for name in (each.webhook for each in notify if each.webhook not in known):
+        location = next(member for key, member in definition.members() if key.casefold() == "notify")
+        hint = did_you_mean(name, [each for each in known if re.fullmatch(_NAME, each)])
+        location.error(f"'{name}' is not one of the configuration's 'Webhooks'{hint}")

@@ -1,0 +1,210 @@
+"""Sends the pending notifications, on the leader, and records how each one ends.
+
+Only the pending notifications are replicated. Requests in flight and back-offs are the leader's own, so a new leader
+sends again whatever is not recorded as delivered.
+
+Webhooks are independent. Each may always have one request in flight. While its requests succeed it may have more, from
+a pool that all share. After a failure it gets one request at a time, with a back-off, so a dead receiver costs one
+connection however many notifications wait for it. A notification that failed has a back-off of its own, and comes after
+those that were not tried yet, so one that the receiver always rejects holds back no others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import chain, islice
+from typing import Final
+
+from slimjobs.core.machine.inputs import DeliveryEnded, Now
+from slimjobs.core.machine.journal import Journal
+from slimjobs.core.machine.outbox import Outbox
+from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.machine.problems.known import KnownProblems
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events.notifications import (
+    GiveUpReason,
+    NotificationDelivered,
+    NotificationGivenUp,
+    NotificationId,
+    NotificationReleased,
+    WebhookFailing,
+)
+from slimjobs.eventlog.events.record import Event
+from slimjobs.projections.notifications.folds import webhooks_in_use
+from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, WebhookQueue, unpack_notification
+
+REQUESTS_PER_WEBHOOK: Final = 8
+SHARED_REQUESTS: Final = 12
+"""The most requests in flight beyond the first of each webhook."""
+
+MAX_WEBHOOK_BACKOFF_SECONDS: Final = 60
+MAX_NOTIFICATION_BACKOFF_SECONDS: Final = 300
+"""Also the longest `Retry-After` that is honoured."""
+
+FAILURES_TO_RECORD: Final = 2
+"""After this many failures in a row, a webhook is recorded as failing."""
+
+EVENTS_PER_RECORD: Final = 256
+
+_SECOND_NS: Final = 1_000_000_000
+
+
+class _Receiver:
+    """What this leader knows about one webhook.
+
+    `delivered` and `error` are not recorded yet. `retries` has the failures and the next attempt of each notification
+    that failed. `failures` counts the webhook's failures in a row, and is None before its first response.
+    """
+
+    def __init__(self) -> None:
+        self.in_flight: set[NotificationId] = set()
+        self.delivered: dict[NotificationId, None] = {}
+        self.retries: dict[NotificationId, tuple[int, int]] = {}
+        self.failures: int | None = None
+        self.paused_until_ns = 0
+        self.error = ""
+
+
+class Notifier:
+    """`problems` knows which webhooks this node has."""
+
+    def __init__(self, journal: Journal, outbox: Outbox, problems: KnownProblems, settings: MachineSettings) -> None:
+        self._journal = journal
+        self._outbox = outbox
+        self._problems = problems
+        self._max_pending = settings.max_pending_notifications
+        self._deadline_ms = settings.notification_deadline_seconds * 1000
+        self._receivers: dict[str, _Receiver] = {}
+
+    def on_ended(self, ended: DeliveryEnded, now: Now) -> None:
+        """Take the result of a request, even one of an earlier term."""
+        receiver = self._receivers[ended.webhook]
+        receiver.in_flight.remove(ended.notification)
+        if not ended.error:
+            receiver.delivered[ended.notification] = None
+            receiver.failures, receiver.error = 0, ""
+            return
+        failures = receiver.retries.get(ended.notification, (0, 0))[0] + 1
+        retry_ns = now.monotonic_ns + _backoff_ns(failures, MAX_NOTIFICATION_BACKOFF_SECONDS)
+        receiver.retries[ended.notification] = failures, retry_ns
+        if now.monotonic_ns >= receiver.paused_until_ns:  # requests that fail together count once
+            receiver.failures = (receiver.failures or 0) + 1
+            receiver.paused_until_ns = now.monotonic_ns + _backoff_ns(receiver.failures, MAX_WEBHOOK_BACKOFF_SECONDS)
+            receiver.error = ended.error if receiver.failures >= FAILURES_TO_RECORD else ""
+        requested_ns = min(ended.retry_after_seconds, MAX_NOTIFICATION_BACKOFF_SECONDS) * _SECOND_NS
+        receiver.paused_until_ns = max(receiver.paused_until_ns, now.monotonic_ns + requested_ns)
+
+    def run(self, now: Now) -> None:
+        """Record what has ended, and start the requests that are due. Nothing is sent while records find no space."""
+        queues = self._journal.state.notifications.queues
+        for name in [name for name, each in self._receivers.items() if name not in queues and not each.in_flight]:
+            del self._receivers[name]
+        if not queues:
+            return
+        for name in queues.keys() - self._receivers.keys():
+            self._receivers[name] = _Receiver()
+        for events in (self._results, self._expired, self._released, self._overflow):
+            while batch := tuple(islice(events(now), EVENTS_PER_RECORD)):
+                if not self._journal.record(batch, "notifications", now.wall_ms):
+                    return
+                self._forget(batch)
+        for queue in queues.values():
+            if queue.pending:
+                self._send(queue, self._receivers[queue.name], now)
+
+    def _results(self, _: Now) -> Iterator[Event]:
+        for queue in self._journal.state.notifications.queues.values():
+            receiver = self._receivers[queue.name]
+            receiver.delivered = {key: None for key in receiver.delivered if key in queue.pending}
+            if receiver.error and queue.pending and not receiver.delivered and receiver.error != queue.error:
+                yield WebhookFailing(queue.name, receiver.error)
+            for key in receiver.delivered:
+                sent = unpack_notification(queue.pending[key])
+                yield NotificationDelivered(sent.run, sent.job, key, queue.name, sent.outcome)
+
+    # A request in flight may still succeed, and ends within its timeout.
+    def _expired(self, now: Now) -> Iterator[Event]:
+        state, loaded = self._journal.state, self._problems.webhooks
+        for queue in state.notifications.queues.values():
+            is_unknown = loaded is not None and queue.name not in loaded.names
+            is_removed = is_unknown and queue.pending and queue.name not in webhooks_in_use(state)
+            for key, packed in queue.pending.items():
+                if not is_removed and now.wall_ms < unpack_notification(packed).pending_since + self._deadline_ms:
+                    break
+                if key not in self._receivers[queue.name].in_flight:
+                    yield _given_up(queue, key, GiveUpReason.WEBHOOK_REMOVED if is_removed else GiveUpReason.DEADLINE)
+
+    def _released(self, now: Now) -> Iterator[Event]:
+        for queue in self._journal.state.notifications.queues.values():
+            for definition in queue.held:
+                if queue.windows[definition] + SKIP_WINDOW_MS <= now.wall_ms:
+                    yield NotificationReleased(queue.name, definition)
+
+    # The longest queue loses its oldest, so each webhook can always have an equal share of the limit.
+    def _overflow(self, _: Now) -> Iterator[Event]:
+        queues = self._journal.state.notifications.queues
+        lengths = {name: len(queue.pending) for name, queue in queues.items()}
+        oldest = {name: iter(queue.pending) for name, queue in queues.items()}
+        for _excess in range(sum(lengths.values()) - self._max_pending):
+            name = max(lengths, key=lengths.__getitem__)
+            key = next((key for key in oldest[name] if key not in self._receivers[name].in_flight), None)
+            if key is None:
+                return
+            lengths[name] -= 1
+            yield _given_up(queues[name], key, GiveUpReason.OVERFLOW)
+
+    def _forget(self, recorded: tuple[Event, ...]) -> None:
+        for event in recorded:
+            if isinstance(event, NotificationDelivered | NotificationGivenUp):
+                self._receivers[event.webhook].retries.pop(event.notification, None)
+
+    def _send(self, queue: WebhookQueue, receiver: _Receiver, now: Now) -> None:
+        if now.monotonic_ns < receiver.paused_until_ns:
+            return
+        shared = sum(len(each.in_flight) - 1 for each in self._receivers.values() if each.in_flight)
+        free = (not receiver.in_flight) + (SHARED_REQUESTS - shared if receiver.failures == 0 else 0)
+        free = min(free, REQUESTS_PER_WEBHOOK - len(receiver.in_flight))
+        untried = (key for key in queue.pending if key not in receiver.retries)
+        due = (key for key, (_, at_ns) in receiver.retries.items() if at_ns <= now.monotonic_ns)
+        idle = (key for key in chain(untried, due) if key not in receiver.in_flight and key in queue.pending)
+        while free and (key := next(idle, None)) is not None:
+            notification = unpack_notification(queue.pending[key])
+            if notification.index <= self._journal.applied_index:  # another leader may overwrite a later record
+                free -= 1
+                receiver.in_flight.add(key)
+                self._outbox.outputs.append(StartDelivery(queue.name, key, notification))
+
+    def on_elected(self) -> None:
+        """Forget the back-offs of an earlier term: other leaders may have ended their notifications."""
+        for receiver in self._receivers.values():
+            receiver.retries.clear()
+            receiver.failures, receiver.paused_until_ns, receiver.error = None, 0, ""
+
+    @property
+    def next_due_ms(self) -> int | None:
+        """When the next notification expires or is released (Unix ms)."""
+        due: list[int] = []
+        for queue in self._journal.state.notifications.queues.values():
+            due += (queue.windows[definition] + SKIP_WINDOW_MS for definition in queue.held)
+            if queue.pending:
+                due.append(queue.oldest_since + self._deadline_ms)
+        return min(due, default=None)
+
+    def next_retry_ns(self, now: Now) -> int | None:
+        """When the next back-off ends, on the monotonic clock."""
+        due: list[int] = []
+        for receiver in self._receivers.values():
+            if receiver.paused_until_ns > now.monotonic_ns:
+                due.append(receiver.paused_until_ns)
+            elif not receiver.in_flight:
+                due += (at_ns for _, at_ns in receiver.retries.values() if at_ns > now.monotonic_ns)
+        return min(due, default=None)
+
+
+def _backoff_ns(failures: int, max_seconds: int) -> int:
+    return min(1 << min(failures - 1, 16), max_seconds) * _SECOND_NS
+
+
+def _given_up(queue: WebhookQueue, key: NotificationId, reason: GiveUpReason) -> NotificationGivenUp:
+    pending = unpack_notification(queue.pending[key])
+    return NotificationGivenUp(pending.run, pending.job, key, queue.name, pending.outcome, reason, queue.error)

@@ -1,0 +1,40 @@
+"""Describes the webhooks that cannot be used, fail, fall behind or have lost notifications, by their names only."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+from typing import Final
+
+from slimjobs.core.machine.inputs import WebhooksLoaded
+from slimjobs.projections.notifications.folds import webhooks_in_use
+from slimjobs.projections.state import State
+
+BEHIND_MS: Final = 60_000
+"""A webhook is behind if a notification has been pending for this long."""
+
+GIVEN_UP_LISTED_MS: Final = 3_600_000
+
+
+def webhook_problems(state: State, loaded: WebhooksLoaded | None, wall_ms: int) -> Iterator[str]:
+    """The problems of this node's webhooks, if they are `loaded` yet, and those that are in the log."""
+    if loaded is not None:
+        yield from loaded.problems
+        for name, definition in webhooks_in_use(state).items():
+            if name not in loaded.names:
+                yield f"Webhook '{name}', which '{definition}' notifies, is not in this node's configuration"
+    for name, queue in state.notifications.queues.items():
+        pending = f"Pending notifications: {len(queue.pending)}"
+        if queue.error:
+            yield f"Webhook '{name}' has been failing since {_time(queue.failing_since)}: {queue.error}. {pending}"
+        elif queue.pending and wall_ms - queue.oldest_since >= BEHIND_MS:
+            yield f"Webhook '{name}' is behind. {pending}, the oldest since {_time(queue.oldest_since)}"
+        if queue.given_up and wall_ms - queue.last_given_up < GIVEN_UP_LISTED_MS:
+            yield (
+                f"Webhook '{name}' has missed notifications, the last at {_time(queue.last_given_up)}. The events of "
+                "type NotificationGivenUp list them"
+            )
+
+
+def _time(at: int) -> str:
+    return datetime.fromtimestamp(at / 1000, UTC).isoformat(timespec="seconds")

@@ -1,0 +1,68 @@
+"""Gives a node the webhooks of its configuration, and reads their URLs and secrets again every second."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from slimjobs.core.configuration.source import ConfigurationSource
+from slimjobs.core.configuration.webhooks import Webhook
+from slimjobs.core.machine.inputs import DeliveryEnded, WebhooksLoaded
+from slimjobs.core.machine.outputs import StartDelivery
+from slimjobs.core.node.program import Node
+
+if TYPE_CHECKING:
+    from slimjobs.core.notifications.sender import WebhookSender
+
+POLL_SECONDS: Final = 1.0
+
+
+class WebhookTask:
+    """Every node has its own webhooks, since they are not in the log. Only the leader's are used."""
+
+    def __init__(self, node: Node, source: ConfigurationSource) -> None:
+        self._node = node
+        self._source = source
+        self._sender: WebhookSender | None = None
+        self._loaded: Mapping[str, Webhook] | None = None
+        self._reported: WebhooksLoaded | None = None
+        self._lock = trio.Lock()
+
+    @property
+    def _configured(self) -> Mapping[str, Webhook]:
+        return {} if self._source.configuration is None else self._source.configuration.webhooks
+
+    async def run(self) -> None:
+        """Follow the configuration and the files that it names, until cancelled."""
+        try:
+            while True:
+                await self._reload()
+                if self._source.file is None and not self._loaded:
+                    return
+                await trio.sleep(POLL_SECONDS)
+        finally:
+            if self._sender is not None:
+                self._sender.close_idle()
+
+    async def send(self, started: StartDelivery) -> DeliveryEnded:
+        """Make one request."""
+        if self._loaded != self._configured:
+            await self._reload()
+        if self._sender is None or started.webhook not in (self._loaded or ()):
+            return DeliveryEnded(started.webhook, started.id, "it is not in the leader's configuration")
+        return await self._sender.send(started)
+
+    async def _reload(self) -> None:
+        async with self._lock:
+            webhooks = self._configured
+            if webhooks and self._sender is None:
+                from slimjobs.core.notifications.sender import WebhookSender  # most nodes never need it
+
+                self._sender = WebhookSender()
+            problems = () if self._sender is None else await self._sender.reload(webhooks)
+            self._loaded = webhooks
+            if (loaded := WebhooksLoaded(frozenset(webhooks), problems)) != self._reported:
+                self._reported = loaded
+                self._node.report_webhooks(loaded)

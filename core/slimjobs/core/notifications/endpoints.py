@@ -1,0 +1,69 @@
+"""Reads the URL and the secrets of a webhook from where its configuration says they are."""
+
+from __future__ import annotations
+
+import os
+from base64 import b64encode
+from collections.abc import Callable
+from typing import Final, TypeVar
+from urllib.parse import unquote_to_bytes
+
+import msgspec
+
+from slimjobs.core.configuration.webhooks import Credential, Webhook, WebhookFormat, parse_secrets, parse_url
+
+MAX_FILE_BYTES: Final = 8192
+
+T = TypeVar("T")
+
+
+class WebhookError(Exception):
+    """A notification could not be sent. The message is safe to publish."""
+
+
+class Endpoint(msgspec.Struct, frozen=True):
+    """Where and how to post. `authorization` is the header for a user and password in the URL."""
+
+    is_tls: bool
+    host: str
+    port: int
+    authority: str
+    target: str
+    authorization: str
+    keys: tuple[bytes, ...]
+    format: WebhookFormat
+
+    def __repr__(self) -> str:
+        return "Endpoint(...)"
+
+
+def load_endpoint(webhook: Webhook) -> Endpoint:
+    """Raises `WebhookError`. Blocks on the disk: call it in a thread."""
+    url = _load(webhook.url, parse_url)
+    keys = () if webhook.secret is None else _load(webhook.secret, parse_secrets)
+    user, _, authority = url.netloc.rpartition("@")
+    authorization = user and f"Basic {b64encode(unquote_to_bytes(user if ':' in user else user + ':')).decode()}"
+    target = (url.path or "/") + (url.query and f"?{url.query}")
+    is_tls = url.scheme == "https"
+    port = url.port or (443 if is_tls else 80)
+    return Endpoint(is_tls, url.hostname or "", port, authority, target, authorization, keys, webhook.format)
+
+
+# Not even the name of the file or variable is quoted: it may be the credential itself, under the wrong key.
+def _load(credential: Credential, parse: Callable[[str], T]) -> T:
+    text = credential.text
+    if credential.key.endswith("Variable"):
+        text = os.environ.get(text, "")
+        if not text:
+            raise WebhookError(f"its {credential.key} names a variable that is not set")
+    elif credential.key.endswith("File"):
+        try:
+            # Opening a pipe would otherwise wait for a writer.
+            with open(text, "rb", opener=lambda path, flags: os.open(path, flags | os.O_NONBLOCK)) as file:
+                text = (file.read(MAX_FILE_BYTES) or b"").decode(errors="replace")
+        except OSError as error:
+            raise WebhookError(f"its {credential.key} cannot be read: {error.strerror}") from None
+    try:
+        return parse(text.strip())
+    except ValueError as error:
+        raise WebhookError(f"the content of its {credential.key} is invalid: {error}") from None

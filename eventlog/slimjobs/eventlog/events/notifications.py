@@ -1,0 +1,68 @@
+"""Events of a notification, which tells a webhook that a run has ended or that a schedule did not fire.
+
+No event creates a notification: it follows from `RunSucceeded`, `RunFailed` or `ScheduleSkipped`, and the definition's
+`Notify`. It ends with exactly one `NotificationDelivered` or `NotificationGivenUp`. The log knows only the name of a
+webhook; its URL and secret stay in the configuration of each node.
+"""
+
+from __future__ import annotations
+
+import enum
+from typing import NewType
+
+import msgspec
+
+from slimjobs.eventlog.events.definitions import NotifyOutcome
+from slimjobs.eventlog.events.levels import added
+from slimjobs.eventlog.events.runs import RunId
+
+NotificationId = NewType("NotificationId", bytes)
+"""10 bytes, derived from the log, and shown like a run's id."""
+
+
+class GiveUpReason(enum.StrEnum):
+    """Why a notification is no longer sent."""
+
+    DEADLINE = "Deadline"
+    OVERFLOW = "Overflow"  # too many were pending, and its webhook had the most
+    WEBHOOK_REMOVED = "WebhookRemoved"  # neither the configuration nor any definition names its webhook
+
+
+@added(2)
+class NotificationDelivered(msgspec.Struct, frozen=True, array_like=True, tag=66, gc=False):
+    """The receiver responded with 2xx. `run` is None for skipped instants. It may have expired by now."""
+
+    run: RunId | None
+    job: str
+    notification: NotificationId
+    webhook: str
+    outcome: NotifyOutcome
+
+
+@added(2)
+class NotificationGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=67, gc=False):
+    """The notification is no longer sent. `error` is the webhook's last recorded failure, if it has one."""
+
+    run: RunId | None
+    job: str
+    notification: NotificationId
+    webhook: str
+    outcome: NotifyOutcome
+    reason: GiveUpReason
+    error: str = ""
+
+
+@added(2)
+class NotificationReleased(msgspec.Struct, frozen=True, array_like=True, tag=68, gc=False):
+    """The notification that has collected the skipped instants of the definition `job` is complete, and is now sent."""
+
+    webhook: str
+    job: str
+
+
+@added(2)
+class WebhookFailing(msgspec.Struct, frozen=True, array_like=True, tag=69, gc=False):
+    """Requests to a webhook keep failing. That holds until one of its notifications is delivered, or none is left."""
+
+    webhook: str
+    error: str

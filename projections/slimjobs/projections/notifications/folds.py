@@ -1,0 +1,63 @@
+"""Creates the notifications that follow from the end of a run or from skipped instants, and folds their own events."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from slimjobs.eventlog.events.definitions import NotifyOutcome
+from slimjobs.eventlog.events.notifications import (
+    NotificationDelivered,
+    NotificationGivenUp,
+    NotificationReleased,
+    WebhookFailing,
+)
+from slimjobs.eventlog.events.runs import CANCELLED, AttemptEnded
+from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
+from slimjobs.projections.notifications.tables import MAX_REASON_LENGTH, Notification, RunEnding, SkippedInstants
+from slimjobs.projections.state import Run, State
+from slimjobs.projections.views import RunStatus
+
+
+def notify_of_end(state: State, run: Run) -> None:
+    """Notify the webhooks of the definition that accepted this run, which has just ended, unless it was cancelled."""
+    subscriptions = state.versions[run.definition].definition.notify
+    if not subscriptions or run.reason == CANCELLED:
+        return
+    outcome = NotifyOutcome.SUCCEEDED if run.status is RunStatus.SUCCEEDED else NotifyOutcome.FAILED
+    attempt_reason, exit_code = "", None
+    for each in run.history:
+        if isinstance(each.event, AttemptEnded) and each.event.attempt == run.attempt:
+            attempt_reason, exit_code = each.event.reason[:MAX_REASON_LENGTH], each.event.exit_code
+    ending = RunEnding(run.run, run.enqueued_at, run.admitted_at, run.attempt, attempt_reason, exit_code)
+    notification = Notification(run.job, outcome, run.reason[:MAX_REASON_LENGTH], state.at, ending)
+    for subscription in subscriptions:
+        if outcome in subscription.on:
+            state.notifications.add(subscription.webhook, notification, state.cluster, state.index, state.at)
+
+
+def notify_of_skip(state: State, event: ScheduleSkipped) -> None:
+    """Notify the webhooks of the definition in force, unless the schedule was paused."""
+    job = state.schedules.by_id[event.schedule].job
+    version = state.definition_for(job)
+    if version is None or event.reason is SkipReason.PAUSED:
+        return
+    skipped = SkippedInstants(event.schedule, event.first, event.last, event.count)
+    notification = Notification(job, NotifyOutcome.SCHEDULE_SKIPPED, event.reason.value, state.at, skipped)
+    for each in version.definition.notify:
+        if notification.outcome in each.on:
+            state.notifications.add_skip(each.webhook, version.name, notification, state.cluster, state.index, state.at)
+
+
+def webhooks_in_use(state: State) -> dict[str, str]:
+    """The webhooks that the definitions in force name, each with one of these definitions."""
+    versions = (state.versions[number] for _, number in sorted(state.current.items()))
+    return {each.webhook: version.name for version in versions for each in version.definition.notify}
+
+
+NOTIFICATION_FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
+    NotificationDelivered: lambda state, event: state.notifications.end(event, state.at),
+    NotificationGivenUp: lambda state, event: state.notifications.end(event, state.at),
+    NotificationReleased: lambda state, event: state.notifications.release(event, state.cluster, state.index, state.at),
+    WebhookFailing: lambda state, event: state.notifications.fail(event, state.at),
+}

@@ -83,7 +83,8 @@ def test_wheel_has_all_packages_and_runs(tmp_path: Path) -> None:
     (wheel,) = tmp_path.glob("slimjobs-*.whl")
     unpacked = tmp_path / "unpacked"
     zipfile.ZipFile(wheel).extractall(unpacked)
-    assert sorted(path.name for path in (unpacked / "slimjobs").iterdir()) == ["__main__.py", *sorted(ROOTS)]
+    assert sorted(path.name for path in (unpacked / "slimjobs").iterdir()) == sorted(["__main__.py", "client", *ROOTS])
+    assert (unpacked / "slimjobs" / "client" / "py.typed").is_file()
     # Libraries on a path that is set by hand do not load their .pth files, so no editable install is found either.
     program = f"""
 import importlib, runpy, sys

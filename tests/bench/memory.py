@@ -5,7 +5,8 @@ from __future__ import annotations
 import tempfile
 from pathlib import Path
 
-from slimjobs.deploy.cli.client import Client
+from slimjobs.client import Client
+from slimjobs.deploy.cli.client import connect
 from tests.bench.served import peak_mib, served_node
 from tests.bench.table import Row
 from tests.bench.three_nodes import HOST, JOB, three_nodes
@@ -50,7 +51,7 @@ def _most_of_three() -> float:
         files = authority.files("node-0", "node-1", "node-2")
         tls = {"Certificate": files.certificate, "Key": files.key, "Authority": files.authority}
         with three_nodes(Path(directory), **{f"SlimData__Tls{name}": str(path) for name, path in tls.items()}) as nodes:
-            clients = [Client(f"http://{HOST}:{member.http_port}") for member in nodes.leader_first]
+            clients = [connect(f"http://{HOST}:{member.http_port}") for member in nodes.leader_first]
             _fill(clients[0], JOB)
             assert all(b"".join(client.stream("/metrics")) for client in clients)
             return max(peak_mib(member.pid) for member in nodes.all)

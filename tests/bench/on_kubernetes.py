@@ -20,13 +20,13 @@ from typing import Final
 import msgspec
 import trio
 
+from slimjobs.client import Client
 from slimjobs.core.orchestrators.kubernetes.access import KubeconfigAccess
 from slimjobs.core.orchestrators.kubernetes.api import Api, open_api
 from slimjobs.core.orchestrators.kubernetes.manifest import JsonObject, manifest
 from slimjobs.core.orchestrators.kubernetes.watch import FullList, Put, ResourceKind, list_and_watch
 from slimjobs.core.orchestrators.ports import Job
 from slimjobs.core.supervisor.expiries import QUIET_SECONDS
-from slimjobs.deploy.cli.client import Client
 from slimjobs.eventlog.events.definitions import Definition, Resources
 from slimjobs.eventlog.events.runs import RunId
 from tests.bench.cpu_time import processor_seconds

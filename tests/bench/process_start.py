@@ -5,7 +5,7 @@ from __future__ import annotations
 import statistics
 import time
 
-from slimjobs.deploy.cli.client import Client
+from slimjobs.client import Client
 from tests.bench.served import served_node
 from tests.bench.table import Row
 

@@ -16,7 +16,8 @@ from typing import Any
 
 import msgspec
 
-from slimjobs.deploy.cli.client import Client
+from slimjobs.client import Client
+from slimjobs.deploy.cli.client import connect
 
 STOP_SECONDS = 15
 
@@ -29,7 +30,7 @@ class Served(msgspec.Struct, frozen=True):
 
     @property
     def client(self) -> Client:
-        return Client(f"http://127.0.0.1:{self.port}")
+        return connect(f"http://127.0.0.1:{self.port}")
 
     def rss_mib(self) -> float:
         return _status_kib(self.pid, "VmRSS") / 1024

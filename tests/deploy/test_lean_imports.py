@@ -27,7 +27,7 @@ def test_node_loads_no_unused_libraries() -> None:
 def test_listing_commands_load_nothing_of_the_node() -> None:
     code = """
 import sys
-from slimjobs.deploy.cli import history, main, runs, schedules
+from slimjobs.deploy.cli import actions, history, main, queues, runs, schedules, trigger
 main.slimjobs(["--help"], standalone_mode=False)
 print(*sys.modules)
 """

@@ -12,8 +12,8 @@ from typing import Any, Final
 import msgspec
 import pytest
 
+from slimjobs.client import RequestRefused
 from slimjobs.core.orchestrators.kubernetes.tokens import AUDIENCE, REVIEWS_PATH, TokenReview, is_accepted
-from slimjobs.deploy.cli.client import RequestRefused
 from tests.cluster.api import AdminApi
 from tests.cluster.control_plane import ControlPlane
 from tests.deploy.support.nodes import Node, configuration, until

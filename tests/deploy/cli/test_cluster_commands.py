@@ -11,10 +11,11 @@ import msgspec
 import pytest
 import trio
 
+from slimjobs.client import Client, RequestRefused, ResponseLost, ServiceUnreachable
 from slimjobs.core.decide.commands import RemoveMember, TransferLeadership
 from slimjobs.core.decide.errors import NoLeader, NotPossible, OutcomeUnknown
 from slimjobs.core.machine.requests.queries import MemberRole
-from slimjobs.deploy.cli.client import Client, RequestRefused, ResponseLost, ServiceUnreachable
+from slimjobs.deploy.cli.client import connect
 from slimjobs.http.context import ApiSettings
 from tests.deploy.support.nodes import slimjobs
 from tests.http.conftest import LOOPBACK
@@ -192,7 +193,7 @@ async def test_client_fails_over_after_503(service: MemoryService, url: str, met
     leaderless = MemoryService()
     leaderless.refusal = NoLeader()
     async with running(leaderless, INTERNAL) as other:
-        client = Client(f"http://127.0.0.1:{other.port},{url}")
+        client = connect(f"http://127.0.0.1:{other.port},{url}")
         assert await request(client, method, path) in (200, 202)
         requests_before = len(leaderless.queries) + len(leaderless.commands)
         assert await request(client, method, path) in (200, 202)
@@ -209,7 +210,7 @@ async def test_client_does_not_fail_over_after_504(service: MemoryService, url: 
     refusing.refusal = OutcomeUnknown()
     async with running(refusing, INTERNAL) as other:
         with pytest.raises(RequestRefused, match="504"):
-            await request(Client(f"http://127.0.0.1:{other.port},{url}"), "POST", "/job/echo")
+            await request(connect(f"http://127.0.0.1:{other.port},{url}"), "POST", "/job/echo")
     assert not service.commands
 
 
@@ -229,12 +230,12 @@ async def closing_server() -> AsyncIterator[str]:
 
 
 async def test_client_retries_only_idempotent_requests(service: MemoryService, url: str, closing_server: str) -> None:
-    assert await request(Client(f"{closing_server},{url}"), "GET", "/jobs/status") == 200
-    assert await request(Client(f"{closing_server},{url}"), "POST", "/job/echo", Idempotency_Key="k") == 202
+    assert await request(connect(f"{closing_server},{url}"), "GET", "/jobs/status") == 200
+    assert await request(connect(f"{closing_server},{url}"), "POST", "/job/echo", Idempotency_Key="k") == 202
     service.commands.clear()
     for method, path in (("POST", "/job/echo"), ("DELETE", f"/job/echo/{'a' * 16}")):
         with pytest.raises(ResponseLost, match="may or may not have been"):
-            await request(Client(f"{closing_server},{url}"), method, path)
+            await request(connect(f"{closing_server},{url}"), method, path)
     assert not service.commands
     with pytest.raises(ServiceUnreachable, match=f"no service answers at {closing_server} "):
-        await request(Client(closing_server), "GET", "/jobs/status")
+        await request(connect(closing_server), "GET", "/jobs/status")

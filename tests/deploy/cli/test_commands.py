@@ -17,7 +17,8 @@ from typing import ClassVar
 
 import pytest
 
-from slimjobs.deploy.cli.client import RequestRefused
+from slimjobs.client import RequestRefused
+from slimjobs.deploy.cli.client import command_error
 from slimjobs.deploy.cli.tables import local_time
 from tests.deploy.cluster.support.machines import free_ports
 from tests.deploy.support.nodes import (
@@ -523,7 +524,7 @@ def test_log_commands_report_a_missing_log(tmp_path: Path) -> None:
 
 def test_unknown_outcome_suggests_show() -> None:
     problem = {"title": "Not known", "detail": "Look it up.", "Location": "/job/greet/aaaaaaaaaaaaaaab"}
-    assert str(RequestRefused(504, problem)).splitlines()[-1] == "  slimjobs show greet/aaaaaaaaaaaaaaab"
+    assert str(command_error(RequestRefused(504, problem))).splitlines()[-1] == "  slimjobs show greet/aaaaaaaaaaaaaaab"
 
 
 # `check`, and other commands without a service ------------------------------------------------------------------------

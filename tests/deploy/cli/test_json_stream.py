@@ -6,7 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from slimjobs.deploy.cli.json_stream import JsonReader, MalformedJson, print_array
+from slimjobs.client.json_reader import JsonReader, MalformedJson
+from slimjobs.deploy.cli.json_stream import print_array
 
 VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),

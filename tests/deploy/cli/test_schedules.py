@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from slimjobs.deploy.cli.client import RequestRefused
+from slimjobs.client import RequestRefused
 from tests.deploy.support.nodes import Node, node, slimjobs, until
 
 RELOAD_SECONDS = 2.0

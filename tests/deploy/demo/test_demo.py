@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.deploy.cli.client import Client
+from slimjobs.deploy.cli.client import connect
 from tests.deploy.support.nodes import SLIMJOBS, alive, descendants, environment, until
 
 DEMO_SECONDS = 60
@@ -170,8 +170,8 @@ def test_demo_uses_free_ports_and_its_hints_work(tmp_path: Path) -> None:
             r"\n  kill -9 (\d+) +kills one node",
         )
         assert taken.getsockname()[1] < int(trigger.rpartition(":")[2]) < int(runs.rpartition(":")[2])
-        run_id = Client(trigger).request("POST", f"/{job}", {"Args": ["50"]}).body["Id"]
-        assert run_id in [row["Id"] for row in Client(runs).request("GET", f"/{job}").body]
+        run_id = connect(trigger).request("POST", f"/{job}", {"Args": ["50"]}).body["Id"]
+        assert run_id in [row["Id"] for row in connect(runs).request("GET", f"/{job}").body]
         os.kill(int(node), signal.SIGKILL)
         demo.wait_for_output(rf"node-2 \(pid {node}\) was killed from outside; restarting it")
         demo.process.send_signal(signal.SIGINT)

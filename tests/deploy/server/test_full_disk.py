@@ -13,7 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from slimjobs.deploy.cli.client import Client, RequestRefused, ServiceUnreachable
+from slimjobs.client import Client, RequestRefused, ServiceUnreachable
+from slimjobs.deploy.cli.client import connect
 from slimjobs.eventlog.storage.space import FIRST_SEGMENT_BYTES
 from tests.deploy.cluster.support.machines import free_ports
 from tests.deploy.support.nodes import Definitions, Node, configuration, node, until
@@ -112,7 +113,7 @@ def test_node_starts_on_a_full_disk(tmp_path: Path) -> None:
 @pytest.mark.slow
 def test_first_start_on_a_full_disk_reports_it(tmp_path: Path) -> None:
     [port] = free_ports(1)
-    client = Client(f"http://127.0.0.1:{port}")
+    client = connect(f"http://127.0.0.1:{port}")
     with limited(FIRST_SEGMENT_BYTES - 1), node(tmp_path, DEFINITIONS, SlimFaas__HttpPort=str(port)):
         until(lambda: is_alive(client), "the node responds")
         with pytest.raises(RequestRefused, match="the disk accepts no writes"):

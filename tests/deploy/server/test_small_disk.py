@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from slimjobs.deploy.cli.client import RequestRefused
+from slimjobs.client import RequestRefused
 from tests.compatibility.mixed_versions.builds import extract_release
 from tests.deploy.cluster.support.machines import NAMES, cluster
 from tests.deploy.support.nodes import SLIMJOBS, Node, configuration, node, until

@@ -14,7 +14,8 @@ from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import IO, Any, Final
 
-from slimjobs.deploy.cli.client import Client
+from slimjobs.client import Client
+from slimjobs.deploy.cli.client import connect
 
 SLIMJOBS: Final = (sys.executable, "-c", "from slimjobs.deploy.entry import main; main()")
 DEFAULT_SIGINT: Final = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)"
@@ -129,7 +130,7 @@ class Node:
 
     @property
     def client(self) -> Client:
-        return Client(self.url)
+        return connect(self.url)
 
     def trigger(self, job: str, *arguments: str) -> str:
         run_id: str = self.client.request("POST", f"/job/{job}", {"Args": list(arguments)} if arguments else {}).body[

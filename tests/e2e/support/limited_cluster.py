@@ -4,7 +4,8 @@ import shutil
 import time
 from contextlib import suppress
 
-from slimjobs.deploy.cli.client import INDEX_HEADER, RequestRefused, ResponseLost, ServiceUnreachable
+from slimjobs.client import RequestRefused, ResponseLost, ServiceUnreachable
+from slimjobs.client.transport import INDEX_HEADER
 from tests.cluster.components import free_ports
 from tests.deploy.support.nodes import until
 from tests.e2e.support.cgroups import memory_group

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from slimjobs.client import Client
 from slimjobs.core.backups.document import (
     BackupHead,
     UnusableBackup,
@@ -21,7 +22,7 @@ from slimjobs.core.backups.document import (
 )
 from slimjobs.core.backups.policy import BackupAction, next_action
 from slimjobs.core.backups.summary import read_summary
-from slimjobs.deploy.cli.client import Client
+from slimjobs.deploy.cli.client import connect
 from slimjobs.deploy.cli.log import LOG_ERRORS, open_replayer, retry_if_compacted
 from slimjobs.deploy.cli.options import FileName, client_options, directory_options
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -126,7 +127,7 @@ def restore_backup(url: str, file: Path, *, dry_run: bool, edited: bool, as_json
     except UnusableBackup as error:
         hint = " (--edited accepts it)" if "edited" in str(error) else ""
         raise CommandError(ExitCode.USAGE, f"this backup cannot be used: {error}{hint}") from None
-    client = Client(url)
+    client = connect(url)
     if dry_run:
         _print_dry_run(client, backup, as_json)
         return
@@ -164,7 +165,7 @@ def _print_dry_run(client: Client, backup: Backup, as_json: bool) -> None:
 
 
 def _schedule_ids(client: Client, job: str) -> set[str]:
-    with client.read_json(f"/job-schedules/{job}") as reader:
+    with client.transport.read_json(f"/job-schedules/{job}") as reader:
         return {row["Id"] for row in reader.values()}
 
 

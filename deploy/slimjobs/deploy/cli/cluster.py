@@ -9,8 +9,9 @@ from typing import Final
 
 import click
 
+from slimjobs.client.transport import quote_segment
 from slimjobs.core.machine.requests.queries import MemberRole
-from slimjobs.deploy.cli.client import Client, Row, quote_segment
+from slimjobs.deploy.cli.client import Row, connect
 from slimjobs.deploy.cli.options import client_options, load_settings
 from slimjobs.deploy.cli.tables import print_table
 from slimjobs.deploy.exits import CommandError, ExitCode
@@ -52,7 +53,7 @@ def cluster_status(url: str, as_json: bool) -> None:
 
 def show_cluster(url: str, as_json: bool) -> None:
     """Show the cluster. Raises `CommandError` with 1 if it has no leader, or a member that is out of contact."""
-    view = Client(url).request("GET", "/cluster").body
+    view = connect(url).request("GET", "/cluster").body
     if as_json:
         click.echo(json.dumps(view))
     else:
@@ -129,7 +130,7 @@ def transfer_leadership(url: str, name: str | None, as_json: bool) -> None:
 
     Without NAME, the node with the most up-to-date log is chosen.
     """
-    target = Client(url).request("POST", "/cluster/transfer", {} if name is None else {"To": name}).body["To"]
+    target = connect(url).request("POST", "/cluster/transfer", {} if name is None else {"To": name}).body["To"]
     if as_json:
         click.echo(json.dumps({"To": target}))
     else:
@@ -144,7 +145,7 @@ def reset_clock(url: str, as_json: bool) -> None:
     Correct the clocks of all nodes first. Schedules are then due by the present clock. If the log is not ahead, nothing
     changes.
     """
-    result = Client(url).request("POST", "/cluster/reset-clock").body
+    result = connect(url).request("POST", "/cluster/reset-clock").body
     if as_json:
         click.echo(json.dumps(result))
     elif result["Reset"]:
@@ -167,7 +168,7 @@ def remove_member(url: str, name: str, as_json: bool) -> None:
 
     It can rejoin only with an empty data directory.
     """
-    removed = Client(url).request("DELETE", f"/cluster/members/{quote_segment(name)}").body["Name"]
+    removed = connect(url).request("DELETE", f"/cluster/members/{quote_segment(name)}").body["Name"]
     if as_json:
         click.echo(json.dumps({"Name": removed}))
     else:

@@ -12,8 +12,8 @@ from click.core import ParameterSource
 from slimjobs.core.event_feed.rendering import format_event
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.history_source import find_run, open_source
-from slimjobs.deploy.cli.options import data_directory, history_options
-from slimjobs.deploy.cli.runs import split_name_and_id, warn_if_partial
+from slimjobs.deploy.cli.options import data_directory, history_options, split_name_and_id
+from slimjobs.deploy.cli.run_text import warn_if_partial
 from slimjobs.deploy.cli.tables import print_line
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.eventlog.events.runs import parse_run_id

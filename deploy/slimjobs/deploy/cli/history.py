@@ -4,18 +4,17 @@ from __future__ import annotations
 
 import codecs
 import json
-import re
 import shlex
 import sys
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final, TypeVar, Unpack
 
 import click
 
 from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.filters import TIMES, HistoryFilter, RunOptions, period_options, run_filter, run_options
 from slimjobs.deploy.cli.history_source import (
-    HistoryFilter,
     HistorySource,
     Listing,
     OutputNotFound,
@@ -23,8 +22,9 @@ from slimjobs.deploy.cli.history_source import (
     open_source,
 )
 from slimjobs.deploy.cli.json_stream import print_array
-from slimjobs.deploy.cli.options import TimeParameter, history_options
-from slimjobs.deploy.cli.runs import actor_text, write_output
+from slimjobs.deploy.cli.options import history_options
+from slimjobs.deploy.cli.output import write_output
+from slimjobs.deploy.cli.run_text import actor_text, origin_text
 from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
@@ -34,21 +34,15 @@ DEFAULT_ROWS: Final = 50
 
 DEFAULT_TAIL_LINES: Final = 10
 MAX_TAIL_BYTES: Final = 64 * 1024
-STATUSES: Final = ("Queued", "Pending", "Running", "ImagePullBackOff", "Succeeded", "Failed", "Deleted")
-CHANGE_KINDS: Final = ("Definition", "Schedule", "Member", "Cluster")
-TIMES: Final = (
-    "A TIME is a duration before now (30m, 12h, 7d), an ISO 8601 time (2026-03-01, 2026-03-01T02:00+01:00; UTC without "
-    "an offset), or Unix ms. Exits with 1 if the period begins before the history does."
-)
+CHANGE_KINDS: Final = ("Definition", "Schedule", "Queue", "Member", "Cluster")
+EPILOG: Final = f"{TIMES} Exits with 1 if the period begins before the history does."
 
 _F = TypeVar("_F", bound=Callable[..., None])
 
 
 def _listing_options(command: _F) -> _F:
     options = [
-        click.option("--since", "--from", "since", type=TimeParameter(), help="Start of the period."),
-        click.option("--until", "--to", "until", type=TimeParameter(), help="End of the period, exclusive."),
-        click.option("--caller", help="Only by this user, pod, service account, address or kind of caller."),
+        period_options,
         click.option(
             "--limit",
             type=click.IntRange(min=1),
@@ -64,7 +58,7 @@ def _listing_options(command: _F) -> _F:
     return command
 
 
-@click.command(epilog=TIMES)
+@click.command(epilog=EPILOG)
 @click.argument("job", required=False)
 @click.option("--failed", is_flag=True, help="Only failed runs, each with its reason and the end of its output.")
 @click.option(
@@ -73,37 +67,17 @@ def _listing_options(command: _F) -> _F:
     metavar="N",
     help=f"Lines of output with --failed [{DEFAULT_TAIL_LINES}]. With --json, adds Output and OutputAttempt.",
 )
-@click.option(
-    "--status",
-    "statuses",
-    multiple=True,
-    type=click.Choice(STATUSES, case_sensitive=False),
-    metavar="STATUS",
-    help=f"Only runs with this status: {', '.join(STATUSES)}. May be repeated.",
-)
-@click.option("--reason", help="Only runs with this reason, such as DeadlineExceeded.")
-@click.option("--schedule", metavar="[NAME/]ID", help="Only runs of this schedule.")
-@click.option("--search", "-q", help="Only runs with this text in their arguments.")
-@click.option("--active-at", type=TimeParameter(), help="Only runs that held a slot at this time.")
+@run_options
 @_listing_options
 def history(
     *,
-    job: str | None,
-    failed: bool,
     tail: int | None,
-    statuses: tuple[str, ...],
-    reason: str | None,
-    schedule: str | None,
-    search: str | None,
-    active_at: int | None,
-    since: int | None,
-    until: int | None,
-    caller: str | None,
     limit: int | None,
     as_csv: bool,
     as_json: bool,
     url: str,
     directory: Path | None,
+    **options: Unpack[RunOptions],
 ) -> None:
     """List the runs of JOB or of all jobs, last triggered first, including expired and deleted ones.
 
@@ -115,13 +89,9 @@ def history(
     Who ran what between 02:00 and 03:00 UTC:
       slimjobs history --since 2026-03-01T02:00 --until 2026-03-01T03:00 --csv
     """
-    if failed and statuses:
-        raise click.UsageError("Give only one of --failed and --status.")
+    where, failed = run_filter(options), options["failed"]
     if tail is not None and (as_csv or not failed):
         raise click.UsageError("--tail needs --failed, and does not work with --csv.")
-    schedule = schedule and schedule.rpartition("/")[2]
-    statuses = ("Failed",) if failed else statuses
-    where = HistoryFilter(job, since, until, caller, statuses, reason, schedule, search, active_at)
 
     def print_runs(source: HistorySource, runs: Iterator[Row]) -> None:
         if as_json:
@@ -130,13 +100,13 @@ def history(
             lines = DEFAULT_TAIL_LINES if tail is None else tail
             _print_blocks((_failure(source, run, lines) for run in runs), "no failed runs found")
         else:
-            header = ("RUN", "STATUS", "QUEUED", "WAITED", "RAN", "REASON", "CALLER", "ARGS")
-            print_table(header, map(_run_columns, runs), "no runs found")
+            header = ("RUN", "STATUS", "QUEUED", "WAITED", "RAN", "REASON", "CALLER", "ARGS", "NOTE")
+            print_table(header, map(_run_columns, runs), "no runs found", optional_last=True)
 
     _print_listing(url, directory, "runs", where, limit, print_runs, as_csv=as_csv, as_json=as_json)
 
 
-@click.command(epilog=TIMES)
+@click.command(epilog=EPILOG)
 @click.argument("job", required=False)
 @click.option("--kind", type=click.Choice(CHANGE_KINDS, case_sensitive=False), help="Only changes of this kind.")
 @_listing_options
@@ -153,9 +123,9 @@ def changes(
     url: str,
     directory: Path | None,
 ) -> None:
-    """List who changed which definition, schedule or cluster member, newest first.
+    """List who changed which definition, schedule, queue or cluster member, newest first.
 
-    Shows the old and the new value of each field. With JOB, only that job's definition and schedules.
+    Shows the old and the new value of each field. With JOB, only that job's definition, schedules and queue.
     """
 
     def print_changes(_: HistorySource, rows: Iterator[Row]) -> None:
@@ -164,7 +134,7 @@ def changes(
         else:
             _print_blocks(map(_change, rows), "no changes found")
 
-    where = HistoryFilter(job, since, until, caller, kind=kind)
+    where = HistoryFilter(job, since, until, caller, kind=kind).checked()
     _print_listing(url, directory, "changes", where, limit, print_changes, as_csv=as_csv, as_json=as_json)
 
 
@@ -183,12 +153,6 @@ def _print_listing(
     since, until, active_at = where.since, where.until, where.active_at
     if as_csv and as_json:
         raise click.UsageError("Give only one of --csv and --json.")
-    if since is not None and until is not None and since >= until:
-        raise click.UsageError("--since must be earlier than --until.")
-    if "" in where:  # it usually comes from an unset shell variable
-        raise click.UsageError("A filter must not be empty.")
-    if any(isinstance(value, str) and re.search("[\ud800-\udfff]", value) for value in where):
-        raise click.UsageError("A filter is not valid UTF-8.")
     capped = limit is None and since is None and not as_csv and not as_json
     has_more = False
 
@@ -250,6 +214,7 @@ def _run_columns(run: Row) -> tuple[str, ...]:
         run["Reason"] + (f" (exit {run['ExitCode']})" if run["ExitCode"] else ""),
         actor_text(run),
         truncate(shlex.join(run["Args"]), 60),
+        origin_text(run),
     )
 
 
@@ -271,6 +236,7 @@ def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
     ended = local_time(run["FinishTimestamp"], dated=True)
     lines = [f"{run['Job']}/{run['Id']} failed at {ended}{ran and f', after {ran}'}"]
     fields = {"reason": reason, "caller": actor_text(run), "image": run["Image"], "args": shlex.join(run["Args"])}
+    fields["origin"] = origin_text(run)
     lines += (f"  {f'{name}:':7} {truncate(text)}" for name, text in fields.items() if text)
     if tail and run["Attempts"]:
         try:

@@ -2,46 +2,22 @@
 
 from __future__ import annotations
 
-import urllib.parse
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager
-from http.client import HTTPMessage
+from email.message import Message
 from pathlib import Path
-from typing import Final, Literal, NamedTuple, Protocol
+from typing import Final, Literal, Protocol
 
-from slimjobs.deploy.cli.client import Client, RequestRefused, Row, quote_segment
+from slimjobs.client import Client, RequestRefused
+from slimjobs.client.transport import quote_segment, with_query
+from slimjobs.deploy.cli.client import Row, connect
+from slimjobs.deploy.cli.filters import HistoryFilter
 from slimjobs.deploy.cli.tables import local_time
 from slimjobs.deploy.exits import CommandError, ExitCode
 
 PAGE_ROWS: Final = 500
 
 Listing = Literal["runs", "changes"]
-
-
-class HistoryFilter(NamedTuple):
-    """The filters of `GET /runs` and `GET /changes`. Times are Unix ms."""
-
-    job: str | None = None
-    since: int | None = None
-    until: int | None = None
-    caller: str | None = None
-    statuses: tuple[str, ...] = ()
-    reason: str | None = None
-    schedule: str | None = None
-    text: str | None = None
-    active_at: int | None = None
-    kind: str | None = None
-
-    def parameters(self) -> dict[str, object]:
-        names = {"since": "from", "until": "to", "statuses": "status", "text": "q", "active_at": "activeAt"}
-        values = self._asdict() | {"statuses": ",".join(self.statuses) or None}
-        return {names.get(field, field): value for field, value in values.items()}
-
-
-class ServerTooOld(CommandError):
-    def __init__(self, url: str) -> None:
-        advice = "upgrade it, or read its data directory with --directory"
-        super().__init__(ExitCode.FAILED, f"the server at {url} is too old to have a history; {advice}")
 
 
 class OutputNotFound(CommandError):
@@ -52,7 +28,7 @@ class OutputNotFound(CommandError):
 
 
 class HistorySource(Protocol):
-    """All methods raise `CommandError`. The attributes describe what was read last."""
+    """All methods raise `CommandError` or `ClientError`. The attributes describe what was read last."""
 
     location: str
     """The URL or directory, for messages."""
@@ -89,7 +65,7 @@ class HistorySource(Protocol):
 def open_source(url: str, directory: Path | None) -> Iterator[HistorySource]:
     """The history in the directory if one is given, else that of the service."""
     if directory is None:
-        yield RemoteHistory(Client(url))
+        yield RemoteHistory(connect(url))
         return
     from slimjobs.deploy.cli.offline_history import open_offline_history
 
@@ -125,15 +101,15 @@ class RemoteHistory:
         self.kept_attempt: int | None = None
 
     def rows(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[Row]:
-        path = _path(f"/{listing}", {**where.parameters(), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
+        path = with_query(f"/{listing}", {**where.parameters(), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
         with self._route():
-            for count, row in enumerate(self._client.pages(path, self._read_headers), 1):
+            for count, row in enumerate(self._client.transport.pages(path, self._read_headers), 1):
                 yield row
                 if count == limit:
                     return
 
     def csv(self, listing: Listing, where: HistoryFilter, limit: int | None) -> Iterator[bytes]:
-        path = _path(f"/{listing}", {**where.parameters(), "limit": limit})
+        path = with_query(f"/{listing}", {**where.parameters(), "limit": limit})
         with self._route():
             yield from self._client.stream(path, {"Accept": "text/csv"}, on_headers=self._read_headers)
 
@@ -149,13 +125,13 @@ class RemoteHistory:
             return None
 
     def output(self, run_id: str, attempt: int | None, tail: int | None) -> Iterator[bytes]:
-        path = _path(f"/runs/{quote_segment(run_id)}/logs", {"attempt": attempt, "tail": tail})
+        path = with_query(f"/runs/{quote_segment(run_id)}/logs", {"attempt": attempt, "tail": tail})
         try:
             yield from self._client.stream(path, on_headers=self._read_headers)
         except RequestRefused as refused:
             raise OutputNotFound(refused.problem.get("detail", str(refused))) from None
 
-    def _read_headers(self, headers: HTTPMessage) -> None:
+    def _read_headers(self, headers: Message) -> None:
         # The next page may come from another node, or after retention has dropped more.
         self.begins_at = max(self.begins_at, int(headers.get("X-SlimFaas-History-From", 0)))
         self.partial |= headers.get("X-SlimFaas-History-Partial") == "true"
@@ -169,10 +145,7 @@ class RemoteHistory:
             yield
         except RequestRefused as refused:
             if refused.status == 404 and refused.problem.get("type") == "about:blank":
-                raise ServerTooOld(self._client.url) from None
+                advice = "upgrade it, or read its data directory with --directory"
+                message = f"the server at {self.location} is too old to have a history; {advice}"
+                raise CommandError(ExitCode.FAILED, message) from None
             raise
-
-
-def _path(route: str, query: Mapping[str, object]) -> str:
-    given = {name: value for name, value in query.items() if value is not None}
-    return f"{route}?{urllib.parse.urlencode(given, errors='surrogateescape')}"

@@ -37,11 +37,14 @@ class LazyCommand(click.Command):
 
 SECTIONS: Final = {
     "Jobs": [
-        LazyCommand("run", "cli.runs:run_job", "Trigger a job."),
+        LazyCommand("run", "cli.trigger:run_job", "Trigger a job."),
         LazyCommand("list", "cli.runs:list_command", "List the current runs of a job, or all definitions."),
         LazyCommand("show", "cli.runs:show_run", "Show the status and events of a run."),
-        LazyCommand("logs", "cli.runs:show_output", "Print the output of a run."),
-        LazyCommand("delete", "cli.runs:delete_run", "Delete a run, and stop it if it is running."),
+        LazyCommand("logs", "cli.output:show_output", "Print the output of a run."),
+        LazyCommand("retry", "cli.actions:retry", "Run ended runs again."),
+        LazyCommand("cancel", "cli.actions:cancel", "Stop runs, and keep their output."),
+        LazyCommand("delete", "cli.actions:delete", "Delete runs, and stop them if they are running."),
+        LazyCommand("queue", "cli.queues:queues", "Pause, resume and limit the queue of a job."),
         LazyCommand("schedule", "cli.schedules:schedules", "List, add, change and audit schedules."),
     ],
     "History": [
@@ -140,5 +143,14 @@ def _run() -> int:
 def _invoke() -> None:
     if os.environ.get("_SLIMJOBS_COMPLETE"):
         slimjobs.main(prog_name="slimjobs")
-    with suppress(click.exceptions.Exit), slimjobs.make_context("slimjobs", sys.argv[1:]) as context:
-        slimjobs.invoke(context)
+    try:
+        with suppress(click.exceptions.Exit), slimjobs.make_context("slimjobs", sys.argv[1:]) as context:
+            slimjobs.invoke(context)
+    except Exception as error:
+        # Imported only now: a node has no use for the client, and no memory to spare.
+        from slimjobs.client import ClientError
+        from slimjobs.deploy.cli.client import command_error
+
+        if isinstance(error, ClientError):
+            raise command_error(error) from error
+        raise

@@ -23,7 +23,8 @@ from slimjobs.core.history.rendering import (
     why_no_output,
 )
 from slimjobs.deploy.cli.client import Row
-from slimjobs.deploy.cli.history_source import PAGE_ROWS, HistoryFilter, Listing, OutputNotFound
+from slimjobs.deploy.cli.filters import HistoryFilter
+from slimjobs.deploy.cli.history_source import PAGE_ROWS, Listing, OutputNotFound
 from slimjobs.deploy.cli.log import LOG_ERRORS
 from slimjobs.deploy.cli.replay import parse_job_name, plain_json
 from slimjobs.deploy.exits import CommandError, ExitCode

@@ -29,6 +29,8 @@ _UNIT_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
 PEERS_VARIABLE: Final = "slimdata__peers"
 
+PRIORITY: Final = click.IntRange(-9, 9)
+
 _F = TypeVar("_F", bound=Callable[..., Any])
 
 
@@ -47,6 +49,7 @@ class TimeParameter(click.ParamType[int]):
     name = "time"
     minimum = MIN_TIME_MS
     """A smaller number is probably Unix seconds, or a date such as 20260301."""
+    accepts_durations = True
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
         if isinstance(value, int):
@@ -54,15 +57,45 @@ class TimeParameter(click.ParamType[int]):
         try:
             if value.isdecimal() and int(value) >= self.minimum:
                 return min(int(value), MAX_MS)
-            if re.fullmatch(r"([0-9]+[smhdw])+", value):
-                ago = sum(int(count) * _UNIT_SECONDS[unit] for count, unit in re.findall(r"([0-9]+)(.)", value))
-                return max(MIN_TIME_MS, int(time.time() * 1000) - ago * 1000)
+            if self.accepts_durations and (ago := _duration_ms(value)) is not None:
+                return max(MIN_TIME_MS, int(time.time() * 1000) - ago)
             at = datetime.fromisoformat(value)
         except ValueError:
-            examples = "12h (ago), 2026-03-01, 2026-03-01T12:00:00Z or 1772366400000"
+            ago_example = "12h (ago), " if self.accepts_durations else ""
+            examples = f"{ago_example}2026-03-01, 2026-03-01T12:00:00Z or 1772366400000"
             self.fail(f"'{value}' is not a valid {self.name} such as {examples}", param, ctx)
         at_ms = int((at if at.tzinfo is not None else at.replace(tzinfo=UTC)).timestamp() * 1000)
         return min(max(MIN_TIME_MS, at_ms), MAX_MS)
+
+
+class InstantParameter(TimeParameter):
+    """A time that is not given as a duration, which elsewhere means the past."""
+
+    accepts_durations = False
+
+
+class DurationParameter(click.ParamType[int]):
+    """A duration such as 1h30m, in milliseconds."""
+
+    name = "duration"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        if (duration := value if isinstance(value, int) else _duration_ms(value)) is None:
+            self.fail(f"'{value}' is not a valid duration such as 90s, 1h30m or 7d", param, ctx)
+        return duration
+
+
+def _duration_ms(text: str) -> int | None:
+    if not re.fullmatch(r"([0-9]{1,30}[smhdw])+", text):
+        return None
+    return 1000 * sum(int(count) * _UNIT_SECONDS[unit] for count, unit in re.findall(r"([0-9]+)(.)", text))
+
+
+def instant_or_delay(instant: int | None, delay_ms: int | None, options: str) -> int | None:
+    """The time that one of two `options` gives, in Unix ms."""
+    if instant is not None and delay_ms is not None:
+        raise click.UsageError(f"Give only one of {options}.")
+    return instant if delay_ms is None else min(int(time.time() * 1000) + delay_ms, MAX_MS)
 
 
 def load_settings(flags: Mapping[str, str | None], *, is_node: bool = True) -> Settings:
@@ -139,3 +172,13 @@ def _directory_without_url(context: click.Context, _: click.Parameter, given: st
     if context.get_parameter_source("url") is ParameterSource.COMMANDLINE:
         raise click.UsageError("Give only one of --url and --directory.")
     return data_directory(given)
+
+
+def split_name_and_id(text: str, kind: str = "run", list_command: str = "list") -> tuple[str, str]:
+    """Split NAME/ID. `kind` is the kind of thing it names, and `list_command` the command that lists them. Raises
+    `CommandError`.
+    """
+    name, slash, identifier = text.strip("/").partition("/")
+    if not slash or not name or not identifier or "/" in identifier:
+        raise CommandError(ExitCode.USAGE, f"'{text}' is not NAME/ID; 'slimjobs {list_command} NAME' shows the ids")
+    return name, identifier

@@ -11,11 +11,12 @@ from typing import Any, Final
 import click
 import msgspec
 
+from slimjobs.client.json_reader import JsonReader
 from slimjobs.core.decide.runs.deletion import unknown_run
-from slimjobs.deploy.cli.json_stream import JsonReader, print_array
+from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.log import state_at
-from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, directory_options
-from slimjobs.deploy.cli.runs import print_run, print_runs, print_status, split_name_and_id
+from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, directory_options, split_name_and_id
+from slimjobs.deploy.cli.runs import print_run, print_runs, print_status
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name

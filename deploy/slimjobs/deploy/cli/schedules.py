@@ -9,13 +9,22 @@ from typing import Final
 
 import click
 
-from slimjobs.deploy.cli.client import Client, Row, quote_segment
-from slimjobs.deploy.cli.json_stream import JsonReader, print_array
-from slimjobs.deploy.cli.options import MAX_MS, TimeParameter, client_options, directory_options
-from slimjobs.deploy.cli.runs import split_name_and_id
+from slimjobs.client.json_reader import JsonReader
+from slimjobs.client.transport import quote_segment, with_query
+from slimjobs.deploy.cli.client import Row, connect
+from slimjobs.deploy.cli.json_stream import print_array
+from slimjobs.deploy.cli.options import (
+    MAX_MS,
+    PRIORITY,
+    InstantParameter,
+    TimeParameter,
+    client_options,
+    directory_options,
+    split_name_and_id,
+)
 from slimjobs.deploy.cli.tables import local_time, print_table
 
-COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS")
+COLUMNS: Final = ("SCHEDULE", "WHEN", "NEXT", "LAST", "FROM", "ARGS", "PRIORITY")
 
 
 @click.group("schedule")
@@ -31,12 +40,14 @@ def list_schedules(url: str, name: str | None, as_json: bool) -> None:
 
     Without NAME, shows at most 100 schedules of each definition.
     """
-    with Client(url).read_json("/jobs/status" if name is None else f"/job-schedules/{quote_segment(name)}") as reader:
+    path = "/jobs/status" if name is None else f"/job-schedules/{quote_segment(name)}"
+    with connect(url).transport.read_json(path) as reader:
         rows = _schedules_in_status(reader) if name is None else reader.values()
         if as_json:
             print_array(rows)
         else:
-            print_table(COLUMNS, map(_columns, rows), "no schedules" if name is None else f"no schedules of '{name}'")
+            nothing = "no schedules" if name is None else f"no schedules of '{name}'"
+            print_table(COLUMNS, map(_columns, rows), nothing, optional_last=True)
 
 
 def _schedules_in_status(reader: JsonReader) -> Iterator[Row]:
@@ -50,7 +61,8 @@ def _columns(row: Row) -> tuple[str, ...]:
     when = row["Schedule"] if row["TimeZone"] == "UTC" else f"{row['Schedule']} {row['TimeZone']}"
     next_time = "paused" if row["Paused"] else local_time(row["NextExecutionTimestamp"], dated=True)
     last = local_time(row["LastExecutionTimestamp"], dated=True)
-    return f"{row['Name']}/{row['Id']}", when, next_time, last, row["Source"], " ".join(row["Args"] or ())
+    arguments, priority = " ".join(row["Args"] or ()), str(row.get("Priority") or "")
+    return f"{row['Name']}/{row['Id']}", when, next_time, last, row["Source"], arguments, priority
 
 
 # Unlike with `run`, unknown options are errors, not arguments of the job: nobody would be watching when it fires.
@@ -59,6 +71,7 @@ def _columns(row: Row) -> tuple[str, ...]:
 @click.argument("expression")
 @click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
 @click.option("--time-zone", help="Time zone of EXPRESSION, such as Europe/Paris [UTC].")
+@click.option("--priority", type=PRIORITY, help="Runs with a higher priority start first [0].")
 @click.option("--key", help="An Idempotency-Key: repeating the command with the same key adds no second schedule.")
 @client_options
 def add_schedule(
@@ -68,6 +81,7 @@ def add_schedule(
     arguments: Sequence[str],
     *,
     time_zone: str | None,
+    priority: int | None,
     key: str | None,
     as_json: bool,
 ) -> None:
@@ -81,8 +95,10 @@ def add_schedule(
         body["Args"] = list(arguments)
     if time_zone is not None:
         body["TimeZone"] = time_zone
+    if priority is not None:
+        body["Priority"] = priority
     headers = {"Idempotency-Key": key} if key is not None else {}
-    created = Client(url).request("POST", f"/job-schedules/{quote_segment(name)}", body, headers).body
+    created = connect(url).request("POST", f"/job-schedules/{quote_segment(name)}", body, headers).body
     click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
 
 
@@ -92,17 +108,24 @@ def _name_and_id(schedule: str) -> tuple[str, str]:
 
 def _change(url: str, schedule: str, method: str, suffix: str, outcome: str, as_json: bool) -> None:
     name, schedule_id = _name_and_id(schedule)
-    Client(url).request(method, f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}{suffix}")
+    connect(url).request(method, f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}{suffix}")
     click.echo(json.dumps({"Id": schedule_id}) if as_json else f"{schedule} is {outcome}")
 
 
 @schedules.command("run")
 @click.argument("schedule", metavar="NAME/ID")
+@click.option(
+    "--for", "instant", type=InstantParameter(), help="Make up for this missed instant; UTC without an offset."
+)
 @client_options
-def run_schedule(url: str, schedule: str, as_json: bool) -> None:
-    """Trigger a schedule's run now, in addition to its regular times."""
+def run_schedule(url: str, schedule: str, instant: int | None, as_json: bool) -> None:
+    """Trigger a schedule's run now, in addition to its regular times.
+
+    With --for, the run gets that instant as SLIMFAAS_SCHEDULED_AT, and repeating the command starts no second run.
+    """
     name, schedule_id = _name_and_id(schedule)
-    created = Client(url).request("POST", f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}/run").body
+    path = f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}/run"
+    created = connect(url).request("POST", with_query(path, {"for": instant})).body
     click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
 
 

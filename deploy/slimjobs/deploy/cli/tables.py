@@ -51,18 +51,25 @@ def truncate(text: str, characters: int = 500) -> str:
 
 
 def print_table(
-    header: Sequence[str], rows: Iterable[Sequence[str]], empty_message: str, reserved: Sequence[int] = ()
+    header: Sequence[str],
+    rows: Iterable[Sequence[str]],
+    empty_message: str,
+    reserved: Sequence[int] = (),
+    *,
+    optional_last: bool = False,
 ) -> bool:
     """Print a table. If it has no rows, print `empty_message` to stderr instead and return False.
 
     `reserved` are minimum widths for a table that is too long to measure. A later cell that is wider still widens its
-    column from there on.
+    column from there on. With `optional_last`, the last column is left out if it is empty in all rows.
     """
     remaining = ([printable(cell) for cell in row] for row in rows)
     sample, is_complete = _sample(remaining)
     if not sample:
         print_stderr(empty_message)
         return False
+    if optional_last and is_complete and not any(row[-1] for row in sample):
+        header, sample = header[:-1], [row[:-1] for row in sample]
     needed = [max(map(_width, column)) for column in zip(header, *sample, strict=True)]
     if not is_complete:
         needed = [max(pair) for pair in zip_longest(needed, reserved, fillvalue=0)]

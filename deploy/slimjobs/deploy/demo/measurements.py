@@ -15,7 +15,7 @@ from typing import Final
 
 import msgspec
 
-from slimjobs.deploy.cli.client import RequestRefused
+from slimjobs.client import RequestRefused
 
 WARM_UP_SECONDS: Final = 1.0
 FILE_BYTES: Final = 1 << 20

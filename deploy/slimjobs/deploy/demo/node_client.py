@@ -10,7 +10,8 @@ from typing import Final, TypeVar, TypeVarTuple, Unpack
 
 import trio
 
-from slimjobs.deploy.cli.client import Client, ClientResponse, RequestRefused, ResponseLost, ServiceUnreachable
+from slimjobs.client import ClientResponse, RequestRefused, ResponseLost, ServiceUnreachable
+from slimjobs.deploy.cli.client import connect
 
 TIMEOUT_SECONDS: Final = 60.0
 POLL_SECONDS: Final = 0.2
@@ -23,7 +24,7 @@ Result = TypeVar("Result")
 async def request(url: str, method: str, path: str, body: object = None) -> ClientResponse:
     """The response of the first node at these URLs that responds. An idempotency key makes repetitions harmless."""
     headers = {} if method == "GET" else {"Idempotency-Key": uuid.uuid4().hex}
-    return await _with_retries(Client(url).request, method, path, body, headers)
+    return await _with_retries(connect(url).request, method, path, body, headers)
 
 
 async def leader_of(url: str) -> str:
@@ -36,7 +37,7 @@ async def read_output(url: str, path: str) -> str:
     """The complete body of a GET response, as text."""
 
     def read() -> bytes:
-        return b"".join(Client(url).stream(path))
+        return b"".join(connect(url).stream(path))
 
     return (await _with_retries(read)).decode(errors="replace").strip()
 

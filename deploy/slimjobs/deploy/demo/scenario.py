@@ -10,6 +10,7 @@ from typing import Final
 import click
 import trio
 
+from slimjobs.client import ClientError
 from slimjobs.core.orchestrators.process.port_probe import is_listening
 from slimjobs.deploy.cli.cluster import show_cluster
 from slimjobs.deploy.demo.checks import FINAL_STATUSES, Rows, count_processes, failed_checks
@@ -162,7 +163,7 @@ class DemoScenario:
         click.echo("")
         try:
             await in_thread(show_cluster, self._cluster.url(), False)
-        except CommandError as error:
+        except (CommandError, ClientError) as error:
             self._failures.append(str(error))
 
     async def _index(self, name: str) -> int:

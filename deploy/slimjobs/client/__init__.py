@@ -1,0 +1,72 @@
+"""The Python client of slimjobs. It uses only the standard library, and imports nothing of the server.
+
+    client = Client("http://127.0.0.1:5000")
+    run = client.wait(client.trigger("greet", ["Ada"]))
+    print(run.status, client.logs(run))
+
+The names exported here are public; the modules are not. Read `client`, then `transport` (failover and retries), `watch`
+and `events` (streams that resume), `results` and `errors`.
+"""
+
+from slimjobs.client.arguments import Instant, RunFilters, RunLike, TriggerOptions
+from slimjobs.client.client import Client
+from slimjobs.client.connector import Connector
+from slimjobs.client.errors import (
+    AccessDenied,
+    ClientError,
+    Conflict,
+    InvalidArgument,
+    InvalidField,
+    LimitReached,
+    NotFound,
+    RequestInvalid,
+    RequestRefused,
+    ResponseLost,
+    ServerTooOld,
+    ServiceUnreachable,
+    UnexpectedServer,
+    WaitTimeout,
+)
+from slimjobs.client.results import (
+    DryRunResult,
+    FollowUpRun,
+    JobRun,
+    LogEvent,
+    QueueRestriction,
+    QueueState,
+    RunRef,
+    WaitCause,
+)
+from slimjobs.client.transport import ClientResponse
+
+__all__ = [
+    "AccessDenied",
+    "Client",
+    "ClientError",
+    "ClientResponse",
+    "Conflict",
+    "Connector",
+    "DryRunResult",
+    "FollowUpRun",
+    "Instant",
+    "InvalidArgument",
+    "InvalidField",
+    "JobRun",
+    "LimitReached",
+    "LogEvent",
+    "NotFound",
+    "QueueRestriction",
+    "QueueState",
+    "RequestInvalid",
+    "RequestRefused",
+    "ResponseLost",
+    "RunFilters",
+    "RunLike",
+    "RunRef",
+    "ServerTooOld",
+    "ServiceUnreachable",
+    "TriggerOptions",
+    "UnexpectedServer",
+    "WaitCause",
+    "WaitTimeout",
+]

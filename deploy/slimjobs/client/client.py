@@ -1,0 +1,357 @@
+"""`Client`: one method for each task of an operator."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import urllib.parse
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from typing import Final, Unpack
+
+from slimjobs.client.arguments import (
+    Instant,
+    RunFilters,
+    RunLike,
+    TriggerOptions,
+    comma_separated,
+    run_query,
+    split_run,
+    trigger_body,
+    unix_ms,
+    without_none,
+)
+from slimjobs.client.connector import Connector
+from slimjobs.client.errors import ClientError, InvalidArgument, LimitReached, NotFound, RequestRefused, ServerTooOld
+from slimjobs.client.events import read_events
+from slimjobs.client.results import DryRunResult, JobRun, LogEvent, QueueState, RunRef
+from slimjobs.client.transport import KEY_HEADER, ClientResponse, HttpTransport, OnHeaders, quote_segment, with_query
+from slimjobs.client.watch import RunWatch, read_run, run_path
+
+DEFAULT_URL: Final = "http://127.0.0.1:5000"
+URL_VARIABLE: Final = "SLIMJOBS_URL"
+TOKEN_VARIABLE: Final = "SLIMJOBS_TOKEN"
+CA_FILE_VARIABLE: Final = "SLIMJOBS_CA_FILE"
+
+PAGE_ROWS: Final = 500
+
+SHORT_LIVED_KEY_PREFIX: Final = "slimjobs-retry-"
+"""The service forgets a key with this prefix after 10 minutes, so generated keys do not use up its limit."""
+
+MAX_KEYED_RETRY_SECONDS: Final = 300.0
+"""A request with a generated key must not be repeated after the service has forgotten the key."""
+
+BULK_TIMEOUT_SECONDS: Final = 120.0
+
+
+class Client:
+    """A client of a slimjobs service. It holds no connection, and threads may share it.
+
+    Args:
+        url: One URL, or those of several nodes as a list or separated by commas. By default `SLIMJOBS_URL`, else
+            `http://127.0.0.1:5000`.
+        token: A bearer token, or a function that returns the current one. By default `SLIMJOBS_TOKEN`.
+        ca_file: The PEM file of a private CA. By default `SLIMJOBS_CA_FILE`, else the system's CAs.
+        timeout: The seconds that a node may stay silent after a request.
+        connect_timeout: The seconds that connecting to one node may take.
+        retry_seconds: For how long a call retries while the service is unavailable; 0 tries each URL once.
+        generate_keys: Give triggers and retries without a `key` a random one, so that they can be sent again after a
+            lost response.
+        on_retry: Called with the error before each pause. By default it is logged to `slimjobs.client`.
+        connector: Replaces `token` and `ca_file`, for other ways to set up TLS or to identify the caller.
+
+    Every method raises `ClientError`.
+    """
+
+    def __init__(
+        self,
+        url: str | Sequence[str] | None = None,
+        *,
+        token: str | Callable[[], str] | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        timeout: float = 30.0,
+        connect_timeout: float = 5.0,
+        retry_seconds: float = 30.0,
+        generate_keys: bool = True,
+        on_retry: Callable[[ClientError], None] | None = None,
+        connector: Connector | None = None,
+    ) -> None:
+        for name, seconds in {"timeout": timeout, "connect_timeout": connect_timeout}.items():
+            if not 0 < seconds < 1e9:
+                raise InvalidArgument(name, f"must be a positive number of seconds, not {seconds}")
+        if not retry_seconds >= 0:
+            raise InvalidArgument("retry_seconds", f"must be 0 or more, not {retry_seconds}")
+        token = os.environ.get(TOKEN_VARIABLE) if token is None else token
+        self.transport = HttpTransport(
+            (os.environ.get(URL_VARIABLE) or DEFAULT_URL) if url is None else url,
+            connector or Connector(token, ca_file or os.environ.get(CA_FILE_VARIABLE)),
+            timeout=timeout,
+            connect_timeout=connect_timeout,
+            retry_seconds=retry_seconds,
+            on_retry=on_retry or (lambda error: _log_warning(f"{error}; retrying")),
+        )
+        self._generates_keys = generate_keys
+
+    def __repr__(self) -> str:
+        return f"Client({self.url!r})"
+
+    @property
+    def url(self) -> str:
+        """The URLs, separated by commas."""
+        return self.transport.url
+
+    # One run ----------------------------------------------------------------------------------------------------------
+
+    def trigger(
+        self, job: str, args: Sequence[str] | None = None, *, key: str | None = None, **options: Unpack[TriggerOptions]
+    ) -> RunRef:
+        """Enqueue a run. It is durable when this returns.
+
+        `args` replace the job's default arguments. A repeated call with the same `key` returns the first run.
+        """
+        body = trigger_body(args, options)
+        return RunRef(job, self._create(f"/job/{_job_path(job, options)}", body, key).body["Id"])
+
+    def dry_run(
+        self, job: str, args: Sequence[str] | None = None, *, key: str | None = None, **options: Unpack[TriggerOptions]
+    ) -> DryRunResult:
+        """What `trigger` would run. Raises what it would raise, and changes nothing."""
+        body, headers = trigger_body(args, options), None if key is None else {KEY_HEADER: key}
+        with self._route("make a dry run"):
+            path = f"/dry-run/{_job_path(job, options)}"
+            return DryRunResult(self.transport.request("POST", path, body, headers, is_write=False).body)
+
+    def get(self, run: RunLike) -> JobRun:
+        """The present state of a run, also of one that has expired or was deleted."""
+        job, run_id = split_run(run)
+        if job is not None:
+            return read_run(self.transport, RunRef(job, run_id))
+        with self._route("find a run by its id alone"):
+            return JobRun(self.request("GET", f"/runs/{quote_segment(run_id)}").body)
+
+    def wait(
+        self, run: RunLike, timeout: float | None = None, *, on_status: Callable[[JobRun], None] | None = None
+    ) -> JobRun:
+        """Wait until a run has succeeded, failed or was deleted, through any outage of the service.
+
+        Raises `WaitTimeout` after `timeout` seconds. Until the end, `on_status` gets the run at each change of its
+        status, and every 20 s.
+        """
+        return RunWatch(self.transport, self._ref(run), on_status, timeout).until(lambda _: False)
+
+    def logs(self, run: RunLike, *, tail: int | None = None, attempt: int | None = None) -> str:
+        """The output so far of the latest attempt. Of an expired run, only the end of a failed attempt is kept."""
+        ref, query = self._ref(run), {"tail": tail, "attempt": attempt}
+
+        def read(path: str) -> str:
+            return b"".join(self.stream(with_query(path, query), timeout=self.transport.timeout)).decode(
+                "utf-8", "replace"
+            )
+
+        try:
+            return read(f"{run_path(ref)}/logs")
+        except NotFound as missing:
+            try:
+                return read(f"/runs/{quote_segment(ref.id)}/logs")
+            except NotFound:
+                if "History" in missing.problem:
+                    raise
+                raise missing from None
+
+    def follow_logs(
+        self,
+        run: RunLike,
+        *,
+        on_status: Callable[[JobRun], None] | None = None,
+        on_gap: Callable[[int, ClientError | None], None] | None = None,
+    ) -> Iterator[bytes]:
+        """The output of all attempts as it is written, until the run ends. Resumes after any outage.
+
+        If an attempt's output is unavailable, `on_gap` gets its number and the error; if only a part was skipped, its
+        number and None. By default that is logged.
+        """
+
+        def log_gap(attempt: int, error: ClientError | None) -> None:
+            _log_warning(f"the output of attempt {attempt} of {ref} is incomplete{f': {error}' if error else ''}")
+
+        ref = self._ref(run)
+        return RunWatch(self.transport, ref, on_status).output(on_gap or log_gap)
+
+    def retry(self, run: RunLike, *, key: str | None = None) -> RunRef:
+        """Run an ended run again, with the same overrides. Returns the new run."""
+        with self._route("retry runs"):
+            response = self._create(f"/runs/{quote_segment(split_run(run)[1])}/retry", None, key)
+        location = next(value for name, value in response.headers.items() if name.lower() == "location")
+        return RunRef(*location.split("/")[-2:])
+
+    def cancel(self, run: RunLike) -> bool:
+        """Stop a run and keep its record and output. It ends as `Failed` with the reason `Cancelled`.
+
+        Returns whether the orchestrator has confirmed that nothing of it can start any more.
+        """
+        with self._route("cancel runs"):
+            return self.request("POST", f"/runs/{quote_segment(split_run(run)[1])}/cancel").status == 200
+
+    def delete(self, run: RunLike) -> bool:
+        """Stop a run and remove it with its output; only the history keeps it. Returns what `cancel` does."""
+        return self.request("DELETE", run_path(self._ref(run))).status == 200
+
+    # Many runs --------------------------------------------------------------------------------------------------------
+
+    def runs(self, *, limit: int | None = None, **filters: Unpack[RunFilters]) -> Iterator[JobRun]:
+        """The matching runs, last triggered first, including expired and deleted ones. Reads a page at a time."""
+        path = with_query("/runs", {**run_query(filters), "limit": min(limit or PAGE_ROWS, PAGE_ROWS)})
+
+        def read() -> Iterator[JobRun]:
+            with self._route("have a history"):
+                yield from map(JobRun, self.transport.pages(path))
+
+        return itertools.islice(read(), limit)
+
+    def current_runs(self, job: str, *, status: str | None = None) -> Iterator[JobRun]:
+        """The queue of a job in order, then its other runs that have not expired, newest first."""
+        rows = self.transport.pages(with_query(f"/job/{quote_segment(job)}", {"status": status}))
+        return (JobRun({**row, "Job": job.lower()}) for row in rows)
+
+    def retry_runs(self, *, dry_run: bool = False, key: str | None = None, **filters: Unpack[RunFilters]) -> int:
+        """Retry the matching runs that have ended, all or none. Returns their number; with `dry_run` only that."""
+        return self._bulk("retry", filters, dry_run, key)
+
+    def cancel_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
+        """Cancel the matching runs that have not ended. Returns their number; with `dry_run` only that."""
+        return self._bulk("cancel", filters, dry_run)
+
+    def delete_runs(self, *, dry_run: bool = False, **filters: Unpack[RunFilters]) -> int:
+        """Delete the matching runs that have not expired. Returns their number; with `dry_run` only that."""
+        return self._bulk("delete", filters, dry_run)
+
+    # Queues -----------------------------------------------------------------------------------------------------------
+
+    def pause_queue(self, job: str, *, until: Instant | None = None, reason: str | None = None) -> QueueState:
+        """Start no more runs of a job. Triggers are still accepted, and running jobs go on."""
+        return self._change_queue("POST", job, "pause", {"Until": unix_ms("until", until), "Reason": reason})
+
+    def resume_queue(self, job: str) -> QueueState:
+        """End the pause of a queue, if it has one."""
+        return self._change_queue("POST", job, "resume")
+
+    def limit_queue(
+        self, job: str, slots: int, *, until: Instant | None = None, reason: str | None = None
+    ) -> QueueState:
+        """Let fewer runs of a job run at once than its `NumberParallelJob`."""
+        body = {"Limit": slots, "Until": unix_ms("until", until), "Reason": reason}
+        return self._change_queue("PUT", job, "limit", body)
+
+    def remove_queue_limit(self, job: str) -> QueueState:
+        """Remove the limit of a queue, if it has one."""
+        return self._change_queue("DELETE", job, "limit")
+
+    # Events -----------------------------------------------------------------------------------------------------------
+
+    def events(
+        self,
+        *,
+        follow: bool = False,
+        after: str | None = None,
+        start: str | int | None = None,
+        job: str | None = None,
+        types: str | Iterable[str] | None = None,
+        run: RunLike | None = None,
+        since: Instant | None = None,
+        until: Instant | None = None,
+        on_gap: Callable[[int], None] | None = None,
+    ) -> Generator[LogEvent, None, None]:
+        """The events of the log, each once and in order, also if the connection is lost in between.
+
+        They begin after the event whose `cursor` is `after`, at the index `start`, or else with the oldest; with
+        `follow` with the next new one, and never end. If older events are missing, `on_gap` gets the index from which
+        on they are complete. By default that is logged.
+        """
+        names, run_id = comma_separated(types), None if run is None else split_run(run)[1]
+        first, last = unix_ms("since", since, ago=True), unix_ms("until", until, ago=True)
+        query = {"from": start, "job": job, "type": names, "run": run_id, "since": first, "until": last}
+        wanted_types = {name.strip().lower() for name in names.split(",")} if names else None
+        on_gap = on_gap or (lambda index: _log_warning(f"events before index {index} are missing"))
+        path = with_query("/events", query)
+        with closing(read_events(self.transport, path, after, follow=follow, on_gap=on_gap)) as events:
+            for event in events:
+                # Release 0.1.0 ignores these four filters.
+                if (
+                    (wanted_types is None or event["Type"].lower() in wanted_types)
+                    and (run_id is None or run_id == event.get("Id") or run_id in event.get("Ids", ()))
+                    and (first is None or event["At"] >= first)
+                    and (last is None or event["At"] < last)
+                ):
+                    yield LogEvent(event)
+
+    # Any other route --------------------------------------------------------------------------------------------------
+
+    def request(
+        self, method: str, path: str, body: object = None, headers: Mapping[str, str] | None = None
+    ) -> ClientResponse:
+        """Send any request that has a JSON response, with failover and safe retries. `path` must be escaped."""
+        return self.transport.request(method, path, body, headers)
+
+    def stream(
+        self,
+        path: str,
+        headers: Mapping[str, str] | None = None,
+        timeout: float | None = None,
+        on_headers: OnHeaders | None = None,
+    ) -> Generator[bytes, None, None]:
+        """The body of any GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
+        return self.transport.stream(path, headers, timeout, on_headers)
+
+    def _create(self, path: str, body: object, key: str | None, timeout: float | None = None) -> ClientResponse:
+        """A POST that creates runs, with the caller's key or a generated one."""
+        if key is None and self._generates_keys:
+            headers = {KEY_HEADER: SHORT_LIVED_KEY_PREFIX + os.urandom(16).hex()}
+            seconds = min(self.transport.retry_seconds, MAX_KEYED_RETRY_SECONDS)
+            try:
+                return self.transport.request("POST", path, body, headers, timeout=timeout, retry_seconds=seconds)
+            except LimitReached as refused:
+                # The caller did not ask for a key, so the lack of one must not fail the call. No try has had an
+                # effect: after an uncertain one, the transport raises that one's error.
+                if refused.kind != "too-many-keys":
+                    raise
+        return self.transport.request("POST", path, body, None if key is None else {KEY_HEADER: key}, timeout=timeout)
+
+    def _bulk(self, action: str, filters: RunFilters, dry_run: bool, key: str | None = None) -> int:
+        path = with_query(f"/runs/{action}", {**run_query(filters), "dryRun": "true" if dry_run else None})
+        timeout = max(self.transport.timeout, BULK_TIMEOUT_SECONDS)
+        with self._route(f"{action} runs by filters"):
+            if action == "retry" and not dry_run:
+                response = self._create(path, None, key, timeout)
+            else:
+                response = self.transport.request("POST", path, timeout=timeout, is_write=not dry_run)
+        return int(response.body["Count"])
+
+    def _change_queue(self, method: str, job: str, route: str, body: Mapping[str, object] | None = None) -> QueueState:
+        path = f"/queues/{quote_segment(job)}/{route}"
+        with self._route("pause or limit queues"):
+            return QueueState(self.request(method, path, None if body is None else without_none(body)).body)
+
+    def _ref(self, run: RunLike) -> RunRef:
+        job, run_id = split_run(run)
+        return RunRef(job or self.get(run_id).job, run_id)
+
+    @contextmanager
+    def _route(self, feature: str) -> Iterator[None]:
+        """Recognize a server without the route: the 404 for an unknown run or queue has a problem type."""
+        try:
+            yield
+        except RequestRefused as refused:
+            if refused.status in (404, 405) and refused.kind == "about:blank":
+                raise ServerTooOld(self.url, feature) from None
+            raise
+
+
+def _job_path(job: str, options: TriggerOptions) -> str:
+    path = options.get("path")
+    return quote_segment(job) + (f"/{urllib.parse.quote(path)}" if path else "")
+
+
+def _log_warning(message: str) -> None:
+    import logging  # the command line has its own messages, and starts faster without this module
+
+    logging.getLogger("slimjobs.client").warning(message)

@@ -1,0 +1,53 @@
+"""What a connection needs besides its address: the trusted certificates, and the caller's credentials."""
+
+from __future__ import annotations
+
+import socket
+import ssl
+from collections.abc import Callable, Mapping
+from functools import cached_property
+from os import PathLike
+
+from slimjobs.client.errors import InvalidArgument
+
+
+class Connector:
+    """Makes the TLS handshake and supplies the credentials of each request.
+
+    A `token` that is a function is called for every request. A `ca_file` replaces the system's CAs; it is read at the
+    first HTTPS connection.
+    """
+
+    def __init__(
+        self, token: str | Callable[[], str] | None = None, ca_file: str | PathLike[str] | None = None
+    ) -> None:
+        self._token, self._ca_file = token, ca_file
+        if isinstance(token, str):
+            _authorization(token)
+
+    def start_tls(self, connection: socket.socket, host: str) -> ssl.SSLSocket:
+        """Complete the handshake. Raises `OSError`, or `InvalidArgument` if the CA file is unusable."""
+        return self._context.wrap_socket(connection, server_hostname=host)
+
+    def credentials(self, connection: socket.socket) -> Mapping[str, str]:
+        """The headers that identify the caller on this connection."""
+        return _authorization(self._token() if callable(self._token) else self._token or "")
+
+    @cached_property
+    def _context(self) -> ssl.SSLContext:
+        try:
+            return ssl.create_default_context(cafile=self._ca_file or None)
+        except (OSError, ValueError) as error:
+            raise InvalidArgument("ca_file", f"{self._ca_file}: {certificate_error_text(error)}") from error
+
+
+def certificate_error_text(error: OSError | ValueError) -> str:
+    """Why a file of certificates could not be loaded."""
+    return "no certificate in PEM format" if isinstance(error, ssl.SSLError | ValueError) else str(error.strerror)
+
+
+def _authorization(token: str) -> Mapping[str, str]:
+    token = token.strip()
+    if not (token.isascii() and token.isprintable()):
+        raise InvalidArgument("token", "is not a valid token: it must be one line of ASCII")
+    return {"Authorization": f"Bearer {token}"} if token else {}

@@ -1,0 +1,164 @@
+"""The exceptions of the client. All derive from `ClientError`, and all can be pickled."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from email.message import Message
+from typing import Any, Final, NamedTuple
+
+UNAVAILABLE: Final = frozenset({502, 503, 504})
+"""Statuses of a temporary outage, from the service or from a proxy in front of it."""
+
+_PROBLEM_URN: Final = "urn:slimjobs:problem:"
+
+
+class ClientError(Exception):
+    """The base of all errors of the client."""
+
+    is_temporary = False
+    """Whether the same request may succeed once the service is available again."""
+
+    outcome_unknown = False
+    """Whether the request may have been carried out nevertheless."""
+
+    idempotency_key: str | None = None
+    """The key that the request had. Repeating the call with it is safe."""
+
+
+class InvalidArgument(ClientError, ValueError):
+    """An argument or a setting of the client is unusable. Nothing was sent."""
+
+    def __init__(self, subject: str, reason: str) -> None:
+        super().__init__(subject, reason)
+        self.subject, self.reason = subject, reason
+
+    def __str__(self) -> str:
+        return f"{self.subject} {self.reason}".strip()
+
+
+class ServiceUnreachable(ClientError):
+    """No node responded. `reasons` has the cause for each URL; `is_untrusted` is set if a certificate was rejected."""
+
+    is_temporary = True
+
+    def __init__(self, reasons: Mapping[str, str], is_untrusted: bool = False) -> None:
+        super().__init__(reasons, is_untrusted)
+        self.reasons, self.is_untrusted = reasons, is_untrusted
+
+    def __str__(self) -> str:
+        where = ", nor at ".join(f"{url} ({reason})" for url, reason in self.reasons.items())
+        return f"no {'trusted ' if self.is_untrusted else ''}service answers at {where}"
+
+
+class ResponseLost(ClientError):
+    """The connection broke before the response was complete. The outcome of a write is then unknown."""
+
+    is_temporary = True
+
+    def __init__(self, url: str, reason: str, is_write: bool) -> None:
+        super().__init__(url, reason, is_write)
+        self.url, self.reason, self.outcome_unknown = url, reason, is_write
+
+    def __str__(self) -> str:
+        note = "; the request may or may not have been carried out" if self.outcome_unknown else ""
+        return f"no complete response from {self.url} ({self.reason}){note}"
+
+
+class UnexpectedServer(ClientError):
+    """The response is not from slimjobs. With 502, 503 or 504 it is probably from a proxy in front of it."""
+
+    def __init__(self, url: str, status: int, is_write: bool = False) -> None:
+        super().__init__(url, status, is_write)
+        self.url, self.status = url, status
+        self.is_temporary = status in UNAVAILABLE
+        self.outcome_unknown = is_write and self.is_temporary
+
+    def __str__(self) -> str:
+        return f"the server at {self.url} is not slimjobs (it answered {self.status})"
+
+
+class ServerTooOld(ClientError):
+    """The server's version lacks the route. `feature` completes "too old to"."""
+
+    def __init__(self, url: str, feature: str) -> None:
+        super().__init__(url, feature)
+        self.url, self.feature = url, feature
+
+    def __str__(self) -> str:
+        return f"the server at {self.url} is too old to {self.feature}"
+
+
+class WaitTimeout(ClientError, TimeoutError):
+    """The run did not end in time. It goes on."""
+
+
+class InvalidField(NamedTuple):
+    """One error in a request. `pointer` is a JSON pointer into its body, such as `/Priority`; empty for the whole."""
+
+    pointer: str
+    detail: str
+
+
+class RequestRefused(ClientError):
+    """The service refused the request. `problem` is its whole problem document (RFC 9457)."""
+
+    def __init__(self, status: int, problem: Mapping[str, Any], headers: Message | None = None) -> None:
+        super().__init__(status, problem)
+        self.status, self.problem, self.headers = status, problem, headers or Message()
+        self.kind: str = problem.get("type", "").removeprefix(_PROBLEM_URN)
+        """The end of the problem's type, such as `queue-full`; `about:blank` if the status says it all."""
+        self.title: str = problem.get("title", "")
+        self.detail: str = problem.get("detail", "")
+        self.errors = tuple(
+            InvalidField(each.get("pointer", ""), each.get("detail", "")) for each in problem.get("errors", ())
+        )
+        self.is_temporary = status in UNAVAILABLE
+        self.outcome_unknown = status == 504
+
+    @property
+    def retry_after(self) -> int | None:
+        """The seconds after which the service expects to accept the request, if it says so."""
+        seconds = self.headers.get("Retry-After", "")
+        return int(seconds) if seconds.isdecimal() else None
+
+    def __str__(self) -> str:
+        lines = [f"{self.status} {self.title}: {self.detail}".strip()]
+        # A single error about a top-level value only repeats the detail.
+        if [each.detail for each in self.errors] != [self.detail] or self.errors[0].pointer.count("/") > 1:
+            lines += (f"  {each.pointer or '/'}: {each.detail}" for each in self.errors)
+        return "\n".join(lines)
+
+
+class RequestInvalid(RequestRefused):
+    """400: a value is wrong. `errors` lists each one."""
+
+
+class AccessDenied(RequestRefused):
+    """401 or 403: this caller may not do this."""
+
+
+class NotFound(RequestRefused):
+    """404: the run, the schedule or the output does not exist."""
+
+
+class Conflict(RequestRefused):
+    """409: the state of the run, of the queue or of the cluster does not allow this."""
+
+
+class LimitReached(RequestRefused):
+    """429: a limit is reached, such as that of the queue. `retry_after` says when to try again."""
+
+
+_REFUSALS: Final = {
+    400: RequestInvalid,
+    401: AccessDenied,
+    403: AccessDenied,
+    404: NotFound,
+    409: Conflict,
+    429: LimitReached,
+}
+
+
+def refusal(status: int, problem: Mapping[str, Any], headers: Message | None = None) -> RequestRefused:
+    """The most specific exception for a problem document."""
+    return _REFUSALS.get(status, RequestRefused)(status, problem, headers)

@@ -1,0 +1,206 @@
+"""The typed results: read-only views of the service's JSON.
+
+A view converts a field when it is read. Fields that the client does not know stay in `raw`, and those that an older
+server does not send have their defaults. Statuses and kinds are plain strings, since a newer server may add some.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from datetime import UTC, datetime, timedelta
+from typing import Any, ClassVar, Final, Generic, NamedTuple, Self, TypeVar, overload
+
+from slimjobs.client.transport import JsonObject
+
+FINAL_STATUSES: Final = frozenset({"Succeeded", "Failed", "Deleted"})
+EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+_T = TypeVar("_T")
+
+
+class RunRef(NamedTuple):
+    """Identifies a run. As text it is `NAME/ID`, which every method and command accepts."""
+
+    job: str
+    id: str
+
+    def __str__(self) -> str:
+        return f"{self.job}/{self.id}"
+
+
+class _Field(Generic[_T]):
+    """A read-only attribute that converts the value of one key, or None if the key is absent."""
+
+    def __init__(self, key: str, convert: Callable[[Any], _T]) -> None:
+        self._key, self._convert = key, convert
+
+    @overload
+    def __get__(self, view: None, owner: type) -> Self: ...
+    @overload
+    def __get__(self, view: JsonView, owner: type) -> _T: ...
+    def __get__(self, view: JsonView | None, owner: type) -> Self | _T:
+        return self if view is None else self._convert(view.raw.get(self._key))
+
+
+def _text(key: str) -> _Field[str]:
+    return _Field(key, lambda value: value or "")
+
+
+def _optional_text(key: str) -> _Field[str | None]:
+    return _Field(key, lambda value: value or None)
+
+
+def _number(key: str) -> _Field[int]:
+    return _Field(key, lambda value: value or 0)
+
+
+def _time(key: str) -> _Field[datetime | None]:
+    return _Field(key, lambda ms: None if ms is None or ms < 0 else EPOCH + timedelta(milliseconds=ms))
+
+
+def _texts(key: str) -> _Field[Sequence[str]]:
+    return _Field(key, lambda values: tuple(values or ()))
+
+
+def _object(key: str) -> _Field[JsonObject]:
+    return _Field(key, lambda value: value or {})
+
+
+def _list(key: str, view: Callable[[JsonObject], _T]) -> _Field[Sequence[_T]]:
+    return _Field(key, lambda values: tuple(map(view, values or ())))
+
+
+def _optional(key: str, view: Callable[[JsonObject], _T]) -> _Field[_T | None]:
+    return _Field(key, lambda value: None if value is None else view(value))
+
+
+class JsonView:
+    """The base of all results. `raw` is the JSON as the service sent it."""
+
+    _SHOWN: ClassVar[tuple[str, ...]] = ()
+
+    def __init__(self, raw: JsonObject) -> None:
+        self.raw = raw
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, type(self)) and self.raw == other.raw
+
+    def __repr__(self) -> str:
+        return f"{type(self).__name__}({', '.join(f'{name}={getattr(self, name)!r}' for name in self._SHOWN)})"
+
+
+class WaitCause(JsonView):
+    """One reason why a run waits. `run_ids` are some of the runs that cause it."""
+
+    _SHOWN = ("kind", "detail")
+
+    kind = _text("Kind")
+    detail = _text("Detail")
+    since = _time("Since")
+    run_ids = _texts("Ids")
+
+
+class FollowUpRun(JsonView):
+    """A run that the end of another one started. If it was dropped, `id` is None and `error` says why."""
+
+    _SHOWN = ("job", "id")
+
+    job = _text("Job")
+    id = _optional_text("Id")
+    error = _optional_text("Error")
+
+
+class JobRun(JsonView):
+    """A run as it was when it was read. In lists it has no `definition`, `why`, `parent` or `follow_ups`."""
+
+    _SHOWN = ("job", "id", "status")
+
+    id = _text("Id")
+    job = _text("Job")
+    status = _text("Status")
+    reason = _text("Reason")
+    attempts = _number("Attempts")
+    priority = _number("Priority")
+    position: _Field[int | None] = _Field("PositionInQueue", lambda value: value if value and value > 0 else None)
+    queued_at = _time("InQueueTimestamp")
+    not_before = _time("NotBeforeTimestamp")
+    estimated_start = _time("EstimatedStartTimestamp")
+    started_at = _time("StartTimestamp")
+    finished_at = _time("FinishTimestamp")
+    retry_of = _optional_text("RetryOf")
+    parent = _optional_text("Parent")
+    follow_ups = _list("FollowUps", FollowUpRun)
+    definition = _object("Definition")
+
+    @property
+    def ref(self) -> RunRef:
+        return RunRef(self.job, self.id)
+
+    @property
+    def has_ended(self) -> bool:
+        return self.status in FINAL_STATUSES
+
+    @property
+    def succeeded(self) -> bool:
+        return self.status == "Succeeded"
+
+    @property
+    def failure(self) -> str | None:
+        """Why it failed, with the orchestrator's details if this view has them; None unless it failed."""
+        details = [event["Detail"] for event in self.raw.get("Events", ()) if event["Type"] == "RunFailed"]
+        return (details[-1] if details else self.reason) if self.status == "Failed" else None
+
+    @property
+    def args(self) -> Sequence[str]:
+        return tuple(self.raw.get("Args") or self.definition.get("Args") or ())
+
+    @property
+    def why(self) -> Sequence[WaitCause]:
+        """Why it is waiting now."""
+        open_waits = (wait for wait in self.raw.get("Waits", ()) if wait["Until"] < 0)
+        return tuple(map(WaitCause, self.raw.get("Why", open_waits)))
+
+
+class LogEvent(JsonView):
+    """An event of the log. `cursor` is its place there, on every node. The fields of its type are in `raw`."""
+
+    _SHOWN = ("cursor", "type", "job", "run_id")
+
+    cursor = _text("Index")
+    at: _Field[datetime] = _Field("At", lambda ms: EPOCH + timedelta(milliseconds=ms or 0))
+    type = _text("Type")
+    job = _optional_text("Job")
+    run_id = _optional_text("Id")
+    actor = _object("Actor")
+
+
+class DryRunResult(JsonView):
+    """What a trigger would run. `queue` is the name of the definition that it would use."""
+
+    _SHOWN = ("job", "queue", "starts_at_once")
+
+    job = _text("Job")
+    queue = _text("Queue")
+    starts_at_once = _Field("StartsAtOnce", bool)
+    definition = _object("Definition")
+
+
+class QueueRestriction(JsonView):
+    """A pause, or a limit with its number of `slots`. `until` is None if it lasts until it is lifted."""
+
+    _SHOWN = ("slots", "until", "reason")
+
+    slots = _number("Limit")
+    since = _time("Since")
+    until = _time("Until")
+    reason = _text("Reason")
+
+
+class QueueState(JsonView):
+    """The pause and the limit of a queue; each is None if there is none."""
+
+    _SHOWN = ("name", "pause", "limit")
+
+    name = _text("Name")
+    pause = _optional("Pause", QueueRestriction)
+    limit = _optional("Limit", QueueRestriction)

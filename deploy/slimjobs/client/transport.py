@@ -1,0 +1,329 @@
+"""HTTP/1.1 to the nodes of a service, with failover and retries. Each request has its own connection.
+
+A request is sent again only if that cannot apply it twice:
+
+    no connection, or 503 from a node    nothing was done: always
+    no response, 504, a proxy's 502-504  the outcome is unknown: only reads, and writes with an idempotency key
+
+Every URL is tried once, beginning with the one that responded last. Further rounds follow, with exponential backoff,
+for as long as `Backoff` allows.
+"""
+
+from __future__ import annotations
+
+import http.client
+import json
+import random
+import ssl
+import time
+import urllib.parse
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
+from contextlib import ExitStack, closing, contextmanager
+from email.message import Message
+from typing import Any, Final, NamedTuple, TypeVar
+
+from slimjobs.client.connector import Connector
+from slimjobs.client.errors import (
+    ClientError,
+    InvalidArgument,
+    RequestRefused,
+    ResponseLost,
+    ServiceUnreachable,
+    UnexpectedServer,
+    refusal,
+)
+from slimjobs.client.json_reader import JsonReader, MalformedJson
+
+INDEX_HEADER: Final = "X-SlimFaas-Index"
+KEY_HEADER: Final = "Idempotency-Key"
+
+FIRST_DELAY_SECONDS: Final = 0.1
+MAX_DELAY_SECONDS: Final = 2.0
+
+_BLOCK_BYTES: Final = 64 * 1024
+
+_T = TypeVar("_T")
+
+JsonObject = Mapping[str, Any]
+"""A JSON object from the service."""
+
+OnHeaders = Callable[[Message], None]
+
+
+class ClientResponse(NamedTuple):
+    """A successful response. `body` is parsed JSON, whose shape only the caller knows."""
+
+    status: int
+    headers: Mapping[str, str]
+    body: Any
+
+
+class Backoff:
+    """The pauses between the tries of one operation, for at most `seconds`. They double, with jitter."""
+
+    def __init__(
+        self, seconds: float, on_retry: Callable[[ClientError], None], delay: float = FIRST_DELAY_SECONDS
+    ) -> None:
+        self._deadline, self._on_retry, self._delay = time.monotonic() + seconds, on_retry, delay
+
+    def pause(self, error: ClientError) -> bool:
+        """Report the error and sleep. Returns False at once if it is permanent or the time is up."""
+        remaining = self._deadline - time.monotonic()
+        if not error.is_temporary or remaining <= 0:
+            return False
+        self._on_retry(error)
+        time.sleep(min(remaining, self._delay * random.uniform(0.5, 1)))
+        self._delay = min(2 * self._delay, MAX_DELAY_SECONDS)
+        return True
+
+
+class _Node(NamedTuple):
+    """The address of a node."""
+
+    url: str
+    secure: bool
+    host: str
+    port: int | None
+    path: str
+
+
+class _Request(NamedTuple):
+    """A request. `timeout` is the idle timeout in seconds."""
+
+    method: str
+    path: str
+    content: bytes | None
+    headers: Mapping[str, str]
+    timeout: float | None
+    is_write: bool
+
+
+class _ResponseHead(NamedTuple):
+    """The head of a response; its body is still to be read from the connection."""
+
+    url: str
+    connection: http.client.HTTPConnection
+    response: http.client.HTTPResponse
+
+
+class HttpTransport:
+    """Sends requests to the first node that responds. All methods raise `ClientError`."""
+
+    def __init__(
+        self,
+        url: str | Sequence[str],
+        connector: Connector,
+        *,
+        timeout: float,
+        connect_timeout: float,
+        retry_seconds: float,
+        on_retry: Callable[[ClientError], None],
+    ) -> None:
+        urls = url.split(",") if isinstance(url, str) else url or [""]
+        self._nodes = tuple(_parse_url(each.strip()) for each in urls)
+        self.url = ",".join(node.url for node in self._nodes)
+        self._connector, self._connect_timeout = connector, connect_timeout
+        self.timeout, self.retry_seconds, self.on_retry = timeout, retry_seconds, on_retry
+
+    def request(
+        self,
+        method: str,
+        path: str,
+        body: object = None,
+        headers: Mapping[str, str] | None = None,
+        *,
+        timeout: float | None = None,
+        retry_seconds: float | None = None,
+        is_write: bool | None = None,
+    ) -> ClientResponse:
+        """Send a request and read its JSON response. A body of bytes is sent unchanged.
+
+        `is_write` is False for a POST that may be repeated without a key, such as a dry run.
+        """
+        content = body if body is None or isinstance(body, bytes) else json.dumps(body).encode()
+        is_write = method != "GET" if is_write is None else is_write
+        request = _Request(method, path, content, _checked(headers), timeout or self.timeout, is_write)
+
+        def read(head: _ResponseHead) -> ClientResponse:
+            with closing(head.connection):
+                data = b"".join(_read_blocks(head, is_write))
+            status, headers = head.response.status, dict(head.response.getheaders())
+            if status == http.HTTPStatus.NO_CONTENT:
+                return ClientResponse(status, headers, None)
+            if head.response.headers.get_content_type() != "application/json":
+                raise UnexpectedServer(head.url, status)
+            return ClientResponse(status, headers, _parse_json(head.url, status, data))
+
+        return self._send_with_retries(request, read, retry_seconds)
+
+    # A page is read whole before it is yielded, so that a slow consumer keeps no connection open.
+    def pages(self, path: str, on_headers: OnHeaders | None = None) -> Iterator[JsonObject]:
+        """The elements of a JSON array, and of all pages that its `Link` header leads to."""
+        while path:
+            page = self.request("GET", path)
+            headers = Message()
+            for name, value in page.headers.items():
+                headers[name] = value
+            if on_headers is not None:
+                on_headers(headers)
+            link = headers.get("Link", "")
+            path = link[link.index("<") + 1 : link.index(">")] if 'rel="next"' in link else ""
+            yield from page.body
+            del page
+
+    def stream(
+        self,
+        path: str,
+        headers: Mapping[str, str] | None = None,
+        timeout: float | None = None,
+        on_headers: OnHeaders | None = None,
+    ) -> Generator[bytes, None, None]:
+        """The body of a GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
+        head = self._send_with_retries(_Request("GET", path, None, _checked(headers), timeout, False), lambda x: x)
+        with closing(head.connection):
+            if on_headers is not None:
+                on_headers(head.response.headers)
+            yield from _read_blocks(head)
+
+    @contextmanager
+    def read_json(self, path: str) -> Iterator[JsonReader]:
+        """A streaming reader of the JSON body of a GET response."""
+        head = self._send_with_retries(_Request("GET", path, None, {}, self.timeout, False), lambda x: x)
+        with closing(head.connection):
+            if head.response.headers.get_content_type() != "application/json":
+                raise UnexpectedServer(head.url, head.response.status)
+            try:
+                yield JsonReader(_read_blocks(head))
+            except MalformedJson as error:
+                raise ResponseLost(head.url, str(error), False) from error
+
+    def _send_with_retries(
+        self, request: _Request, read: Callable[[_ResponseHead], _T], retry_seconds: float | None = None
+    ) -> _T:
+        """What `read` makes of the first successful response."""
+        backoff = Backoff(self.retry_seconds if retry_seconds is None else retry_seconds, self.on_retry)
+        key = request.headers.get(KEY_HEADER)
+        # Once a write may have been applied, a later "nothing was done" is true only of that later try.
+        uncertain: ClientError | None = None
+        while True:
+            failures: list[ClientError] = []
+            for node in self._nodes:
+                try:
+                    result = read(self._send(node, request))
+                except ClientError as error:
+                    error.idempotency_key = key
+                    if not error.is_temporary:
+                        if uncertain and isinstance(error, RequestRefused) and error.status in (429, 500, 507):
+                            raise uncertain from error
+                        raise
+                    if request.is_write and error.outcome_unknown:
+                        if key is None:
+                            raise
+                        uncertain = error
+                    failures.append(error)
+                else:
+                    self._nodes = (node, *(each for each in self._nodes if each is not node))
+                    return result
+            failure = uncertain or _most_informative(failures)
+            failure.idempotency_key = key
+            if not backoff.pause(failure):
+                raise failure
+
+    def _send(self, node: _Node, request: _Request) -> _ResponseHead:
+        """Send the request to one node, and read the head of its response."""
+        default_port = http.client.HTTPS_PORT if node.secure else http.client.HTTP_PORT
+        connect_timeout = min(self._connect_timeout, request.timeout or self._connect_timeout)
+        with ExitStack() as stack:
+            connection = stack.enter_context(
+                closing(http.client.HTTPConnection(node.host, node.port or default_port, connect_timeout))
+            )
+            connection.default_port = default_port
+            try:
+                connection.connect()
+                if node.secure:
+                    connection.sock = self._connector.start_tls(connection.sock, node.host)
+                connection.sock.settimeout(request.timeout)
+            except OSError as error:
+                raise _unreachable(node, error) from error
+            headers = {**self._connector.credentials(connection.sock), **request.headers}
+            try:
+                connection.request(request.method, node.path + request.path, request.content, headers)
+                response = stack.enter_context(connection.getresponse())
+                if response.status >= 400 and response.headers.get_content_type() == "application/problem+json":
+                    problem = _parse_json(node.url, response.status, response.read())
+                    raise refusal(response.status, problem, response.headers)
+            except (OSError, http.client.HTTPException) as error:
+                if request.is_write:
+                    raise ResponseLost(node.url, str(error), True) from error
+                raise _unreachable(node, error) from error
+            if response.status >= 400 or INDEX_HEADER not in response.headers:
+                raise UnexpectedServer(node.url, response.status, request.is_write)
+            stack.pop_all()
+            return _ResponseHead(node.url, connection, response)
+
+
+def _unreachable(node: _Node, error: Exception) -> ServiceUnreachable:
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return ServiceUnreachable({node.url: error.verify_message}, is_untrusted=True)
+    return ServiceUnreachable({node.url: (isinstance(error, OSError) and error.strerror) or str(error)})
+
+
+def _most_informative(failures: Sequence[ClientError]) -> ClientError:
+    """The error of a round in which every node failed: the last response, or else why none could be reached."""
+    unreachable = [each for each in failures if isinstance(each, ServiceUnreachable)]
+    if responses := [each for each in failures if each not in unreachable]:
+        return responses[-1]
+    reasons = {url: reason for each in unreachable for url, reason in each.reasons.items()}
+    return ServiceUnreachable(reasons, any(each.is_untrusted for each in unreachable))
+
+
+# Only errors of reading mean that the node is lost. Those of the consumer, such as a closed stdout, pass unchanged.
+def _read_blocks(head: _ResponseHead, is_write: bool = False) -> Iterator[bytes]:
+    try:
+        with head.response:
+            while block := head.response.read1(_BLOCK_BYTES):
+                yield block
+    except (OSError, http.client.HTTPException) as error:
+        raise ResponseLost(head.url, str(error), is_write) from error
+    if head.response.length:  # `read1` does not notice this
+        raise ResponseLost(head.url, f"{head.response.length} more bytes expected", is_write)
+
+
+def _parse_json(url: str, status: int, data: bytes) -> Any:
+    try:
+        return json.loads(data)
+    except ValueError:
+        raise UnexpectedServer(url, status) from None
+
+
+def _checked(headers: Mapping[str, str] | None) -> Mapping[str, str]:
+    for name, value in (headers or {}).items():
+        if not (value.isascii() and value.isprintable()):
+            raise InvalidArgument(f"an {name}", f"must be one line of ASCII, not '{value}'")
+    return headers or {}
+
+
+def _parse_url(url: str) -> _Node:
+    try:
+        split = urllib.parse.urlsplit(url)
+        if split.scheme in ("http", "https") and split.hostname and split.hostname.encode("idna"):
+            path = urllib.parse.quote(split.path.rstrip("/"), safe="/%:@!$&'()*+;=")
+            http.client.HTTPConnection(split.hostname, 1)  # rejects blanks and control characters
+            return _Node(url.rstrip("/"), split.scheme == "https", split.hostname, split.port, path)
+    except (ValueError, http.client.InvalidURL):
+        pass
+    raise InvalidArgument("url", f"must be http://HOST:PORT, not '{url}'")
+
+
+# Escaping would not help: the service unescapes the path, and 'greet/ID' would be another route.
+def quote_segment(part: str) -> str:
+    """A name or an id as one part of a path, with all special characters escaped. It must have no slash."""
+    if not part or "/" in part:
+        raise InvalidArgument("", f"expected a name alone, not '{part}'")
+    return urllib.parse.quote(part, safe="", errors="surrogateescape")
+
+
+def with_query(path: str, parameters: Mapping[str, object]) -> str:
+    """The path with those parameters that are not None."""
+    given = {name: value for name, value in parameters.items() if value is not None}
+    return f"{path}?{urllib.parse.urlencode(given, errors='surrogateescape')}" if given else path

@@ -1,0 +1,124 @@
+"""Follows one run until it ends: its status by long polling, and the output of its attempts.
+
+The run exists whatever happens to the service, so both outlast any outage.
+"""
+
+from __future__ import annotations
+
+import math
+import time
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from slimjobs.client.errors import ClientError, NotFound, RequestRefused, WaitTimeout
+from slimjobs.client.results import JobRun, RunRef
+from slimjobs.client.transport import Backoff, HttpTransport, quote_segment
+
+POLL_SECONDS: Final = 20.0
+FIRST_DELAY_SECONDS: Final = 1.0
+
+LAST_REQUEST_SECONDS: Final = 1.0
+"""How long a node may take to respond when the caller's timeout is nearly up."""
+
+
+def run_path(run: RunRef) -> str:
+    return f"/job/{quote_segment(run.job)}/{quote_segment(run.id)}"
+
+
+def read_run(
+    transport: HttpTransport,
+    run: RunRef,
+    wait: float = 0,
+    timeout: float | None = None,
+    retry_seconds: float | None = None,
+) -> JobRun:
+    """A run, after its next change or `wait` seconds. One that has expired or was deleted comes from the history."""
+    path = run_path(run) + (f"?wait={wait:.3f}" if wait else "")
+    try:
+        return JobRun(transport.request("GET", path, timeout=timeout, retry_seconds=retry_seconds).body)
+    except NotFound as missing:
+        if "History" not in missing.problem:
+            raise
+        try:
+            path = f"/runs/{quote_segment(run.id)}"
+            return JobRun(transport.request("GET", path, timeout=timeout, retry_seconds=retry_seconds).body)
+        except NotFound:
+            raise missing from None
+
+
+class RunWatch:
+    """`on_status` gets each state in which the run is then waited for."""
+
+    def __init__(
+        self,
+        transport: HttpTransport,
+        run: RunRef,
+        on_status: Callable[[JobRun], None] | None,
+        timeout: float | None = None,
+    ) -> None:
+        self._transport, self._run, self._on_status = transport, run, on_status
+        self._deadline = math.inf if timeout is None else time.monotonic() + timeout
+
+    def until(self, is_reached: Callable[[JobRun], bool]) -> JobRun:
+        """The first state that satisfies the condition, or else the final one. Raises `WaitTimeout`."""
+        state = self._read(0)
+        while not (state.has_ended or is_reached(state)):
+            if self._remaining() <= 0:
+                raise WaitTimeout(f"{self._run} has not ended in time: it is {state.status}")
+            if self._on_status is not None:
+                self._on_status(state)
+            state = self._read(POLL_SECONDS)
+        return state
+
+    def output(self, on_gap: Callable[[int, ClientError | None], None]) -> Iterator[bytes]:
+        """The output of every attempt. Each has its own, so there is none before the first attempt."""
+        attempt = 1
+        while self._until_attempt(attempt).attempts >= attempt:
+            yield from self._attempt_output(attempt, on_gap)
+            attempt += 1
+
+    def _until_attempt(self, attempt: int) -> JobRun:
+        return self.until(lambda state: state.attempts >= attempt)
+
+    def _attempt_output(self, attempt: int, on_gap: Callable[[int, ClientError | None], None]) -> Iterator[bytes]:
+        """Each byte once, even if the output has to be requested again from its beginning."""
+        delivered, has_ended = 0, False
+        backoff = Backoff(math.inf, self._transport.on_retry, FIRST_DELAY_SECONDS)
+        while True:
+            position = 0
+            try:
+                for block in self._transport.stream(f"{run_path(self._run)}/logs?follow=true&attempt={attempt}"):
+                    if new := block[max(0, delivered - position) :]:
+                        yield new
+                    position += len(block)
+                    delivered = max(delivered, position)
+            except RequestRefused as refused:
+                # The service is there, but the output is not. Once the attempt has ended, try only once more.
+                if has_ended or not backoff.pause(refused):
+                    on_gap(attempt, refused)
+                    return
+                state = self._read(0)
+                has_ended = state.has_ended or state.attempts > attempt
+            except ClientError as error:
+                if not backoff.pause(error):
+                    raise
+            else:
+                if position < delivered:
+                    on_gap(attempt, None)
+                return
+
+    def _read(self, wait: float) -> JobRun:
+        backoff = Backoff(self._remaining(), self._transport.on_retry, FIRST_DELAY_SECONDS)
+        while True:
+            remaining = max(0, self._remaining())
+            timeout = min(wait + self._transport.timeout, remaining + LAST_REQUEST_SECONDS)
+            try:
+                return read_run(self._transport, self._run, min(wait, remaining), timeout, retry_seconds=0)
+            except ClientError as error:
+                if not error.is_temporary:
+                    raise
+                if not backoff.pause(error):
+                    raise WaitTimeout(f"{self._run} was not seen to end in time: {error}") from error
+
+    def _remaining(self) -> float:
+        return self._deadline - time.monotonic()

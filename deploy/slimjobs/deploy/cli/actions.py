@@ -1,0 +1,183 @@
+"""`slimjobs retry`, `cancel` and `delete`: of one run, or after a confirmation of all runs that match filters."""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import Final, TypeVar, Unpack
+
+import click
+
+from slimjobs.client import Client, RequestRefused, RunFilters
+from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.filters import TIMES, HistoryFilter, RunOptions, period_options, run_filter, run_options
+from slimjobs.deploy.cli.options import client_options, split_name_and_id
+from slimjobs.deploy.cli.trigger import report_new_run
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import print_stderr
+
+RUN_ID: Final = re.compile("[a-z2-7]{16}")
+PAST_TENSE: Final = {"retry": "retried", "cancel": "cancelled", "delete": "deleted"}
+EPILOG: Final = (
+    "With filters, the command counts the runs and asks before it acts; an argument is then the name of a job, as for "
+    f"`history`. {TIMES}"
+)
+
+_F = TypeVar("_F", bound=Callable[..., None])
+
+
+def _action_options(command: _F) -> _F:
+    options = [
+        click.argument("run", required=False, metavar="[[NAME/]ID]"),
+        click.option("--job", metavar="NAME", help="Only runs of this job."),
+        click.option("--failed", is_flag=True, help="Only failed runs."),
+        run_options,
+        period_options,
+        click.option("--dry-run", is_flag=True, help="Only count the runs that the filters select."),
+        click.option("--yes", "-y", is_flag=True, help="Do not ask. Filters need this if stdin is not a terminal."),
+        client_options,
+    ]
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+@click.command(epilog=EPILOG)
+@click.option("--wait", is_flag=True, help="Wait for the new run to end; exit 1 if it failed.")
+@click.option("--logs", is_flag=True, help="Follow the new run's output until it ends.")
+@click.option("--key", help="An Idempotency-Key: repeating the command with the same key starts no further run.")
+@_action_options
+def retry(
+    *,
+    run: str | None,
+    wait: bool,
+    logs: bool,
+    key: str | None,
+    dry_run: bool,
+    yes: bool,
+    url: str,
+    as_json: bool,
+    **options: Unpack[RunOptions],
+) -> None:
+    """Run an ended run again, or all that match the filters.
+
+    The new run has the same overrides and today's definition. Also works for expired and deleted runs.
+    """
+    target, client = _target(run, options, dry_run), connect(url)
+    if isinstance(target, HistoryFilter):
+        if wait or logs:
+            raise click.UsageError("--wait and --logs need one run, not filters.")
+        _act_on_all(client, "retry", partial(client.retry_runs, key=key), target, dry_run, yes, as_json)
+    elif logs and as_json:
+        raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
+    else:
+        report_new_run(client, client.retry(target, key=key), wait=wait, logs=logs, as_json=as_json)
+
+
+@click.command(epilog=EPILOG)
+@_action_options
+def cancel(
+    *, run: str | None, dry_run: bool, yes: bool, url: str, as_json: bool, **options: Unpack[RunOptions]
+) -> None:
+    """Stop a run and keep its output, or all that match the filters.
+
+    The run ends as Failed with the reason Cancelled. It starts no follow-up and notifies nobody.
+    """
+    target, client = _target(run, options, dry_run), connect(url)
+    if isinstance(target, HistoryFilter):
+        _act_on_all(client, "cancel", client.cancel_runs, target, dry_run, yes, as_json)
+    else:
+        _report_stop(run or target, target, "cancelled", client.cancel(target), as_json)
+
+
+@click.command(epilog=EPILOG)
+@_action_options
+def delete(
+    *, run: str | None, dry_run: bool, yes: bool, url: str, as_json: bool, **options: Unpack[RunOptions]
+) -> None:
+    """Delete a run, whatever its state, or all that match the filters.
+
+    A queued run never starts; a running one is stopped. Its output is removed; `cancel` keeps it.
+    """
+    target, client = _target(run, options, dry_run), connect(url)
+    if isinstance(target, HistoryFilter):
+        _act_on_all(client, "delete", client.delete_runs, target, dry_run, yes, as_json)
+    else:
+        _report_stop(run or target, target, "deleted", client.delete(target), as_json)
+
+
+def _target(argument: str | None, options: RunOptions, dry_run: bool) -> str | HistoryFilter:
+    """One run as `ID` or `NAME/ID`, or the filters."""
+    where = run_filter(options)
+    if where == HistoryFilter():
+        if argument is None:
+            raise click.UsageError("Give a run as NAME/ID, or at least one filter, such as --job NAME.")
+        run = argument if RUN_ID.fullmatch(argument) else "/".join(split_name_and_id(argument))
+        if dry_run:
+            raise click.UsageError("--dry-run needs filters, not one run.")
+        return run
+    if argument is not None:
+        if "/" in argument or where.job is not None:
+            raise click.UsageError("Give either one run or filters.")
+        where = run_filter({**options, "job": argument})
+    return where
+
+
+def _report_stop(name: str, run: str, outcome: str, is_certain: bool, as_json: bool) -> None:
+    if as_json:
+        click.echo(json.dumps({"Id": run.rpartition("/")[2], "Certain": is_certain}))
+    elif is_certain:
+        click.echo(f"{name} is {outcome}")
+    else:
+        print_stderr(f"{name} will be {outcome}; the orchestrator has not confirmed it yet")
+
+
+def _act_on_all(
+    client: Client, verb: str, act: Callable[..., int], where: HistoryFilter, dry_run: bool, yes: bool, as_json: bool
+) -> None:
+    """`act` is the client's bulk method."""
+    filters = where.for_client()
+    try:
+        count = act(dry_run=dry_run, **filters) if yes or dry_run else _confirm_and_act(client, verb, act, where)
+    except RequestRefused as refused:
+        if done := refused.problem.get("Count"):
+            print_stderr(f"slimjobs: {_runs(done)} {PAST_TENSE[verb]} before this error; repeat it for the others")
+        raise
+    outcome = f"{_runs(count)} {'would be ' if dry_run else ''}{PAST_TENSE[verb]}"
+    click.echo(json.dumps({"Count": count}) if as_json else outcome)
+
+
+def _confirm_and_act(client: Client, verb: str, act: Callable[..., int], where: HistoryFilter) -> int:
+    filters = _without_later_runs(client, where)
+    count = act(dry_run=True, **(filters or where.for_client()))
+    if not sys.stdin.isatty():
+        raise CommandError(
+            ExitCode.USAGE,
+            f"{_runs(count)} would be {PAST_TENSE[verb]}; stdin is not a terminal, so confirm with --yes",
+        )
+    if filters is None or not count:
+        return 0
+    click.echo(f"{verb.capitalize()} {_runs(count)}? [y/N] ", nl=False, err=True)
+    if sys.stdin.readline().strip().lower() not in ("y", "yes"):
+        raise CommandError(ExitCode.FAILED, "nothing was changed")
+    return act(**filters)
+
+
+# The bound comes from the service, whose clock may differ from this machine's.
+def _without_later_runs(client: Client, where: HistoryFilter) -> RunFilters | None:
+    """The filters, narrowed to the runs that have been triggered by now; None if there is no such run."""
+    newest = next(client.runs(limit=1, **where.for_client()), None)
+    if newest is None:
+        return None
+    if where.since is not None and where.since > time.time() * 1000:
+        raise click.UsageError("--since must not be in the future.")
+    until = max(newest.raw["InQueueTimestamp"], where.since or 0) + 1
+    return where._replace(until=min(until, where.until or until)).for_client()
+
+
+def _runs(count: int) -> str:
+    return f"{count:,} run{'' if count == 1 else 's'}"

@@ -1,0 +1,97 @@
+"""`slimjobs queue`: pauses, resumes and limits the queue of a job."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from typing import TypeVar
+
+import click
+
+from slimjobs.client import QueueState
+from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.options import DurationParameter, InstantParameter, client_options, instant_or_delay
+from slimjobs.deploy.cli.run_text import restriction_text
+from slimjobs.deploy.cli.tables import print_line
+
+_F = TypeVar("_F", bound=Callable[..., None])
+
+
+def _restriction_options(command: _F) -> _F:
+    options = [
+        click.option("--until", type=InstantParameter(), help="End it at this time; UTC without an offset."),
+        click.option("--for", "duration", type=DurationParameter(), help="End it after this long, such as 1h30m."),
+        click.option("--reason", help="Why; shown in `list`, in `changes` and by the runs that wait."),
+        client_options,
+    ]
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
+@click.group("queue")
+def queues() -> None:
+    """Pause, resume and limit the queue of a job. `slimjobs list` shows their state."""
+
+
+@queues.command("pause")
+@click.argument("name")
+@_restriction_options
+def pause_queue(
+    name: str, until: int | None, duration: int | None, reason: str | None, url: str, as_json: bool
+) -> None:
+    """Start no more runs of the job NAME.
+
+    Triggers are still accepted, and running jobs go on. Pausing again replaces the end and the reason.
+    """
+    end = instant_or_delay(until, duration, "--until and --for")
+    _print_state(connect(url).pause_queue(name, until=end, reason=reason), as_json)
+
+
+@queues.command("resume")
+@click.argument("name")
+@client_options
+def resume_queue(name: str, url: str, as_json: bool) -> None:
+    """End the pause of the job NAME. A limit stays."""
+    _print_state(connect(url).resume_queue(name), as_json)
+
+
+@queues.command("limit")
+@click.argument("name")
+@click.argument("slots", required=False, type=int)
+@click.option("--remove", is_flag=True, help="Remove the limit.")
+@_restriction_options
+def limit_queue(
+    *,
+    name: str,
+    slots: int | None,
+    remove: bool,
+    until: int | None,
+    duration: int | None,
+    reason: str | None,
+    url: str,
+    as_json: bool,
+) -> None:
+    """Let only SLOTS runs of the job NAME run at once.
+
+    SLOTS must be below the job's NumberParallelJob. Running jobs go on.
+    """
+    if remove and (slots, until, duration, reason) != (None, None, None, None):
+        raise click.UsageError("--remove takes no SLOTS, --until, --for or --reason.")
+    if remove:
+        _print_state(connect(url).remove_queue_limit(name), as_json)
+    elif slots is None:
+        raise click.UsageError("Give SLOTS, or --remove.")
+    else:
+        end = instant_or_delay(until, duration, "--until and --for")
+        _print_state(connect(url).limit_queue(name, slots, until=end, reason=reason), as_json)
+
+
+def _print_state(state: QueueState, as_json: bool) -> None:
+    if as_json:
+        click.echo(json.dumps(state.raw))
+        return
+    for text in [restriction_text(each.raw) for each in (state.pause, state.limit) if each] or [
+        "not paused or limited"
+    ]:
+        print_line(f"{state.name} is {text}")

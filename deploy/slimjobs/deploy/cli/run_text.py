@@ -1,0 +1,66 @@
+"""Parts of a run in a few words, as several commands print them."""
+
+from __future__ import annotations
+
+import shlex
+
+from slimjobs.client import JobRun
+from slimjobs.deploy.cli.client import Row
+from slimjobs.deploy.cli.tables import local_time
+from slimjobs.deploy.streams import print_stderr, printable
+
+
+def outcome_text(run: JobRun) -> str:
+    """The status, and for a failed run the reason."""
+    reason = run.failure or run.reason
+    return printable(f"{run.status.lower()}{f': {reason}' if reason else ''}")
+
+
+def report_status(name: str, run: JobRun) -> None:
+    """Say on stderr where a run stands; while it waits, with the reason."""
+    text = f"queued, number {run.position}" if run.position else run.status.lower()
+    if estimate := local_time(run.raw.get("EstimatedStartTimestamp", -1)):
+        text += f", expected to start at {estimate}"
+    print_stderr(printable(f"{name} is {text}{f': {run.why[0].detail}' if run.why else ''}"))
+
+
+def command_text(definition: Row) -> str:
+    """The image, command and arguments of a definition."""
+    words = (*definition.get("Command", ()), *definition["Args"])
+    return " ".join(filter(None, (definition["Image"], shlex.join(words))))
+
+
+def origin_text(run: Row) -> str:
+    """The run that this one retries or follows; empty if there is none."""
+    if run.get("RetryOf"):
+        return f"retry of {run['RetryOf']}"
+    return f"follow-up of {run['Parent']}" if run.get("Parent") else ""
+
+
+def restriction_text(restriction: Row | None) -> str:
+    """The pause or the limit of a queue, with its end and its reason; empty for None."""
+    if restriction is None:
+        return ""
+    what = f"limited to {restriction['Limit']}" if "Limit" in restriction else "paused"
+    until = local_time(restriction["Until"])
+    return f"{what}{until and f' until {until}'}{restriction['Reason'] and ': '}{restriction['Reason']}"
+
+
+def warn_if_partial(run: Row) -> None:
+    """Say on stderr that the history lacks details of this run, if it does."""
+    if run.get("Partial"):
+        name = f"{run['Job']}/{run['Id']}"
+        print_stderr(f"slimjobs: incomplete: {name} began before the history or had too many events to keep")
+
+
+def actor_text(row: Row) -> str:
+    """The caller of a run or change in a few words; empty if unknown. `--json` has all its fields."""
+    actor = row.get("Caller")
+    if not actor:
+        return f"schedule {row['Schedule']}" if row.get("Schedule") else ""
+    if actor["Kind"] == "Schedule":
+        return f"schedule {actor.get('Schedule', '')}"
+    name = next((actor[key] for key in ("User", "Name", "Pod", "ServiceAccount") if key in actor), "")
+    node = f"on {actor['Node']}" if "Node" in actor else ""
+    where = f"{actor['Kind'].lower()} {actor.get('Address', node)}".strip()
+    return f"{name} ({where})" if name else where

@@ -1,0 +1,159 @@
+"""`slimjobs run`: triggers a job, and waits for its end or follows its output."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Sequence
+from itertools import islice
+from typing import Final
+
+import click
+
+from slimjobs.client import Client, ClientError, DryRunResult, JobRun, RunRef
+from slimjobs.deploy.cli.client import connect
+from slimjobs.deploy.cli.options import (
+    PRIORITY,
+    DurationParameter,
+    InstantParameter,
+    client_options,
+    instant_or_delay,
+)
+from slimjobs.deploy.cli.output import write_output
+from slimjobs.deploy.cli.run_text import command_text, outcome_text, report_status
+from slimjobs.deploy.cli.tables import local_time, print_line, truncate
+from slimjobs.deploy.exits import CommandError, ExitCode
+from slimjobs.deploy.streams import discard_output, print_stderr
+
+LEADING_OPTIONS: Final = ("--priority", "--at", "--in", "--dry-run")
+"""Release 0.1.0 passed these to the job like any unknown option, so after NAME they still go there."""
+
+_MASK: Final = "\0"  # no argument of a process can contain it
+
+
+class _RunCommand(click.Command):
+    """Hides the `LEADING_OPTIONS` that stand after NAME from click's parser, so that they end up in ARGS."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        options = {name: each for each in self.get_params(ctx) if isinstance(each, click.Option) for name in each.opts}
+        masked, words, is_after_name = [], iter(args), False
+        for word in words:
+            name, has_value, _ = word.partition("=")
+            if word == "--":
+                masked += [word, *words]
+            elif is_after_name and name in LEADING_OPTIONS:
+                masked.append(_MASK + word)
+                if not ctx.resilient_parsing:
+                    print_stderr(
+                        f"slimjobs: {name} stands after NAME, so it goes to the job. Put it before NAME if it is meant "
+                        "for slimjobs, or after `--` to avoid this warning"
+                    )
+            elif name not in options:
+                masked.append(word)
+                is_after_name = True
+            else:
+                masked += [word, *islice(words, 0 if has_value or options[name].is_flag else 1)]
+        rest = super().parse_args(ctx, masked)
+        ctx.params["arguments"] = tuple(word.removeprefix(_MASK) for word in ctx.params["arguments"] or ())
+        return rest
+
+
+@click.command("run", cls=_RunCommand, context_settings={"ignore_unknown_options": True})
+@click.argument("name")
+@click.argument("arguments", nargs=-1, type=click.UNPROCESSED, metavar="[ARGS]...")
+@click.option(
+    "--wait", is_flag=True, help="Wait for the run to end, even if the service restarts; exit 1 if it failed."
+)
+@click.option("--logs", is_flag=True, help="Follow the run's output until it ends.")
+@click.option("--key", help="An Idempotency-Key: repeating the command with the same key starts no second run.")
+@click.option("--priority", type=PRIORITY, help="Runs with a higher priority start first [0].")
+@click.option("--at", type=InstantParameter(), help="Start no earlier than this; UTC without an offset.")
+@click.option("--in", "delay", type=DurationParameter(), help="Start no earlier than after this, such as 1h30m.")
+@click.option("--dry-run", is_flag=True, help="Only show whether it would be accepted, and what would run.")
+@client_options
+def run_job(
+    url: str,
+    name: str,
+    arguments: Sequence[str],
+    *,
+    wait: bool,
+    logs: bool,
+    key: str | None,
+    priority: int | None,
+    at: int | None,
+    delay: int | None,
+    dry_run: bool,
+    as_json: bool,
+) -> None:
+    """Trigger the job NAME. ARGS, if given, replace its default arguments.
+
+    Unknown options are passed on as ARGS, and so is everything after `--`.
+
+    --priority, --at, --in and --dry-run must stand before NAME. After it they are passed on as ARGS too.
+    """
+    if logs and as_json:
+        raise click.UsageError("--logs and --json both write to stdout: use --wait --json, then `slimjobs logs`.")
+    if key is not None and delay is not None:
+        raise click.UsageError("With --key, use --at: --in gives each repetition another time, which the key refuses.")
+    due = instant_or_delay(at, delay, "--at and --in")
+    client = connect(url)
+    if dry_run:
+        _print_dry_run(client.dry_run(name, arguments or None, key=key, priority=priority, not_before=due), as_json)
+        return
+    run = client.trigger(name, arguments or None, key=key, priority=priority, not_before=due)
+    if due is not None:
+        is_past = at is not None and at < time.time() * 1000
+        print_stderr(f"{run} is due at {local_time(due, dated=True)}{', which has passed' if is_past else ''}")
+    report_new_run(client, run, wait=wait, logs=logs, as_json=as_json)
+
+
+def _print_dry_run(result: DryRunResult, as_json: bool) -> None:
+    if as_json:
+        click.echo(json.dumps(result.raw))
+        return
+    through = "" if result.queue == result.job else f" with the definition '{result.queue}'"
+    print_line(f"{result.job} would be accepted{through}, and {'start at once' if result.starts_at_once else 'wait'}")
+    print_line(f"  {truncate(command_text(result.definition))}")
+    print_stderr("slimjobs: nothing was triggered")
+
+
+def report_new_run(client: Client, run: RunRef, *, wait: bool, logs: bool, as_json: bool) -> None:
+    """Print the id of an accepted run, or wait for it and print its outcome. Raises `CommandError` if it failed."""
+    if not wait and not logs:
+        click.echo(json.dumps({"Id": run.id}) if as_json else str(run))
+        return
+    print_stderr(f"{run} was accepted")
+    try:
+        ended = _wait_for_run(client, run, logs=logs)
+    except KeyboardInterrupt:
+        raise CommandError(ExitCode.INTERRUPTED, f"{run} continues; `slimjobs delete {run}` stops it") from None
+    outcome = f"{run} {outcome_text(ended)}"
+    if as_json:
+        click.echo(json.dumps(ended.raw))
+    elif not logs:
+        click.echo(outcome)
+    if not ended.succeeded:
+        if logs or as_json:
+            raise CommandError(ExitCode.FAILED, outcome)
+        has_output = ended.attempts and ended.status == "Failed"
+        raise CommandError(ExitCode.FAILED, f"see `slimjobs logs {run}`" if has_output else "")
+    if logs:
+        print_stderr(outcome)
+
+
+def _wait_for_run(client: Client, run: RunRef, *, logs: bool) -> JobRun:
+    def on_status(state: JobRun) -> None:
+        report_status(str(run), state)
+
+    def on_gap(attempt: int, error: ClientError | None) -> None:
+        if error is None:
+            print_stderr(f"slimjobs: part of this output was skipped here; `slimjobs logs {run}` shows what was kept")
+        else:
+            print_stderr(f"slimjobs: the output of attempt {attempt} is not available: {error}")
+
+    if logs:
+        try:
+            write_output(client.follow_logs(run, on_status=on_status, on_gap=on_gap))
+        except BrokenPipeError:  # nobody reads the output any more, but the exit code still depends on the run
+            discard_output()
+    return client.wait(run, on_status=on_status)

@@ -9,6 +9,9 @@ from slimjobs.core.orchestrators.ports import ObservedAttempt
 BACKOFF_LIMIT_EXCEEDED: Final = "BackoffLimitExceeded"
 """The failure reason of a run that has no retries left."""
 
+FIRST_BACKOFF_SECONDS: Final = 10
+"""The pause after the first failed pod (kubernetes, pkg/controller/job, DefaultJobPodFailureBackOff)."""
+
 MAX_BACKOFF_FACTOR: Final = 60
 """The longest back-off as a multiple of the first: 10 min of 10 s."""
 

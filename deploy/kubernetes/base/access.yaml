@@ -15,10 +15,10 @@ rules:
   - apiGroups: ["batch"]
     resources: ["jobs"]
     verbs: ["create", "get", "list", "watch", "patch", "delete"]
-  # The state and output of their pods.
+  # The state and output of their pods. Only jobs with StopSidecars need `patch`.
   - apiGroups: [""]
     resources: ["pods"]
-    verbs: ["list", "watch"]
+    verbs: ["list", "watch", "patch"]
   - apiGroups: [""]
     resources: ["pods/log"]
     verbs: ["get"]

@@ -76,3 +76,4 @@ def _rebase_runs(state: State, at: int) -> None:
 def _rebase_run(run: Run, at: int) -> None:
     run.enqueued_at, run.admitted_at = min(run.enqueued_at, at), min(run.admitted_at, at)
     run.ended_at, run.without_image_since = min(run.ended_at, at), min(run.without_image_since, at)
+    run.awaits_start_since = min(run.awaits_start_since, at)

@@ -63,6 +63,7 @@ from slimjobs.projections.runs.follow_ups import apply_follow_up
 from slimjobs.projections.runs.restrictions import apply_queue_event, update_ceiling
 from slimjobs.projections.runs.states import RUN_STATES, RunState
 from slimjobs.projections.runs.tables import (
+    await_start,
     count_names,
     depart,
     drop_version_if_unused,
@@ -269,7 +270,7 @@ def _foreign_jobs_changed(state: State, event: ForeignJobsChanged) -> None:
 def _enqueued(state: State, event: RunEnqueued) -> None:
     if (known := state.run_state(event.run)) is not None:
         raise _broken(state, event, f"is of a run that is {known}")
-    queued = QueuedRun(event.job, event.overrides, event.path, retry_of=event.retry_of)
+    queued = QueuedRun(event.job, event.overrides, event.path, retry_of=event.retry_of, scheduled_at=event.scheduled_at)
     version = state.versions[event.definition]
     queue = state.queues[version.name]
     queue.counters.accepted += 1
@@ -282,6 +283,7 @@ def _admitted(state: State, event: RunAdmitted) -> None:
     run = _dequeue(state, event)
     state.queue_of(run.definition).counters.waited.add(state.at - run.enqueued_at)
     enter_active(state, run)
+    await_start(state, run)
 
 
 def _dequeue(state: State, event: RunAdmitted | RunFailed) -> Run:
@@ -297,7 +299,7 @@ def _dequeue(state: State, event: RunAdmitted | RunFailed) -> Run:
         state.next_admission,
         state.at,
     )
-    enqueued = RunEnqueued(event.run, queued.job, numbers.definition, queued.overrides, queued.path, queued.retry_of)
+    enqueued = queued.enqueued(event.run, numbers.definition)
     run.history = [HistoryEvent(numbers.index, numbers.at, enqueued), HistoryEvent(state.index, state.at, event)]
     state.next_admission += 1
     return run
@@ -323,13 +325,15 @@ def _bound(state: State, event: RunBound) -> None:
 def _attempt_started(state: State, event: AttemptStarted) -> None:
     run = _record_active_event(state, event)
     run.attempt, run.attempt_ended = event.attempt, False
-    run.status, run.reason = RunStatus.RUNNING, ""
+    run.status, run.reason, run.awaits_start_since = RunStatus.RUNNING, "", -1
+    state.awaiting_start.pop(event.run, None)
 
 
 def _attempt_ended(state: State, event: AttemptEnded) -> None:
     run = _record_active_event(state, event)
     run.attempt, run.attempt_ended = event.attempt, True
     run.status, run.reason = RunStatus.PENDING, event.reason
+    await_start(state, run)
 
 
 def _image_not_pulled(state: State, event: ImageNotPulled) -> None:

@@ -25,7 +25,7 @@ import msgspec
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, added, canonical, may_hold_additions
-from slimjobs.eventlog.events.runs import KeyUsed, RunEnqueued, RunId
+from slimjobs.eventlog.events.runs import KeyUsed, RunId
 from slimjobs.eventlog.events.schedules import BackupExpected, BackupRestored
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import DefinitionCounters
@@ -306,9 +306,7 @@ def run_histories(frames: Iterable[bytes]) -> Iterator[list[HistoryEvent]]:
             for row in _RESTORES[table].decoder.decode(encoded):
                 if table == _Table.QUEUED:
                     numbers, queued = queued_numbers(row[1]), unpack_queued(row[1])
-                    enqueued = RunEnqueued(
-                        row[0], queued.job, numbers.definition, queued.overrides, queued.path, queued.retry_of
-                    )
+                    enqueued = queued.enqueued(row[0], numbers.definition)
                     yield [HistoryEvent(numbers.index, numbers.at, enqueued)]
                 else:
                     yield (row if table == _Table.ACTIVE else decode_run(row)).history

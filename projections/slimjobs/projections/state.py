@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.record import CHAIN_START, Event
-from slimjobs.eventlog.events.runs import RunId, RunStopping
+from slimjobs.eventlog.events.runs import RunEnqueued, RunId, RunStopping
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.tables import Notifications
@@ -46,6 +46,7 @@ class Version(msgspec.Struct):
 
 
 @added(2, "retry_of")
+@added(2, "scheduled_at", optional=True)
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form."""
 
@@ -53,6 +54,11 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     overrides: Overrides
     path: str
     retry_of: RunId | None = None
+    scheduled_at: int | None = None
+
+    def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
+        """The event that enqueued it."""
+        return RunEnqueued(run, self.job, definition, self.overrides, self.path, self.retry_of, self.scheduled_at)
 
 
 class QueuedNumbers(msgspec.Struct, gc=False):
@@ -106,7 +112,7 @@ class HistoryEvent(msgspec.Struct, frozen=True, array_like=True):
     event: Event
 
 
-@added(2, "stop")
+@added(2, "stop", "awaits_start_since")
 class Run(msgspec.Struct, array_like=True):
     """A run that has left its queue, where it had this `ordinal`.
 
@@ -133,7 +139,15 @@ class Run(msgspec.Struct, array_like=True):
     history: list[HistoryEvent] = []
     without_image_since: int = -1
     given_up: bool = False
+
+    @property
+    def scheduled_at(self) -> int | None:
+        """The instant of a schedule that the run is for."""
+        enqueued = self.history[0].event
+        return enqueued.scheduled_at if type(enqueued) is RunEnqueued else None
+
     stop: RunStopping | None = None
+    awaits_start_since: int = -1
 
 
 decode_run = msgspec.msgpack.Decoder(Run).decode
@@ -319,6 +333,7 @@ class State:
     - `needed`: for each dependency, the number of lanes and of active runs that need it
     - `named`: for each dependency, the number of definitions in force that name it
     - `without_image`: since when runs wait for their images, except those that were given up
+    - `awaiting_start`: the runs with a start deadline of which no attempt runs, since their `awaits_start_since`
     - `restored_from`: the index and the hash of the snapshot that this copy began with. No fold may depend on it
     """
 
@@ -353,6 +368,7 @@ class State:
         self.active: dict[RunId, Run] = {}
         self.finished: dict[RunId, bytes] = {}
         self.without_image: dict[RunId, int] = {}
+        self.awaiting_start: dict[RunId, None] = {}
         self.deleted: dict[RunId, DeletedRun] = {}
         self.departures = PackedTable()
         self.keys = Keys()

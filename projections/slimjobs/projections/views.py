@@ -121,6 +121,7 @@ class ScheduleList(msgspec.Struct, frozen=True, tag="ScheduleList"):
     rows: tuple[ScheduleRow, ...]
 
 
+@added(2, "MADE_UP")
 class FireOutcome(enum.StrEnum):
     """The outcome of a scheduled time."""
 
@@ -128,6 +129,7 @@ class FireOutcome(enum.StrEnum):
     LATE = "Late"
     REPLACED = "Replaced"
     SKIPPED = "Skipped"
+    MADE_UP = "MadeUp"
 
 
 class Fire(msgspec.Struct, frozen=True, rename="pascal"):

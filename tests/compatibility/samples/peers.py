@@ -77,7 +77,7 @@ from slimjobs.core.machine.requests.queries import (
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.retention import DropReason
-from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored
+from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan
 from slimjobs.eventlog.histogram import Histogram
 from slimjobs.eventlog.raft.membership import encode_membership
 from slimjobs.eventlog.raft.messages import (
@@ -247,6 +247,12 @@ REQUESTS = {
     "EndRuns": EndRuns((RUN,), delete=True, keep_slots=True, repeated=True),
     "Trigger/retry": Trigger((RunRequest(RUN, "fib", retry_of=RUN, untrusted=True),), internal=True),
     "ResetClock": ResetClock(),
+    "RunSchedule/for": RunSchedule("fib", SCHEDULE, RUN, internal=True, instant=AT),
+    "Trigger/scheduled": Trigger((RunRequest(RUN, "fib", scheduled_at=AT),), internal=True),
+    "Configure/start-deadline": Configure(
+        {"fib": DeclaredDefinition(Definition(start_deadline_seconds=60, stop_sidecars=True), Source.CONFIGURATION)},
+        {"fib": (Plan("0 0 L * *", "UTC", calendar_day="L"),)},
+    ),
     "ListRuns": ListRuns(job="fib", internal=True, status=RunStatus.QUEUED, limit=50, cursor="q7"),
     "ListRuns/defaults": ListRuns(job="fib", internal=False),
     "ShowRun": ShowRun(job="fib", run=RUN, internal=True, wait_seconds=1.5),
@@ -381,6 +387,7 @@ VIEWS = {
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),
         kept_from=AT,
     ),
+    "FireList/made-up": FireList((fire(FireOutcome.MADE_UP),), AT),
     "Status": Status(
         definitions=(
             DefinitionStatus(

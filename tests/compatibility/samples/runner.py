@@ -29,6 +29,7 @@ from slimjobs.core.orchestrators.ports import (
     ServicesListed,
     ServiceVanished,
     Stop,
+    StopSidecars,
     Unavailable,
     Unobserved,
     Vanished,
@@ -82,6 +83,18 @@ EFFECTS = {
     "Delete": Delete(**TARGET),
     "GiveUp": GiveUp(**TARGET),
     "Stop": Stop(**TARGET),
+    "StopSidecars": StopSidecars(**TARGET),
+    "Create/context": Create(
+        Job(
+            "fib-1",
+            "c1",
+            RUN,
+            "fib",
+            "",
+            Definition(start_deadline_seconds=60, stop_sidecars=True),
+            context=(("A", "1"),),
+        )
+    ),
     "Scale": Scale(name="db", version="v7", replicas=2),
 }
 
@@ -182,6 +195,9 @@ REPLIES = {
     "DefinitionsFound/kept-output": DefinitionsFound((FoundDefinition("fib", WITHOUT_KEPT_OUTPUT),)),
     "DefinitionsFound/follow-ups": DefinitionsFound((FoundDefinition("fib", CHAINED),)),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
+    "DefinitionsFound/start-deadline": DefinitionsFound(
+        (FoundDefinition("fib", Definition(start_deadline_seconds=60, stop_sidecars=True)),)
+    ),
     "SurroundingsUnobserved/services": DiscoveryUnavailable(what="services", detail="restarting"),
     "SurroundingsUnobserved/definitions": DiscoveryUnavailable(what="definitions", detail="restarting"),
 }
@@ -196,6 +212,7 @@ OBJECTS = {
     "Pending": new_object(Stage.PENDING),
     "Running": new_object(Stage.RUNNING),
     "Running/stopping": RunObject(**IDENTITY, path="", program=Program(("a",)), stage=Stage.RUNNING, stopping=True),
+    "Suspended/context": RunObject(**IDENTITY, path="", program=Program(("a",), context=(("A", "1"),))),
     "BackingOff": new_object(Stage.BACKING_OFF),
     "Succeeded": new_object(Stage.SUCCEEDED),
     "Failed": RunObject(

@@ -53,6 +53,8 @@ SAMPLES = {
     "OnFailure": ["confidential"],
     "AllowPublicParents": True,
     "Notify": [{"Webhook": "ops", "On": ["Failed", "ScheduleSkipped"]}],
+    "StartDeadlineSeconds": 120,
+    "StopSidecars": True,
 }
 
 

@@ -109,6 +109,7 @@ def test_definition_keys_are_case_insensitive() -> None:
       "IMAGE": "a/b:1", "imageswhitelist": ["a/*"], "resources": {"requests": {"CPU": 1, "memory": "1024Mi"}},
       "dependson": ["db", "web.internal"], "environments": [{"name": "A", "value": "1"}], "backofflimit": 0,
       "onsuccess": [], "onfailure": [], "allowpublicparents": false,
+      "startdeadlineseconds": 90, "stopsidecars": true,
       "visibility": "Public", "numberparalleljob": 3, "ttlsecondsafterfinished": 0, "restartpolicy": "OnFailure",
       "args": ["x", ""], "command": ["/bin/run", "-v"], "podtemplate": {"spec": {"b": 1, "a": [true, null, 0.5]}},
       "maxqueuedjobs": 7, "activedeadlineseconds": 60, "imagepulldeadlineseconds": 30, "allowreferenceoverrides": true,
@@ -135,6 +136,8 @@ def test_definition_keys_are_case_insensitive() -> None:
         allow_reference_overrides=True,
         allowed_overrides=("Args",),
         keep_failed_output_bytes=100,
+        start_deadline_seconds=90,
+        stop_sidecars=True,
     )
 
 
@@ -342,7 +345,7 @@ def test_problems_are_listed_in_text_order() -> None:
     },
     "x": {},
   },
-  "Schedules": {"fib": [{"Schedule": "0 0 L * *"}, {"Schedule": "61 * * * *"}]}
+  "Schedules": {"fib": [{"Schedule": "0 0 W * *"}, {"Schedule": "61 * * * *"}]}
 }"""
     assert [(path, line, column) for path, line, column, _ in errors_of(text)] == [
         ("$.Configurations.fib.Visibilty", 4, 7),

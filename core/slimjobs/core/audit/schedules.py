@@ -10,6 +10,7 @@ import enum
 from array import array
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Collection, Iterator
+from itertools import groupby
 from typing import Final
 
 import msgspec
@@ -24,6 +25,7 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleAdded,
     ScheduleFired,
     ScheduleId,
+    ScheduleMadeUp,
     SchedulePaused,
     ScheduleRemoved,
     ScheduleResumed,
@@ -53,6 +55,10 @@ class FireTable:
             (self._times[row], RunId(bytes(self._runs[row * RUN_ID_BYTES : (row + 1) * RUN_ID_BYTES]))) for row in rows
         ]
 
+    def instants(self) -> Iterator[int]:
+        """The instants that have a row, each once."""
+        return (instant for instant, _ in groupby(self._instants))
+
     def drop_after(self, instant: int) -> None:
         row = bisect_right(self._instants, instant)
         del self._instants[row:], self._times[row:], self._runs[row * RUN_ID_BYTES :]
@@ -73,6 +79,7 @@ class InstantOutcome(enum.StrEnum):
     FIRED = "Fired"
     LATE = "Late"
     SKIPPED = "Skipped"
+    MADE_UP = "MadeUp"
     UNACCOUNTED = "Unaccounted"
     TWICE = "Twice"
 
@@ -106,7 +113,7 @@ class _Span(msgspec.Struct, frozen=True):
 class _Lifetime(msgspec.Struct):
     """A schedule from when it came into force (or the log begins) to its end (-1: it still is).
 
-    `weight` counts its fires and skips. `fired` is None if they are not kept.
+    `weight` counts its fires and skips. `fired` is None if they are not kept, and `made_up` also until it has a row.
     """
 
     number: int
@@ -119,12 +126,13 @@ class _Lifetime(msgspec.Struct):
     weight: int = 0
     fired: FireTable | None = None
     skipped: list[_Span] = []
+    made_up: FireTable | None = None
 
     def rebase(self, at: int) -> None:
         """Follow a clock reset to this time. Later instants are to be accounted for again."""
         self.begin, self.end, self.paused_since = min(self.begin, at), min(self.end, at), min(self.paused_since, at)
-        if self.fired is not None:
-            self.fired.drop_after(at)
+        for table in filter(None, (self.fired, self.made_up)):
+            table.drop_after(at)
         kept = (span for span in self.skipped if span.first <= at)
         self.skipped = [msgspec.structs.replace(span, last=min(span.last, at)) for span in kept]
 
@@ -160,7 +168,7 @@ class ScheduleAudit:
         if self._part is None and self._weight > self._limit:
             self._part = ()
             for each in (*self._ended, *self._current.values()):
-                each.fired, each.skipped = None, []
+                each.fired, each.skipped, each.made_up = None, [], None
         return lifetime
 
     def parts(self, job: str | None) -> list[set[int]]:
@@ -198,6 +206,10 @@ class ScheduleAudit:
                 case ScheduleSkipped(schedule, first, last, _, reason, _, detail):
                     if (lifetime := self._count(schedule, _SPAN_WEIGHT)).fired is not None:
                         lifetime.skipped.append(_Span(first, last, str(reason), detail))
+                case ScheduleMadeUp(schedule, instant, run):
+                    if (lifetime := self._count(schedule, 1)).fired is not None:
+                        lifetime.made_up = lifetime.made_up or FireTable()
+                        lifetime.made_up.add(instant, record.at, run)
                 case ClockReset(to_ms=at):
                     for lifetime in (*self._ended, *self._current.values()):
                         lifetime.rebase(at)
@@ -212,11 +224,16 @@ class ScheduleAudit:
         return {lifetime.plan.time_zone for lifetime in (*self._ended, *self._current.values())}
 
     def lines(self, from_ms: int, to_ms: int, calendar: Callable[[Plan], Timetable]) -> Iterator[AuditLine]:
-        """What happened to every instant of this period, schedule by schedule, up to the end of the log."""
+        """What happened to every instant of this period, schedule by schedule, up to the end of the log.
+
+        Instants that were made up for follow in further lines. They may be older than their schedule.
+        """
         for lifetime in (*self._ended, *self._current.values()):
             if lifetime.fired is not None:
                 first, last = max(from_ms, lifetime.begin + 1), min(to_ms, self.at)
                 yield from _lines(lifetime, lifetime.fired, first, last, calendar(lifetime.plan))
+                if lifetime.made_up is not None:
+                    yield from _made_up_lines(lifetime, lifetime.fired, lifetime.made_up, from_ms, to_ms)
 
     def first_due_after_log(
         self, from_ms: int, to_ms: int, job: str | None, calendar: Callable[[Plan], Timetable]
@@ -244,6 +261,11 @@ def partial_lines(record: Record) -> Iterator[AuditLine]:
             outcome = InstantOutcome.LATE if late_ms > LATE_MS else InstantOutcome.FIRED
             job, span = jobs.get(event.run, ""), (event.instant, event.instant, 1)
             yield AuditLine(event.schedule, job, *span, outcome, late_ms, run=event.run, partial=True)
+        elif isinstance(event, ScheduleMadeUp):
+            span, late_ms = (event.instant, event.instant, 1), record.at - event.instant
+            yield AuditLine(
+                event.schedule, event.job, *span, InstantOutcome.MADE_UP, late_ms, run=event.run, partial=True
+            )
         elif isinstance(event, ScheduleSkipped):
             span = event.first, event.last, event.count
             yield AuditLine(
@@ -294,6 +316,16 @@ def _lines(
             yield line
     if skipped is not None:
         yield skipped
+
+
+def _made_up_lines(
+    lifetime: _Lifetime, fired: FireTable, made_up: FireTable, from_ms: int, to_ms: int
+) -> Iterator[AuditLine]:
+    for instant in made_up.instants():
+        if from_ms <= instant <= to_ms:
+            for earlier, (at, run) in enumerate(made_up.of(instant), len(fired.of(instant))):
+                outcome = InstantOutcome.TWICE if earlier else InstantOutcome.MADE_UP
+                yield AuditLine(lifetime.schedule, lifetime.job, instant, instant, 1, outcome, at - instant, run=run)
 
 
 def _instant_line(lifetime: _Lifetime, instant: int, fires: list[tuple[int, RunId]]) -> AuditLine:

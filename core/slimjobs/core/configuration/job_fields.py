@@ -155,6 +155,8 @@ JOB_FIELDS: Final = (
     JobField("OnFailure", read_follow_ups, "SlimFaas/OnFailure", redact=lambda _: ()),
     JobField("AllowPublicParents", read_boolean, "SlimFaas/AllowPublicParents"),
     JobField("Notify", read_notify, "SlimFaas/Notify"),
+    JobField("StartDeadlineSeconds", IntegerReader(1), "SlimFaas/StartDeadlineSeconds"),
+    JobField("StopSidecars", read_boolean, "SlimFaas/StopSidecars"),
 )
 """In the order in which responses show a definition."""
 

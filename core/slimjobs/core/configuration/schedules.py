@@ -40,7 +40,8 @@ class DeclaredSchedule(msgspec.Struct, frozen=True):
     def plan(self, time_zone: str) -> Plan:
         """The schedule as events contain it. `time_zone` is for one that names none."""
         zone, policy = self.time_zone or time_zone, self.concurrency_policy
-        return Plan(self.expression.text, zone, self.overrides, policy, self.starting_deadline_seconds)
+        day = "" if self.expression.calendar_day is None else self.expression.calendar_day.text
+        return Plan(self.expression.text, zone, self.overrides, policy, self.starting_deadline_seconds, day)
 
 
 def read_schedule(fields: JsonObject) -> DeclaredSchedule | None:

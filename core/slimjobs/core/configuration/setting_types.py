@@ -126,6 +126,10 @@ def optional(kind: SettingType[T]) -> SettingType[T | None]:
     return SettingType(kind.description, lambda text: kind.read(text) if text else None)
 
 
+_URL: Final = r"https?://[^\s,/]+(/[^\s,]*)?"
+URLS: Final = matching(f"{_URL}(,{_URL})*", "a URL with http or https, or several with commas")
+
+
 def _boolean(text: str) -> bool:
     if text.lower() not in ("true", "false", "1", "0"):
         raise ValueError(text)

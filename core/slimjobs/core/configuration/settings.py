@@ -139,6 +139,12 @@ class Settings:
     http_tls_key: Path | None = setting(
         "SlimFaas__HttpTlsKey", kinds.optional(kinds.PATH), "", "PEM key of the HTTPS certificate"
     )
+    url_for_jobs: str | None = setting(
+        "SlimFaas__UrlForJobs",
+        kinds.optional(kinds.URLS),
+        "",
+        "`SLIMJOBS_URL` of jobs; empty: the address of this node, or on Kubernetes of its Service",
+    )
     http_keep_alive_seconds: int = setting(
         "SlimFaas__HttpKeepAliveSeconds",
         kinds.integer(1, 86_400, unit="seconds"),

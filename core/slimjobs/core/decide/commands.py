@@ -21,6 +21,7 @@ MAX_PATH_CHARACTERS: Final = 4096
 
 
 @added(2, "retry_of", "untrusted", name="retrying a run")
+@added(2, "scheduled_at", optional=True)
 class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One run of a trigger. `job` is a valid name; `pointer` is its JSON pointer in the body ("" or "/3").
 
@@ -34,6 +35,7 @@ class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     pointer: str = ""
     retry_of: RunId | None = None
     untrusted: bool = False
+    scheduled_at: int | None = None
 
 
 DIGEST_BYTES: Final = 16
@@ -148,8 +150,12 @@ class PauseSchedule(msgspec.Struct, frozen=True, array_like=True, tag="PauseSche
     repeated: bool = False
 
 
+@added(2, "instant", name="making up for an instant")
 class RunSchedule(msgspec.Struct, frozen=True, array_like=True, tag="RunSchedule", gc=False):
-    """Trigger the run of a schedule now, in addition to its instants. `repeated`: see `DeleteRun`."""
+    """Trigger the run of a schedule now, in addition to its instants, or to make up for the past `instant`.
+
+    `repeated`: see `DeleteRun`.
+    """
 
     job: str
     schedule: ScheduleId
@@ -157,6 +163,7 @@ class RunSchedule(msgspec.Struct, frozen=True, array_like=True, tag="RunSchedule
     internal: bool
     key: IdempotencyKey | None = None
     repeated: bool = False
+    instant: int | None = None
 
 
 @added(2, "has_more", "restored_before", name="a restore in parts")

@@ -17,6 +17,7 @@ class MachineSettings(msgspec.Struct, frozen=True):
 
     `installation`: the label of this installation's Jobs, which may be empty. None if the orchestrator has no labels;
     objects of other clusters are then ignored. `retention_days`: None if history does not age out by a timer.
+    `service_variables`: the environment by which a job reaches this service.
     """
 
     limits: Limits = Limits()
@@ -36,3 +37,4 @@ class MachineSettings(msgspec.Struct, frozen=True):
     installation: str | None = None
     notification_deadline_seconds: int = 86_400
     max_pending_notifications: int = 5000
+    service_variables: tuple[tuple[str, str], ...] = ()

@@ -86,6 +86,8 @@ class _Backups:
         result = await self._restore_parts(list(split(head)), expected)
         if isinstance(result, NotPossible):  # event level 1 has no parts
             result = await self._restore_parts([head], expected)
+        if isinstance(result, NotPossible):
+            return f"{self._folder.file} is not restored yet. {result.detail}"
         if isinstance(result, Restored) and result.schedules:
             _log.info("schedules restored", schedules=result.schedules, cluster=f"{head.cluster} at index {head.index}")
         return ""

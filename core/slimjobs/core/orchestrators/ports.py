@@ -22,9 +22,11 @@ from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.runs import RunId
 
 
+@added(2, "context", optional=True)
 class Job(msgspec.Struct, frozen=True):
     """What to create for one run. `definition` has the run's overrides merged in. `chosen` are these overrides: their
-    text is taken literally, without expansion.
+    text is taken literally, without expansion. `context` are variables that it gets unless it defines them itself.
+    A shared runner of release 0.1.0 ignores them.
     """
 
     name: str
@@ -34,6 +36,7 @@ class Job(msgspec.Struct, frozen=True):
     path: str
     definition: Definition
     chosen: Overrides = Overrides()
+    context: tuple[tuple[str, str], ...] = ()
 
 
 # Effects ------------------------------------------------------------------------------------------------------------
@@ -93,7 +96,21 @@ class Stop(msgspec.Struct, frozen=True, tag="Stop"):
     uid: str
 
 
-Effect = Create | Release | Expire | Delete | GiveUp | Stop
+@added(2)
+class StopSidecars(msgspec.Struct, frozen=True, tag="StopSidecars"):
+    """End the attempt whose own container has ended, with that container's result. Its output stays readable.
+
+    It is requested for as long as the object's reason is `SIDECARS_TO_STOP`.
+    """
+
+    run: RunId
+    name: str
+    uid: str
+
+
+SIDECARS_TO_STOP = "SidecarsToStop"
+
+Effect = Create | Release | Expire | Delete | GiveUp | Stop | StopSidecars
 
 
 # Observations -------------------------------------------------------------------------------------------------------

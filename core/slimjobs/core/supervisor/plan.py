@@ -4,6 +4,7 @@
     Exists      none                            Create (suspended)
                 exists, or is ending            none: it is bound once seen; while it ends, wait
     Released    suspended or not seen yet       Release (the bound uid only)
+                only its sidecars are left      StopSidecars
                 runs, or was released           none
     GivenUp     exists, not accepted yet        GiveUp
     Stopped     exists, not accepted yet        Stop
@@ -23,7 +24,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from slimjobs.core.decide.runs.observation import ObjectState
-from slimjobs.core.orchestrators.ports import Phase
+from slimjobs.core.orchestrators.ports import SIDECARS_TO_STOP, Phase
 from slimjobs.projections.runs.desired import DesiredPhase, DesiredRun
 
 
@@ -35,6 +36,7 @@ class Step(enum.Enum):
     RELEASE = enum.auto()
     GIVE_UP = enum.auto()
     STOP = enum.auto()
+    STOP_SIDECARS = enum.auto()
     EXPIRE = enum.auto()
     DELETE = enum.auto()
     CHECK_ORPHAN = enum.auto()
@@ -70,6 +72,6 @@ def plan(desired: DesiredRun | None, seen: ObjectState, accepted: Step | None) -
         return Step.NOTHING if seen.job.ending or accepted is Step.DELETE else Step.DELETE
     started = seen.job is not None and seen.job.phase is not Phase.SUSPENDED
     if desired.phase is DesiredPhase.RELEASED and started:
-        return Step.NOTHING
+        return Step.STOP_SIDECARS if seen.job is not None and seen.job.reason == SIDECARS_TO_STOP else Step.NOTHING
     step = _STEPS[desired.phase]
     return Step.NOTHING if step is accepted else step

@@ -33,6 +33,7 @@ from slimjobs.core.orchestrators.ports import (
     Rejected,
     Release,
     Stop,
+    StopSidecars,
     Unavailable,
 )
 from slimjobs.core.supervisor.expiries import ExpiryQueue
@@ -55,6 +56,9 @@ EXPIRY_GRACE_SECONDS = 5
 
 OUTPUT_WAIT_SECONDS = 10
 """How long stopping an object waits for its output to be kept, which may disappear with it."""
+
+SIDECAR_CHECK_SECONDS = 2
+"""How long the watch may take to show that sidecars are being stopped, before that is requested again."""
 
 INITIAL_RETRY_SECONDS, MAX_RETRY_SECONDS = 1, 30
 
@@ -179,6 +183,8 @@ class Supervisor:
             case Accepted() if isinstance(effect, Expire):
                 self._expiring[run] = effect.uid
                 del self._progress[run]
+            case Accepted() if isinstance(effect, StopSidecars):  # each attempt needs it, so only observations count
+                self._pause(run, SIDECAR_CHECK_SECONDS, now_ns)
             case Accepted():
                 progress.accepted = _STEPS[type(effect)]
                 progress.accepted_uid = "" if isinstance(effect, Create) else effect.uid
@@ -467,6 +473,8 @@ def _effect(run: RunId, step: Step, desired: DesiredRun | None, seen: ObjectStat
             return GiveUp(run, name, uid)
         case Step.STOP:
             return Stop(run, name, uid)
+        case Step.STOP_SIDECARS:
+            return StopSidecars(run, name, uid)
         case Step.EXPIRE:
             ttl = lookup.ttl_seconds(run)
             return None if ttl is None else Expire(run, name, uid, ttl)

@@ -21,6 +21,7 @@ from slimjobs.core.configuration.source import ConfigurationSource
 from slimjobs.core.decide.decision import Limits
 from slimjobs.core.history.backfill import Backfill
 from slimjobs.core.history.live import LiveHistory
+from slimjobs.core.job_context import Variables
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.node.backup_task import back_up_forever, restorable_backup
 from slimjobs.core.node.clock import SystemClock
@@ -38,6 +39,7 @@ from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.local_token import write_local_token
 from slimjobs.deploy.server.directory import lock_directory, prepare_directory
 from slimjobs.deploy.server.heap import memory_budget
+from slimjobs.deploy.server.job_url import service_variables
 from slimjobs.deploy.server.peer_discovery import OwnPod
 from slimjobs.deploy.server.peering import create_transport, has_peers, listen_for_peers, peers_by_name, update_peers
 from slimjobs.deploy.server.process import raise_descriptor_limit
@@ -106,7 +108,8 @@ async def run_node(
     folder = None if settings.backup_directory is None else BackupFolder(settings.backup_directory)
     declaration = Declaration(source.configuration.services if source.configuration is not None else {})
     files = prepare_directory(settings.directory, settings.max_bytes)
-    machine_options = machine_settings(settings, files.volume().total)
+    for_jobs = service_variables(settings, port_of(listeners), None if pod is None else pod.stateful_set)
+    machine_options = machine_settings(settings, files.volume().total, for_jobs)
     async with (
         open_machine(
             files,
@@ -286,7 +289,7 @@ def storage_options(settings: Settings) -> StorageOptions:
     return StorageOptions(retention=Retention(settings.retention_days, settings.retention_bytes))
 
 
-def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize) -> MachineSettings:
+def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize, for_jobs: Variables = ()) -> MachineSettings:
     """The settings of the state machine."""
     return MachineSettings(
         limits=Limits(
@@ -310,6 +313,7 @@ def machine_settings(settings: Settings, volume_bytes: int = sys.maxsize) -> Mac
         max_clock_skew_seconds=settings.max_clock_skew_seconds,
         default_time_zone=settings.job_default_time_zone,
         notification_deadline_seconds=settings.notification_deadline_seconds,
+        service_variables=for_jobs,
     )
 
 

@@ -75,6 +75,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(2, "allowed_overrides", "keep_failed_output_bytes")
 @added(2, "on_success", "on_failure", "allow_public_parents")
 @added(2, "notify")
+@added(2, "start_deadline_seconds", "stop_sidecars")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -104,6 +105,8 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     on_failure: tuple[str, ...] = ()
     allow_public_parents: bool = False
     notify: tuple[Subscription, ...] = ()
+    start_deadline_seconds: int | None = None
+    stop_sidecars: bool = False
 
 
 class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -67,6 +67,7 @@ from slimjobs.eventlog.events.schedules import (
     BackupRestored,
     ScheduleAdded,
     ScheduleFired,
+    ScheduleMadeUp,
     SchedulePaused,
     ScheduleRemoved,
     ScheduleResumed,
@@ -123,6 +124,7 @@ Event = (
     | ScheduleRetimed
     | ScheduleFired
     | ScheduleSkipped
+    | ScheduleMadeUp
     | BackupExpected
     | BackupRestored
 )

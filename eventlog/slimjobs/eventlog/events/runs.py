@@ -76,8 +76,12 @@ def job_object_name(job: str, run: RunId) -> str:
 
 
 @added(2, "retry_of", name="retrying a run")
+@added(2, "scheduled_at", optional=True)
 class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False):
-    """A trigger was accepted. `definition` is the number of the definition version that accepted it."""
+    """A trigger was accepted. `definition` is the number of the definition version that accepted it.
+
+    `scheduled_at`: the instant of a schedule that the run is for (Unix ms).
+    """
 
     run: RunId
     job: str
@@ -85,6 +89,7 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
     overrides: Overrides = Overrides()
     path: str = ""
     retry_of: RunId | None = None
+    scheduled_at: int | None = None
 
 
 class RunAdmitted(msgspec.Struct, frozen=True, array_like=True, tag=21, gc=False):

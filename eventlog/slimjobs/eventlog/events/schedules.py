@@ -2,7 +2,8 @@
 
 Exactly one event accounts for each instant of a schedule. `ScheduleFired` names one instant, `ScheduleSkipped` covers a
 range of them. Instants that were due during a pause are skipped right before `ScheduleResumed`. A `ClockReset` voids
-what was recorded about instants after its time, so they are accounted for again.
+what was recorded about instants after its time, so they are accounted for again. `ScheduleMadeUp` gives a run to an
+instant afterwards, and accounts for nothing.
 
 An event that changes when a schedule is due next says so in `next_due`, so that the fold needs no calendar; -1 means
 never again. Each event names its job, or a run of it, so that it can be understood without the events before it.
@@ -53,14 +54,19 @@ class Author(enum.StrEnum):
     EXTERNAL = "External"
 
 
+@added(2, "calendar_day", name="L and # in a schedule")
 class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """When a schedule is due and what its runs override. `expression` is as written, `time_zone` is never empty."""
+    """When a schedule is due and what its runs override. `expression` is as written, `time_zone` is never empty.
+
+    `calendar_day` repeats the expression's field with `L` or `#`, if it has one: release 0.1.0 cannot parse that.
+    """
 
     expression: str
     time_zone: str
     overrides: Overrides = Overrides()
     concurrency: ConcurrencyPolicy = ConcurrencyPolicy.ALLOW
     starting_deadline_seconds: int = 200
+    calendar_day: str = ""
 
 
 @added(2, "author", optional=True)
@@ -135,6 +141,16 @@ class ScheduleSkipped(msgspec.Struct, frozen=True, array_like=True, tag=45, gc=F
     next_due: int
     detail: str = ""
     job: str = ""
+
+
+@added(2, name="making up for an instant")
+class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=False):
+    """A caller made up for a past instant that had not fired. The same record enqueues its run."""
+
+    schedule: ScheduleId
+    instant: int
+    run: RunId
+    job: str
 
 
 class BackupExpected(msgspec.Struct, frozen=True, array_like=True, tag=47, gc=False):

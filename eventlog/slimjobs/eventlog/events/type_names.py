@@ -60,6 +60,7 @@ from slimjobs.eventlog.events.schedules import (
     BackupRestored,
     ScheduleAdded,
     ScheduleFired,
+    ScheduleMadeUp,
     SchedulePaused,
     ScheduleRemoved,
     ScheduleResumed,
@@ -116,6 +117,7 @@ TYPE_NAMES: Final[Mapping[type[Event], str]] = {
     ScheduleRetimed: "ScheduleRetimed",
     ScheduleFired: "ScheduleFired",
     ScheduleSkipped: "ScheduleSkipped",
+    ScheduleMadeUp: "ScheduleMadeUp",
     BackupExpected: "BackupExpected",
     BackupRestored: "BackupRestored",
 }

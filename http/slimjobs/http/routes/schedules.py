@@ -15,7 +15,15 @@ from slimjobs.core.decide.commands import (
     ScheduleCreated,
     ScheduleUpdated,
 )
-from slimjobs.core.decide.errors import DeclaredElsewhere, Invalid, KeyReused, QueueFull, TooManyKeys, UnknownSchedule
+from slimjobs.core.decide.errors import (
+    DeclaredElsewhere,
+    Invalid,
+    KeyReused,
+    NotPossible,
+    QueueFull,
+    TooManyKeys,
+    UnknownSchedule,
+)
 from slimjobs.core.machine.requests.queries import ListFires, ListSchedules
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import parse_run_id
@@ -36,7 +44,7 @@ from slimjobs.http.routes.declaration import (
     json_spec,
 )
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems
-from slimjobs.http.routes.parameters import JOB, KEY, STALE, RouteArguments, in_path, integer
+from slimjobs.http.routes.parameters import JOB, KEY, STALE, RouteArguments, in_path, instant, integer
 from slimjobs.http.routes.triggers import ENQUEUED, REPLAYABLE, created, not_created
 from slimjobs.http.schemas.requests import BadBody, ParsedSchedule, problems_of_unexpected_body, read_schedule
 from slimjobs.http.schemas.responses import ScheduleJson, schedule_json
@@ -49,6 +57,7 @@ SCHEDULE: Final = in_path("id", ID, examples.ID, "The id of a schedule.")
 FROM: Final = integer("from", 0, MAX_MS, 0, 0, "Start of the period (Unix ms).")
 TO: Final = integer("to", 0, MAX_MS, MAX_MS, MAX_MS, "End of the period (Unix ms).")
 LIMIT: Final = integer("limit", 1, MAX_FIRES, MAX_FIRES, 10, "Maximum number, latest first.")
+FOR: Final = instant("for", "A past instant of the schedule that did not fire, to make up for. Internal callers only.")
 
 group: Final = RouteGroup("schedules")
 
@@ -207,10 +216,10 @@ async def _set_paused(
 @group.add(
     "POST /job-schedules/{name}/{id}/run",
     "runSchedule",
-    "Trigger a run of a schedule now, in addition to its regular ones",
+    "Trigger a run of a schedule now, in addition to its regular ones or for a missed one",
     ENQUEUED,
-    refusals=(*ENQUEUE, UnknownSchedule),
-    parameters=(JOB, SCHEDULE, KEY),
+    refusals=(*ENQUEUE, UnknownSchedule, NotPossible),
+    parameters=(JOB, SCHEDULE, FOR, KEY),
 )
 async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
     job, text, key = arguments[JOB], arguments[SCHEDULE], arguments[KEY]
@@ -220,8 +229,11 @@ async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArgu
     if problems:
         return await api.forbidden(job, context) or refusal_response(Invalid(problems), context.path)
     [run] = new_run_ids(1)
-    digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", context, ())
-    reply = await api.command(RunSchedule(job, schedule, run, context.caller.internal, digests), context)
+    missed = arguments[FOR]
+    digests = idempotency_key(key, f"/job-schedules/{job}/{text}/run", context, () if missed is None else (missed,))
+    reply = await api.command(
+        RunSchedule(job, schedule, run, context.caller.internal, digests, instant=missed), context
+    )
     if isinstance(reply.value, RunsAccepted):
         return created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index)
     return not_created(api, context, reply, f"/job/{job}", run)

@@ -47,6 +47,7 @@ from slimjobs.eventlog.events.schedules import (
     BackupRestored,
     ScheduleAdded,
     ScheduleFired,
+    ScheduleMadeUp,
     SchedulePaused,
     ScheduleRemoved,
     ScheduleResumed,
@@ -182,7 +183,7 @@ class RowMapper:
                 if type(event) in _OF_A_RUN:
                     self._advance(row, event, record.at)
                     _append_event(row, index, position, record, msgspec.structs.replace(event, run=NO_RUN))
-                elif type(event) is ScheduleFired:
+                elif type(event) is ScheduleFired or type(event) is ScheduleMadeUp:
                     row.schedule, row.instant = event.schedule, event.instant
                 elif type(event) is OutputKept:
                     output = HistoryOutput(event.attempt, event.output, event.truncated, event.error)

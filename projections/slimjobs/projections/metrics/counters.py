@@ -36,6 +36,7 @@ REASONS: Final = frozenset(
         "Failed",
         "ImagePullBackOff",
         "JobVanished",
+        "StartDeadlineExceeded",
         # by the process runner and the Job controller (Kubernetes, batch/v1, JobReason...)
         "BackoffLimitExceeded",
         "DeadlineExceeded",

@@ -21,7 +21,6 @@ from slimjobs.eventlog.events.runs import (
     FollowUpEnqueued,
     ImageNotPulled,
     RunBound,
-    RunEnqueued,
     RunFailed,
     RunId,
     RunStopping,
@@ -181,7 +180,7 @@ def detail_of_run(state: State, run: RunId, observed: Collection[str]) -> RunDet
     if (packed := state.queued.get(run)) is not None:
         numbers, queued = queued_numbers(packed), unpack_queued(packed)
         version = state.versions[numbers.definition]
-        enqueued = RunEnqueued(run, queued.job, version.number, queued.overrides, queued.path, queued.retry_of)
+        enqueued = queued.enqueued(run, version.number)
         return RunDetail(
             queued_row(state, run),
             queued.job,

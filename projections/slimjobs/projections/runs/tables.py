@@ -108,6 +108,14 @@ def enter_active(state: State, run: Run) -> None:
     count_names(state.needed, state.depends_on(run.definition, run.overrides), 1)
     if run.without_image_since >= 0 and not run.given_up:
         state.without_image[run.run] = run.without_image_since
+    if run.awaits_start_since >= 0:
+        state.awaiting_start[run.run] = None
+
+
+def await_start(state: State, run: Run) -> None:
+    """Starts the wait for the next attempt of an active run, if its definition limits that."""
+    if state.versions[run.definition].definition.start_deadline_seconds is not None:
+        run.awaits_start_since, state.awaiting_start[run.run] = state.at, None
 
 
 def leave_active(state: State, run: Run) -> None:
@@ -115,6 +123,8 @@ def leave_active(state: State, run: Run) -> None:
     del state.active[run.run]
     count_names(state.needed, state.depends_on(run.definition, run.overrides), -1)
     state.without_image.pop(run.run, None)
+    state.awaiting_start.pop(run.run, None)
+    run.awaits_start_since = -1
 
 
 # Ended --------------------------------------------------------------------------------------------------------------

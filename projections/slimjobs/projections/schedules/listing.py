@@ -11,6 +11,7 @@ from slimjobs.projections.state import State
 from slimjobs.projections.views import Fire, FireList, FireOutcome, ScheduleList, ScheduleRow
 
 _REASONS: Final = {outcome: reason.value for reason, outcome in SKIPS.items()}
+_OUTCOMES: Final = {LedgerOutcome.REPLACED: FireOutcome.REPLACED, LedgerOutcome.MADE_UP: FireOutcome.MADE_UP}
 
 
 def schedules_of(state: State, job: str) -> ScheduleList:
@@ -33,12 +34,12 @@ def fires_of(schedule: Schedule, from_ms: int, to_ms: int, limit: int) -> FireLi
     """What happened at the instants between two times, both included."""
     rows = list(schedule.rows())
     shown = [_fire(row) for row in rows if row.last >= from_ms and row.first <= to_ms]
-    return FireList(tuple(shown[:limit]), rows[-1].first if len(rows) == ROWS_KEPT else NEVER)
+    regular = (row.first for row in reversed(rows) if row.outcome is not LedgerOutcome.MADE_UP)
+    return FireList(tuple(shown[:limit]), next(regular, schedule.next_due) if len(rows) == ROWS_KEPT else NEVER)
 
 
 def _fire(row: LedgerRow) -> Fire:
     if row.run is None:
         return Fire(row.first, row.last, row.count, FireOutcome.SKIPPED, 0, _REASONS[row.outcome], "")
     late = FireOutcome.LATE if row.late_ms > LATE_MS else FireOutcome.FIRED
-    outcome = FireOutcome.REPLACED if row.outcome is LedgerOutcome.REPLACED else late
-    return Fire(row.first, row.last, 1, outcome, row.late_ms, "", run_id_text(row.run))
+    return Fire(row.first, row.last, 1, _OUTCOMES.get(row.outcome, late), row.late_ms, "", run_id_text(row.run))

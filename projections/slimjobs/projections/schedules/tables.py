@@ -28,6 +28,7 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleAdded,
     ScheduleFired,
     ScheduleId,
+    ScheduleMadeUp,
     SchedulePaused,
     ScheduleRemoved,
     ScheduleResumed,
@@ -52,13 +53,14 @@ class LedgerOutcome(enum.IntEnum):
     OVERLAP = 4
     PAUSED = 5
     REFUSED = 6
+    MADE_UP = 7
 
 
 SKIPS: Final[Mapping[SkipReason, LedgerOutcome]] = {reason: LedgerOutcome[reason.name] for reason in SkipReason}
 
 
 class LedgerRow(msgspec.Struct, frozen=True):
-    """One instant that fired, `late_ms` late, as this run; or `count` skipped ones from `first` to `last`."""
+    """One instant that got this run, `late_ms` late; or `count` skipped ones from `first` to `last`."""
 
     first: int
     last: int
@@ -74,7 +76,7 @@ _ROW: Final = struct.Struct("<IHIB10s")
 _SNAPSHOT_ROW: Final = struct.Struct("<QQIB10s")
 _LEDGER_BYTES: Final = ROWS_KEPT * _ROW.size
 _LEDGER_OVERHEAD: Final = 48  # the headers of a bytes object and of its allocation
-_WITH_RUN: Final = frozenset({LedgerOutcome.FIRED.value, LedgerOutcome.REPLACED.value})
+_WITH_RUN: Final = frozenset({LedgerOutcome.FIRED.value, LedgerOutcome.REPLACED.value, LedgerOutcome.MADE_UP.value})
 _NO_RUN: Final = RunId(bytes(10))
 _UINT32_MAX: Final = (1 << 32) - 1
 _NO_OVERRIDES: Final = Overrides()
@@ -111,13 +113,14 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
     @property
     def refused_at(self) -> int:
         """The latest instant, if its trigger was refused; otherwise -1."""
-        if not self.ledger:
-            return NEVER
-        _, _, _, outcome, tail = _ROW.unpack_from(self.ledger, len(self.ledger) - _ROW.size)
-        if outcome != LedgerOutcome.REFUSED:
-            return NEVER
-        last = int.from_bytes(tail)
-        return NEVER if NEVER < self.next_due <= last else last  # the clock may have been reset to before that instant
+        for start in reversed(range(0, len(self.ledger), _ROW.size)):
+            _, _, _, outcome, tail = _ROW.unpack_from(self.ledger, start)
+            if outcome == LedgerOutcome.REFUSED:
+                last = int.from_bytes(tail)
+                return NEVER if NEVER < self.next_due <= last else last  # the clock may have been reset to before it
+            if outcome != LedgerOutcome.MADE_UP:
+                break
+        return NEVER
 
     @property
     def overrides_author(self) -> Author | None:
@@ -125,7 +128,7 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
         return self.author if self.source is Source.API else Author.INTERNAL
 
     def rows(self) -> Iterator[LedgerRow]:
-        """The latest instants and what happened at them, the latest first."""
+        """The latest instants and what happened at them, the latest record first."""
         for first, last, number, outcome, run in reversed(_unpack_ledger(self.ledger)):
             if outcome in _WITH_RUN:
                 yield LedgerRow(first, last, 1, LedgerOutcome(outcome), number, RunId(run))
@@ -259,7 +262,8 @@ class Schedules:
         for schedule in self.by_id.values():
             schedule.added_at, schedule.paused_since = min(schedule.added_at, at), min(schedule.paused_since, at)
             if schedule.last_fired > at:
-                fired = (row.first for row in schedule.rows() if row.run is not None and row.first <= at)
+                regular = (row for row in schedule.rows() if row.outcome is not LedgerOutcome.MADE_UP)
+                fired = (row.first for row in regular if row.run is not None and row.first <= at)
                 schedule.last_fired = next(fired, NEVER)
             if schedule.next_due > at or schedule.next_due == NEVER:
                 schedule.next_due, schedule.needs_retiming = at + 1, True
@@ -351,6 +355,12 @@ def _skipped(schedules: Schedules, event: ScheduleSkipped, _: int) -> None:
     schedules.push_due(schedule)
 
 
+def _made_up(schedules: Schedules, event: ScheduleMadeUp, at: int) -> None:
+    schedule, late = schedules.by_id[event.schedule], min(at - event.instant, _UINT32_MAX)
+    row = _pack_row(event.instant, event.instant, late, LedgerOutcome.MADE_UP, event.run)
+    schedules.set_ledger(schedule, schedule.ledger + row)
+
+
 def _expected(schedules: Schedules, event: BackupExpected, _: int) -> None:
     schedules.expected = event
 
@@ -381,6 +391,7 @@ SCHEDULE_FOLDS: Final[Mapping[type, Callable[[Schedules, Any, int], None]]] = {
     ScheduleRetimed: _retimed,
     ScheduleFired: _fired,
     ScheduleSkipped: _skipped,
+    ScheduleMadeUp: _made_up,
     BackupExpected: _expected,
     BackupRestored: _restored,
 }

@@ -2,8 +2,9 @@
 
 The grammar is that of Kubernetes' CronJobs (their documentation, and robfig/cron v3, which parses them): `*` and `?`,
 numbers, ranges, steps, lists, names of months and weekdays, and macros such as `@daily`. Differences: there is no
-`@every`, and 7 also means Sunday. Everything else is refused, with its column, rather than guessed at: `M`, `#`, `W`,
-reversed ranges, a sixth field, and an expression that is never due.
+`@every`, 7 also means Sunday, and there are Quartz's calendar days: `L`, `5L` and `1#2`. Everything else is refused,
+with its column, rather than guessed at: `W`, a calendar day together with other days, reversed ranges, a sixth field,
+and an expression that is never due.
 """
 
 from __future__ import annotations
@@ -17,6 +18,8 @@ from typing import Final
 from slimjobs.core.configuration.nearest import did_you_mean
 
 MAX_CHARACTERS: Final = 256
+
+LAST: Final = -1
 
 
 class CronError(ValueError):
@@ -44,6 +47,14 @@ class CronField:
 
 
 @dataclass(frozen=True, slots=True)
+class CalendarDay(CronField):
+    """A day field that selects one day of each month: of those that `values` allows, the nth or the `LAST`."""
+
+    ordinal: int
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
 class CronExpression:
     """A schedule in numbers: minutes 0-59, hours 0-23, days 1-31, months 1-12, weekdays 0-6 from Sunday.
 
@@ -61,6 +72,11 @@ class CronExpression:
     def either_day(self) -> bool:
         """Whether a match of the day of month or of the day of week is enough, because both are restricted."""
         return self.days.restricted and self.weekdays.restricted
+
+    @property
+    def calendar_day(self) -> CalendarDay | None:
+        """The day field with `L` or `#`, if there is one. The other one is then a wildcard."""
+        return next((field for field in (self.days, self.weekdays) if isinstance(field, CalendarDay)), None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +105,8 @@ FIELDS: Final = (
     _Bounds("month", 1, 12, 12, _MONTHS),
     _Bounds("day of week", 0, 6, 7, _WEEKDAYS),
 )
+
+_DAY_OF_MONTH, _DAY_OF_WEEK = FIELDS[2], FIELDS[4]
 
 MACROS: Final[Mapping[str, str]] = MappingProxyType(
     {
@@ -123,6 +141,9 @@ def parse_cron(text: str) -> CronExpression:
         raise CronError(column, f"expected five fields (minute hour day month weekday), found {len(words)}")
     fields = [_field(word, column, bounds) for (word, column), bounds in zip(words, FIELDS, strict=True)]
     expression = CronExpression(text.strip(), *fields)
+    if (calendar_day := expression.calendar_day) is not None and expression.either_day:
+        other = 4 if calendar_day is expression.days else 2
+        raise CronError(words[other][1], f"{FIELDS[other].name} must be * beside '{calendar_day.text}'{_NO_MIXTURES}")
     if not _ever_due(expression):
         raise CronError(words[2][1], "none of these months has such a day, so it is never due")
     return expression
@@ -145,6 +166,10 @@ def _field(word: str, column: int, bounds: _Bounds) -> CronField:
     values: set[int] = set()
     wildcard = stepped = False
     for item in word.split(","):
+        if (calendar_day := _calendar_day(item, column, bounds)) is not None:
+            if item != word:
+                raise CronError(column, f"{bounds.name}: '{item}' cannot be part of a list{_NO_MIXTURES}")
+            return calendar_day
         numbers, step, starred = _item(item, column, bounds)
         column += len(item) + 1
         # 7 is Sunday, as 0 is.
@@ -152,6 +177,24 @@ def _field(word: str, column: int, bounds: _Bounds) -> CronField:
         wildcard = wildcard or (starred and step == 1)
         stepped = stepped or step > 1
     return CronField(tuple(sorted(values)), wildcard, stepped)
+
+
+_NO_MIXTURES: Final = "; add another schedule for the other days"
+_CALENDAR_WEEKDAY: Final = re.compile(r"(?P<weekday>[0-9]+|[A-Za-z]{3})(?:[Ll]|#(?P<ordinal>[0-9]+))")
+
+
+def _calendar_day(item: str, column: int, bounds: _Bounds) -> CalendarDay | None:
+    """The item as `L` (the last day), `5L` (the last Friday) or `1#2` (the second Monday); None if it is none."""
+    if bounds is _DAY_OF_MONTH and item in ("L", "l"):
+        return CalendarDay((28, 29, 30, 31), wildcard=False, stepped=False, ordinal=LAST, text=item)
+    match = _CALENDAR_WEEKDAY.fullmatch(item) if bounds is _DAY_OF_WEEK else None
+    if match is None:
+        return None
+    weekday = _number(match["weekday"], column, bounds) % 7
+    ordinal = LAST if match["ordinal"] is None else int(match["ordinal"])
+    if ordinal not in (LAST, 1, 2, 3, 4, 5):
+        raise CronError(column + match.start("ordinal"), f"the number after # must be 1 to 5, not {ordinal}")
+    return CalendarDay((weekday,), wildcard=False, stepped=False, ordinal=ordinal, text=item)
 
 
 _ITEM: Final = re.compile(r"(?P<low>\*|\?|[0-9]+|[A-Za-z]+)(?:-(?P<high>[0-9]+|[A-Za-z]+))?(?:/(?P<step>[0-9]+))?")
@@ -194,7 +237,12 @@ def _unexpected(word: str, column: int, bounds: _Bounds) -> CronError:
     names = f", or a name such as {next(iter(bounds.names)).upper()}" if bounds.names else ""
     suggestion = did_you_mean(word.upper(), [name.upper() for name in bounds.names])
     what = f"'{word}'" if word else "an empty item"
-    return CronError(column, f"{bounds.name}: {what} is not valid (allowed: {allowed}{names}){suggestion}")
+    alone = ""
+    if bounds is _DAY_OF_MONTH:
+        alone = "; alone: L for the last day"
+    elif bounds is _DAY_OF_WEEK:
+        alone = "; alone: 5L for the last Friday, 1#2 for the second Monday"
+    return CronError(column, f"{bounds.name}: {what} is not valid (allowed: {allowed}{names}{alone}){suggestion}")
 
 
 def _ever_due(expression: CronExpression) -> bool:

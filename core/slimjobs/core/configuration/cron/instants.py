@@ -14,11 +14,11 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Final
 from zoneinfo import ZoneInfo
 
-from slimjobs.core.configuration.cron.grammar import CronExpression, CronField
+from slimjobs.core.configuration.cron.grammar import LAST, CalendarDay, CronExpression, CronField
 
 if TYPE_CHECKING:
     from croniter import croniter
@@ -68,6 +68,10 @@ class Timetable:
                 return change
             # A match at the very moment of a change belongs to the new local time.
             at, wall = change, self._match_after(change + offset - 1)
+            # The fifth Monday of February may be 40 years ahead. Clock changes long before it do not matter.
+            if wall is not None and wall - _STEP_SECONDS > at + _STEP_SECONDS:
+                at = wall - _STEP_SECONDS
+                offset = self._offset(at)
         return None
 
     def latest(self, until_ms: int, first_ms: int) -> int:
@@ -147,6 +151,11 @@ class Timetable:
         date, expression = datetime.fromtimestamp(day * DAY_SECONDS, UTC), self._expression
         on_day, on_weekday = date.day in expression.days.values, date.isoweekday() % 7 in expression.weekdays.values
         on = (on_day or on_weekday) if expression.either_day else (on_day and on_weekday)
+        if on and (calendar_day := expression.calendar_day) is not None:
+            if calendar_day.ordinal == LAST:
+                on = (date + timedelta(days=1 if calendar_day is expression.days else 7)).month != date.month
+            else:
+                on = (date.day + 6) // 7 == calendar_day.ordinal
         return on and date.month in expression.months.values
 
     def _is_due(self, due: int) -> bool:
@@ -215,6 +224,11 @@ def _croniter_expression(expression: CronExpression) -> str:
         len(field.values) == size for field, size in ((expression.days, 31), (expression.weekdays, 7))
     )
     days, weekdays = ("*", "*") if either else (_list(expression.days), _list(expression.weekdays))
+    if isinstance(expression.days, CalendarDay):
+        days = "L"
+    elif isinstance(expression.weekdays, CalendarDay):
+        ordinal = expression.weekdays.ordinal
+        weekdays = f"L{weekdays}" if ordinal == LAST else f"{weekdays}#{ordinal}"
     return " ".join((_list(expression.minutes), _list(expression.hours), days, _list(expression.months), weekdays))
 
 

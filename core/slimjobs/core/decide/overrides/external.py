@@ -6,7 +6,7 @@ refused if it
 - replaces one that the definition takes from a reference, or repeats such a reference under another name;
 - adds a confidential reference, unless `AllowReferenceOverrides` is set and the list selects the variable;
 - could hide one that `envFrom` imports, unless the list selects it;
-- is unsafe (see `unsafe_variables`), unless the list has its exact name.
+- is unsafe (see `unsafe_variables`) or part of the run's context, unless the list has its exact name.
 
 An entry selects a variable by its name or a pattern. The bare entry `Environments` allows variables but selects none.
 """
@@ -29,6 +29,7 @@ from slimjobs.core.decide.overrides.references import (
 )
 from slimjobs.core.decide.overrides.unsafe_variables import HARMLESS, is_unsafe, normalized
 from slimjobs.core.decide.overrides.violations import OverrideNotListed, VariableNotAllowed, VariableRule, Violation
+from slimjobs.core.job_context import CONTEXT_VARIABLES
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources
 
 # The HTTP layer turns a request's trace headers into these variables. Proxies add such headers without being asked, so
@@ -88,8 +89,11 @@ def _broken_rule(
         is_alias = any(target(reference) == target(each) for each in defined.references.values())
         if is_alias or not (definition.allow_reference_overrides and selected):
             return VariableRule.ADDS_REFERENCE
-    if is_unsafe(name) and not ("*" not in name and VARIABLE_PREFIX + name in (definition.allowed_overrides or ())):
-        return VariableRule.UNSAFE
+    if "*" in name or VARIABLE_PREFIX + name not in (definition.allowed_overrides or ()):
+        if is_unsafe(name):
+            return VariableRule.UNSAFE
+        if normalized(name) in CONTEXT_VARIABLES:
+            return VariableRule.CONTEXT
     # Kubernetes lets `env` win over `envFrom`, so a variable that the definition sets itself hides nothing more.
     if not selected and name not in defined.literals and name not in HARMLESS:
         return VariableRule.HIDES_IMPORT if normalized(name).startswith(defined.import_prefixes) else None

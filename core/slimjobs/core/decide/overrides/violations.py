@@ -147,6 +147,7 @@ class VariableRule(enum.Enum):
     ADDS_REFERENCE = "they may repeat the references of the job's definition, but only under their own names"
     HIDES_IMPORT = "it could replace one from the job's envFrom, and the job's AllowedOverrides does not list it"
     UNSAFE = "it can make a program load code or redirect its traffic, and the job's AllowedOverrides does not name it"
+    CONTEXT = "the service sets it to describe the run, and the job's AllowedOverrides does not name it"
 
 
 class VariableNotAllowed(msgspec.Struct, frozen=True):

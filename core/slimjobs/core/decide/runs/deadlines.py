@@ -1,11 +1,35 @@
-"""Deadlines of runs: the image pull deadline, and the TTL of ended runs. Both take effect through events."""
+"""Deadlines of runs: for their start, for their image, and the TTL of ended runs. All take effect through events."""
 
 from __future__ import annotations
 
-from slimjobs.eventlog.events.runs import ImageGivenUp, RunId, RunsExpired
-from slimjobs.projections.state import State
+from slimjobs.core.retries import FIRST_BACKOFF_SECONDS, backoff
+from slimjobs.eventlog.events.runs import ImageGivenUp, RunFailed, RunId, RunsExpired, RunStopping
+from slimjobs.projections.state import Run, State
 
 MAX_EXPIRIES_PER_RECORD = 1000
+
+START_DEADLINE_EXCEEDED = "StartDeadlineExceeded"
+
+
+def start_deadline(state: State, run: Run, *, on_kubernetes: bool) -> int | None:
+    """When an active run fails unless an attempt starts, in Unix ms; None if it does not.
+
+    The first attempt's time counts from the admission, and a later pod's from the end of its back-off. A runner starts
+    later attempts itself, after a back-off that only it knows, so these have no deadline.
+    """
+    seconds = state.versions[run.definition].definition.start_deadline_seconds
+    if seconds is None or run.awaits_start_since < 0 or run.given_up or (run.attempt and not on_kubernetes):
+        return None
+    pause = backoff(run.attempt, FIRST_BACKOFF_SECONDS) if run.attempt else 0
+    return run.awaits_start_since + round(1000 * (pause + seconds))
+
+
+def fail_start(state: State, run: Run, cause: str) -> RunFailed | RunStopping:
+    """The event for a run whose start deadline has passed. `cause` is what the orchestrator reports, if anything."""
+    seconds = state.versions[run.definition].definition.start_deadline_seconds
+    subject = f"attempt {run.attempt + 1}" if run.attempt else "it"
+    detail = f"{subject} did not start within {seconds} s: {cause or 'the orchestrator reported no reason'}"
+    return (RunStopping if run.uid else RunFailed)(run.run, START_DEADLINE_EXCEEDED, detail)
 
 
 def give_up_overdue_pulls(state: State, at: int) -> tuple[ImageGivenUp, ...]:

@@ -243,7 +243,13 @@ def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str])
     for requested, version in resolved:
         events.append(
             RunEnqueued(
-                requested.run, requested.job, version.number, requested.overrides, requested.path, requested.retry_of
+                requested.run,
+                requested.job,
+                version.number,
+                requested.overrides,
+                requested.path,
+                requested.retry_of,
+                requested.scheduled_at,
             )
         )
         queue = state.queues[version.name]

@@ -99,7 +99,7 @@ def _fire(
 
 def _run_request(schedule: Schedule, instant: int, context: FiringContext) -> RunRequest:
     run = run_id_for_instant(context.cluster, schedule.schedule, instant, context.clock_resets)
-    return RunRequest(run, schedule.job, schedule.plan.overrides)
+    return RunRequest(run, schedule.job, schedule.plan.overrides, scheduled_at=instant)
 
 
 def _is_too_late(schedule: Schedule, instant: int, context: FiringContext) -> bool:

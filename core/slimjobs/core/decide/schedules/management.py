@@ -187,7 +187,7 @@ def trigger_of(state: State, command: RunSchedule, wall_ms: int) -> Trigger | De
     if not isinstance(found, Schedule | UnknownSchedule):
         return found
     overrides = found.plan.overrides if isinstance(found, Schedule) else Overrides()
-    request = RunRequest(command.run, command.job, overrides)
+    request = RunRequest(command.run, command.job, overrides, scheduled_at=command.instant)
     trigger = Trigger((request,), command.internal, command.key, repeated=command.repeated)
     if isinstance(found, Schedule):
         return trigger

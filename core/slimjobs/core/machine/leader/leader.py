@@ -88,7 +88,14 @@ class Leader:
         self._dispatcher = dispatcher
         follow_ups = FollowUpRecorder(journal, dispatcher.memory, settings)
         self._reconciler = RunReconciler(
-            journal, supervisor, dispatcher.responses, dispatcher.problems, dispatcher.memory, follow_ups, outbox
+            journal,
+            supervisor,
+            dispatcher.responses,
+            dispatcher.problems,
+            dispatcher.memory,
+            follow_ups,
+            outbox,
+            settings,
         )
         self._scheduler = Scheduler(journal, timetables, dispatcher.memory, settings)
         self.services = ServiceTracker(journal, outbox)
@@ -187,6 +194,7 @@ class Leader:
             self._journal.record(expire_due(self._journal.state, now.wall_ms), "time", now.wall_ms)
             ended = end_due_restrictions(self._journal.state, self.services.observed, now.wall_ms)
             self._journal.record(ended, "time", now.wall_ms)
+            self._reconciler.fail_overdue_starts(self.services.observed, now)
             if self._reconciler.is_synced:  # otherwise an image may have been pulled unnoticed
                 self._journal.record(give_up_overdue_pulls(self._journal.state, now.wall_ms), "time", now.wall_ms)
             if self._has_enough_voters:
@@ -302,6 +310,7 @@ class Leader:
             next_expiry(state),
             next_restriction_end(state),
             pull_deadline,
+            min((deadline for deadline, _ in self._reconciler.start_deadlines()), default=None),
             self._scheduler.next_due_ms,
             self.notifier.next_due_ms,
         )

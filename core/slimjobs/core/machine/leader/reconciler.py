@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
 
 from slimjobs.core.decide.runs.admission import with_consequences
+from slimjobs.core.decide.runs.deadlines import fail_start, start_deadline
 from slimjobs.core.decide.runs.observation import events_for_observation
+from slimjobs.core.job_context import Variables, run_context
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.journal import Journal
 from slimjobs.core.machine.leader.follow_ups import FollowUpRecorder
@@ -16,6 +18,7 @@ from slimjobs.core.machine.outbox import Outbox
 from slimjobs.core.machine.outputs import StartEffect
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.responses import PendingResponses
+from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Job
 from slimjobs.core.supervisor.plan import Step
 from slimjobs.core.supervisor.supervisor import RunLookup, Supervisor
@@ -38,6 +41,7 @@ class RunReconciler:
         memory: MemoryGauge,
         follow_ups: FollowUpRecorder,
         outbox: Outbox,
+        settings: MachineSettings,
     ) -> None:
         self._journal = journal
         self._supervisor = supervisor
@@ -45,7 +49,8 @@ class RunReconciler:
         self._outbox = outbox
         self._memory = memory
         self._follow_ups = follow_ups
-        self._lookup = lookup_in(journal)
+        self._lookup = lookup_in(journal, settings.service_variables)
+        self._on_kubernetes = settings.image_required
         self._predecessors = Predecessors(journal, supervisor, problems, outbox)
         self._output_keeper = OutputKeeper(journal, supervisor, outbox)
         self._orphans: dict[RunId, int] = {}
@@ -76,6 +81,35 @@ class RunReconciler:
         while (run := self._supervisor.next_to_expire(now.monotonic_ns)) is not None:
             if self._supervisor.step(run, now.monotonic_ns) is Step.EXPIRE:
                 self._start(run, Step.EXPIRE, now)
+
+    def fail_overdue_starts(self, dependencies_seen: Collection[str], now: Now) -> None:
+        """End the runs whose start deadline has passed."""
+        for run in sorted(run for deadline, run in self.start_deadlines() if deadline <= now.wall_ms):
+            self._record(run, dependencies_seen, now)
+
+    def start_deadlines(self) -> Iterator[tuple[int, RunId]]:
+        """The start deadlines that apply now (Unix ms), each with its run."""
+        state = self._journal.state
+        deadlines = ((self._start_deadline(state, run), run) for run in state.awaiting_start)
+        return ((deadline, run) for deadline, run in deadlines if deadline is not None)
+
+    # While the watch is down, a bound run may have started unnoticed. One that is not bound cannot have.
+    def _start_deadline(self, state: State, run: RunId) -> int | None:
+        active = state.active[run]
+        if active.uid and (not self.is_synced or self._supervisor.cache.still_runs(run)):
+            return None
+        return start_deadline(state, active, on_kubernetes=self._on_kubernetes)
+
+    def _start_failure(self, state: State, run: RunId, now: Now) -> tuple[Event, ...]:
+        deadline = self._start_deadline(state, run) if run in state.awaiting_start else None
+        if deadline is None or now.wall_ms < deadline:
+            return ()
+        cause, job = self._supervisor.error(run)[0], self._supervisor.cache.get(run).job
+        if (held_back := self._supervisor.held_back.get(run)) is not None:
+            cause = held_back.detail
+        elif job is not None and job.reason and cause == job.detail:
+            cause = f"{job.reason}: {job.detail}"
+        return (fail_start(state, state.active[run], cause),)
 
     @property
     def is_synced(self) -> bool:
@@ -121,7 +155,7 @@ class RunReconciler:
 
     def _record(self, run: RunId, dependencies_seen: Collection[str], now: Now) -> None:
         state = self._journal.state
-        events = self._events(state, run)
+        events = self._events(state, run) or self._start_failure(state, run, now)
         if not events:
             return
         all_events = with_consequences(state, events, dependencies_seen, self._memory.limits_for_ended_runs())
@@ -142,7 +176,7 @@ class RunReconciler:
             self._outbox.outputs.append(StartEffect(*started))
 
 
-def lookup_in(journal: Journal) -> RunLookup:
+def lookup_in(journal: Journal, service_variables: Variables) -> RunLookup:
     """Looks up runs in the journal's state, which may be replaced meanwhile."""
 
     def job(run: RunId) -> Job | None:
@@ -152,7 +186,8 @@ def lookup_in(journal: Journal) -> RunLookup:
             return None
         definition = effective(state.versions[active.definition].definition, active.overrides)
         name = job_object_name(active.job, run)
-        return Job(name, state.cluster, run, active.job, active.path, definition, active.overrides)
+        context = run_context(active.job, active.scheduled_at, service_variables)
+        return Job(name, state.cluster, run, active.job, active.path, definition, active.overrides, context)
 
     def ttl(run: RunId) -> int | None:
         state = journal.state

@@ -35,6 +35,7 @@ from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.dry_run import dry_run_of
 from slimjobs.core.decide.runs.restrictions import decide_restriction
 from slimjobs.core.decide.runs.trigger import decide_trigger
+from slimjobs.core.decide.schedules.make_up import decide_make_up
 from slimjobs.core.decide.schedules.management import (
     decide_add_schedule,
     decide_pause,
@@ -283,13 +284,7 @@ class RequestDispatcher:
             case PauseSchedule():
                 return decide_pause(state, command, self._timetables, now.wall_ms)
             case RunSchedule():
-                trigger = trigger_of(state, command, now.wall_ms)
-                if not isinstance(trigger, Trigger):
-                    return trigger
-                author = state.schedules.by_id[command.schedule].overrides_author
-                return decide_trigger(
-                    state, trigger, limits, dependencies_seen, image_required, now.wall_ms, author=author
-                )
+                return self._decide_schedule_run(command, limits, dependencies_seen, now)
             case RestoreBackup(expected=None) if (refusal := self.memory.refusal()) is not None:
                 return refusal
             case RestoreBackup():
@@ -298,6 +293,20 @@ class RequestDispatcher:
                 return self._members.decide_removal(name)
             case ResetClock():
                 return decide_clock_reset(state, now.wall_ms)
+
+    def _decide_schedule_run(
+        self, command: RunSchedule, limits: Limits, dependencies_seen: Collection[str], now: Now
+    ) -> Decision | Refusal:
+        state, image_required = self._journal.state, self._settings.image_required
+
+        def decide_run(trigger: Trigger) -> Decision | Refusal:
+            author = state.schedules.by_id[command.schedule].overrides_author
+            return decide_trigger(state, trigger, limits, dependencies_seen, image_required, now.wall_ms, author=author)
+
+        if command.instant is not None:
+            return decide_make_up(state, command, limits, self._timetables, decide_run, now.wall_ms)
+        trigger = trigger_of(state, command, now.wall_ms)
+        return decide_run(trigger) if isinstance(trigger, Trigger) else trigger
 
     # Respond at once. If the response were held, the next leader would get the same request, and transfer leadership
     # too. Its record reaches the successor before that takes over. A full disk costs the record, not the transfer.

@@ -165,6 +165,8 @@ def _cause(pod: PodObject, main: ContainerStatus) -> str:
     ended = main.state.terminated
     if ended is not None and ended.reason == "StartError":
         return next((reason for reason in _START_ERRORS if reason in ended.message), "")
+    if own_result(pod) is not None:
+        return ""
     name, failure = failed_init_container(pod)
     return pod.status.message.strip() or (f"its init container '{name}' failed" if failure is not None else "")
 
@@ -200,8 +202,19 @@ def main_container(pod: PodObject) -> ContainerStatus | None:
     return next((status for status in pod.status.container_statuses if status.name == name), None)
 
 
+def own_result(pod: PodObject) -> ContainerTerminated | None:
+    """The end of the main container, if it alone decides the attempt (`StopSidecars`) and nothing else has ended it."""
+    meta, main = pod.metadata, main_container(pod)
+    if meta.annotations.stop_sidecars != "true" or pod.spec.restart_policy != "Never" or main is None:
+        return None
+    is_interrupted = meta.deletion_timestamp is not None or termination_reason(pod) or _is_not_found(main.state)
+    return None if is_interrupted and not meta.annotations.sidecars_stopped else main.state.terminated
+
+
 def termination_reason(pod: PodObject) -> str:
     """Why a pod as a whole was ended, in one word (Evicted, NodeLost, ...). Empty if there is no such reason."""
+    if pod.metadata.annotations.sidecars_stopped:
+        return ""  # its attempt had ended before
     disrupted = (condition for condition in pod.status.conditions if condition.type == "DisruptionTarget")
     return pod.status.reason or next((each.reason for each in disrupted if each.status == "True"), "")
 
@@ -240,7 +253,7 @@ def _has_ended(pod: PodObject, terminated: ContainerTerminated) -> bool:
 
 def _deciding_exit(pod: PodObject, main: ContainerTerminated) -> ContainerTerminated:
     """The container whose end counts for the pod: the main container, or another one that failed."""
-    if pod.status.phase != "Failed" or main.exit_code != 0:
+    if pod.status.phase != "Failed" or main.exit_code != 0 or own_result(pod) is not None:
         return main
     ends = (status.state.terminated for status in pod.status.container_statuses)
     return next((end for end in ends if end is not None and end.exit_code != 0), main)

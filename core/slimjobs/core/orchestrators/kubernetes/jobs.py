@@ -14,7 +14,7 @@ from urllib.parse import urlencode
 import msgspec
 import trio
 
-from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Api, ApiResponse, NoResponse
+from slimjobs.core.orchestrators.kubernetes.api import MERGE_PATCH, Api, ApiResponse, NoResponse, api_error
 from slimjobs.core.orchestrators.kubernetes.attempts import TERMINAL_PHASES
 from slimjobs.core.orchestrators.kubernetes.fencing import JobFencer
 from slimjobs.core.orchestrators.kubernetes.manifest import TemplateUnusable, manifest
@@ -22,6 +22,7 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     MAX_TTL_SECONDS,
     OWNER_UID,
     RELEASED,
+    JobObject,
     PodList,
     jobs_path,
     pods_path,
@@ -35,6 +36,7 @@ from slimjobs.core.orchestrators.kubernetes.outcomes import (
 )
 from slimjobs.core.orchestrators.kubernetes.outputs import MAX_CONCURRENT_STREAMS, OutputRequest, PodOutput
 from slimjobs.core.orchestrators.kubernetes.ownership import Ownership
+from slimjobs.core.orchestrators.kubernetes.sidecars import sidecar_patches
 from slimjobs.core.orchestrators.ports import (
     Accepted,
     Create,
@@ -49,6 +51,7 @@ from slimjobs.core.orchestrators.ports import (
     Rejected,
     Release,
     Stop,
+    StopSidecars,
     Unavailable,
 )
 
@@ -88,6 +91,8 @@ class KubernetesJobs:
                     return await self._delete(effect)
                 case Stop(run, name, uid):  # a Job that fails deletes its running pods too, with their output
                     return await self._delete(Delete(run, name, uid))
+                case StopSidecars():
+                    return await self._stop_sidecars(effect)
         except NoResponse as error:
             return Unavailable(str(error))
 
@@ -135,6 +140,24 @@ class KubernetesJobs:
         response = await self._api.call("DELETE", jobs_path(self._namespace, effect.name), options)
         return await self._update_outcome(effect, response)
 
+    # A Job or pod that is gone meanwhile is no result of this effect: the watch reports it.
+    async def _stop_sidecars(self, effect: StopSidecars) -> Outcome:
+        query = urlencode({"labelSelector": f"{OWNER_UID}={effect.uid}"})
+        job = await self._api.get(jobs_path(self._namespace, effect.name))
+        pods = await self._api.get(f"{pods_path(self._namespace)}?{query}")
+        if failed := next((response for response in (job, pods) if response.status != 200), None):
+            return _sidecar_error(failed)
+        try:
+            found = msgspec.json.decode(job.body, type=JobObject)
+            items = msgspec.json.decode(pods.body, type=PodList).items
+        except msgspec.DecodeError as error:
+            return Unavailable(f"the API server's response cannot be read: {error}")
+        for path, patch in sidecar_patches(self._namespace, found, items if found.metadata.uid == effect.uid else ()):
+            response = await self._api.call("PATCH", path, patch, content_type=MERGE_PATCH)
+            if response.status != 200:
+                return _sidecar_error(response)
+        return Accepted()
+
     async def _update_outcome(self, effect: Release | Expire | GiveUp | Delete, response: ApiResponse) -> Outcome:
         outcome = update_outcome(effect.name, response.status, response.body)
         if isinstance(outcome, Missing) and not isinstance(effect, Expire):
@@ -161,6 +184,10 @@ class KubernetesJobs:
         orphans = [pod.name for pod in running if pod.deletion_timestamp is None and not pod.owner_references]
         message = f"{effect.name} was deleted without its pods; delete them by hand: {' and '.join(orphans)}"
         return Unavailable(message) if orphans else Accepted()
+
+
+def _sidecar_error(response: ApiResponse) -> Unavailable:
+    return Unavailable(f"cannot stop the sidecars: {api_error(response)}", response.retry_after or 0.0)
 
 
 def _with_retry_after(outcome: Outcome, response: ApiResponse) -> Outcome:

@@ -19,10 +19,11 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     MAX_TTL_SECONDS,
     OWN_CONTAINER,
     RUN,
+    STOP_SIDECARS,
     TRUST,
 )
 from slimjobs.core.orchestrators.ports import Job
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Visibility
 from slimjobs.eventlog.events.runs import run_id_text
 
 JsonObject = dict[str, object]
@@ -84,6 +85,8 @@ def _pod_template(job: Job, installation: str) -> tuple[JsonObject, JsonObject]:
     labels, annotations = (_child(metadata, kind, "PodTemplate.metadata") for kind in ("labels", "annotations"))
     labels.pop(INSTALLATION, None)  # a template that was copied from another installation's Job has its label
     metadata["labels"] = labels = {**_recommended_labels(job), **labels, **_identity_labels(job, installation)}
+    if job.definition.stop_sidecars:  # restarts within a pod would count against the limit that `sidecars.py` lowers
+        spec["restartPolicy"], annotations[STOP_SIDECARS] = RestartPolicy.NEVER.value, "true"
     metadata["annotations"] = {**_trust_annotation(job.definition), **annotations, OWN_CONTAINER: main["name"]}
     return {**template, "metadata": metadata, "spec": spec}, labels
 
@@ -125,7 +128,7 @@ def _resources(definition: Definition, resources: JsonObject, where: str) -> Jso
 
 
 def _environment(job: Job, template: list[JsonObject]) -> list[JsonObject]:
-    """The run's identity, then the template's variables, each once. The definition's values replace the template's.
+    """The run's identity and context, then the template's variables, each once. The definition's replace these.
 
     Order matters: Kubernetes expands `$(NAME)` only from variables that precede the value. Nothing can override the
     run's identity, as with processes.
@@ -137,7 +140,10 @@ def _environment(job: Job, template: list[JsonObject]) -> list[JsonObject]:
     named = {variable.get("name"): variable for variable in template}
     overridden = {variable.name for variable in job.chosen.environments or ()}
     named.update((each.name, _variable(each, each.name in overridden)) for each in job.definition.environments)
-    return list({**identity, **named, **identity}.values())
+    context: dict[object, JsonObject] = {
+        name: {"name": name, "value": _escape(value)} for name, value in job.context if name not in named
+    }
+    return list({**identity, **context, **named, **identity}.values())
 
 
 def _variable(variable: EnvironmentVariable, is_literal: bool) -> JsonObject:

@@ -78,11 +78,33 @@ RELEASED: Final = "SlimFaas/Released"
 """The annotation that a Job gets at its release. A suspended Job that has it was suspended by another client."""
 
 
-class Annotations(msgspec.Struct, frozen=True, gc=False, rename={"own_container": OWN_CONTAINER, "released": RELEASED}):
+STOP_SIDECARS: Final = "SlimFaas/StopSidecars"
+SIDECARS_STOPPED: Final = "SlimFaas/SidecarsStopped"
+"""Annotations of a pod: it is to end with its main container, and it was given a deadline for that."""
+
+SUCCEEDED: Final = "SlimFaas/Succeeded"
+"""The annotation of a Job whose main container has succeeded, though its pod and the Job fail by that deadline."""
+
+
+class Annotations(
+    msgspec.Struct,
+    frozen=True,
+    gc=False,
+    rename={
+        "own_container": OWN_CONTAINER,
+        "released": RELEASED,
+        "stop_sidecars": STOP_SIDECARS,
+        "sidecars_stopped": SIDECARS_STOPPED,
+        "succeeded": SUCCEEDED,
+    },
+):
     """The annotations that are read."""
 
     own_container: str = ""
     released: str = ""
+    stop_sidecars: str = ""
+    sidecars_stopped: str = ""
+    succeeded: str = ""
 
 
 class OwnerReference(msgspec.Struct, frozen=True, gc=False):

@@ -27,6 +27,7 @@ from slimjobs.core.orchestrators.kubernetes.attempts import (
     main_container_name,
     ms,
     number_attempts,
+    own_result,
     pod_counts,
 )
 from slimjobs.core.orchestrators.kubernetes.objects import (
@@ -36,9 +37,10 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
     PodObject,
     StatusCondition,
 )
-from slimjobs.core.orchestrators.ports import ObservedAttempt, ObservedJob, Phase
+from slimjobs.core.orchestrators.ports import SIDECARS_TO_STOP, ObservedAttempt, ObservedJob, Phase
 from slimjobs.core.retries import (
     BACKOFF_LIMIT_EXCEEDED,
+    FIRST_BACKOFF_SECONDS,
     backoff,
     describe_attempt,
     describe_backoff,
@@ -64,9 +66,6 @@ IMAGE_REASONS: Final = frozenset(
 MAX_CLOCK_SKEW_SECONDS: Final = 10
 """How far the clocks of a cluster's machines differ at most."""
 
-FIRST_BACKOFF_SECONDS: Final = 10
-"""The pause after the first failed pod (kubernetes, pkg/controller/job, DefaultJobPodFailureBackOff)."""
-
 _STARTING_REASONS: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 
 
@@ -91,6 +90,7 @@ class Owner(msgspec.Struct, frozen=True, gc=False):
 class JobSummary(msgspec.Struct, frozen=True):
     """The parts of a Job that matter. `end` is the result in its conditions, `blocked_reason` why it may not create a
     pod, `retries` how many failed pods are followed by another. `ttl_seconds` is None until it is set.
+    `has_succeeded`: its main container has, and no other pod follows, although it will say `Failed` (`sidecars.py`).
     """
 
     owner: Owner
@@ -102,6 +102,7 @@ class JobSummary(msgspec.Struct, frozen=True):
     blocked_reason: PhaseStatus | None = None
     ttl_seconds: int | None = None
     ended_at_ms: int | None = None
+    has_succeeded: bool = False
 
 
 class PodSummary(msgspec.Struct, frozen=True):
@@ -115,6 +116,9 @@ class PodSummary(msgspec.Struct, frozen=True):
 
 
 PENDING: Final = PhaseStatus(Phase.PENDING)
+
+_ONLY_SIDECARS_FAILED: Final = PhaseStatus(Phase.PENDING, SIDECARS_TO_STOP, "its own container has succeeded")
+"""The status of a pod that its Job counts as failed, and must not replace."""
 
 
 # Any client may remove a Job's labels. Those of its pod template stay, and the Job goes on creating pods.
@@ -133,7 +137,9 @@ def summarize_job(job: JobObject) -> JobSummary | None:
     retries, ttl = 0 if is_failing(job) else job.spec.backoff_limit, job.spec.ttl_seconds_after_finished
     ttl_if_set = ttl if ttl < MAX_TTL_SECONDS else None
     ended_at_ms = ms(final.last_transition_time) if final is not None and owner.installation else None
-    return JobSummary(owner, ending, suspended, end, pods, retries, blocked, ttl_if_set, ended_at_ms)
+    return JobSummary(
+        owner, ending, suspended, end, pods, retries, blocked, ttl_if_set, ended_at_ms, bool(meta.annotations.succeeded)
+    )
 
 
 def summarize_pod(pod: PodObject) -> PodSummary | None:
@@ -235,6 +241,10 @@ def _combined_status(job: JobSummary | None, pods: Sequence[PodSummary]) -> Phas
     active = [pod for pod in pods if not pod.terminated]
     if active:
         return max(active, key=lambda pod: pod.attempts.created_at_ms).status
+    if job is not None and job.has_succeeded:
+        return PhaseStatus(Phase.SUCCEEDED)
+    if any(pod.status is _ONLY_SIDECARS_FAILED for pod in pods):
+        return PhaseStatus(Phase.SUCCEEDED) if job is None or job.end is not None else _ONLY_SIDECARS_FAILED
     if job is not None and job.end is not None:
         return job.end
     for pod in pods:
@@ -244,6 +254,13 @@ def _combined_status(job: JobSummary | None, pods: Sequence[PodSummary]) -> Phas
 
 
 def _pod_status(pod: PodObject) -> PhaseStatus:
+    if (result := own_result(pod)) is not None:
+        if pod.status.phase == "Failed" and result.exit_code == 0:
+            return _ONLY_SIDECARS_FAILED
+        if has_sidecars_left(pod):
+            ended = describe_attempt(result.reason or "Completed", result.exit_code)
+            reason = "StoppingSidecars" if pod.metadata.annotations.sidecars_stopped else SIDECARS_TO_STOP
+            return PhaseStatus(Phase.RUNNING, reason, f"its own container has ended: {ended}; its sidecars are stopped")
     if pod.status.phase in TERMINAL_PHASES:
         return PhaseStatus(Phase.SUCCEEDED) if pod.status.phase == "Succeeded" and _ended_by_itself(pod) else PENDING
     container = main_container(pod)
@@ -259,7 +276,13 @@ def _pod_status(pod: PodObject) -> PhaseStatus:
     return next((PhaseStatus(Phase.PENDING, reason, message) for reason, message in waiting), PENDING)
 
 
-# A proxy that was injected at admission may never end, and then the run never does.
+def has_sidecars_left(pod: PodObject) -> bool:
+    """Whether a container of a pod whose main container has ended still runs, or waits to start."""
+    is_alive = pod.status.phase not in TERMINAL_PHASES
+    return is_alive and any(status.state.terminated is None for status in pod.status.container_statuses)
+
+
+# A proxy that was injected at admission may never end, and then, without `StopSidecars`, the run never does.
 def _running_status(pod: PodObject, main: ContainerStatus | None) -> PhaseStatus:
     """The status of a running pod whose main container has ended, or is unknown yet."""
     others = [f"'{status.name}'" for status in pod.status.container_statuses if status.state.running is not None]

@@ -10,6 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Final
 
+from slimjobs.core.job_context import ATTEMPT_VARIABLE
 from slimjobs.core.orchestrators.ports import Job
 from slimjobs.core.orchestrators.process.states import Program, RunObject
 from slimjobs.eventlog.events.definitions import EnvironmentVariable
@@ -40,13 +41,19 @@ def program(job: Job) -> Program:
         environment=tuple((variable.name, variable.value or "") for variable in definition.environments),
         backoff_limit=definition.backoff_limit,
         active_deadline_seconds=definition.active_deadline_seconds,
+        context=job.context,
     )
 
 
 def environment(run: RunObject, node: Mapping[str, str]) -> dict[str, str]:
-    """An attempt's whole environment: PATH and HOME, the job's own variables, and the run's identity, which wins."""
+    """The next attempt's whole environment: PATH and HOME, the context, the job's own variables, the run's identity.
+
+    Later ones win. A run that release 0.1.0 created has no context.
+    """
+    context = run.program.context
     return {
         **base_environment(node),
+        **dict(context and (*context, (ATTEMPT_VARIABLE, str(run.last_attempt + 1)))),
         **dict(run.program.environment),
         "SLIMFAAS_JOB_ID": run_id_text(run.run),
         "SLIMFAAS_JOB_PATH": run.path,

@@ -36,6 +36,7 @@ from slimjobs.core.orchestrators.ports import (
     Release,
     Scale,
     Stop,
+    StopSidecars,
     Unavailable,
 )
 from slimjobs.core.orchestrators.process.attempts import Guard
@@ -130,6 +131,8 @@ class ProcessRunner:
                     return await self._delete(effect)
                 case GiveUp() | Stop():
                     return await self._change(effect, lambda run: stopped(run, self._context.now_ms()))
+                case StopSidecars():
+                    return Rejected("a process has no sidecars")
         except OSError as error:
             return Unavailable(f"the runner's disk: {error.strerror or error}")
 

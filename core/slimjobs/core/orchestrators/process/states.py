@@ -56,6 +56,7 @@ ACTIVE: Final = frozenset({Stage.PENDING, Stage.RUNNING, Stage.BACKING_OFF})
 """The stages in which the runner has to drive the object on."""
 
 
+@added(2, "context")
 class Program(msgspec.Struct, frozen=True):
     """What is executed, and the limits of its retries: all that the runner keeps of a definition."""
 
@@ -63,6 +64,7 @@ class Program(msgspec.Struct, frozen=True):
     environment: tuple[tuple[str, str], ...] = ()
     backoff_limit: int = 1
     active_deadline_seconds: int | None = None
+    context: tuple[tuple[str, str], ...] = ()
 
 
 @added(2, "stopping")

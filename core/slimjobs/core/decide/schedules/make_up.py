@@ -1,0 +1,93 @@
+"""Makes up for an instant of a schedule that did not fire: one run, however often it is requested.
+
+    not an instant of the schedule, or in the future    invalid
+    fired, or due and about to be decided               not possible
+    made up before                                      the same run again
+    skipped, or older than the schedule                 a new run
+
+The ledger says what happened at an instant. A long series of requests displaces its own rows there, so each is also
+recorded as an idempotency key.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable
+
+from slimjobs.core.configuration.cron import Timetable
+from slimjobs.core.decide.commands import DIGEST_BYTES, IdempotencyKey, RunsAccepted, RunSchedule, Trigger
+from slimjobs.core.decide.decision import Decision, Limits
+from slimjobs.core.decide.errors import FieldError, Forbidden, Invalid, NotPossible, Refusal
+from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
+from slimjobs.core.decide.runs.trigger import previous_outcome
+from slimjobs.core.decide.schedules.management import Calendar, run_id_for_instant, trigger_of
+from slimjobs.core.job_context import instant_text
+from slimjobs.eventlog.events.record import Event
+from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.schedules import ScheduleMadeUp
+from slimjobs.projections.schedules.tables import NEVER, LedgerOutcome, Schedule
+from slimjobs.projections.state import DEFAULT_DEFINITION, State
+
+
+def decide_make_up(
+    state: State,
+    command: RunSchedule,
+    limits: Limits,
+    calendar: Calendar,
+    decide_run: Callable[[Trigger], Decision | Refusal],
+    wall_ms: int,
+) -> Decision | Refusal:
+    """Enqueue the run of the command's instant. `decide_run` decides its trigger, as for any run of the schedule."""
+    instant, at = command.instant, max(state.at, wall_ms)
+    assert instant is not None
+    if not command.internal:
+        return Forbidden("Only internal callers may make up for an instant of a schedule.")
+    trigger = trigger_of(state, command, wall_ms)
+    if not isinstance(trigger, Trigger):
+        return trigger
+    schedule = state.schedules.by_id[command.schedule]
+    digest = hashlib.blake2b(command.schedule + instant.to_bytes(8), digest_size=DIGEST_BYTES).digest()
+    key = IdempotencyKey(digest, digest)
+    decision = (
+        previous_outcome(state, trigger, at)
+        or _invalid_instant(schedule, calendar(schedule.plan), instant, at)
+        or _earlier_run(state, schedule, instant, previous_result(state, key, at))
+        or decide_run(trigger)
+    )
+    if not isinstance(decision, Decision) or not decision.events:
+        return decision
+    events: tuple[Event, ...] = (*decision.events, ScheduleMadeUp(command.schedule, instant, command.run, command.job))
+    definition = command.job if command.job in state.current else DEFAULT_DEFINITION
+    if command.key is None and too_many_keys(state, definition, limits, wall_ms) is None:
+        events += (key_used(state, key, command.run, definition, limits),)
+    return Decision(decision.result, events)
+
+
+def _invalid_instant(schedule: Schedule, timetable: Timetable, instant: int, at: int) -> Invalid | None:
+    if instant > at:
+        return Invalid((FieldError("", f"'for' must be in the past; it is now {instant_text(at)}"),))
+    following = timetable.next_after(instant - 1)
+    if following == instant:
+        return None
+    detail = f"'for' must be an instant of '{schedule.plan.expression}' in {schedule.plan.time_zone}"
+    hint = "" if following is None else f"; the first after {instant_text(instant)} is {instant_text(following)}"
+    return Invalid((FieldError("", detail + hint),))
+
+
+def _earlier_run(state: State, schedule: Schedule, instant: int, remembered: object) -> Decision | NotPossible | None:
+    """The result for an instant that has a run already, or may be about to get one."""
+    if not schedule.is_paused and NEVER != schedule.next_due <= instant:
+        return NotPossible(f"{instant_text(instant)} is due and has not been fired or skipped yet. Try again.")
+    row = next((row for row in schedule.rows() if row.first <= instant <= row.last and row.run is not None), None)
+    if row is not None and row.run is not None and row.outcome is LedgerOutcome.MADE_UP:
+        return Decision(RunsAccepted((row.run,), replayed=True))
+    if isinstance(remembered, bytes):
+        return Decision(RunsAccepted((RunId(remembered),), replayed=True))
+    fired = row.run if row is not None else None
+    regular = run_id_for_instant(state.cluster, schedule.schedule, instant, state.clock.resets)
+    if fired is None and state.run_state(regular) is not None:
+        fired = regular
+    if fired is None and instant != schedule.last_fired:
+        return None
+    run = "" if fired is None else f" as the run {run_id_text(fired)}"
+    return NotPossible(f"{instant_text(instant)} was not missed: it fired{run}. To repeat that run, retry it.")

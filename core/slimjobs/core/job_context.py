@@ -1,0 +1,27 @@
+"""The variables that tell a job its context. Unlike its id and path, each gives way to one that the job defines."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import Final
+
+NAME_VARIABLE: Final = "SLIMFAAS_JOB_NAME"
+ATTEMPT_VARIABLE: Final = "SLIMFAAS_JOB_ATTEMPT"
+SCHEDULED_AT_VARIABLE: Final = "SLIMFAAS_SCHEDULED_AT"
+URL_VARIABLE: Final = "SLIMJOBS_URL"
+
+CONTEXT_VARIABLES: Final = frozenset({NAME_VARIABLE, ATTEMPT_VARIABLE, SCHEDULED_AT_VARIABLE, "SLIMFAAS_PARENT_JOB_ID"})
+"""What a job must be able to believe about its run, so external callers may not set it."""
+
+Variables = tuple[tuple[str, str], ...]
+
+
+def run_context(job: str, scheduled_at: int | None, service: Variables) -> Variables:
+    """The context that all attempts of a run share. `service` are the variables by which it reaches the service."""
+    scheduled = () if scheduled_at is None else ((SCHEDULED_AT_VARIABLE, instant_text(scheduled_at)),)
+    return ((NAME_VARIABLE, job), *scheduled, *service)
+
+
+def instant_text(instant_ms: int) -> str:
+    """A time in ISO 8601, in UTC and whole seconds."""
+    return datetime.fromtimestamp(instant_ms // 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -130,7 +130,8 @@ class ApiContext:
     `newest_index` is the newest log index that any response reflected, and `counted_until` that of the last counters on
     the metrics page. One such page is written at a time. `metrics_pages` has the last ones, for internal (True) and
     external callers, with the time when they were started. `streams` counts the open event streams of both,
-    `exports` their exports of the history, and `long_batches` serialises their large batches.
+    `exports` their exports of the history, and `long_batches` and `previews` serialise their large batches and their
+    previews of schedules.
     """
 
     def __init__(self, service: NodeService, settings: ApiSettings, stop: trio.Event, metrics: ProcessMetrics) -> None:
@@ -145,6 +146,7 @@ class ApiContext:
         self.streams = Counter[bool]()
         self.exports = Counter[bool]()
         self.long_batches = {True: trio.Lock(), False: trio.Lock()}
+        self.previews = {True: trio.Lock(), False: trio.Lock()}
         kinds = product((True, False), repeat=2)  # internal or external, stale or not
         self._views = {each: trio.CapacityLimiter(MAX_CONCURRENT_VIEWS) for each in kinds}
 

@@ -14,6 +14,8 @@ from slimjobs.projections.history.views import (
     HistoryResult,
     HistoryRun,
     HistoryRunDetail,
+    JobLoad,
+    RecentOutcome,
     RunFilter,
     StatsFilter,
     StepStats,
@@ -68,6 +70,12 @@ class HistoryQueries(Protocol):
 
     def last_ended(self) -> HistoryResult[dict[str, HistoryRun]]:
         """For each definition, its run that succeeded or failed last, without overrides and path: they may be large."""
+
+    def recent(self, limit: int) -> HistoryResult[dict[str, list[RecentOutcome]]]:
+        """For each definition, its last runs that succeeded or failed, latest first, without cancelled ones."""
+
+    def loads(self, at: int, job: str | None = None) -> HistoryResult[list[JobLoad]]:
+        """The jobs that had queued or admitted runs at this time, by name. Raises `HistoryTooLarge`."""
 
     def stats(self, where: StatsFilter) -> HistoryResult[list[StepStats]]:
         """The steps in which runs ended, by time and job. Raises `HistoryTooLarge`."""

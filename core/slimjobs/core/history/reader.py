@@ -10,6 +10,7 @@ from typing import Concatenate, Final, NamedTuple, ParamSpec, TypeVar
 from slimjobs.core.event_feed.rendering import OUTSIDE
 from slimjobs.core.history.api import HistoryDamaged, HistoryTimeout, HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.history.differences import changed_fields
+from slimjobs.core.history.overview import loads_at, recent_outcomes
 from slimjobs.core.history.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES, is_damage
 from slimjobs.core.history.tables import EACH, LAST_SEQ, Tables, Value, json_array, within
 from slimjobs.eventlog.events.cluster import ClockReset
@@ -35,6 +36,8 @@ from slimjobs.projections.history.views import (
     HistoryRunEvent,
     HistoryStatus,
     HistoryWait,
+    JobLoad,
+    RecentOutcome,
     RunFilter,
     StatsFilter,
     StepStats,
@@ -71,6 +74,9 @@ class PublicJobs(NamedTuple):
 
     names: frozenset[str]
     inverted: bool
+
+    def includes(self, job: str) -> bool:
+        return (job in self.names) != self.inverted
 
 
 class _Conditions:
@@ -211,10 +217,13 @@ class HistoryReader:
                 *[selected.text.casefold()] * 2,
             )
         ended_from, enqueued_before = selected.from_ms, selected.to_ms
-        if selected.active_at is not None:
-            where.add("admitted_at <= ?", selected.active_at)
-            ended_from = max(selected.active_at + 1, ended_from or 0)
-            enqueued_before = min(selected.active_at + 1, _LAST_MS if enqueued_before is None else enqueued_before)
+        if selected.started:
+            where.add("admitted_at IS NOT NULL")
+        for sql, at in (("admitted_at <= ?", selected.active_at), ("coalesce(admitted_at > ?, 1)", selected.queued_at)):
+            if at is not None:
+                where.add(sql, at)
+                ended_from = max(at + 1, ended_from or 0)
+                enqueued_before = min(at + 1, _LAST_MS if enqueued_before is None else enqueued_before)
         low, high = 0, LAST_SEQ if before is None else before - 1
         if ended_from is not None:
             where.add("(ended_at IS NULL OR ended_at >= ?)", ended_from)
@@ -365,10 +374,27 @@ class HistoryReader:
         """See `HistoryQueries`."""
         rows = self.tables.runs(self.progress.last_ended.values())
         if (public := self._public) is not None:
-            rows = [row for row in rows if (row.job in public.names) != public.inverted and row.listed >= row.private]
+            rows = [row for row in rows if public.includes(row.job) and row.listed >= row.private]
         return self._result(
             {row.queue or row.job: shown for row, shown in zip(rows, self._views(rows, ()), strict=True)}
         )
+
+    @_query
+    def recent(self, limit: int) -> HistoryResult[dict[str, list[RecentOutcome]]]:
+        """See `HistoryQueries`."""
+        return self._result(
+            recent_outcomes(self.tables, limit, None if self._public is None else self._public.includes)
+        )
+
+    @_query
+    def loads(self, at: int, job: str | None = None) -> HistoryResult[list[JobLoad]]:
+        """See `HistoryQueries`."""
+
+        def unfinished(before: int | None) -> tuple[str, list[Value]]:
+            where = self._run_conditions(RunFilter(job, from_ms=at + 1, to_ms=at + 1), before)
+            return where.sql, where.parameters
+
+        return self._result(loads_at(self.tables, at, unfinished))
 
     # Statistics -----------------------------------------------------------------------------------------------------
 

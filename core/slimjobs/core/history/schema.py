@@ -15,6 +15,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE
 from slimjobs.projections.history.views import HistoryStatus
 
@@ -34,6 +35,10 @@ They turn a range of times into one of `seq`, also if the clock was reset."""
 
 STATUS_CODES: Final = {status: code for code, status in enumerate(HistoryStatus)}
 NOT_SUCCEEDED: Final = f"status != {STATUS_CODES[HistoryStatus.SUCCEEDED]}"
+IS_OUTCOME: Final = (
+    f"status IN ({STATUS_CODES[HistoryStatus.SUCCEEDED]}, {STATUS_CODES[HistoryStatus.FAILED]})"
+    f" AND reason IS NOT '{CANCELLED}'"
+)
 
 _TABLES: Final = f"""
 CREATE TABLE meta (id INTEGER PRIMARY KEY, body);
@@ -43,6 +48,7 @@ CREATE TABLE runs (
 );
 CREATE INDEX runs_by_id ON runs (id);
 CREATE INDEX runs_by_job ON runs (job);
+CREATE INDEX runs_by_outcome ON runs (definition, ended_at) WHERE {IS_OUTCOME};
 CREATE INDEX runs_by_end ON runs (ended_at);
 CREATE INDEX runs_by_caller ON runs (caller) WHERE caller IS NOT NULL;
 CREATE INDEX runs_by_schedule ON runs (schedule) WHERE schedule IS NOT NULL;

@@ -166,7 +166,7 @@ def _parameter(parameter: Parameter[object]) -> Schema:
     return {
         "name": parameter.name,
         "in": parameter.location,
-        "required": parameter.location == "path",
+        "required": parameter.required or parameter.location == "path",
         "description": parameter.description,
         "schema": parameter.schema,
         "example": parameter.example,

@@ -43,6 +43,8 @@ from slimjobs.http.openapi.wire import (
     VariableRequest,
 )
 from slimjobs.http.routes.identity import WhoAmIJson
+from slimjobs.http.routes.overview import OutcomeJson, RecentJson
+from slimjobs.http.routes.schedule_preview import PreviewJson
 from slimjobs.http.schemas.responses import (
     ClusterJson,
     DefinitionJson,
@@ -51,7 +53,7 @@ from slimjobs.http.schemas.responses import (
     ScheduleJson,
     StatusJson,
 )
-from slimjobs.projections.history.views import ChangeSubject, HistoryStatus, HistoryWait
+from slimjobs.projections.history.views import ChangeSubject, HistoryStatus, HistoryWait, JobLoad
 from slimjobs.projections.views import Fire, FireOutcome, RunEvent, RunRow, RunStatus, Why, WhyKind
 
 SCHEMA_NAMES: Final[Mapping[type, str]] = {
@@ -75,6 +77,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     HistoryRunJson: "HistoryRun",
     HistoryRunDetailJson: "HistoryRunDetail",
     HistoryStatus: "HistoryStatus",
+    JobLoad: "JobLoad",
     BatchItemRequest: "LineAsked",
     CreatedJson: "Made",
     BatchItemJson: "MadeOfBatch",
@@ -82,8 +85,10 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     MemberRole: "MemberRole",
     MemberRow: "MemberRow",
     NotifyOutcome: "NotifyOutcome",
+    OutcomeJson: "Outcome",
     PausedJson: "Paused",
     PercentilesJson: "Percentiles",
+    RecentJson: "RecentOutcomes",
     ResourcesJson: "Resources",
     ResourcesRequest: "ResourcesAsked",
     RestartPolicy: "RestartPolicy",
@@ -93,6 +98,7 @@ SCHEMA_NAMES: Final[Mapping[type, str]] = {
     RunStatus: "RunStatus",
     ScheduleJson: "Schedule",
     ScheduleRequest: "ScheduleAsked",
+    PreviewJson: "SchedulePreview",
     RestoredJson: "SchedulesRestored",
     Source: "Source",
     StatsJson: "Stats",

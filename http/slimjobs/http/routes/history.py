@@ -60,6 +60,7 @@ from slimjobs.http.routes.parameters import (
     instant,
     job_filter,
     one_of,
+    switch,
 )
 from slimjobs.http.routes.runs import (
     ATTEMPT,
@@ -102,6 +103,8 @@ JOB_FILTER: Final = job_filter("Only this job.")
 FROM: Final = instant("from", "Start of the period, inclusive.")
 TO: Final = instant("to", "End of the period, exclusive.")
 ACTIVE_AT: Final = instant("activeAt", "Only runs that held a slot at this time.")
+QUEUED_AT: Final = instant("queuedAt", "Only runs that were queued at this time.")
+STARTED: Final = switch("started", "Only runs that have or had a slot.")
 REASON: Final = _text("reason", "BackoffLimitExceeded", "Only runs with this `Reason`.")
 TEXT_IN_ARGS: Final = _text("q", "42", "Only runs with this text in their arguments, ignoring case. No wildcards.")
 CALLER: Final = _text(
@@ -168,7 +171,20 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
         run_csv([examples.PAST_RUN], True),
     ),
     refusals=REFUSALS,
-    parameters=(JOB_FILTER, STATUSES, REASON, FROM, TO, ACTIVE_AT, SCHEDULE, CALLER, TEXT_IN_ARGS, *LIST_PARAMETERS),
+    parameters=(
+        JOB_FILTER,
+        STATUSES,
+        REASON,
+        FROM,
+        TO,
+        ACTIVE_AT,
+        SCHEDULE,
+        CALLER,
+        TEXT_IN_ARGS,
+        QUEUED_AT,
+        STARTED,
+        *LIST_PARAMETERS,
+    ),
     description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
     "runs of public jobs, without `Caller`.",
 )
@@ -187,13 +203,15 @@ async def search_runs(
         schedule=arguments[SCHEDULE],
         caller=arguments[CALLER],
         text=arguments[TEXT_IN_ARGS],
+        queued_at=arguments[QUEUED_AT],
+        started=arguments[STARTED],
     )
     return await HistoryList(
         "runs",
         lambda history, limit, before: history.runs(where, limit, before),
         lambda run: history_run_json(run, _position(api, run)),
         run_csv,
-        max(where.from_ms or 0, where.active_at or 0),
+        max(where.from_ms or 0, where.active_at or 0, where.queued_at or 0),
     ).respond(api, context, arguments)
 
 

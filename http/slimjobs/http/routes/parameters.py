@@ -33,7 +33,8 @@ _Default = TypeVar("_Default", bound=int | None)
 class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
     """A parameter in the path, the query or the headers.
 
-    `parse` returns None for a text that is not what is `expected`. An absent parameter has the value `default`.
+    `parse` returns None for a text that is not what is `expected`. An absent parameter has the value `default`;
+    the handler refuses that if the parameter is `required`.
     """
 
     name: str
@@ -44,6 +45,7 @@ class Parameter(msgspec.Struct, Generic[_T_co], frozen=True, eq=False):
     parse: Callable[[str], _T_co | None]
     default: _T_co
     expected: str = ""
+    required: bool = False
 
 
 class RawRequest(msgspec.Struct, frozen=True):

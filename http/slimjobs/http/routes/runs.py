@@ -13,6 +13,7 @@ import msgspec
 import trio
 
 from slimjobs.core.configuration.json_tree import printable
+from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.decide.commands import Deleted, DeleteRun
 from slimjobs.core.decide.errors import OutcomeUnknown, UnknownRun
 from slimjobs.core.event_feed.redaction import redacted
@@ -35,11 +36,13 @@ from slimjobs.http.routes.parameters import (
     Parameter,
     RouteArguments,
     integer,
+    job_filter,
     one_of,
     switch,
 )
 from slimjobs.http.schemas.responses import run_json, status_json
 from slimjobs.projections.history.views import HistoryRun
+from slimjobs.projections.runs.listing import MAX_STATUS_ROWS
 from slimjobs.projections.views import DefinitionStatus, RunDetail, RunPage, RunRow, RunStatus, Status
 
 MAX_WAIT_SECONDS: Final = 60.0
@@ -69,6 +72,8 @@ WAIT: Final[Parameter[float]] = Parameter(
 FOLLOW: Final = switch("follow", "Stream new output until the attempt ends.")
 TAIL: Final = integer("tail", 0, 1_000_000, None, 100, "Only this many of the last lines.")
 ATTEMPT: Final = integer("attempt", 1, 1_000_000, None, 1, "Number of the attempt; the latest by default.")
+ROWS: Final = integer("rows", 0, MAX_STATUS_ROWS, MAX_STATUS_ROWS, 5, "The most runs in each `Queue` and `Active`.")
+STATUS_OF: Final = job_filter("Only the definition that this job uses.")
 
 OUTPUT: Final[Media] = {TEXT: ({"type": "string", "description": "The output of the run, byte for byte."}, "one\n")}
 PLAIN_TEXT: Final = b"text/plain; charset=utf-8"
@@ -222,15 +227,25 @@ def _no_output_reason(detail: RunDetail, internal: bool) -> str:
     "Show all definitions that the caller may see",
     json_spec(200, "Every definition with its queue, its runs and its schedules.", examples.STATUS_NOW),
     refusals=READ,
-    parameters=(STALE,),
+    parameters=(STATUS_OF, ROWS, STALE),
 )
 async def show_status(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    job, rows = arguments[STATUS_OF], arguments[ROWS]
+    if job is not None and (refusal := await api.forbidden(job, context, arguments[STALE])) is not None:
+        return refusal
     reply = await api.view(ShowStatus(context.caller.internal), arguments[STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
     # The state forgets a run at the end of its TTL, the history does not.
     last_ended = await _from_history(api, context, lambda history: history.last_ended().value) or {}
-    definitions = tuple(_with_last_ended(each, last_ended.get(each.name)) for each in reply.value.definitions)
+    shown = {each.name: each for each in reply.value.definitions}
+    definitions = tuple(
+        _with_last_ended(
+            msgspec.structs.replace(each, queue=each.queue[:rows], active=each.active[:rows]), last_ended.get(name)
+        )
+        for name, each in shown.items()
+        if job is None or name == (job if job in shown else DEFAULT)
+    )
     status = msgspec.structs.replace(reply.value, definitions=definitions)
     return json_response(200, status_json(status, context.caller.internal), reply.index)
 

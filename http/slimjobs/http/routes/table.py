@@ -6,11 +6,35 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from slimjobs.http.routes import cluster, dashboard, events, history, identity, node, runs, schedules, triggers
+from slimjobs.http.routes import (
+    cluster,
+    dashboard,
+    events,
+    history,
+    identity,
+    node,
+    overview,
+    runs,
+    schedule_preview,
+    schedules,
+    triggers,
+)
 
 ROUTES: Final = tuple(
     route
-    for module in (triggers, runs, schedules, history, events, cluster, node, identity, dashboard)
+    for module in (
+        triggers,
+        runs,
+        schedules,
+        schedule_preview,
+        history,
+        overview,
+        events,
+        cluster,
+        node,
+        identity,
+        dashboard,
+    )
     for route in module.group.routes
 )
 

@@ -59,6 +59,7 @@ class RunFilter(msgspec.Struct, frozen=True):
 
     - `from_ms` (inclusive), `to_ms` (exclusive): the time from the run's trigger to its end overlaps this range
     - `active_at`: the run held a slot at this time
+    - `queued_at`: the run was queued at this time; `started`: it got a slot at some time
     - `caller`: equals the kind, address, pod, service account, user or name of its actor
     - `text`: occurs in its arguments, literally and ignoring case
     """
@@ -72,6 +73,8 @@ class RunFilter(msgspec.Struct, frozen=True):
     schedule: ScheduleId | None = None
     caller: str | None = None
     text: str | None = None
+    queued_at: int | None = None
+    started: bool = False
 
 
 class HistoryRun(msgspec.Struct, frozen=True):
@@ -241,3 +244,22 @@ class HistoryChange(msgspec.Struct, frozen=True):
     actor: Actor | None
     fields: tuple[FieldChange, ...]
     partial: bool = False
+
+
+class RecentOutcome(msgspec.Struct, frozen=True, gc=False):
+    """A run that succeeded or failed."""
+
+    id: RunId
+    job: str
+    status: HistoryStatus
+    reason: str
+    admitted_at: int
+    ended_at: int
+
+
+class JobLoad(msgspec.Struct, frozen=True, rename="pascal", gc=False):
+    """How many runs of a job were queued at a moment, and how many held a slot."""
+
+    job: str
+    queued: int
+    occupied: int

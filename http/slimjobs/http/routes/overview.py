@@ -1,0 +1,100 @@
+"""The routes that summarise the history of all jobs: recent outcomes, and the queues at a past moment."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.history.api import HistoryQueries
+from slimjobs.core.history.filters import TIME_FORMS
+from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.http.context import ApiContext, RequestContext
+from slimjobs.http.openapi import examples
+from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes.declaration import JSON_TYPE, ResponseSpec, RouteGroup
+from slimjobs.http.routes.history import JOB_FILTER, REFUSALS, START_HEADERS
+from slimjobs.http.routes.history_lists import start_headers
+from slimjobs.http.routes.parameters import STALE, RouteArguments, bad_request, instant, integer
+from slimjobs.projections.history.views import HistoryStatus, JobLoad, RecentOutcome
+
+LIMIT: Final = integer("limit", 1, 100, 20, 20, "The most runs for each definition.")
+TIME: Final = msgspec.structs.replace(instant("time", "The moment."), required=True)
+
+group: Final = RouteGroup("history")
+
+
+class OutcomeJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
+    """A run that succeeded or failed. `StartTimestamp` is -1 if it never got a slot."""
+
+    id: str
+    job: str
+    status: HistoryStatus
+    reason: str
+    start_timestamp: int
+    finish_timestamp: int
+
+
+class RecentJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The last outcomes of the definition `Job`, latest first."""
+
+    job: str
+    runs: Sequence[OutcomeJson]
+
+
+def _outcome_json(run: RecentOutcome) -> OutcomeJson:
+    return OutcomeJson(run_id_text(run.id), run.job, run.status, run.reason, run.admitted_at, run.ended_at)
+
+
+_EXAMPLE: Final = OutcomeJson(examples.ID, "fibonacci", HistoryStatus.SUCCEEDED, "", examples.AT, examples.AT + 900)
+
+
+@group.add(
+    "GET /jobs/recent",
+    "listRecentOutcomes",
+    "List the last outcomes of every definition",
+    ResponseSpec(
+        200,
+        "The definitions with runs that succeeded or failed, by name. Cancelled and deleted runs are left out.",
+        {JSON_TYPE: (Sequence[RecentJson], [RecentJson("fibonacci", [_EXAMPLE])])},
+        START_HEADERS,
+    ),
+    refusals=REFUSALS,
+    parameters=(LIMIT, STALE),
+    description="With many definitions, each has fewer than `limit` runs, so that there are at most 5000.",
+)
+async def list_recent(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    def encoded(history: HistoryQueries) -> HttpResponse:  # in the query's thread
+        result = history.recent(arguments[LIMIT])
+        shown = [RecentJson(name, list(map(_outcome_json, runs))) for name, runs in result.value.items()]
+        return json_response(200, shown, result.index, start_headers(result.start))
+
+    return await api.service.history.read(encoded, internal=context.caller.internal, stale=arguments[STALE])
+
+
+@group.add(
+    "GET /jobs/at",
+    "showLoadsAt",
+    "Count the runs that were queued or held a slot at a past moment",
+    ResponseSpec(
+        200,
+        "The jobs that had such runs, by name.",
+        {JSON_TYPE: (Sequence[JobLoad], [JobLoad("fibonacci", 3, 2)])},
+        START_HEADERS,
+    ),
+    refusals=REFUSALS,
+    parameters=(TIME, JOB_FILTER, STALE),
+    description="`GET /runs` lists these runs with `queuedAt` and `activeAt`. Counts are too low for a moment before "
+    "the history begins.",
+)
+async def show_loads(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    at, job, stale = arguments[TIME], arguments[JOB_FILTER], arguments[STALE]
+    if at is None:
+        raise bad_request(f"the parameter 'time' is required: {TIME_FORMS}")
+    if job is not None and (refusal := await api.forbidden(job, context, stale)) is not None:
+        return refusal
+    result = await api.service.history.read(
+        lambda history: history.loads(at, job), internal=context.caller.internal, stale=stale
+    )
+    return json_response(200, result.value, result.index, start_headers(result.start))

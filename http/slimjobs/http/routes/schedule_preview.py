@@ -1,0 +1,89 @@
+"""`GET /schedule-preview`: when a schedule would be due, without storing it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from typing import Final
+
+import msgspec
+import trio
+
+from slimjobs.core.configuration.cron import CronError, CronExpression, Timetable, parse_cron, time_zone_complaint
+from slimjobs.core.configuration.cron.instants import LAST_SECOND
+from slimjobs.core.decide.errors import FieldError, Invalid
+from slimjobs.http.context import ApiContext, BadRequest, RequestContext
+from slimjobs.http.openapi import examples
+from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes.declaration import RouteGroup, json_spec
+from slimjobs.http.routes.parameters import Parameter, RouteArguments, instant, integer
+
+MAX_ZONE_CHARACTERS: Final = 100
+
+EXPRESSION: Final[Parameter[str]] = Parameter(
+    "schedule",
+    "query",
+    {"type": "string", "format": "cron"},
+    "0 3 * * 1-5",
+    "A cron expression, as `Schedule` of a schedule.",
+    str,
+    "",
+    required=True,
+)
+TIME_ZONE: Final[Parameter[str | None]] = Parameter(
+    "timeZone",
+    "query",
+    {"type": "string", "format": "time-zone"},
+    "Europe/Paris",
+    "An IANA time zone; by default that of `SlimFaas__JobDefaultTimeZone`.",
+    lambda text: text if len(text) <= MAX_ZONE_CHARACTERS else None,
+    None,
+    "an IANA time zone such as Europe/Paris",
+)
+COUNT: Final = integer("count", 1, 20, 5, 5, "The number of instants.")
+AFTER: Final = instant("from", "Only instants after this time; by default now.")
+
+group: Final = RouteGroup("schedules")
+
+
+class PreviewJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The next instants of an expression in a time zone."""
+
+    time_zone: str
+    instants: Sequence[int]
+
+
+@group.add(
+    "GET /schedule-preview",
+    "previewSchedule",
+    "List the instants at which a schedule would be due",
+    json_spec(200, "The next instants.", PreviewJson("Europe/Paris", [examples.AT])),
+    refusals=(Invalid, 429),
+    parameters=(EXPRESSION, TIME_ZONE, COUNT, AFTER),
+    description="Errors have the pointers `/Schedule` and `/TimeZone`, as those of a request that adds a schedule.",
+)
+async def preview(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    zone, after = arguments[TIME_ZONE], arguments[AFTER]
+    zone = api.settings.default_time_zone if zone is None else zone
+    timetable = Timetable(_read_expression(arguments[EXPRESSION], zone), zone)
+    instants: list[int] = []
+    at: int | None = time.time_ns() // 1_000_000 if after is None else min(after, LAST_SECOND * 1000)
+    # One preview at a time, and one instant per turn of the event loop: a rare expression takes milliseconds for each.
+    async with api.previews[context.caller.internal]:
+        while at is not None and len(instants) < arguments[COUNT]:
+            await trio.lowlevel.checkpoint()
+            if (at := timetable.next_after(at)) is not None:
+                instants.append(at)
+    return json_response(200, PreviewJson(zone, instants), api.newest_index)
+
+
+def _read_expression(text: str, zone: str) -> CronExpression:
+    """Parse the expression. Raises BadRequest with its error and that of the zone."""
+    problems = [] if (complaint := time_zone_complaint(zone)) is None else [FieldError("/TimeZone", complaint)]
+    try:
+        expression = parse_cron(text)
+    except CronError as error:
+        raise BadRequest(Invalid((FieldError("/Schedule", str(error)), *problems))) from None
+    if problems:
+        raise BadRequest(Invalid(tuple(problems)))
+    return expression

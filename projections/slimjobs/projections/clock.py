@@ -2,7 +2,8 @@
 
 Shifting would need the moment at which the clock went wrong, which is unknown. Clamping is safe: everything in the log
 happened no later than now, so no lifetime or deadline ends early. Earlier timestamps, the order of keys and departures,
-run histories and schedule ledgers are unchanged.
+run histories and schedule ledgers are unchanged. So is a `NotBefore`, which the caller chose: a queued run that became
+due only by the wrong clock is delayed again.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from slimjobs.eventlog.events.levels import FIRST_LEVEL, encode
 from slimjobs.eventlog.events.schedules import BackupRestored
 from slimjobs.projections.runs.follow_ups import rebase_dropped_follow_ups
 from slimjobs.projections.runs.restrictions import rebase_restrictions
-from slimjobs.projections.runs.tables import expiry_of, keep_finished
+from slimjobs.projections.runs.tables import expiry_of, keep_finished, set_due
 from slimjobs.projections.schedules.tables import SCHEDULE_FOLDS
 from slimjobs.projections.state import (
     ClockState,
@@ -25,7 +26,7 @@ from slimjobs.projections.state import (
     State,
     queued_numbers,
     unpack_finished,
-    with_enqueue_time,
+    unpack_queued,
 )
 
 _decode_departure = msgspec.msgpack.Decoder(Departure).decode
@@ -57,8 +58,12 @@ def apply_backup_restored(state: State, event: BackupRestored) -> None:
 
 def _rebase_runs(state: State, at: int) -> None:
     for run_id, packed in state.queued.items():
-        if queued_numbers(packed).at > at:
-            state.queued[run_id] = with_enqueue_time(packed, at)
+        numbers, queued = queued_numbers(packed), unpack_queued(packed)
+        if numbers.at > at or (queued.due is not None and queued.due[1] > at):
+            numbers.at = min(numbers.at, at)
+            is_early = (queued.overrides.not_before or 0) > at
+            due = None if queued.due is None or is_early else (queued.due[0], min(queued.due[1], at))
+            set_due(state, run_id, numbers, queued, due)
     for run in state.active.values():
         _rebase_run(run, at)
     state.without_image = {run_id: min(since, at) for run_id, since in state.without_image.items()}

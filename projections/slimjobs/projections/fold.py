@@ -47,6 +47,7 @@ from slimjobs.eventlog.events.runs import (
     RunAdmitted,
     RunBound,
     RunDeleted,
+    RunDue,
     RunEnqueued,
     RunFailed,
     RunGone,
@@ -60,6 +61,7 @@ from slimjobs.projections.clock import apply_backup_restored, apply_clock_reset
 from slimjobs.projections.metrics.counters import DELETED, OTHER, REASONS, SUCCEEDED
 from slimjobs.projections.notifications.folds import NOTIFICATION_FOLDS, notify_of_end, notify_of_skip
 from slimjobs.projections.runs.follow_ups import apply_follow_up
+from slimjobs.projections.runs.order import band_of
 from slimjobs.projections.runs.restrictions import apply_queue_event, update_ceiling
 from slimjobs.projections.runs.states import RUN_STATES, RunState
 from slimjobs.projections.runs.tables import (
@@ -76,6 +78,7 @@ from slimjobs.projections.runs.tables import (
     leave_deleted,
     leave_lists,
     leave_queue,
+    set_due,
 )
 from slimjobs.projections.schedules.tables import LATE_MS, SCHEDULE_FOLDS, Schedules
 from slimjobs.projections.state import (
@@ -90,7 +93,10 @@ from slimjobs.projections.state import (
     State,
     Version,
     pack_queued,
+    queued_history,
+    queued_numbers,
     unpack_finished,
+    unpack_queued,
 )
 from slimjobs.projections.views import FireOutcome, RunStatus
 
@@ -274,20 +280,31 @@ def _enqueued(state: State, event: RunEnqueued) -> None:
     version = state.versions[event.definition]
     queue = state.queues[version.name]
     queue.counters.accepted += 1
-    ordinal = queue.order.next_ordinal
+    ordinal = queue.order.next_ordinal(band_of(event.overrides))
     packed = pack_queued(ordinal, state.at, state.index, event.definition, queued)
     enter_queue(state, event.run, ordinal, version, queued, packed)
 
 
+def _due(state: State, event: RunDue) -> None:
+    packed = state.queued[event.run]
+    queued = unpack_queued(packed)
+    if not queued.is_delayed:
+        raise _broken(state, event, "is of a run that is not delayed")
+    set_due(state, event.run, queued_numbers(packed), queued, (state.index, state.at))
+
+
 def _admitted(state: State, event: RunAdmitted) -> None:
     run = _dequeue(state, event)
-    state.queue_of(run.definition).counters.waited.add(state.at - run.enqueued_at)
+    since = max(run.enqueued_at, min(run.history[-2].at, state.at))  # its RunDue, if it had one
+    state.queue_of(run.definition).counters.waited.add(state.at - since)
     enter_active(state, run)
     await_start(state, run)
 
 
 def _dequeue(state: State, event: RunAdmitted | RunFailed) -> Run:
     numbers, queued = leave_queue(state, event.run)
+    if queued.is_delayed and type(event) is RunAdmitted:
+        raise _broken(state, event, "is of a run that is not due")
     run = Run(
         event.run,
         queued.job,
@@ -299,8 +316,7 @@ def _dequeue(state: State, event: RunAdmitted | RunFailed) -> Run:
         state.next_admission,
         state.at,
     )
-    enqueued = queued.enqueued(event.run, numbers.definition)
-    run.history = [HistoryEvent(numbers.index, numbers.at, enqueued), HistoryEvent(state.index, state.at, event)]
+    run.history = [*queued_history(event.run, numbers, queued), HistoryEvent(state.index, state.at, event)]
     state.next_admission += 1
     return run
 
@@ -478,6 +494,7 @@ _FOLDS: Final[Mapping[type, Callable[[State, Any], None]]] = {
     EffectsFailing: _effects_failing,
     ForeignJobsChanged: _foreign_jobs_changed,
     RunEnqueued: _enqueued,
+    RunDue: _due,
     RunAdmitted: _admitted,
     RunBound: _bound,
     AttemptStarted: _attempt_started,

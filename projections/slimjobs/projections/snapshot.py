@@ -31,6 +31,7 @@ from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import DefinitionCounters
 from slimjobs.projections.notifications.tables import WebhookQueue
 from slimjobs.projections.runs.idempotency_keys import ChunkRow, Key
+from slimjobs.projections.runs.order import DEFAULT_BAND, Band
 from slimjobs.projections.runs.restrictions import update_ceiling
 from slimjobs.projections.runs.tables import count_names, enter_active, enter_deleted, enter_finished, enter_queue
 from slimjobs.projections.schedules.tables import Schedule, from_snapshot, to_snapshot
@@ -48,6 +49,7 @@ from slimjobs.projections.state import (
     Version,
     decode_run,
     encoded_finished,
+    queued_history,
     queued_numbers,
     unpack_queued,
 )
@@ -83,6 +85,7 @@ class _Table(enum.IntEnum):
     CONDITION = 11
     DEFINITION_COUNTERS = 12
     SCHEDULE = 20
+    BAND = 50
     FOREIGN_CLUSTER = 75
     HELD_SLOTS = 76
     RESTRICTIONS = 60
@@ -132,6 +135,16 @@ class _QueueRow(msgspec.Struct, array_like=True):
     first_ordinal: int
     next_ordinal: int
     is_public: bool
+
+
+@added(2)
+class _BandRow(msgspec.Struct, array_like=True):
+    """The ordinals of a priority other than 0. Those of priority 0 are in the row of the queue."""
+
+    queue: str
+    band: int
+    first_ordinal: int
+    next_ordinal: int
 
 
 class UnreadableSnapshot(Exception):
@@ -194,6 +207,7 @@ def _blocks(state: State) -> Iterator[tuple[_Table, Sequence[object]]]:
         (_Table.DEPENDENCY, (_DependencyRow(name, state.dependencies[name]) for name in sorted(state.dependencies))),
         (_Table.DEFINITION_COUNTERS, state.counters.by_name.items()),
         (_Table.QUEUE, _queue_rows(state)),
+        (_Table.BAND, _band_rows(state)),
     ):
         yield from _blocks_of(table, rows)
     yield from _queued_blocks(state)
@@ -265,9 +279,19 @@ def _version_rows(state: State) -> Iterator[_VersionRow]:
 
 def _queue_rows(state: State) -> Iterator[_QueueRow]:
     for name in sorted(state.queues):
-        queue, order = state.queues[name], state.queues[name].order
-        first = next(order.after(-1), order.next_ordinal)
-        yield _QueueRow(name, queue.slots, queue.limit, first, order.next_ordinal, queue.is_public)
+        queue = state.queues[name]
+        yield _QueueRow(name, queue.slots, queue.limit, *_ordinals(queue.order.bands[DEFAULT_BAND]), queue.is_public)
+
+
+def _band_rows(state: State) -> Iterator[_BandRow]:
+    for name in sorted(state.queues):
+        for number, band in state.queues[name].order.bands.items():
+            if number != DEFAULT_BAND:
+                yield _BandRow(name, number, *_ordinals(band))
+
+
+def _ordinals(band: Band) -> tuple[int, int]:
+    return next(band.after(-1), band.next_ordinal), band.next_ordinal
 
 
 _RUN_TABLES: Final = frozenset(
@@ -305,9 +329,7 @@ def run_histories(frames: Iterable[bytes]) -> Iterator[list[HistoryEvent]]:
                 continue
             for row in _RESTORES[table].decoder.decode(encoded):
                 if table == _Table.QUEUED:
-                    numbers, queued = queued_numbers(row[1]), unpack_queued(row[1])
-                    enqueued = queued.enqueued(row[0], numbers.definition)
-                    yield [HistoryEvent(numbers.index, numbers.at, enqueued)]
+                    yield queued_history(row[0], queued_numbers(row[1]), unpack_queued(row[1]))
                 else:
                     yield (row if table == _Table.ACTIVE else decode_run(row)).history
     except (msgspec.MsgspecError, ValueError, struct.error) as error:
@@ -360,10 +382,14 @@ def _dependency(state: State, dependency: _DependencyRow) -> None:
 
 
 def _queue(state: State, saved: _QueueRow) -> None:
-    queue = state.queues[saved.name] = Queue(saved.name, state.counters.of(saved.name), saved.first_ordinal)
+    queue = state.queues[saved.name] = Queue(saved.name, state.counters.of(saved.name))
     queue.slots, queue.limit = saved.slots, saved.limit
-    queue.order.next_ordinal = saved.next_ordinal
+    queue.order.open_band(DEFAULT_BAND, saved.first_ordinal, saved.next_ordinal)
     queue.is_public = saved.is_public
+
+
+def _band(state: State, saved: _BandRow) -> None:
+    state.queues[saved.queue].order.open_band(saved.band, saved.first_ordinal, saved.next_ordinal)
 
 
 def _queued(state: State, row: tuple[bytes, bytes]) -> None:
@@ -434,6 +460,7 @@ _RESTORES: Final[Mapping[int, _Restore]] = {
     _Table.DEPENDENCY: _rows_of(_DependencyRow, _dependency),
     _Table.DEFINITION_COUNTERS: _rows_of(tuple[str, DefinitionCounters], _put_into(lambda s: s.counters.by_name)),
     _Table.QUEUE: _rows_of(_QueueRow, _queue),
+    _Table.BAND: _rows_of(_BandRow, _band),
     _Table.QUEUED: _rows_of(tuple[bytes, bytes], _queued),
     _Table.ACTIVE: _rows_of(Run, _active),
     _Table.FINISHED: _rows_of(bytes, _finished),

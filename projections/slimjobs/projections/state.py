@@ -20,10 +20,11 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.record import CHAIN_START, Event
-from slimjobs.eventlog.events.runs import RunEnqueued, RunId, RunStopping
+from slimjobs.eventlog.events.runs import RunDue, RunEnqueued, RunId, RunStopping
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.tables import Notifications
+from slimjobs.projections.runs.delays import Delays
 from slimjobs.projections.runs.idempotency_keys import Keys
 from slimjobs.projections.runs.order import Lane, QueueOrder
 from slimjobs.projections.runs.packed_table import PackedTable
@@ -45,20 +46,29 @@ class Version(msgspec.Struct):
     runs: int = 0
 
 
-@added(2, "retry_of")
+@added(2, "retry_of", "due")
 @added(2, "scheduled_at", optional=True)
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
-    """A queued run, except for the fixed numbers at the start of its packed form."""
+    """A queued run, except for the fixed numbers at the start of its packed form.
+
+    `due` is the log index and the time of its `RunDue`.
+    """
 
     job: str
     overrides: Overrides
     path: str
     retry_of: RunId | None = None
     scheduled_at: int | None = None
+    due: tuple[int, int] | None = None
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
         return RunEnqueued(run, self.job, definition, self.overrides, self.path, self.retry_of, self.scheduled_at)
+
+    @property
+    def is_delayed(self) -> bool:
+        """Whether the run waits for its `NotBefore`."""
+        return self.overrides.not_before is not None and self.due is None
 
 
 class QueuedNumbers(msgspec.Struct, gc=False):
@@ -93,12 +103,6 @@ def queued_numbers(packed: bytes) -> QueuedNumbers:
     return QueuedNumbers(*_NUMBERS.unpack_from(packed))
 
 
-def with_enqueue_time(packed: bytes, at: int) -> bytes:
-    """The packed queued run with another time of its acceptance."""
-    ordinal, _, index, definition = _NUMBERS.unpack_from(packed)
-    return _NUMBERS.pack(ordinal, at, index, definition) + packed[_NUMBERS.size :]
-
-
 def unpack_queued(packed: bytes) -> QueuedRun:
     """Unpacks the rest of a queued run."""
     return _decode_queued(memoryview(packed)[_NUMBERS.size :])
@@ -110,6 +114,19 @@ class HistoryEvent(msgspec.Struct, frozen=True, array_like=True):
     index: int
     at: int
     event: Event
+
+
+def queued_history(run: RunId, numbers: QueuedNumbers, queued: QueuedRun) -> list[HistoryEvent]:
+    """The events that a queued run has had."""
+    history = [HistoryEvent(numbers.index, numbers.at, queued.enqueued(run, numbers.definition))]
+    if queued.due is not None:
+        history.append(HistoryEvent(*queued.due, RunDue(run)))
+    return history
+
+
+def waiting_since(numbers: QueuedNumbers, queued: QueuedRun) -> int:
+    """When a queued run became due, or else when it was accepted (Unix ms)."""
+    return numbers.at if queued.due is None else queued.due[1]
 
 
 @added(2, "stop", "awaits_start_since")
@@ -247,8 +264,9 @@ class DroppedFollowUps(msgspec.Struct, frozen=True, array_like=True):
 class Queue:
     """The queue of one definition: its order, its slots, and the runs that hold them.
 
-    `lanes` groups the queued runs by their dependencies, so that a run whose dependency is not ready holds back no
-    others. `counters` counts what happens to them. `is_public` is the definition's last visibility.
+    `lanes` groups the places of the due runs by their dependencies, so that a run whose dependency is not ready holds
+    back no others. `delayed_lanes` does so for the runs that are not due, and `delays` sorts these by `NotBefore`.
+    `counters` counts what happens to them. `is_public` is the definition's last visibility.
     `predecessors` is the number of slots that running Jobs of earlier clusters of this installation hold.
     `ceiling` is the number of slots that a pause (0) or a limit leaves; it follows from `State.restrictions`.
     """
@@ -256,6 +274,8 @@ class Queue:
     __slots__ = (
         "ceiling",
         "counters",
+        "delayed_lanes",
+        "delays",
         "finished",
         "finished_bytes",
         "holders",
@@ -268,14 +288,16 @@ class Queue:
         "slots",
     )
 
-    def __init__(self, name: str, counters: DefinitionCounters, first_ordinal: int = 0) -> None:
+    def __init__(self, name: str, counters: DefinitionCounters) -> None:
         self.name = name
         self.slots = 1
         self.ceiling: int | None = None
         self.predecessors = 0
         self.limit: int | None = None
-        self.order = QueueOrder(first_ordinal)
+        self.order = QueueOrder()
         self.lanes: dict[tuple[str, ...], Lane] = {}
+        self.delayed_lanes: dict[tuple[str, ...], Lane] = {}
+        self.delays = Delays()
         self.holders: dict[RunId, None] = {}
         self.finished: dict[RunId, None] = {}
         self.finished_bytes = 0
@@ -307,7 +329,7 @@ class Queue:
 
 
 class JobIndex:
-    """The runs under one requested name: ordinals by queue, and the runs that left a queue by admission number.
+    """The runs under one requested name: places by queue, and the runs that left a queue by admission number.
 
     Admission numbers only increase, so `admitted` is sorted.
     """
@@ -331,6 +353,7 @@ class State:
     - `foreign_clusters`: the Jobs of other clusters that the leader reports
     - `history_dropped`: for each member that has dropped history, the last index that it has dropped
     - `needed`: for each dependency, the number of lanes and of active runs that need it
+    - `delaying`: the names of the queues with runs that are not due yet
     - `named`: for each dependency, the number of definitions in force that name it
     - `without_image`: since when runs wait for their images, except those that were given up
     - `awaiting_start`: the runs with a start deadline of which no attempt runs, since their `awaits_start_since`
@@ -360,6 +383,7 @@ class State:
         self.needed: dict[str, int] = {}
         self.named: dict[str, int] = {}
         self.queues: dict[str, Queue] = {}
+        self.delaying: set[str] = set()
         self.jobs: dict[str, JobIndex] = {}
         self.restrictions = Restrictions()
         self.dropped_follow_ups: dict[str, DroppedFollowUps] = {}

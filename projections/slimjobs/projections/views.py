@@ -25,8 +25,13 @@ class RunStatus(enum.StrEnum):
     IMAGE_PULL_BACK_OFF = "ImagePullBackOff"
 
 
+@added(2, "priority", "not_before_timestamp", "estimated_start_timestamp", optional=True)
 class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
-    """One run in a list. `Name` is that of its Kubernetes Job; `PositionInQueue` starts at 1, -1 once admitted."""
+    """One run in a list. `Name` is that of its Kubernetes Job; `PositionInQueue` starts at 1, -1 once admitted.
+
+    `Priority` and `NotBeforeTimestamp` are absent unless the trigger had them. `EstimatedStartTimestamp` is absent
+    unless the run is queued and its start can be estimated.
+    """
 
     id: str
     name: str
@@ -37,6 +42,9 @@ class RunRow(msgspec.Struct, frozen=True, rename="pascal"):
     finish_timestamp: int = -1
     reason: str = ""
     attempts: int = 0
+    priority: int | msgspec.UnsetType = msgspec.UNSET
+    not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):
@@ -46,8 +54,7 @@ class RunPage(msgspec.Struct, frozen=True, tag="RunPage"):
     next_cursor: str | None = None
 
 
-@added(2, "STOPPING")
-@added(2, "PAUSED", "LIMIT")
+@added(2, "PAUSED", "LIMIT", "STOPPING", "NOT_BEFORE")
 class WhyKind(enum.StrEnum):
     """Why a run has not started yet."""
 
@@ -59,6 +66,7 @@ class WhyKind(enum.StrEnum):
     PAUSED = "Paused"
     LIMIT = "Limit"
     STOPPING = "Stopping"
+    NOT_BEFORE = "NotBefore"
 
 
 class Why(msgspec.Struct, frozen=True, rename="pascal"):

@@ -52,6 +52,7 @@ DEFINITION = Definition(
     allow_reference_overrides=True,
 )
 RESTRICTED = Definition(allowed_overrides=("Args", "Environments/A_*"))
+ORDERED = Definition(max_priority=5, max_delay_seconds=60)
 WITHOUT_KEPT_OUTPUT = Definition(keep_failed_output_bytes=0)
 CHAINED = Definition(on_success=("aaa",), on_failure=("bbb",), allow_public_parents=True)
 NOTIFYING = Definition(notify=(Subscription("ops", tuple(NotifyOutcome)),))

@@ -74,7 +74,7 @@ from slimjobs.core.machine.requests.queries import (
     ShowRun,
     ShowStatus,
 )
-from slimjobs.eventlog.events.definitions import Definition, Source
+from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.eventlog.events.retention import DropReason
 from slimjobs.eventlog.events.schedules import Author, BackupExpected, BackupRestored, Plan
@@ -208,6 +208,7 @@ BACKUP = Backup(
 )
 
 REQUESTS = {
+    "Trigger/order": Trigger((RunRequest(RUN, "fib", Overrides(priority=3, not_before=AT)),), internal=True),
     "Trigger": Trigger(
         runs=(RunRequest(run=RUN, job="fib", overrides=OVERRIDES, path="a/path", pointer="/0"),),
         internal=False,
@@ -342,6 +343,17 @@ VIEWS = {
         ),
         next_cursor="q7",
     ),
+    "RunDetail/delayed": RunDetail(
+        RunRow("id", "name", RunStatus.QUEUED, 1, AT, not_before_timestamp=AT + 1, estimated_start_timestamp=AT + 2),
+        "fib",
+        "",
+        "",
+        Definition(max_priority=5, max_delay_seconds=60),
+        (),
+        (Why(WhyKind.NOT_BEFORE, "not due"),),
+    ),
+    "RunPage/priority": RunPage((RunRow("id", "name", RunStatus.QUEUED, 1, AT, priority=3),)),
+    "Measures/delayed": Gauges((DefinitionGauges("fib", TALLY, delayed=2),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10),
     "RunPage/defaults": RunPage(rows=()),
     "RunDetail": RunDetail(
         row=FAILED,

@@ -60,6 +60,7 @@ from tests.compatibility.samples.common import (
     CHAINED,
     DEFINITION,
     NOTIFYING,
+    ORDERED,
     OVERRIDES,
     RESTRICTED,
     RUN,
@@ -75,6 +76,7 @@ EFFECTS = {
     ),
     "Create/defaults": Create(Job(name="fib-1", cluster="c1", run=RUN, job="fib", path="", definition=Definition())),
     "Create/allowed-overrides": Create(Job("fib-1", "c1", RUN, "fib", "", RESTRICTED)),
+    "Create/order": Create(Job("fib-1", "c1", RUN, "fib", "", ORDERED, Overrides(priority=3, not_before=AT))),
     "Create/kept-output": Create(Job("fib-1", "c1", RUN, "fib", "", WITHOUT_KEPT_OUTPUT)),
     "Create/follow-ups": Create(Job("fib-1", "c1", RUN, "fib", "", CHAINED)),
     "Create/notify": Create(Job("fib-1", "c1", RUN, "fib", "", NOTIFYING)),
@@ -192,6 +194,13 @@ REPLIES = {
         )
     ),
     "DefinitionsFound/allowed-overrides": DefinitionsFound((FoundDefinition("fib", RESTRICTED),)),
+    "DefinitionsFound/order": DefinitionsFound(
+        (
+            FoundDefinition(
+                "fib", ORDERED, (DeclaredSchedule(parse_cron("@daily"), Overrides(priority=3, not_before=AT)),)
+            ),
+        )
+    ),
     "DefinitionsFound/kept-output": DefinitionsFound((FoundDefinition("fib", WITHOUT_KEPT_OUTPUT),)),
     "DefinitionsFound/follow-ups": DefinitionsFound((FoundDefinition("fib", CHAINED),)),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),

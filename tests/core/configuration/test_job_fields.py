@@ -10,8 +10,8 @@ from slimjobs.core.configuration.definitions import read_definition
 from slimjobs.core.configuration.job_fields import (
     DEFINITION_FIELDS,
     JOB_FIELDS,
-    OVERRIDE_FIELDS,
     OVERRIDE_KEYS,
+    RECURRING_FIELDS,
     read_overrides,
 )
 from slimjobs.core.configuration.json_tree import JsonLocation
@@ -55,6 +55,10 @@ SAMPLES = {
     "Notify": [{"Webhook": "ops", "On": ["Failed", "ScheduleSkipped"]}],
     "StartDeadlineSeconds": 120,
     "StopSidecars": True,
+    "MaxPriority": 5,
+    "MaxDelaySeconds": 60,
+    "Priority": -3,
+    "NotBefore": 1_800_000_000_000,
 }
 
 
@@ -111,7 +115,7 @@ def test_definition_is_redacted_for_external_callers():
     assert "confidential" not in json.dumps(rendered)
 
 
-@pytest.mark.parametrize("field", OVERRIDE_FIELDS, ids=lambda field: field.key)
+@pytest.mark.parametrize("field", RECURRING_FIELDS, ids=lambda field: field.key)
 def test_override_is_read_merged_and_backed_up(field):
     text = json.dumps(samples([field]))
     overrides = from_body(text)

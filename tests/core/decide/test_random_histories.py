@@ -8,13 +8,14 @@ from __future__ import annotations
 import random
 from collections import Counter
 
-import msgspec
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from slimjobs.core.decide.decision import Limits
 from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.levels import encode
+from slimjobs.projections.runs.order import place_of
 from slimjobs.projections.state import Run, State, queued_numbers, unpack_queued
 from tests.core.decide.support.log_builder import CONFIGURATIONS, LogBuilder
 
@@ -83,14 +84,16 @@ def check_indexes(state: State) -> None:
     assert versions == Counter({number: version.runs for number, version in state.versions.items()})
     assert set(state.versions) == set(versions) | set(state.current.values())
 
-    stored = [msgspec.msgpack.encode(each.overrides) for _, each in queued.values() if each.overrides != Overrides()]
+    stored = [encode(each.overrides) for _, each in queued.values() if each.overrides != Overrides()]
     assert state.queued_bytes == sum(map(len, stored)) + sum(len(each.path.encode()) for _, each in queued.values())
     for queue in state.queues.values():
         assert queue.finished_bytes == sum(len(state.finished[run]) for run in queue.finished)
 
     jobs: dict[str, set[object]] = {}
     for numbers, each in queued.values():
-        jobs.setdefault(each.job, set()).add((state.versions[numbers.definition].name, numbers.ordinal))
+        jobs.setdefault(each.job, set()).add(
+            (state.versions[numbers.definition].name, place_of(numbers.ordinal, each.overrides))
+        )
     for run in left:
         jobs.setdefault(run.job, set()).add((run.admission, run.run))
     assert set(state.jobs) == set(jobs)
@@ -100,9 +103,16 @@ def check_indexes(state: State) -> None:
         assert list(index.admitted) == sorted(index.admitted)
 
     for name, queue in state.queues.items():
-        lanes = [(names, ordinal) for names, lane in queue.lanes.items() for ordinal in lane.after(-1)]
+        lanes = [(names, place, False) for names, lane in queue.lanes.items() for place in lane.after(-1)]
+        lanes += [(names, place, True) for names, lane in queue.delayed_lanes.items() for place in lane.after(-1)]
+        assert sorted(place for _, place in queue.delays) == sorted(place for _, place, delayed in lanes if delayed)
+        assert (name in state.delaying) == bool(queue.delays)
         assert sorted(lanes) == sorted(
-            (state.depends_on(numbers.definition, each.overrides), numbers.ordinal)
+            (
+                state.depends_on(numbers.definition, each.overrides),
+                place_of(numbers.ordinal, each.overrides),
+                each.is_delayed,
+            )
             for numbers, each in queued.values()
             if state.versions[numbers.definition].name == name
         )

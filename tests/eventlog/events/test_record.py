@@ -72,6 +72,7 @@ from slimjobs.eventlog.events.runs import (
     RunAdmitted,
     RunBound,
     RunDeleted,
+    RunDue,
     RunEnqueued,
     RunFailed,
     RunGone,
@@ -227,6 +228,9 @@ EVENTS: tuple[Event, ...] = (
     ),
     NotificationReleased("ops", "fib"),
     WebhookFailing("ops", "503"),
+    DefinitionDeclared(13, "fib", Source.CONFIGURATION, Definition(max_priority=5, max_delay_seconds=60)),
+    RunEnqueued(RUN, "fib", 7, Overrides(priority=-3, not_before=AT)),
+    RunDue(RUN),
 )
 """Every event, in every form in which it is written. Add new ones here, and their lines to the golden file."""
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.runs.order import CHUNK_SIZE, Lane, QueueOrder
+from slimjobs.projections.runs.order import CHUNK_SIZE, ORDINAL_BITS, Band, Lane, QueueOrder
 
 
 def run_of(ordinal: int) -> RunId:
@@ -18,66 +18,80 @@ def run_of(ordinal: int) -> RunId:
 
 
 class QueueAgainstAList(RuleBasedStateMachine):
-    """Runs join at the end, alone or by the thousand, and leave at the front or anywhere."""
+    """Runs join at the end of some band, alone or by the thousand, and leave at the front or anywhere."""
 
     def __init__(self) -> None:
         super().__init__()
         self.order = QueueOrder()
         self.lane = Lane()
-        self.ordinals: list[int] = []
+        self.places: list[int] = []
 
-    @rule(count=st.sampled_from([1, 2, CHUNK_SIZE - 1, CHUNK_SIZE, 3 * CHUNK_SIZE]))
-    def join(self, count: int) -> None:
+    @rule(
+        count=st.sampled_from([1, 2, CHUNK_SIZE - 1, CHUNK_SIZE, 3 * CHUNK_SIZE]), band=st.sampled_from([9, 0, 8, 18])
+    )
+    def join(self, count: int, band: int) -> None:
         for _ in range(count):
-            ordinal = self.order.next_ordinal
-            self.order.join(ordinal, run_of(ordinal))
-            self.lane.append(ordinal)
-            self.ordinals.append(ordinal)
+            place = band << ORDINAL_BITS | self.order.next_ordinal(band)
+            self.order.join(place, run_of(place))
+            self.lane.add(place)
+            self.places.append(place)
+        self.places.sort()
 
-    @precondition(lambda self: self.ordinals)
+    @precondition(lambda self: self.places)
     @rule(position=st.integers(0), count=st.sampled_from([1, CHUNK_SIZE, 5 * CHUNK_SIZE]))
     def leave(self, position: int, count: int) -> None:
-        start = position % len(self.ordinals)
-        self._remove(self.ordinals[start : start + count])
+        start = position % len(self.places)
+        self._remove(self.places[start : start + count])
 
-    @precondition(lambda self: self.ordinals)
+    @precondition(lambda self: self.places)
     @rule(count=st.sampled_from([1, CHUNK_SIZE, 20 * CHUNK_SIZE]))
     def drain(self, count: int) -> None:
-        self._remove(self.ordinals[:count])
+        self._remove(self.places[:count])
+
+    @precondition(lambda self: self.places)
+    @rule(position=st.integers(0), count=st.sampled_from([1, 3, 2 * CHUNK_SIZE]), step=st.sampled_from([1, -1]))
+    def return_to_lane(self, position: int, count: int, step: int) -> None:
+        moved = self.places[position % len(self.places) :][:count]
+        for place in moved:
+            self.lane.remove(place)
+        for place in moved[::step]:
+            self.lane.add(place)
 
     def _remove(self, leaving: list[int]) -> None:
-        for ordinal in leaving:
-            self.order.remove(ordinal)
-            self.lane.remove(ordinal)
-        self.ordinals = [each for each in self.ordinals if each not in set(leaving)]
+        for place in leaving:
+            self.order.remove(place)
+            self.lane.remove(place)
+        self.places = sorted(set(self.places) - set(leaving))
 
-    @rule(position=st.integers(0))
-    def iterate_after(self, position: int) -> None:
-        after = position % (self.order.next_ordinal + 1) - 1
-        rest = [each for each in self.ordinals if each > after]
+    @precondition(lambda self: self.places)
+    @rule(position=st.integers(0), offset=st.sampled_from([-1, 0, 1, CHUNK_SIZE]))
+    def iterate_after(self, position: int, offset: int) -> None:
+        after = self.places[position % len(self.places)] + offset
+        rest = [each for each in self.places if each > after]
         assert list(self.order.after(after)) == rest
         assert list(self.lane.after(after)) == rest
-        assert self.lane.before(after + 1) == len(self.ordinals) - len(rest)
+        assert self.lane.before(after + 1) == len(self.places) - len(rest)
 
     @invariant()
     def positions_match_the_list(self) -> None:
-        assert list(self.order.after(-1)) == self.ordinals
-        assert list(self.lane.after(-1)) == self.ordinals
-        assert self.order.length == len(self.ordinals)
-        assert bool(self.lane) == bool(self.ordinals)
-        for position in {0, 1, len(self.ordinals) // 2, len(self.ordinals) - 1} & set(range(len(self.ordinals))):
-            assert self.order.position(self.ordinals[position]) == position + 1
-            assert self.order.run_at(self.ordinals[position]) == run_of(self.ordinals[position])
+        assert bool(self.lane) == bool(self.places)
+        assert list(self.order.after(-1)) == self.places
+        assert list(self.lane.after(-1)) == self.places
+        assert self.order.length == len(self.lane) == len(self.places)
+        for position in {0, 1, len(self.places) // 2, len(self.places) - 1} & set(range(len(self.places))):
+            assert self.order.position(self.places[position]) == position + 1
+            assert self.order.run_at(self.places[position]) == run_of(self.places[position])
 
     @invariant()
     def restored_copy_matches(self) -> None:
-        copy = QueueOrder(self.ordinals[0] if self.ordinals else self.order.next_ordinal)
-        copy.next_ordinal = self.order.next_ordinal
-        for ordinal in self.ordinals:
-            copy.join(ordinal, self.order.run_at(ordinal))
-        assert list(copy.after(-1)) == self.ordinals
-        if self.ordinals:
-            assert copy.position(self.ordinals[-1]) == len(self.ordinals)
+        copy = QueueOrder()
+        for number, band in self.order.bands.items():
+            copy.open_band(number, next(band.after(-1), band.next_ordinal), band.next_ordinal)
+        for place in self.places:
+            copy.join(place, self.order.run_at(place))
+        assert list(copy.after(-1)) == self.places
+        if self.places:
+            assert copy.position(self.places[-1]) == len(self.places)
 
 
 TestQueueAgainstAList = QueueAgainstAList.TestCase
@@ -86,25 +100,25 @@ TestQueueAgainstAList.settings = settings(max_examples=30, stateful_step_count=2
 
 def test_lane_has_no_duplicates_after_emptied_chunk() -> None:
     lane = Lane()
-    lane.append(0)
-    lane.append(CHUNK_SIZE)
+    lane.add(0)
+    lane.add(CHUNK_SIZE)
     lane.remove(CHUNK_SIZE)
-    lane.append(CHUNK_SIZE + 1)
+    lane.add(CHUNK_SIZE + 1)
     assert list(lane.after(-1)) == [0, CHUNK_SIZE + 1]
 
 
 def test_lane_stays_small_behind_waiting_run() -> None:
     lane = Lane()
-    lane.append(0)
+    lane.add(0)
     for ordinal in range(1, 100 * CHUNK_SIZE):
-        lane.append(ordinal)
+        lane.add(ordinal)
         lane.remove(ordinal)
     assert len(lane._chunks) < 100
     assert list(lane.after(-1)) == [0]
 
 
 def test_queue_reads_stay_fast_behind_waiting_run() -> None:
-    order, last = QueueOrder(), 1_000_000 * CHUNK_SIZE
+    order, last = Band(), 1_000_000 * CHUNK_SIZE
     for ordinal in (0, last):
         order.join(ordinal, run_of(ordinal))
     started = time.process_time()
@@ -115,7 +129,7 @@ def test_queue_reads_stay_fast_behind_waiting_run() -> None:
 
 @pytest.mark.slow
 def test_positions_hold_for_a_million_runs() -> None:
-    order, million = QueueOrder(), 1_000_000
+    order, million = Band(), 1_000_000
     for ordinal in range(million):
         order.join(ordinal, run_of(ordinal))
     for ordinal in (0, 1, 255, 256, 499_999, million - 1):
@@ -125,4 +139,4 @@ def test_positions_hold_for_a_million_runs() -> None:
         if ordinal % 100_000 == 0:
             assert order.position(million - 1) == million - ordinal - 1
             assert len(order._tree) <= 2 * (million - ordinal) // CHUNK_SIZE + 128, "it follows the queue's front"
-    assert order.length == 0
+    assert not list(order.after(-1))

@@ -9,6 +9,7 @@ import pytest
 
 from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.eventlog.events.cluster import DefinitionRemoved
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event, Record, encode_record
 from slimjobs.eventlog.events.runs import (
     CANCELLED,
@@ -22,6 +23,7 @@ from slimjobs.eventlog.events.runs import (
     RunAdmitted,
     RunBound,
     RunDeleted,
+    RunDue,
     RunEnqueued,
     RunFailed,
     RunGone,
@@ -37,6 +39,7 @@ from tests.core.decide.support.log_builder import FIB, LogBuilder, run_of
 from tests.core.decide.test_random_histories import check_indexes
 
 EVENTS: dict[type[Event], Callable[[RunId], Event]] = {
+    RunDue: RunDue,
     RunAdmitted: RunAdmitted,
     RunBound: lambda run: RunBound(run, "uid"),
     AttemptStarted: lambda run: AttemptStarted(run, 1, 1),
@@ -87,6 +90,8 @@ def test_table_covers_all_states() -> None:
 @pytest.mark.parametrize("kind", EVENTS)
 def test_fold_accepts_only_events_in_table(state: RunState, kind: type[Event]) -> None:
     builder, run = in_state(state)
+    if (state, kind) == (RunState.QUEUED, RunDue):
+        run = builder.enqueue("fib", Overrides(not_before=builder.now + 1))
     if kind in RUN_STATES[state]:
         fold(builder, EVENTS[kind](run))
         check_indexes(builder.state)
@@ -113,6 +118,15 @@ def test_queued_run_fails_only_by_cancellation() -> None:
     builder, run = in_state(RunState.QUEUED)
     with pytest.raises(BrokenLog, match="RunFailed"):
         fold(builder, RunFailed(run, "Reason"))
+
+
+def test_run_is_due_once_and_before_its_admission() -> None:
+    builder, undelayed = in_state(RunState.QUEUED)
+    delayed = builder.enqueue("fib", Overrides(not_before=builder.now + 1))
+    with pytest.raises(BrokenLog, match="not delayed"):
+        fold(builder, RunDue(undelayed))
+    with pytest.raises(BrokenLog, match="not due"):
+        fold(builder, RunAdmitted(delayed))
 
 
 def test_unknown_definition_breaks_log() -> None:

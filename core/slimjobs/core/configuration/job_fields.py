@@ -30,14 +30,24 @@ from slimjobs.core.configuration.readers import (
     one_of,
     read_arguments,
     read_boolean,
+    read_instant,
     read_string,
 )
 from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.configuration.webhooks import read_notify
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, RestartPolicy, Visibility
+from slimjobs.eventlog.events.definitions import (
+    MAX_PRIORITY,
+    MIN_PRIORITY,
+    Definition,
+    EnvironmentVariable,
+    Overrides,
+    RestartPolicy,
+    Visibility,
+)
 
 MAX_IMAGE_CHARACTERS: Final = 1024
 MAX_KEPT_OUTPUT_BYTES: Final = 64 << 10
+MAX_DELAY_SECONDS: Final = 366 * 24 * 3600
 ALL_VARIABLES: Final = "Environments"
 VARIABLE_PREFIX: Final = f"{ALL_VARIABLES}/"
 
@@ -157,11 +167,17 @@ JOB_FIELDS: Final = (
     JobField("Notify", read_notify, "SlimFaas/Notify"),
     JobField("StartDeadlineSeconds", IntegerReader(1), "SlimFaas/StartDeadlineSeconds"),
     JobField("StopSidecars", read_boolean, "SlimFaas/StopSidecars"),
+    JobField("MaxPriority", IntegerReader(0, MAX_PRIORITY), "SlimFaas/MaxPriority"),
+    JobField("MaxDelaySeconds", IntegerReader(0, MAX_DELAY_SECONDS), "SlimFaas/MaxDelaySeconds"),
+    JobField("Priority", IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
+    JobField("NotBefore", read_instant),
 )
 """In the order in which responses show a definition."""
 
 DEFINITION_FIELDS: Final = tuple(field for field in JOB_FIELDS if field.name in Definition.__struct_fields__)
 OVERRIDE_FIELDS: Final = tuple(each for name in Overrides.__struct_fields__ for each in JOB_FIELDS if each.name == name)
+RECURRING_FIELDS: Final = tuple(field for field in OVERRIDE_FIELDS if field.key != "NotBefore")
+"""The overrides that a schedule may have. An instant would apply to its first run at most."""
 
 DEFINITION_KEYS: Final = known_keys(*(field.key for field in DEFINITION_FIELDS))
 OVERRIDE_KEYS: Final = known_keys(*(field.key for field in OVERRIDE_FIELDS))

@@ -11,6 +11,7 @@ import re
 import shlex
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
+from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from enum import StrEnum
 from typing import Final, TypeVar
@@ -27,6 +28,9 @@ MAX_BODY_ITEMS: Final = 1000  # per array of a request body
 # Arguments and variables end at a NUL, and an unpaired surrogate cannot be encoded.
 UNSAFE_CHARACTER: Final = re.compile("[\0\ud800-\udfff]")
 _SHORT_NUMBER: Final = re.compile(r"-?[0-9]{1,19}(\.[0-9]{1,19})?([eE][+-]?[0-9]{1,2})?")
+
+MIN_INSTANT_MS: Final = 10**11  # March 1973. As seconds it would be the year 5138, so smaller numbers are seconds
+MAX_INSTANT_MS: Final = 253_402_300_799_999  # the end of the year 9999
 
 T = TypeVar("T")
 E = TypeVar("E", bound=StrEnum)
@@ -177,6 +181,33 @@ class IntegerReader(msgspec.Struct, frozen=True):
         else:
             location.expected(description)
         return None
+
+
+def read_instant(location: JsonLocation) -> int | None:
+    """An instant in Unix ms, from such a number or from ISO 8601 with an offset. Fractions of a ms round up."""
+    value = location.value
+    forms = 'a time with an offset, such as "2030-01-31T08:00:00Z", or a number of Unix milliseconds'
+    if isinstance(value, JsonNumber):
+        if _SHORT_NUMBER.fullmatch(value) and 0 < Decimal(value) < MIN_INSTANT_MS:
+            location.error(f"{value} looks like seconds; it must be {forms}")
+            return None
+        return IntegerReader(MIN_INSTANT_MS, MAX_INSTANT_MS)(location)
+    if not isinstance(value, str):
+        location.expected(forms)
+        return None
+    try:
+        parsed = datetime.fromisoformat(value.upper())  # RFC 3339 allows "t" and "z"
+    except ValueError:
+        location.error(f"'{printable(value)}' is not {forms}")
+        return None
+    if parsed.tzinfo is None:
+        location.error(f"'{printable(value)}' has no offset; it must be {forms}")
+        return None
+    instant = -((datetime.fromtimestamp(0, UTC) - parsed) // timedelta(milliseconds=1))
+    if not MIN_INSTANT_MS <= instant <= MAX_INSTANT_MS:
+        location.error(f"'{printable(value)}' is not in the years 1974 to 9999")
+        return None
+    return instant
 
 
 def read_boolean(location: JsonLocation) -> bool | None:

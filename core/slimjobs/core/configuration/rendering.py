@@ -7,7 +7,13 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, JOB_FIELDS, OVERRIDE_FIELDS, JobField
+from slimjobs.core.configuration.job_fields import (
+    DEFINITION_FIELDS,
+    JOB_FIELDS,
+    OVERRIDE_FIELDS,
+    RECURRING_FIELDS,
+    JobField,
+)
 from slimjobs.eventlog.events.definitions import (
     Definition,
     EnvironmentVariable,
@@ -59,7 +65,8 @@ _CONVERSIONS: Final[Mapping[object, tuple[object, Callable[[Any], object]]]] = {
 _REDACTIONS: Final = tuple((field.name, field.redact) for field in JOB_FIELDS if field.redact is not None)
 
 _FIRST_KEYS: Final = ("Args", "Image", "DependsOn")
-SCHEDULE_OVERRIDE_FIELDS: Final = tuple(sorted(OVERRIDE_FIELDS, key=lambda field: field.key not in _FIRST_KEYS))
+_ORDERED_OVERRIDES: Final = tuple(sorted(OVERRIDE_FIELDS, key=lambda field: field.key not in _FIRST_KEYS))
+SCHEDULE_OVERRIDE_FIELDS: Final = tuple(field for field in _ORDERED_OVERRIDES if field in RECURRING_FIELDS)
 """The overrides in the order in which schedules and backups show them. A backup's checksum depends on it."""
 
 
@@ -72,7 +79,7 @@ def render_definition(definition: Definition, internal: bool) -> dict[str, Any]:
 def render_overrides(overrides: Overrides, internal: bool) -> dict[str, Any]:
     """The overridden fields by key, as this caller may see them."""
     visible = overrides if internal else redact(overrides)
-    values = ((field, getattr(visible, field.name)) for field in SCHEDULE_OVERRIDE_FIELDS)
+    values = ((field, getattr(visible, field.name)) for field in _ORDERED_OVERRIDES)
     return {field.key: _render(field, value) for field, value in values if value is not None}
 
 

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron import CronError, CronExpression, parse_cron, time_zone_complaint
-from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS, read_overrides
+from slimjobs.core.configuration.job_fields import RECURRING_FIELDS, read_overrides
 from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.readers import (
     IntegerReader,
@@ -22,7 +22,7 @@ from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 
 KEYS: Final = known_keys(
-    "Schedule", "TimeZone", "ConcurrencyPolicy", "StartingDeadlineSeconds", *OVERRIDE_KEYS.values()
+    "Schedule", "TimeZone", "ConcurrencyPolicy", "StartingDeadlineSeconds", *(field.key for field in RECURRING_FIELDS)
 )
 
 STARTING_DEADLINE_SECONDS: Final = 200

@@ -10,10 +10,14 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Mapping
+from typing import Final
 
 import msgspec
 
 from slimjobs.eventlog.events.levels import added
+
+MIN_PRIORITY: Final = -9
+MAX_PRIORITY: Final = 9
 
 
 class Visibility(enum.StrEnum):
@@ -76,6 +80,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(2, "on_success", "on_failure", "allow_public_parents")
 @added(2, "notify")
 @added(2, "start_deadline_seconds", "stop_sidecars")
+@added(2, "max_priority", "max_delay_seconds")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -107,10 +112,16 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     notify: tuple[Subscription, ...] = ()
     start_deadline_seconds: int | None = None
     stop_sidecars: bool = False
+    max_priority: int = 0
+    max_delay_seconds: int = 0
 
 
+@added(2, "priority", "not_before")
 class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What one trigger overrides of its definition; `None` keeps the definition's value."""
+    """What one trigger overrides of its definition; `None` keeps the definition's value.
+
+    `priority` and `not_before` (Unix ms) have no value in a definition: they decide when the run leaves its queue.
+    """
 
     args: tuple[str, ...] | None = None
     image: str | None = None
@@ -120,3 +131,5 @@ class Overrides(msgspec.Struct, frozen=True, array_like=True, gc=False):
     backoff_limit: int | None = None
     ttl_seconds_after_finished: int | None = None
     restart_policy: RestartPolicy | None = None
+    priority: int | None = None
+    not_before: int | None = None

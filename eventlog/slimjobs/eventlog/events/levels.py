@@ -131,8 +131,10 @@ def _canonical_struct(struct: msgspec.Struct, layout: _Layout) -> object:
     config = struct.__struct_config__
     if config.array_like:
         return values if config.tag is None else [config.tag, *values]
+    if not layout.added:  # it stays a struct: a deterministic encoder sorts the keys of a dict, but not fields
+        return msgspec.structs.replace(struct, **{struct.__struct_fields__[at]: values[at] for at in layout.nested})
     tag = {} if config.tag is None else {config.tag_field: config.tag}
-    return tag | dict(zip(layout.keys, values, strict=False))
+    return tag | {key: value for key, value in zip(layout.keys, values, strict=False) if value is not msgspec.UNSET}
 
 
 _encoder: Final = msgspec.msgpack.Encoder()

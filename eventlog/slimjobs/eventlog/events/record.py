@@ -54,6 +54,7 @@ from slimjobs.eventlog.events.runs import (
     RunAdmitted,
     RunBound,
     RunDeleted,
+    RunDue,
     RunEnqueued,
     RunFailed,
     RunGone,
@@ -93,6 +94,7 @@ Event = (
     | ForeignJobsChanged
     | HistoryDropped
     | RunEnqueued
+    | RunDue
     | RunAdmitted
     | RunBound
     | AttemptStarted

@@ -1,6 +1,7 @@
 """Events of a run, from the accepted trigger until nothing of it is left.
 
     RunEnqueued -> RunAdmitted -> RunBound -> AttemptStarted/AttemptEnded ... -> RunSucceeded | RunFailed -> RunsExpired
+    RunDue precedes RunAdmitted if the trigger had a `not_before`.
     RunDeleted may come at any time before RunsExpired. RunGone follows once the object of a bound run is gone.
     A cancellation is a RunFailed, also of a queued run. A bound run first gets RunStopping.
 
@@ -90,6 +91,13 @@ class RunEnqueued(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False
     path: str = ""
     retry_of: RunId | None = None
     scheduled_at: int | None = None
+
+
+@added(2)
+class RunDue(msgspec.Struct, frozen=True, array_like=True, tag=50, gc=False):
+    """The `not_before` of a queued run has come. Such a run cannot be admitted before this event."""
+
+    run: RunId
 
 
 class RunAdmitted(msgspec.Struct, frozen=True, array_like=True, tag=21, gc=False):

@@ -16,6 +16,7 @@ from slimjobs.core.configuration.environments import REFERENCES, read_environmen
 from slimjobs.core.configuration.job_fields import (
     MAX_IMAGE_CHARACTERS,
     OVERRIDE_FIELDS,
+    RECURRING_FIELDS,
     JobField,
     read_dependencies,
     read_image,
@@ -23,10 +24,13 @@ from slimjobs.core.configuration.job_fields import (
 from slimjobs.core.configuration.names import DEPENDENCY_NAME
 from slimjobs.core.configuration.readers import (
     MAX_BODY_ITEMS,
+    MAX_INSTANT_MS,
     MAX_INTEGER,
     MAX_TEXT_BYTES,
+    MIN_INSTANT_MS,
     IntegerReader,
     read_arguments,
+    read_instant,
     read_string,
 )
 from slimjobs.core.configuration.resources import read_resources
@@ -66,6 +70,10 @@ Quantity = Annotated[
     str, Meta(description="A Kubernetes quantity, such as `400m`.", extra_json_schema={"format": "quantity"})
 ]
 ResourceName = Annotated[str, Meta(extra_json_schema={"format": "resource-name"})]
+Instant = (
+    Annotated[int, Meta(description="Unix milliseconds.", ge=MIN_INSTANT_MS, le=MAX_INSTANT_MS)]
+    | Annotated[str, Meta(description="ISO 8601 with an offset.", extra_json_schema={"format": "date-time"})]
+)
 
 
 class RequestBody(msgspec.Struct, frozen=True, rename="pascal", forbid_unknown_fields=True):
@@ -135,6 +143,7 @@ _REQUEST_TYPES: Final[Mapping[object, object]] = {
     read_string: Text,
     read_arguments: Texts,
     read_image: Image,
+    read_instant: Instant,
     read_resources: ResourcesRequest,
     read_environments: Variables,
     read_dependencies: Annotated[Sequence[Dependency], Meta(max_length=MAX_BODY_ITEMS)],
@@ -159,7 +168,8 @@ class BatchItemRequest(TriggerRequest, frozen=True, kw_only=True):
     name: JobName
 
 
-class ScheduleRequest(TriggerRequest, frozen=True, kw_only=True):
+@with_fields((field.name, _request_type(field) | None, None) for field in RECURRING_FIELDS)
+class ScheduleRequest(RequestBody, frozen=True, kw_only=True):
     """When to trigger the job, and overrides of its definition for these runs."""
 
     schedule: Cron

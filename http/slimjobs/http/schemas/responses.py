@@ -75,6 +75,9 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     definition: DefinitionJson
     events: Sequence[RunEvent]
     why: Sequence[Why]
+    priority: int | msgspec.UnsetType = msgspec.UNSET
+    not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
 
 
 @with_fields((field.name, rendered_type(field) | None, None) for field in SCHEDULE_OVERRIDE_FIELDS)

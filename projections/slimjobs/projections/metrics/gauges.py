@@ -7,6 +7,8 @@ for each definition, and `OTHERS` if some definitions share their counters.
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
+from heapq import merge
 from itertools import islice
 from typing import Final
 
@@ -15,8 +17,9 @@ import msgspec
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.projections.metrics.counters import HIDDEN, OTHERS, DefinitionCounters, new_counters
 from slimjobs.projections.metrics.webhooks import WebhookGauges, webhook_gauges
+from slimjobs.projections.runs.order import ORDINAL_BITS
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import Queue, State, queued_numbers
+from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued, waiting_since
 from slimjobs.projections.views import RunStatus
 
 ENDING: Final = "Ending"
@@ -25,15 +28,17 @@ ENDING: Final = "Ending"
 HOLDERS: Final = (RunStatus.PENDING, RunStatus.RUNNING, RunStatus.IMAGE_PULL_BACK_OFF, ENDING)
 """The possible statuses of a run that holds a slot."""
 
+MAX_INSPECTED: Final = 100
 
-@added(2, "paused", "withheld_slots", optional=True)
+
+@added(2, "paused", "withheld_slots", "delayed", optional=True)
 class DefinitionGauges(msgspec.Struct, array_like=True):
     """The gauges and counters of one definition, or of several together.
 
     `startable` counts queued runs that could start: their dependencies are ready and a slot is free.
-    `first_queued_at` is when the oldest queued run was enqueued (Unix ms; -1: none). `holders` counts the runs that
-    hold a slot by status. `paused` counts paused queues, and `withheld_slots` the slots that pauses and limits take
-    away.
+    `first_queued_at` is when the longest wait of a due run began (Unix ms; -1: none). `holders` counts the runs that
+    hold a slot by status. `paused` counts paused queues, `withheld_slots` the slots that pauses and limits take away,
+    and `delayed` the queued runs that are not due.
     """
 
     definition: str
@@ -47,6 +52,7 @@ class DefinitionGauges(msgspec.Struct, array_like=True):
     schedules: int = 0
     paused: int = 0
     withheld_slots: int = 0
+    delayed: int = 0
 
 
 @added(2, "most_keys", "webhooks", optional=True)
@@ -113,17 +119,30 @@ def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
     row.slots += queue.slots
     row.paused += queue.is_paused
     row.withheld_slots += queue.slots - queue.cap
-    end = queue.order.next_ordinal
-    blocked = sum(
-        lane.before(end) for names, lane in queue.lanes.items() if not_ready(state, names, state.dependencies)
-    )
+    blocked = sum(len(lane) for names, lane in queue.lanes.items() if not_ready(state, names, state.dependencies))
+    delayed = len(queue.delays)
     row.waiting_for_dependencies += 0 if queue.is_paused else blocked  # they wake no dependency
-    row.startable += queue.order.length - blocked if queue.free > 0 else 0
-    for first in islice(queue.order.after(-1), 1):
-        at = queued_numbers(state.queued[queue.order.run_at(first)]).at
+    row.delayed += delayed
+    row.startable += queue.order.length - blocked - delayed if queue.free > 0 else 0
+    for at in _wait_starts(state, queue):
         row.first_queued_at = at if row.first_queued_at < 0 else min(at, row.first_queued_at)
     holders = row.holders
     for run in queue.holders:
         active = state.active.get(run)
         status = ENDING if active is None else active.status
         holders[status] = holders.get(status, 0) + 1
+
+
+# A run without `NotBefore` has waited longer than all behind it in its band. One with it may be the last to become due.
+def _wait_starts(state: State, queue: Queue) -> Iterator[int]:
+    """Since when the first due runs of each priority wait."""
+    for band in queue.order.bands:
+        places = merge(*(lane.after((band << ORDINAL_BITS) - 1) for lane in queue.lanes.values()))
+        for place in islice(places, MAX_INSPECTED):
+            if place >> ORDINAL_BITS != band:
+                break
+            packed = state.queued[queue.order.run_at(place)]
+            queued = unpack_queued(packed)
+            yield waiting_since(queued_numbers(packed), queued)
+            if queued.due is None:
+                break

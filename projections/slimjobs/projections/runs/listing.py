@@ -30,7 +30,9 @@ from slimjobs.eventlog.events.runs import (
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.projections.runs import tables
 from slimjobs.projections.runs.effective import effective
+from slimjobs.projections.runs.estimates import StartEstimates
 from slimjobs.projections.runs.follow_ups import follow_ups_of, parent_of
+from slimjobs.projections.runs.order import DEFAULT_BAND, ORDINAL_BITS, place_of
 from slimjobs.projections.runs.why import why_queued, why_stopping
 from slimjobs.projections.schedules.listing import schedule_row
 from slimjobs.projections.schedules.tables import Schedule
@@ -42,6 +44,7 @@ from slimjobs.projections.state import (
     Run,
     State,
     Version,
+    queued_history,
     queued_numbers,
     unpack_finished,
     unpack_queued,
@@ -62,7 +65,7 @@ class ListCursor(msgspec.Struct, frozen=True):
     first_admission: int = 0
     new_admissions: int = 0
     queue: str = ""
-    ordinal: int = -1
+    place: int = -1
     admission: int | None = None
 
 
@@ -71,6 +74,9 @@ class BadCursor(ValueError):
 
 
 _CURSOR: Final = re.compile(r"([0-9]{1,18})-([0-9]{1,18})-([0-9]{1,18})-([0-9]{1,18})-(.*)")
+
+_CURSOR_FLIP: Final = DEFAULT_BAND << ORDINAL_BITS
+"""A cursor has its place with these bits flipped. For priority 0 that is the ordinal, as in the cursors of 0.1.0."""
 
 
 def first_page(state: State) -> ListCursor:
@@ -83,31 +89,35 @@ def parse_cursor(text: str) -> ListCursor:
     matched = _CURSOR.fullmatch(text)
     if matched is None:
         raise BadCursor(text)
-    first_admission, new_admissions, admission, ordinals, queue = matched.groups()
-    return ListCursor(int(first_admission), int(new_admissions), queue, int(ordinals) - 1, int(admission) or None)
+    first_admission, new_admissions, admission, number, queue = matched.groups()
+    place = (int(number) ^ _CURSOR_FLIP) - 1 if queue else -1
+    return ListCursor(int(first_admission), int(new_admissions), queue, place, int(admission) or None)
 
 
-def page_of_runs(state: State, job: str, status: RunStatus | None, limit: int, after: ListCursor) -> RunPage:
+def page_of_runs(
+    state: State, job: str, status: RunStatus | None, limit: int, after: ListCursor, now_ms: int = 0
+) -> RunPage:
     """At most `limit` rows of the runs under this name, only those with `status` if it is given."""
     index = state.jobs.get(job)
     if index is None:
         return RunPage(())
-    found = list(islice(_rows(state, index, status, after), limit + 1))
+    found = list(islice(_rows(state, index, status, after, now_ms), limit + 1))
     rows = tuple(row for _, row in found[:limit])
     if len(found) <= limit:
         return RunPage(rows)
     last = found[limit - 1][0]
-    numbers = f"{last.first_admission}-{last.new_admissions}-{last.admission or 0}-{last.ordinal + 1}"
+    place = (last.place + 1) ^ _CURSOR_FLIP if last.queue else 0
+    numbers = f"{last.first_admission}-{last.new_admissions}-{last.admission or 0}-{place}"
     return RunPage(rows, f"{numbers}-{last.queue}")
 
 
 def _rows(
-    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor
+    state: State, index: JobIndex, status: RunStatus | None, after: ListCursor, now_ms: int
 ) -> Iterator[tuple[ListCursor, RunRow]]:
     if status is None and after.admission is None:
         yield from _newly_admitted_rows(state, index, after)
     if status in (None, RunStatus.QUEUED) and after.admission is None:
-        yield from _queued_rows(state, index, after)
+        yield from _queued_rows(state, index, after, now_ms)
     if status is not RunStatus.QUEUED:
         yield from _admitted_rows(state, index, status, after)
 
@@ -117,20 +127,22 @@ def _newly_admitted_rows(state: State, index: JobIndex, after: ListCursor) -> It
     since = takewhile(lambda admission: admission >= after.new_admissions, reversed(index.admitted))
     for admission in reversed(list(since)):
         run = state.left_queue(index.admitted[admission])
-        if run is None or (state.versions[run.definition].name, run.ordinal) <= (after.queue, after.ordinal):
+        if run is None:
+            continue
+        if (state.versions[run.definition].name, place_of(run.ordinal, run.overrides)) <= (after.queue, after.place):
             continue
         yield msgspec.structs.replace(after, new_admissions=admission + 1), admitted_row(run)
 
 
-def _queued_rows(state: State, index: JobIndex, after: ListCursor) -> Iterator[tuple[ListCursor, RunRow]]:
+def _queued_rows(state: State, index: JobIndex, after: ListCursor, now_ms: int) -> Iterator[tuple[ListCursor, RunRow]]:
     for name in sorted(index.queued):
         if name < after.queue:
             continue
-        order = state.queues[name].order
-        for ordinal in index.queued[name].after(after.ordinal if name == after.queue else -1):
+        order, estimates = state.queues[name].order, StartEstimates(state, state.queues[name], now_ms)
+        for place in index.queued[name].after(after.place if name == after.queue else -1):
             yield (
-                ListCursor(after.first_admission, state.next_admission, name, ordinal),
-                queued_row(state, order.run_at(ordinal)),
+                ListCursor(after.first_admission, state.next_admission, name, place),
+                queued_row(state, order.run_at(place), estimates),
             )
 
 
@@ -144,12 +156,21 @@ def _admitted_rows(
             yield msgspec.structs.replace(after, admission=admission), admitted_row(run)
 
 
-def queued_row(state: State, run: RunId) -> RunRow:
+def queued_row(state: State, run: RunId, estimates: StartEstimates | None = None) -> RunRow:
+    """The row of a queued run; with its estimated start if the estimates of its queue are given."""
     packed = state.queued[run]
-    numbers = queued_numbers(packed)
-    position = state.queue_of(numbers.definition).order.position(numbers.ordinal)
-    name = job_object_name(unpack_queued(packed).job, run)
-    return RunRow(run_id_text(run), name, RunStatus.QUEUED, position, numbers.at)
+    numbers, queued = queued_numbers(packed), unpack_queued(packed)
+    position = state.queue_of(numbers.definition).order.position(place_of(numbers.ordinal, queued.overrides))
+    return RunRow(
+        run_id_text(run),
+        job_object_name(queued.job, run),
+        RunStatus.QUEUED,
+        position,
+        numbers.at,
+        priority=_or_unset(queued.overrides.priority),
+        not_before_timestamp=_or_unset(queued.overrides.not_before),
+        estimated_start_timestamp=_or_unset(estimates.of(numbers, queued, position) if estimates else None),
+    )
 
 
 def admitted_row(run: Run) -> RunRow:
@@ -164,7 +185,13 @@ def admitted_row(run: Run) -> RunRow:
         run.ended_at,
         run.reason,
         run.attempt,
+        priority=_or_unset(run.overrides.priority),
+        not_before_timestamp=_or_unset(run.overrides.not_before),
     )
+
+
+def _or_unset(value: int | None) -> int | msgspec.UnsetType:
+    return msgspec.UNSET if value is None else value
 
 
 def status_of(state: State, run: RunId) -> RunStatus | None:
@@ -175,19 +202,18 @@ def status_of(state: State, run: RunId) -> RunStatus | None:
     return None if found is None else found.status
 
 
-def detail_of_run(state: State, run: RunId, observed: Collection[str]) -> RunDetail | None:
+def detail_of_run(state: State, run: RunId, observed: Collection[str], now_ms: int = 0) -> RunDetail | None:
     """The details of a run in the lists; None if it is not there."""
     if (packed := state.queued.get(run)) is not None:
         numbers, queued = queued_numbers(packed), unpack_queued(packed)
         version = state.versions[numbers.definition]
-        enqueued = queued.enqueued(run, version.number)
         return RunDetail(
-            queued_row(state, run),
+            queued_row(state, run, StartEstimates(state, state.queues[version.name], now_ms)),
             queued.job,
             queued.path,
             "",
             effective(version.definition, queued.overrides),
-            (_event_view(HistoryEvent(numbers.index, numbers.at, enqueued)),),
+            tuple(map(_event_view, queued_history(run, numbers, queued))),
             why_queued(state, run, observed),
             parent=parent_of(state.cluster, run, queued.job, queued.overrides),
         )
@@ -248,7 +274,9 @@ def oldest_departure(state: State) -> Departure | None:
     return departure_of(state, next(iter(state.departures)))
 
 
-def status_of_definitions(state: State, is_visible: Callable[[str], bool]) -> tuple[DefinitionStatus, ...]:
+def status_of_definitions(
+    state: State, is_visible: Callable[[str], bool], now_ms: int = 0
+) -> tuple[DefinitionStatus, ...]:
     """All definitions with their queues, active runs and schedules, without what the reader may not see.
 
     Each list has the first 100. A removed definition is included as long as it has queued or active runs.
@@ -257,7 +285,7 @@ def status_of_definitions(state: State, is_visible: Callable[[str], bool]) -> tu
     shown = (
         name for name in sorted(latest) if (name in state.current or _is_draining(state, name)) and is_visible(name)
     )
-    return tuple(_status_of_definition(state, latest[name], is_visible) for name in shown)
+    return tuple(_status_of_definition(state, latest[name], is_visible, now_ms) for name in shown)
 
 
 def _is_draining(state: State, name: str) -> bool:
@@ -265,9 +293,12 @@ def _is_draining(state: State, name: str) -> bool:
     return bool(queue.order.length or queue.holders.keys() & state.active.keys())
 
 
-def _status_of_definition(state: State, version: Version, is_visible: Callable[[str], bool]) -> DefinitionStatus:
+def _status_of_definition(
+    state: State, version: Version, is_visible: Callable[[str], bool], now_ms: int
+) -> DefinitionStatus:
     queue = state.queues[version.name]
-    waiting = (queue.order.run_at(ordinal) for ordinal in islice(queue.order.after(-1), MAX_STATUS_ROWS))
+    estimates = StartEstimates(state, queue, now_ms)
+    waiting = (queue.order.run_at(place) for place in islice(queue.order.after(-1), MAX_STATUS_ROWS))
     active = (state.active[run] for run in queue.holders if run in state.active)
     schedules = (schedule for schedule in _schedules_under(state, version.name) if is_visible(schedule.job))
     ended = next((unpack_finished(state.finished[run]) for run in reversed(queue.finished)), None)
@@ -277,7 +308,7 @@ def _status_of_definition(state: State, version: Version, is_visible: Callable[[
         version.definition,
         queue.order.length,
         len(queue.holders),
-        tuple(queued_row(state, run) for run in waiting if is_visible(unpack_queued(state.queued[run]).job)),
+        tuple(queued_row(state, run, estimates) for run in waiting if is_visible(unpack_queued(state.queued[run]).job)),
         tuple(admitted_row(run) for run in islice(active, MAX_STATUS_ROWS) if is_visible(run.job)),
         tuple(map(schedule_row, islice(schedules, MAX_STATUS_ROWS))),
         is_removed=version.name not in state.current,

@@ -1,109 +1,175 @@
 """The order of a queue: finds the n-th run and the position of a run in O(log n), with little memory.
 
-A run that joins a queue gets the queue's next *ordinal*. Ordinals are never reused, so the order never changes, and a
-position is the number of smaller ordinals still in the queue. They are bits in masks of 256, called chunks. A Fenwick
-tree over the counts of the chunks gives the number of runs before a chunk.
+Each priority is a *band*. A run that joins a band gets the band's next *ordinal*, and band and ordinal together are its
+*place*: one number by which the whole queue is sorted. Ordinals are never reused, so the order of two runs never
+changes, and a position is the number of smaller places still in the queue. Ordinals are bits in masks of 256, called
+chunks. A Fenwick tree over the counts of a band's chunks gives the number of runs before a chunk.
 """
 
 from __future__ import annotations
 
 from array import array
-from collections import deque
+from bisect import bisect_left, insort
 from collections.abc import Iterator
+from itertools import accumulate, islice
 
+from slimjobs.eventlog.events.definitions import MAX_PRIORITY, MIN_PRIORITY, Overrides
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId
 
 CHUNK_BITS = 8
 CHUNK_SIZE = 1 << CHUNK_BITS
 _OFFSET = CHUNK_SIZE - 1
 
+ORDINAL_BITS = 48
+_ORDINAL = (1 << ORDINAL_BITS) - 1
+
+DEFAULT_BAND = MAX_PRIORITY
+"""The band of priority 0. Bands are numbered from 0, which has the highest priority."""
+
+
+def band_of(overrides: Overrides) -> int:
+    """The band of a run with these overrides."""
+    return DEFAULT_BAND - (overrides.priority or 0)
+
+
+def place_of(ordinal: int, overrides: Overrides) -> int:
+    """The place of a run with this ordinal and these overrides."""
+    return (DEFAULT_BAND - (overrides.priority or 0)) << ORDINAL_BITS | ordinal
+
 
 class Lane:
-    """A set of ordinals that grows at the end and shrinks anywhere, and iterates in order.
+    """A set of places that iterates in order.
 
-    Most ordinals follow the one before, and are removed in order. So the newest ones without a gap are kept as two
+    Most places follow the one before, and are removed in order. So the newest ones without a gap are kept as two
     numbers: they range from `_first` to before `_next`. They are moved into masks when more than the first is needed.
+    `_chunks` has the keys of `_masks` in order, and `_counts` the number of places before each, until the next change.
     """
 
-    __slots__ = ("_chunks", "_first", "_masks", "_next")
+    __slots__ = ("_chunks", "_counts", "_first", "_masks", "_next")
 
     def __init__(self) -> None:
         self._masks: dict[int, int] = {}
-        self._chunks: deque[int] = deque()
+        self._chunks: list[int] = []
+        self._counts: array[int] | None = None
         self._first = self._next = 0
 
     def __bool__(self) -> bool:
         return self._first < self._next or bool(self._masks)
 
-    def append(self, ordinal: int) -> None:
-        """Adds an ordinal, which must be higher than all before."""
-        if ordinal != self._next:
+    def __len__(self) -> int:
+        return self.before(1 << 2 * ORDINAL_BITS)
+
+    def add(self, place: int) -> None:
+        """Adds a place, which must not be in the lane."""
+        if place != self._next:
             self._flush()
-            self._first = ordinal
-        self._next = ordinal + 1
+            self._first = place
+        self._next = place + 1
 
     def _flush(self) -> None:
-        """Moves the newest ordinals into the masks."""
+        """Moves the newest places into the masks."""
         while self._first < self._next:
             chunk = self._first >> CHUNK_BITS
             end = min(self._next, (chunk + 1) << CHUNK_BITS)
-            if not self._chunks or self._chunks[-1] != chunk:
-                self._chunks.append(chunk)
+            if chunk not in self._masks:
+                insort(self._chunks, chunk)
             row = ((1 << (end - self._first)) - 1) << (self._first & _OFFSET)
             self._masks[chunk] = self._masks.get(chunk, 0) | row
-            self._first = end
+            self._first, self._counts = end, None
 
-    def remove(self, ordinal: int) -> None:
-        """Removes an ordinal, which must be in the lane."""
-        if ordinal == self._first:
-            self._first += 1
-            return
-        if ordinal > self._first:
+    def remove(self, place: int) -> None:
+        """Removes a place, which must be in the lane."""
+        if self._first <= place < self._next:
+            if place == self._first:
+                self._first += 1
+                return
             self._flush()
-        chunk = ordinal >> CHUNK_BITS
-        mask = self._masks[chunk] ^ (1 << (ordinal & _OFFSET))
+        chunk, self._counts = place >> CHUNK_BITS, None
+        mask = self._masks[chunk] ^ (1 << (place & _OFFSET))
         if mask:
             self._masks[chunk] = mask
-            return
-        del self._masks[chunk]
-        self._drop_emptied()
+        else:
+            del self._masks[chunk], self._chunks[bisect_left(self._chunks, chunk)]
 
-    def before(self, ordinal: int) -> int:
-        """The number of lower ordinals, in one step per chunk."""
+    def before(self, place: int) -> int:
+        """The number of lower places. The first call after a change takes one step per chunk."""
         self._flush()
-        end = ordinal >> CHUNK_BITS
-        whole = sum(mask.bit_count() for chunk, mask in self._masks.items() if chunk < end)
-        return whole + (self._masks.get(end, 0) & ((1 << (ordinal & _OFFSET)) - 1)).bit_count()
+        if self._counts is None:
+            self._counts = array("I", accumulate((self._masks[each].bit_count() for each in self._chunks), initial=0))
+        chunk = place >> CHUNK_BITS
+        within = self._masks.get(chunk, 0) & ((1 << (place & _OFFSET)) - 1)
+        return self._counts[bisect_left(self._chunks, chunk)] + within.bit_count()
 
-    def after(self, ordinal: int) -> Iterator[int]:
-        """The higher ordinals, in order."""
+    def after(self, place: int) -> Iterator[int]:
+        """The higher places, in order; all of them for -1."""
         self._flush()
-        start = ordinal >> CHUNK_BITS
-        for chunk in self._chunks:
-            if chunk < start or chunk not in self._masks:
-                continue
+        start = place >> CHUNK_BITS
+        for chunk in islice(self._chunks, bisect_left(self._chunks, start), None):
             mask = self._masks[chunk]
             if chunk == start:
-                mask &= ~((2 << (ordinal & _OFFSET)) - 1)
+                mask &= ~((2 << (place & _OFFSET)) - 1)
             yield from _ordinals(chunk, mask)
-
-    # Empty chunks stay in the deque until they reach its front or are most of it. A blocked run at the front may be
-    # overtaken by any number of others.
-    def _drop_emptied(self) -> None:
-        while self._chunks and self._chunks[0] not in self._masks:
-            self._chunks.popleft()
-        if len(self._chunks) > 2 * len(self._masks) + 64:
-            self._chunks = deque(chunk for chunk in self._chunks if chunk in self._masks)
 
 
 class QueueOrder:
-    """The runs of one queue, in the order in which they joined it."""
+    """The runs of one queue by place: higher priorities first, then in the order in which they joined it.
 
-    __slots__ = ("_base", "_ids", "_masks", "_tree", "first_chunk", "length", "next_ordinal")
+    `bands` is sorted, and has the default band and all that were ever used.
+    """
+
+    __slots__ = ("_lengths", "bands", "length")
+
+    def __init__(self) -> None:
+        self.length = 0
+        self.bands = {DEFAULT_BAND: Band()}
+        self._lengths = [0] * (MAX_PRIORITY - MIN_PRIORITY + 1)
+
+    def open_band(self, band: int, first_ordinal: int = 0, next_ordinal: int = 0) -> Band:
+        """Starts a band without runs. The ordinals are those of a snapshot."""
+        opened = Band(first_ordinal)
+        opened.next_ordinal = next_ordinal
+        self.bands = dict(sorted({**self.bands, band: opened}.items()))
+        return opened
+
+    def next_ordinal(self, band: int) -> int:
+        """The ordinal of the next run that joins this band."""
+        return (self.bands.get(band) or self.open_band(band)).next_ordinal
+
+    def join(self, place: int, run: RunId) -> None:
+        """Adds a run at this place, which must be the last of its band."""
+        self.bands[band := place >> ORDINAL_BITS].join(place & _ORDINAL, run)
+        self._lengths[band] += 1
+        self.length += 1
+
+    def remove(self, place: int) -> None:
+        """Removes the run at this place, which must be in the queue."""
+        self.bands[band := place >> ORDINAL_BITS].remove(place & _ORDINAL)
+        self._lengths[band] -= 1
+        self.length -= 1
+
+    def position(self, place: int) -> int:
+        """The position, from 1, of the run at this place, which must be in the queue."""
+        band = place >> ORDINAL_BITS
+        return sum(self._lengths[:band]) + self.bands[band].position(place & _ORDINAL)
+
+    def run_at(self, place: int) -> RunId:
+        """The run at this place, which must be in the queue."""
+        return self.bands[place >> ORDINAL_BITS].run_at(place & _ORDINAL)
+
+    def after(self, place: int) -> Iterator[int]:
+        """The higher places, in order; all of them for -1."""
+        for number, band in self.bands.items():
+            start = number << ORDINAL_BITS
+            yield from (start | ordinal for ordinal in band.after(max(place - start, -1)))
+
+
+class Band:
+    """The runs of one priority in a queue, in the order in which they joined it."""
+
+    __slots__ = ("_base", "_ids", "_masks", "_tree", "first_chunk", "next_ordinal")
 
     def __init__(self, first_ordinal: int = 0) -> None:
         self.next_ordinal = first_ordinal
-        self.length = 0
         self.first_chunk = first_ordinal >> CHUNK_BITS
         self._base = self.first_chunk
         self._masks: dict[int, int] = {}
@@ -122,7 +188,6 @@ class QueueOrder:
             ids.extend(bytes(offset * RUN_ID_BYTES - len(ids)))
         ids += run
         self._masks[chunk] |= 1 << offset
-        self.length += 1
         if ordinal >= self.next_ordinal:
             self.next_ordinal = ordinal + 1
 
@@ -131,7 +196,6 @@ class QueueOrder:
         chunk = ordinal >> CHUNK_BITS
         mask = self._masks[chunk] ^ (1 << (ordinal & _OFFSET))
         self._count(chunk, -1)
-        self.length -= 1
         if mask:
             self._masks[chunk] = mask
             return

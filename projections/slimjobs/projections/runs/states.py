@@ -18,6 +18,7 @@ from slimjobs.eventlog.events.runs import (
     RunAdmitted,
     RunBound,
     RunDeleted,
+    RunDue,
     RunFailed,
     RunGone,
     RunsExpired,
@@ -38,7 +39,7 @@ class RunState(enum.StrEnum):
 
 
 RUN_STATES: Final[Mapping[RunState, frozenset[type[Event]]]] = {
-    RunState.QUEUED: frozenset({RunAdmitted, RunFailed, RunDeleted}),
+    RunState.QUEUED: frozenset({RunDue, RunAdmitted, RunFailed, RunDeleted}),
     RunState.ADMITTED: frozenset({RunBound, RunFailed, RunDeleted}),
     RunState.BOUND: frozenset(
         {

@@ -15,11 +15,12 @@ from typing import TypeVar
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.runs import RunId
-from slimjobs.projections.runs.order import Lane
+from slimjobs.projections.runs.order import Lane, place_of
 from slimjobs.projections.state import (
     DeletedRun,
     Departure,
     JobIndex,
+    Queue,
     QueuedNumbers,
     QueuedRun,
     Run,
@@ -27,6 +28,7 @@ from slimjobs.projections.state import (
     Version,
     caller_bytes,
     pack_finished,
+    pack_queued,
     queued_numbers,
     unpack_queued,
 )
@@ -46,21 +48,17 @@ def enter_queue(state: State, run: RunId, ordinal: int, version: Version, queued
     """Adds a run to the queue of its version, at this ordinal."""
     version.runs += 1
     queue = state.queues[version.name]
-    queue.order.join(ordinal, run)
+    queue.order.join(place := place_of(ordinal, queued.overrides), run)
     state.queued.append(run, packed)
     state.queued_bytes += caller_bytes(queued.overrides, queued.path)
-    lane = queue.lanes.get(waits_for := state.depends_on(version.number, queued.overrides))
-    if lane is None:
-        lane = queue.lanes[waits_for] = Lane()
-        count_names(state.needed, waits_for, 1)
-    lane.append(ordinal)
+    _start_waiting(state, queue, place, version.number, queued)
     job = state.jobs.get(queued.job)
     if job is None:
         job = state.jobs[queued.job] = JobIndex()
     lane = job.queued.get(version.name)
     if lane is None:
         lane = job.queued[version.name] = Lane()
-    lane.append(ordinal)
+    lane.add(place)
 
 
 def leave_queue(state: State, run: RunId) -> tuple[QueuedNumbers, QueuedRun]:
@@ -68,19 +66,52 @@ def leave_queue(state: State, run: RunId) -> tuple[QueuedNumbers, QueuedRun]:
     packed = state.queued.take(run)
     queued, numbers = unpack_queued(packed), queued_numbers(packed)
     queue = state.queue_of(numbers.definition)
-    queue.order.remove(numbers.ordinal)
+    queue.order.remove(place := place_of(numbers.ordinal, queued.overrides))
     state.queued_bytes -= caller_bytes(queued.overrides, queued.path)
-    waited_for = state.depends_on(numbers.definition, queued.overrides)
-    if _leave_lane(queue.lanes, waited_for, numbers.ordinal):
-        count_names(state.needed, waited_for, -1)
-    _leave_lane(state.jobs[queued.job].queued, queue.name, numbers.ordinal)
+    _stop_waiting(state, queue, place, numbers.definition, queued)
+    _leave_lane(state.jobs[queued.job].queued, queue.name, place)
     return numbers, queued
 
 
-def _leave_lane(lanes: dict[_K, Lane], key: _K, ordinal: int) -> bool:
-    """Removes an ordinal from its lane, and the lane if that was its last. Returns whether it was."""
+def set_due(state: State, run: RunId, numbers: QueuedNumbers, queued: QueuedRun, due: tuple[int, int] | None) -> None:
+    """Stores a queued run with these numbers and another `due`. It keeps its place."""
+    queue, place = state.queue_of(numbers.definition), place_of(numbers.ordinal, queued.overrides)
+    _stop_waiting(state, queue, place, numbers.definition, queued)
+    queued.due = due
+    _start_waiting(state, queue, place, numbers.definition, queued)
+    state.queued[run] = pack_queued(numbers.ordinal, numbers.at, numbers.index, numbers.definition, queued)
+
+
+# Only the lanes of due runs count as `needed`, so a delayed run wakes no dependency.
+def _start_waiting(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
+    lanes, names = queue.lanes, state.depends_on(definition, queued.overrides)
+    if (instant := queued.overrides.not_before) is not None and queued.due is None:
+        lanes = queue.delayed_lanes
+        queue.delays.add(instant, place)
+        state.delaying.add(queue.name)
+    elif names not in lanes:
+        count_names(state.needed, names, 1)
+    lane = lanes.get(names)
+    if lane is None:
+        lane = lanes[names] = Lane()
+    lane.add(place)
+
+
+def _stop_waiting(state: State, queue: Queue, place: int, definition: int, queued: QueuedRun) -> None:
+    names = state.depends_on(definition, queued.overrides)
+    if (instant := queued.overrides.not_before) is not None and queued.due is None:
+        _leave_lane(queue.delayed_lanes, names, place)
+        queue.delays.remove(instant, place)
+        if not queue.delays:
+            state.delaying.remove(queue.name)
+    elif _leave_lane(queue.lanes, names, place):
+        count_names(state.needed, names, -1)
+
+
+def _leave_lane(lanes: dict[_K, Lane], key: _K, place: int) -> bool:
+    """Removes a place from its lane, and the lane if that was its last. Returns whether it was."""
     lane = lanes[key]
-    lane.remove(ordinal)
+    lane.remove(place)
     if lane:
         return False
     del lanes[key]

@@ -1,17 +1,19 @@
 """Lists the current reasons why a run has not started.
 
-A queued run waits for dependencies, for startable runs before it, or for a slot.
+A queued run waits for its `NotBefore`, and then for dependencies, for startable runs before it, or for a slot.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
+from datetime import UTC, datetime
 from heapq import merge
 from itertools import chain, islice
 
 from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.projections.runs.order import ORDINAL_BITS, place_of
 from slimjobs.projections.runs.restrictions import why_restricted
-from slimjobs.projections.state import Queue, Run, State, queued_numbers, unpack_queued
+from slimjobs.projections.state import Queue, Run, State, queued_numbers, unpack_queued, waiting_since
 from slimjobs.projections.views import Why, WhyKind
 
 MAX_IDS = 10
@@ -27,15 +29,23 @@ def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why
     """The reasons why a queued run has not been admitted."""
     packed = state.queued[run]
     numbers, queued = queued_numbers(packed), unpack_queued(packed)
-    queue = state.queue_of(numbers.definition)
+    queue, since = state.queue_of(numbers.definition), waiting_since(numbers, queued)
+    if queued.is_delayed:
+        return (Why(WhyKind.NOT_BEFORE, delay_detail(queued.overrides.not_before or 0), since),)
     waits_for = not_ready(state, state.depends_on(numbers.definition, queued.overrides), observed)
-    reasons = [_dependency_reason(state, name, numbers.at, name in observed) for name in waits_for]
+    reasons = [_dependency_reason(state, name, since, name in observed) for name in waits_for]
     if not waits_for:
-        reasons += _ahead_reason(state, queue, numbers.ordinal, numbers.at, observed)
-    reasons[:0] = why_restricted(state, queue, numbers.at)
+        reasons += _ahead_reason(state, queue, place_of(numbers.ordinal, queued.overrides), since, observed)
+    reasons[:0] = why_restricted(state, queue, since)
     if queue.taken >= queue.slots:
         reasons.append(_cap_reason(state, queue))
     return tuple(reasons)
+
+
+def delay_detail(not_before: int) -> str:
+    """Describes the wait for this instant (Unix ms)."""
+    instant = datetime.fromtimestamp(not_before / 1000, UTC)
+    return f"It is not due before {instant.isoformat(timespec='milliseconds' if not_before % 1000 else 'seconds')}."
 
 
 def _dependency_reason(state: State, name: str, enqueued_at: int, observed: bool) -> Why:
@@ -47,17 +57,26 @@ def _dependency_reason(state: State, name: str, enqueued_at: int, observed: bool
     return Why(WhyKind.DEPENDENCY, f"'{name}' is not ready: {dependency.reason}", max(dependency.since, enqueued_at))
 
 
-def _ahead_reason(state: State, queue: Queue, ordinal: int, at: int, observed: Collection[str]) -> list[Why]:
+def _ahead_reason(state: State, queue: Queue, place: int, at: int, observed: Collection[str]) -> list[Why]:
     startable = [lane for names, lane in queue.lanes.items() if not not_ready(state, names, observed)]
-    if len(startable) == len(queue.lanes):
-        count, ahead = queue.order.position(ordinal) - 1, queue.order.after(-1)
+    if len(startable) == len(queue.lanes) and not queue.delays:
+        count, ahead = queue.order.position(place) - 1, queue.order.after(-1)
     else:
-        count, ahead = sum(lane.before(ordinal) for lane in startable), merge(*(lane.after(-1) for lane in startable))
+        count, ahead = sum(lane.before(place) for lane in startable), merge(*(lane.after(-1) for lane in startable))
     if not count:
         return []
-    detail = "1 run is ahead in the queue." if count == 1 else f"{count} runs are ahead in the queue."
+    band_start = place >> ORDINAL_BITS << ORDINAL_BITS
+    detail = ahead_detail(
+        count, sum(lane.before(band_start) for lane in startable) if len(queue.order.bands) > 1 else 0
+    )
     ids = (run_id_text(queue.order.run_at(each)) for each in islice(ahead, min(count, MAX_IDS)))
     return [Why(WhyKind.AHEAD, detail, at, tuple(ids))]
+
+
+def ahead_detail(count: int, urgent: int) -> str:
+    """Describes the runs that are ahead, of which `urgent` have a higher priority."""
+    runs = "1 run is" if count == 1 else f"{count} runs are"
+    return f"{runs} ahead in the queue{f', {urgent} with a higher priority' if urgent else ''}."
 
 
 def _cap_reason(state: State, queue: Queue) -> Why:

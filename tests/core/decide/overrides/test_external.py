@@ -17,6 +17,7 @@ OTHER_SECRET = {"secretKeyRef": {"name": "other", "key": "password"}}
 CONFIG_MAP = {"configMapKeyRef": {"name": "settings", "key": "host"}}
 POD_NAME = {"fieldRef": {"fieldPath": "metadata.name"}}
 ANNOTATION = {"fieldRef": {"fieldPath": "metadata.annotations['token']"}}
+NOW = 1_800_000_000_000
 EVERY_OVERRIDE = {
     "Args": [],
     "Image": "app:2",
@@ -26,6 +27,8 @@ EVERY_OVERRIDE = {
     "BackoffLimit": 0,
     "TtlSecondsAfterFinished": 0,
     "RestartPolicy": "Never",
+    "Priority": -1,
+    "NotBefore": NOW,
 }
 
 
@@ -36,7 +39,7 @@ def read(**keys):
 
 def violations(body, internal=False, **keys):
     definition = read(**keys).configuration.definitions["job"]
-    return check(definition, read_trigger(json.dumps(body).encode()), internal=internal)
+    return check(definition, read_trigger(json.dumps(body).encode()), internal=internal, wall_ms=NOW)
 
 
 def rule(name, reference=None, **keys):

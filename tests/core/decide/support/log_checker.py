@@ -140,9 +140,9 @@ class LogChecker:
         """The state must agree on the order and positions of each queue, on who holds a slot, and on how runs ended."""
         for name, runs in self.queues.items():
             queue = state.queues.get(name)
-            ordinals = [] if queue is None else list(queue.order.after(-1))
-            assert [queue.order.run_at(ordinal) for ordinal in ordinals if queue] == runs
-            assert [queue.order.position(each) for each in ordinals if queue] == list(range(1, len(runs) + 1))
+            places = [] if queue is None else list(queue.order.after(-1))
+            assert [queue.order.run_at(place) for place in places if queue] == runs
+            assert [queue.order.position(each) for each in places if queue] == list(range(1, len(runs) + 1))
             assert (set() if queue is None else set(queue.holders)) == self.holders.get(name, set())
         assert set(state.queued) == {run for runs in self.queues.values() for run in runs}
         assert set(state.deleted) == self.deleting

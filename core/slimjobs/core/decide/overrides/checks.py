@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from slimjobs.core.configuration.job_fields import OVERRIDE_FIELDS
+from slimjobs.core.configuration.job_fields import MAX_DELAY_SECONDS, OVERRIDE_FIELDS
 from slimjobs.core.configuration.quantities import parse_quantity
 from slimjobs.core.configuration.readers import IntegerReader
 from slimjobs.core.configuration.strict_json import pointer_token
@@ -26,9 +26,12 @@ from slimjobs.core.decide.overrides.external import external_violations
 from slimjobs.core.decide.overrides.images import allowed_images, image_allowed
 from slimjobs.core.decide.overrides.references import OPEN_REFERENCES
 from slimjobs.core.decide.overrides.violations import (
+    DelayNotAllowed,
+    DelayTooLong,
     ImageNotAllowed,
     NoImage,
     NumberOutOfRange,
+    PriorityNotAllowed,
     ReferenceNotAllowed,
     RequestAboveLimit,
     ResourceAboveCeiling,
@@ -63,11 +66,12 @@ def check(
     *,
     image_required: bool = False,
     internal: bool = True,
+    wall_ms: int = 0,
 ) -> Violations:
     """Every rule that these overrides break, each with a JSON pointer (RFC 6901) that begins with `pointer`.
 
     With `image_required` (Kubernetes), a run needs an image even if the definition has a command. `internal`: the
-    overrides were written by an internal caller or an operator.
+    overrides were written by an internal caller or an operator. `wall_ms`: the time from which a delay counts.
     """
     invalid: list[Violation] = []
     if overrides.image or not (definition.image or (definition.command and not image_required)):
@@ -78,6 +82,9 @@ def check(
         number = getattr(overrides, field.name)
         if number is not None and not bounds.minimum <= number <= bounds.maximum:
             invalid.append(NumberOutOfRange(f"{pointer}/{field.key}", number, bounds.maximum, bounds.minimum))
+    delay_seconds = 0 if overrides.not_before is None else -((wall_ms - overrides.not_before) // 1000)
+    if delay_seconds > MAX_DELAY_SECONDS:
+        invalid.append(DelayTooLong(f"{pointer}/NotBefore", MAX_DELAY_SECONDS // (24 * 3600)))
     forbidden: tuple[Violation, ...] = ()
     if not internal and (overrides.environments or definition.allowed_overrides is not None):
         forbidden = tuple(external_violations(definition, overrides, pointer))
@@ -86,6 +93,11 @@ def check(
         invalid = [each for each in invalid if not f"{each.pointer}/".startswith(keys)]
     if overrides.environments and not forbidden and not definition.allow_reference_overrides:
         forbidden = tuple(_check_references(definition, overrides.environments, f"{pointer}/Environments"))
+    if not internal and not forbidden:
+        if (priority := overrides.priority or 0) > definition.max_priority:
+            forbidden += (PriorityNotAllowed(f"{pointer}/Priority", priority, definition.max_priority),)
+        if delay_seconds > definition.max_delay_seconds:
+            forbidden += (DelayNotAllowed(f"{pointer}/NotBefore", delay_seconds, definition.max_delay_seconds),)
     return Violations(tuple(invalid), forbidden) if invalid or forbidden else NO_VIOLATIONS
 
 

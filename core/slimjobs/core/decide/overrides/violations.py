@@ -10,6 +10,8 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.definitions import MIN_PRIORITY
+
 MAX_LISTED: Final = 10
 MAX_QUOTED_CHARACTERS: Final = 100  # limits how much of the caller's input a message repeats
 
@@ -140,6 +142,47 @@ class OverrideNotListed(msgspec.Struct, frozen=True):
         )
 
 
+class PriorityNotAllowed(msgspec.Struct, frozen=True):
+    """An external caller asks for a priority above the definition's `MaxPriority`."""
+
+    pointer: str
+    requested: int
+    maximum: int
+
+    @property
+    def detail(self) -> str:
+        return (
+            f"external callers may use a Priority from {MIN_PRIORITY} to {self.maximum} (the job's MaxPriority), "
+            f"not {self.requested}"
+        )
+
+
+class DelayNotAllowed(msgspec.Struct, frozen=True):
+    """An external caller asks for a `NotBefore` that is further ahead than the definition's `MaxDelaySeconds`."""
+
+    pointer: str
+    seconds: int
+    maximum: int
+
+    @property
+    def detail(self) -> str:
+        return (
+            f"external callers may use a NotBefore at most {self.maximum} s ahead (the job's MaxDelaySeconds), "
+            f"not {self.seconds} s"
+        )
+
+
+class DelayTooLong(msgspec.Struct, frozen=True):
+    """A `NotBefore` that is further ahead than any caller may ask for."""
+
+    pointer: str
+    maximum_days: int
+
+    @property
+    def detail(self) -> str:
+        return f"must be at most {self.maximum_days} days ahead"
+
+
 class VariableRule(enum.Enum):
     """Why an external caller may not set a variable. Each value is the end of the message."""
 
@@ -173,6 +216,9 @@ Violation = (
     | ReferenceNotAllowed
     | OverrideNotListed
     | VariableNotAllowed
+    | PriorityNotAllowed
+    | DelayNotAllowed
+    | DelayTooLong
 )
 
 

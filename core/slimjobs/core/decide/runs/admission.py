@@ -1,8 +1,8 @@
-"""Admission: which runs get a slot. FIFO per definition, among the runs whose dependencies are ready.
+"""Admission: which runs get a slot. By priority, then FIFO, among the due runs whose dependencies are ready.
 
 A run is admitted in the same record as what makes it possible: a trigger that finds a free slot, the end of a run, a
-higher cap. After a dependency becomes ready, the next record admits the runs that waited for it. So no run waits that
-could start, and the cap is never exceeded.
+higher cap, a `NotBefore` that has come. After a dependency becomes ready, the next record admits the runs that waited
+for it. So no run waits that could start, and the cap is never exceeded.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from slimjobs.projections.state import Queue, State
 
 
 def startable(state: State, queue: Queue, observed: Collection[str]) -> Iterator[int]:
-    """The ordinals of the queued runs that wait only for a slot, in order."""
+    """The places of the queued runs that wait only for a slot, in order."""
     lanes = [lane for names, lane in queue.lanes.items() if not not_ready(state, names, observed)]
     return heapq.merge(*(lane.after(-1) for lane in lanes))
 
@@ -29,8 +29,8 @@ def admit_next(state: State, queue: Queue, observed: Collection[str], free: int)
     """Admit as many queued runs as there are free slots, in order."""
     if free <= 0 or not queue.order.length:
         return ()
-    ordinals = islice(startable(state, queue, observed), free)
-    return tuple(RunAdmitted(queue.order.run_at(ordinal)) for ordinal in ordinals)
+    places = islice(startable(state, queue, observed), free)
+    return tuple(RunAdmitted(queue.order.run_at(place)) for place in places)
 
 
 def admit_all(state: State, observed: Collection[str]) -> tuple[RunAdmitted, ...]:

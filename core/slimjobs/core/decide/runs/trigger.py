@@ -28,9 +28,10 @@ from slimjobs.core.decide.runs.admission import startable
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import RunAdmitted, RunEnqueued, pack_ids, unpack_ids
+from slimjobs.eventlog.events.runs import RunAdmitted, RunDue, RunEnqueued, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
 from slimjobs.projections.runs.listing import oldest_departure
+from slimjobs.projections.runs.order import band_of
 from slimjobs.projections.runs.why import not_ready
 from slimjobs.projections.state import DEFAULT_DEFINITION, State, Version, caller_bytes
 
@@ -73,12 +74,12 @@ def decide_trigger(
     refused = (
         _forbid_private_jobs(state, command)
         or previous_outcome(state, command, at)
-        or validate_runs(resolved, command.problems, image_required, names, internal=is_trusted)
+        or validate_runs(resolved, command.problems, image_required, names, internal=is_trusted, wall_ms=wall_ms)
         or _over_limits(state, command, resolved, limits.of(command.internal), wall_ms)
     )
     if refused is not None:
         return refused
-    events = _enqueue(state, resolved, observed)
+    events = _enqueue(state, resolved, observed, wall_ms)
     if command.key is not None:
         packed = pack_ids([requested.run for requested in command.runs])
         events.append(key_used(state, command.key, packed, _key_owner(resolved), limits))
@@ -141,10 +142,11 @@ def validate_runs(
     names: Collection[str],
     *,
     internal: bool,
+    wall_ms: int = 0,
 ) -> Refusal | None:
     """Why the runs are not allowed, including the `problems` already found; None if they are.
 
-    `names`: the jobs that a message to this caller may mention. `internal`: see `check`.
+    `names`: the jobs that a message to this caller may mention. `internal`, `wall_ms`: see `check`.
     """
     invalid: list[FieldError] = [*problems]
     forbidden: list[FieldError] = []
@@ -155,6 +157,7 @@ def validate_runs(
             requested.pointer,
             image_required=image_required,
             internal=internal and not requested.untrusted,
+            wall_ms=wall_ms,
         )
         if found is NO_VIOLATIONS:
             continue
@@ -211,7 +214,7 @@ def _over_limits(
             full = _limit_message(usage, queue.limit, "MaxQueuedJobs of its definition")
             return QueueFull(full, limit=QueueLimit.RUNS_OF_DEFINITION)
     for name, lanes in new_lanes.items():
-        lanes.update(state.queues[name].lanes)
+        lanes.update(state.queues[name].lanes, state.queues[name].delayed_lanes)
         if len(lanes) > MAX_LANES or sum(map(len, lanes)) > MAX_LANE_NAMES:
             usage = (
                 f"The runs queued for '{name}' and the new ones have more than {MAX_LANES} different DependsOn lists"
@@ -237,7 +240,10 @@ def _limit_message(usage: str, limit: int, setting: str) -> str:
     return f"{usage}; the limit is {limit} ({setting}). Nothing was enqueued; try again once some have started."
 
 
-def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str]) -> list[Event]:
+# The urgent runs of a batch are enqueued first, so that they get the free slots. The sort is stable.
+def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str], wall_ms: int) -> list[Event]:
+    if len(resolved) > 1:
+        resolved = sorted(resolved, key=lambda each: band_of(each[0].overrides))
     events: list[Event] = []
     admitted: dict[str, int] = {}
     for requested, version in resolved:
@@ -252,6 +258,10 @@ def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str])
                 requested.scheduled_at,
             )
         )
+        if (not_before := requested.overrides.not_before) is not None:
+            if not_before > wall_ms:
+                continue
+            events.append(RunDue(requested.run))
         queue = state.queues[version.name]
         taken = admitted.get(version.name, 0)
         if queue.free <= taken or not_ready(state, state.depends_on(version.number, requested.overrides), observed):

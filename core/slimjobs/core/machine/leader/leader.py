@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterator
 
 from slimjobs.core.decide.runs.admission import admit_all, expire_surplus
 from slimjobs.core.decide.runs.deadlines import expire_due, give_up_overdue_pulls, next_expiry, next_pull_deadline
+from slimjobs.core.decide.runs.delays import end_delays, next_delay_end
 from slimjobs.core.decide.runs.restrictions import end_due_restrictions, next_restriction_end
 from slimjobs.core.machine.cluster.checkpoints import Checkpoints
 from slimjobs.core.machine.cluster.compaction import Compaction
@@ -183,6 +184,10 @@ class Leader:
             self.discovery.decide(self.services.observed, now)
         if self._needs_catch_up:
             self._catch_up(now)
+        if self._journal.state.delaying:  # before the requests, whose runs would otherwise take the free slots
+            self._journal.record(
+                end_delays(self._journal.state, self.services.observed, now.wall_ms), "time", now.wall_ms
+            )
         if self._has_enough_voters:
             self._dispatcher.serve(self.services.observed, now)
         else:
@@ -308,6 +313,7 @@ class Leader:
         pull_deadline = next_pull_deadline(state) if self._reconciler.is_synced else None
         times = (
             next_expiry(state),
+            next_delay_end(state),
             next_restriction_end(state),
             pull_deadline,
             min((deadline for deadline, _ in self._reconciler.start_deadlines()), default=None),

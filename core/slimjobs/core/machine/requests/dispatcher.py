@@ -334,7 +334,7 @@ class RequestDispatcher:
         if isinstance(query, CheckTrigger):
             self._hold_view(request, self._check_trigger(query, dependencies_seen, now), now, stale=stale)
             return
-        view = self._view(query, dependencies_seen)
+        view = self._view(query, dependencies_seen, now)
         if isinstance(query, ShowRun) and query.wait_seconds > 0 and isinstance(view, RunDetail):
             if view.row.status not in _FINAL:
                 until = now.monotonic_ns + int(query.wait_seconds * 1e9)
@@ -363,10 +363,11 @@ class RequestDispatcher:
         else:
             self._hold(fresh, view)
 
-    def _view(self, query: Readable | ShowCluster, dependencies_seen: Collection[str]) -> Value:
+    def _view(self, query: Readable | ShowCluster, dependencies_seen: Collection[str], now: Now) -> Value:
         if isinstance(query, ShowCluster):
             return self._members.view()
-        view = self.memory.admit_view(read(self._journal.state, query, dependencies_seen, self.problems.describe))
+        state = self._journal.state
+        view = self.memory.admit_view(read(state, query, dependencies_seen, self.problems.describe, now.wall_ms))
         if isinstance(query, ShowRun) and isinstance(view, RunDetail) and view.row.status not in _FINAL:
             return msgspec.structs.replace(view, why=(*view.why, *self._retry_reasons(query.run, view)))
         return view
@@ -408,7 +409,7 @@ class RequestDispatcher:
         self._status_waits.drop(token)
         query = msgspec.structs.replace(wait.query, wait_seconds=0.0)
         request = PendingRequest(QueryRequest(token, query), wait.request.until_ns)
-        self._hold_view(request, _without_definition(self._view(query, dependencies_seen)), now, stale=False)
+        self._hold_view(request, _without_definition(self._view(query, dependencies_seen, now)), now, stale=False)
 
     def complete_deletions(self, now: Now) -> None:
         """Respond to the deletions that the orchestrator has accepted, or that have timed out."""

@@ -118,7 +118,7 @@ class Forwarder:
     def _route(self, waiting: Iterable[PendingRequest], leader: NodeId, now: Now) -> Iterator[PendingRequest]:
         local_reads: list[PendingRequest] = []
         for request in waiting:
-            if isinstance(request.message, QueryRequest) and self._try_stale_read(request, request.message):
+            if isinstance(request.message, QueryRequest) and self._try_stale_read(request, request.message, now):
                 continue
             if leader == NO_NODE:
                 yield request
@@ -134,13 +134,13 @@ class Forwarder:
             yield from self._request_read_index(local_reads, now)
 
     # Uncommitted records may still be lost, so a state that contains them must not be read.
-    def _try_stale_read(self, request: PendingRequest, message: QueryRequest) -> bool:
+    def _try_stale_read(self, request: PendingRequest, message: QueryRequest, now: Now) -> bool:
         if isinstance(message.query, ShowCluster):
             is_allowed = message.stale or not self._leader
         else:
             is_allowed = message.stale and not self._journal.is_ahead
         if is_allowed:
-            self._read_locally(request, message)
+            self._read_locally(request, message, now)
         return is_allowed
 
     def is_state_unavailable(self, now: Now) -> bool:
@@ -154,13 +154,13 @@ class Forwarder:
             for request in self._dispatcher.waiting
         )
 
-    def _read_locally(self, request: PendingRequest, message: QueryRequest) -> None:
+    def _read_locally(self, request: PendingRequest, message: QueryRequest, now: Now) -> None:
         if isinstance(message.query, ShowCluster):
             self._outbox.respond(request.token, self._journal.applied_index, self._members.view())
         else:
             assert not isinstance(message.query, CheckTrigger), "only the leader decides a trigger"
             state = self._journal.state
-            view = read(state, message.query, state.dependencies, self._dispatcher.problems.describe)
+            view = read(state, message.query, state.dependencies, self._dispatcher.problems.describe, now.wall_ms)
             self._outbox.respond(request.token, self._journal.applied_index, self._dispatcher.memory.admit_view(view))
 
     # Forwarding -----------------------------------------------------------------------------------------------------
@@ -255,7 +255,7 @@ class Forwarder:
                 del self._pending_reads[number]
                 for request in reads.requests:
                     if isinstance(request.message, QueryRequest):
-                        self._read_locally(request, request.message)
+                        self._read_locally(request, request.message, now)
             elif not reads.index and reads.retry_ns <= now.monotonic_ns:
                 self.on_read_index_lost(number)
 

@@ -38,11 +38,15 @@ Problems = Callable[[State], Sequence[str]]
 Readable = ListRuns | ShowRun | ListSchedules | ListFires | ShowStatus | ShowBackup | ShowGauges
 
 
-def read(state: State, query: Readable, observed: Collection[str], problems: Problems) -> View | Refusal:
-    """Serve a query from the current state."""
+def read(
+    state: State, query: Readable, observed: Collection[str], problems: Problems, now_ms: int = 0
+) -> View | Refusal:
+    """Serve a query from the current state. Estimates count from `now_ms`, or else from the log's time."""
     if isinstance(query, ShowStatus):
         is_visible = (lambda _: True) if query.internal else partial(is_public, state)
-        return Status(status_of_definitions(state, is_visible), tuple(problems(state)) if query.internal else ())
+        return Status(
+            status_of_definitions(state, is_visible, now_ms), tuple(problems(state)) if query.internal else ()
+        )
     if isinstance(query, ShowBackup):
         return backup_view(state)
     if isinstance(query, ShowGauges):
@@ -56,9 +60,9 @@ def read(state: State, query: Readable, observed: Collection[str], problems: Pro
             except BadCursor:
                 text = "'continue' must be taken unchanged from the Link header of the previous page."
                 return Invalid((FieldError("", text),))
-            return page_of_runs(state, query.job, query.status, query.limit, after)
+            return page_of_runs(state, query.job, query.status, query.limit, after, now_ms)
         case ShowRun():
-            detail = detail_of_run(state, query.run, observed)
+            detail = detail_of_run(state, query.run, observed, now_ms)
             if detail is None or detail.job != query.job:
                 return unknown_run(state, query.job, query.run)
             return detail

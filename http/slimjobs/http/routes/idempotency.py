@@ -13,7 +13,6 @@ from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.levels import canonical
 from slimjobs.http.context import RequestContext
 from slimjobs.http.responses import Header
-from slimjobs.http.schemas.requests import ParsedSchedule
 
 _VISIBLE: Final = re.compile(rb"[\x21-\x7e]{1,255}")
 _NORMALISED: Final = msgspec.msgpack.Encoder(order="deterministic")
@@ -32,19 +31,12 @@ def idempotency_key(key: bytes | None, path: str, context: RequestContext, reque
     if key is None:
         return None
     scope = _NORMALISED.encode(("POST", path, context.caller.internal, key))
-    return IdempotencyKey(_digest(scope), _digest(_normalised(request)))
+    return IdempotencyKey(_digest(scope), _digest(_NORMALISED.encode(canonical(request))))
 
 
 def replayed(is_replayed: bool) -> tuple[Header, ...]:
     """The header that marks the response to an earlier request with the same key."""
     return (_REPLAYED,) if is_replayed else ()
-
-
-# `canonical` turns a struct with additions into a dict, whose keys the encoder would sort. Digests must stay the same.
-def _normalised(request: object) -> bytes:
-    if isinstance(request, ParsedSchedule):
-        return msgspec.msgpack.encode({"plan": msgspec.Raw(_normalised(request.plan)), "paused": request.paused})
-    return _NORMALISED.encode(canonical(request))
 
 
 def _digest(data: bytes) -> bytes:

@@ -106,6 +106,8 @@ ROUTE_CASES: Final[tuple[RouteCase, ...]] = (
     RouteCase("GET /stats", "/stats?job={job}", 200),
     RouteCase("GET /changes", "/changes?job={job}", 200),
     RouteCase("POST /job/{name}/{id}/logs", "/job/{job}/{run}/logs", 202),
+    RouteCase("POST /runs/{id}/retry", "/runs/{run}/retry", 409, denied=404),
+    RouteCase("POST /runs/{id}/cancel", "/runs/{run}/cancel", 200, denied=404),
     RouteCase("DELETE /job/{name}/{id}", "/job/{job}/{run}?unknown=1", 400),
     RouteCase("DELETE /job/{name}/{id}", "/job/{job}/{run}", 200),
     RouteCase("DELETE /job/{name}/{id}", f"/job/{{job}}/{NO_RUN}", 404),
@@ -176,7 +178,11 @@ async def send_case(client: Client, case: RouteCase, caller: Caller, names: Mapp
 
 def test_matrix_covers_all_job_routes() -> None:
     routes = {f"{route.method} {route.path}" for route in ROUTES if route.tag in ("runs", "schedules", "history")}
-    assert {case.route for case in ROUTE_CASES} == routes - {"GET /jobs/recent", "GET /schedule-preview"}
+    internal_only = {f"{route.method} {route.path}" for route in ROUTES if route.external_error}
+    assert {case.route for case in ROUTE_CASES} == routes - {
+        "GET /jobs/recent",
+        "GET /schedule-preview",
+    } - internal_only
 
 
 @pytest.mark.parametrize("job", ["open", "closed"])

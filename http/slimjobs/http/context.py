@@ -131,7 +131,7 @@ class ApiContext:
     the metrics page. One such page is written at a time. `metrics_pages` has the last ones, for internal (True) and
     external callers, with the time when they were started. `streams` counts the open event streams of both,
     `exports` their exports of the history, and `long_batches` and `previews` serialise their large batches and their
-    previews of schedules.
+    previews of schedules. `bulk_lock` does the same for requests that cancel or delete many runs.
     """
 
     def __init__(self, service: NodeService, settings: ApiSettings, stop: trio.Event, metrics: ProcessMetrics) -> None:
@@ -147,6 +147,7 @@ class ApiContext:
         self.exports = Counter[bool]()
         self.long_batches = {True: trio.Lock(), False: trio.Lock()}
         self.previews = {True: trio.Lock(), False: trio.Lock()}
+        self.bulk_lock = trio.Lock()
         kinds = product((True, False), repeat=2)  # internal or external, stale or not
         self._views = {each: trio.CapacityLimiter(MAX_CONCURRENT_VIEWS) for each in kinds}
 

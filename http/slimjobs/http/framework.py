@@ -13,7 +13,7 @@ from quart.globals import request_ctx
 from quart_trio import QuartTrio
 from quart_trio.wrappers import TrioResponse
 from werkzeug.exceptions import HTTPException, MethodNotAllowed, NotFound
-from werkzeug.routing import PathConverter
+from werkzeug.routing import BaseConverter, PathConverter
 
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import DETAILS, plain_problem, too_large
@@ -40,6 +40,13 @@ class AnyPath(PathConverter):
     part_isolating = False
 
 
+class NoAction(BaseConverter):
+    """The segment after `/runs`, unless it names an action on many runs. Those paths support only POST."""
+
+    regex = "(?!(?:cancel|retry|delete)$)[^/]+"
+    part_isolating = True
+
+
 class QuartApp(QuartTrio):
     """Quart without static files, sessions and response timeouts."""
 
@@ -47,7 +54,7 @@ class QuartApp(QuartTrio):
         super().__init__("slimjobs.http", static_folder=None)
         self._api = api
         self.url_map.merge_slashes = False  # the path after a job's name belongs to the caller
-        self.url_map.converters = {**self.url_map.converters, "path": AnyPath}
+        self.url_map.converters = {**self.url_map.converters, "path": AnyPath, "run": NoAction}
         self.max_body_bytes = max(api.settings.max_body_bytes, api.settings.max_batch_bytes)
         self.config["MAX_CONTENT_LENGTH"] = self.max_body_bytes
         self.config["BODY_TIMEOUT"] = BODY_SECONDS
@@ -56,7 +63,7 @@ class QuartApp(QuartTrio):
         self.register_error_handler(HTTPException, self._http_problem)
         for route in ROUTES:
             if route not in triggers.group.routes:
-                rule = route.path.replace("{", "<").replace("}", ">")
+                rule = route.path.replace("/runs/{id}", "/runs/{run:id}").replace("{", "<").replace("}", ">")
                 self.add_url_rule(rule, route.name, partial(self._dispatch, route), methods=[route.method])
         # `application` handles triggers. Their rules are here only so that OPTIONS and 405 list POST in `Allow`.
         for rule in triggers.URL_RULES:

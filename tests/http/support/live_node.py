@@ -33,6 +33,7 @@ from slimjobs.core.orchestrators.ports import (
     OutputMissing,
     Phase,
     Release,
+    Stop,
     Vanished,
 )
 from slimjobs.eventlog.events.definitions import Definition, Source
@@ -104,12 +105,16 @@ class NoSnapshot:
 
 
 class FakeOrchestrator:
-    """An orchestrator in memory. Released objects run until the test ends them. `written` replaces their output."""
+    """An orchestrator in memory. Released objects run until the test ends them. `written` replaces their output.
+
+    A stopped object disappears, as on Kubernetes; with `stops_slowly`, it runs until the test ends it.
+    """
 
     def __init__(self) -> None:
         self.jobs: dict[str, ObservedJob] = {}
         self.output_chunks: Mapping[str, list[bytes]] = {}
         self.written: bytes | None = None
+        self.stops_slowly = False
         self._send, self._receive = trio.open_memory_channel[Observation](1000)
 
     async def carry_out(self, effect: Effect) -> Outcome:
@@ -124,7 +129,7 @@ class FakeOrchestrator:
             return Missing()
         if isinstance(effect, Release):
             self.move(effect.run, Phase.RUNNING, ObservedAttempt(1, 1))
-        elif isinstance(effect, Delete):
+        elif isinstance(effect, Delete) or (isinstance(effect, Stop) and not self.stops_slowly):
             self._send.send_nowait(Vanished(self.jobs.pop(effect.name)))
         return Accepted()
 

@@ -16,6 +16,7 @@ from slimjobs.projections.history.views import (
     HistoryRunDetail,
     JobLoad,
     RecentOutcome,
+    RetrySource,
     RunFilter,
     StatsFilter,
     StepStats,
@@ -64,6 +65,12 @@ class HistoryQueries(Protocol):
 
     def run(self, run: RunId) -> HistoryResult[HistoryRunDetail | None]:
         """One run."""
+
+    def run_ids(self, where: RunFilter, limit: int) -> HistoryResult[bytearray]:
+        """The concatenated ids of the runs that are still in the lists, oldest first. Raises `HistoryTooLarge`."""
+
+    def retry_sources(self, where: RunFilter, limit: int, max_bytes: int) -> HistoryResult[list[RetrySource]]:
+        """The runs, oldest first. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths."""
 
     def output(self, run: RunId, attempt: int | None = None) -> HistoryResult[HistoryOutput | None]:
         """The kept output of a failed attempt, by default of the last one that has any."""

@@ -15,7 +15,7 @@ from slimjobs.core.history.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES,
 from slimjobs.core.history.tables import EACH, LAST_SEQ, Tables, Value, json_array, within
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
-from slimjobs.eventlog.events.runs import RunBound, RunEnqueued, RunId, run_id_text
+from slimjobs.eventlog.events.runs import CANCELLED, RunBound, RunEnqueued, RunId, run_id_text
 from slimjobs.projections.history.rows import (
     POSITION_BITS,
     UNKNOWN_POSITIONS,
@@ -38,6 +38,7 @@ from slimjobs.projections.history.views import (
     HistoryWait,
     JobLoad,
     RecentOutcome,
+    RetrySource,
     RunFilter,
     StatsFilter,
     StepStats,
@@ -52,6 +53,8 @@ PAGE_BYTES: Final = 512 * 1024
 MAX_STATS_ROWS: Final = 10_000
 MAX_DEPENDENCY_CHANGES: Final = 200
 """For each dependency of a run, the last changes during its wait that are considered."""
+
+MAX_RETRIES_SHOWN: Final = 100
 
 MAX_INDEXED_CALLERS: Final = 32
 """A name that more callers have, such as `Internal`, is found faster by a scan."""
@@ -179,8 +182,59 @@ class HistoryReader:
         rows = sorted(self.tables.at(StoredRun, "runs", seqs), key=lambda row: -row.seq)
         return self._result(self._views(rows, seqs), seqs[-1] if has_more else None)
 
+    @_query
+    def run_ids(self, where: RunFilter, limit: int) -> HistoryResult[bytearray]:
+        """See `HistoryQueries`."""
+        ids = bytearray()
+        for seqs in self._matches(where, "listed", limit, 2000):
+            rows = self.tables.tuples(
+                tuple[int, str], "seq, hex(id)", f"SELECT * FROM runs WHERE seq IN {EACH}", (json_array(seqs),)
+            )
+            ids += bytes.fromhex("".join(digits for _, digits in sorted(rows)))
+        return self._result(ids)
+
+    @_query
+    def retry_sources(self, where: RunFilter, limit: int, max_bytes: int) -> HistoryResult[list[RetrySource]]:
+        """See `HistoryQueries`."""
+        sources: list[RetrySource] = []
+        size = 0
+        for seqs in self._matches(where, "1", limit, 100):
+            size += self.tables.number(
+                f"SELECT sum(length(body)) FROM triggers WHERE seq IN {EACH}", (json_array(seqs),)
+            )
+            if size > max_bytes and len(sources) + len(seqs) > 1:
+                raise HistoryTooLarge(
+                    f"The overrides and paths of the matching runs have more than {max_bytes} bytes "
+                    "(SlimFaas__MaxBatchBytes); nothing was done. Narrow the filter."
+                )
+            triggers = {each.seq: each for each in self.tables.at(StoredTrigger, "triggers", seqs)}
+            for row in sorted(self.tables.at(StoredRun, "runs", seqs), key=lambda row: row.seq):
+                trigger = triggers.get(row.seq, _NO_TRIGGER)
+                origin = row.instant, row.cause == OUTSIDE, row.trusted
+                sources.append(
+                    RetrySource(row.id, row.job, row.status, row.reason, trigger.overrides, trigger.path, *origin)
+                )
+        return self._result(sources)
+
+    def _matches(self, selected: RunFilter, condition: str, limit: int, page_rows: int) -> Iterator[list[int]]:
+        """The `seq` of all matching runs in pages, oldest first. Raises `HistoryTooLarge` before the first page."""
+        where = self._run_conditions(selected, None)
+        where.add(condition)
+        select = f"SELECT seq FROM runs {self._index_for(selected)} WHERE {where.sql} LIMIT {limit + 1}"
+        # A table in SQLite's memory takes a dozen bytes per run, and a list of Python's integers forty.
+        connection = self.tables.connection
+        connection.execute("CREATE TEMP TABLE matches (seq INTEGER PRIMARY KEY)")  # gone with the transaction
+        if connection.execute(f"INSERT INTO matches {select}", where.parameters).rowcount > limit:
+            raise HistoryTooLarge(f"More than {limit} runs match; nothing was done. Narrow the filter.")
+        page, after = "SELECT seq FROM matches WHERE seq > ? ORDER BY seq LIMIT ?", -1
+        while seqs := sorted(seq for (seq,) in self.tables.tuples(tuple[int], "seq", page, (after, page_rows))):
+            yield seqs
+            after = seqs[-1]
+
     def _index_for(self, where: RunFilter) -> str:
         """The index that probably leaves the fewest rows. The file has no statistics for SQLite's planner."""
+        if where.ids:
+            return "INDEXED BY runs_by_id"
         if where.schedule is not None:
             return "INDEXED BY runs_by_schedule"
         if where.reason:
@@ -202,6 +256,8 @@ class HistoryReader:
         ):
             if value is not None:
                 where.add(f"{column} = ?", value)
+        if selected.ids:
+            where.add(f"id IN ({', '.join('?' * len(selected.ids))})", *selected.ids)
         if selected.statuses:
             where.add(f"status IN ({', '.join(sorted({str(STATUS_CODES[each]) for each in selected.statuses}))})")
             if HistoryStatus.SUCCEEDED not in selected.statuses:
@@ -277,6 +333,7 @@ class HistoryReader:
                     row.instant,
                     row.listed,
                     row.partial,
+                    retry_of=row.retry_of,
                 )
             )
         return shown
@@ -294,7 +351,7 @@ class HistoryReader:
         if row is None:
             return self._result(None)
         (shown,) = self._views([row], [row.seq])
-        enqueued = RunEnqueued(run, row.job, row.definition, shown.overrides, shown.path)
+        enqueued = RunEnqueued(run, row.job, row.definition, shown.overrides, shown.path, retry_of=row.retry_of)
         position = row.seq % (1 << POSITION_BITS)
         position = position if position < UNKNOWN_POSITIONS else 0
         events = (
@@ -317,7 +374,16 @@ class HistoryReader:
         )
         attempts = attempts_of(events, {attempt for (attempt,) in outputs})
         waits = () if definition is None else self._waits(row, definition, resets)
-        return self._result(HistoryRunDetail(shown, uid, definition, events, attempts, waits))
+        return self._result(
+            HistoryRunDetail(shown, uid, definition, events, attempts, waits, retries=self._retries(run))
+        )
+
+    def _retries(self, run: RunId) -> tuple[RunId, ...]:
+        where = self._visible_runs()
+        where.add("retry_of = ?", run)
+        select = f"SELECT * FROM runs INDEXED BY runs_by_original WHERE {where.sql} ORDER BY seq DESC LIMIT ?"
+        rows = self.tables.tuples(tuple[int, str], "seq, hex(id)", select, (*where.parameters, MAX_RETRIES_SHOWN))
+        return tuple(RunId(bytes.fromhex(digits)) for _, digits in sorted(rows))
 
     def _clock_resets(self, row: StoredRun) -> list[HistoryRunEvent]:
         """The resets while a run was in the lists. They explain why its times go backwards."""
@@ -457,8 +523,8 @@ class HistoryReader:
             where = self._stats_conditions(selected)
             where.add("ended_at >= ? AND (ended_at > ? OR seq > ?) AND ended_at < ?", after[0], *after, end)
             rows = self.tables.tuples(
-                tuple[int, int, str, int, int, int],
-                "ended_at, seq, job, status, enqueued_at, coalesce(admitted_at, 0)",
+                tuple[int, int, str, int, int, int, int],
+                f"ended_at, seq, job, status, reason IS '{CANCELLED}', enqueued_at, coalesce(admitted_at, 0)",
                 f"SELECT * FROM runs INDEXED BY runs_by_end WHERE {where.sql} ORDER BY ended_at, seq LIMIT 2000",
                 where.parameters,
             )
@@ -505,13 +571,15 @@ class HistoryReader:
         return self._result(changes, seqs[-1] if has_more else None)
 
 
-def _sums_by_step(rows: Iterable[tuple[int, int, str, int, int, int]], step: int) -> Iterable[Sums]:
+def _sums_by_step(rows: Iterable[tuple[int, int, str, int, int, int, int]], step: int) -> Iterable[Sums]:
     sums: dict[tuple[int, str], Sums] = {}
-    for ended_at, _, job, status, enqueued_at, admitted_at in rows:
+    for ended_at, _, job, status, is_cancelled, enqueued_at, admitted_at in rows:
         key = ended_at // step * step, job
         if key not in sums:
             sums[key] = Sums(step, *key, private=False)
-        sums[key].count(_STATUSES[status], admitted_at - enqueued_at, ended_at - admitted_at)
+        sums[key].count(
+            CANCELLED if is_cancelled else _STATUSES[status], admitted_at - enqueued_at, ended_at - admitted_at
+        )
     return sums.values()
 
 

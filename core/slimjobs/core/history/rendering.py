@@ -20,7 +20,15 @@ from slimjobs.core.event_feed.rendering import render_event
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import RunDeleted, RunEnqueued, RunId, job_object_name, run_id_text
+from slimjobs.eventlog.events.runs import (
+    RunDeleted,
+    RunEnqueued,
+    RunFailed,
+    RunId,
+    RunStopping,
+    job_object_name,
+    run_id_text,
+)
 from slimjobs.eventlog.events.schedules import schedule_id_text
 from slimjobs.eventlog.events.type_names import type_name
 from slimjobs.eventlog.raft.types import Index
@@ -50,6 +58,7 @@ OUTPUT_TRUNCATED: Final = "X-SlimFaas-Truncated"
 JsonValue: TypeAlias = Any  # msgspec neither decodes nor describes `object`
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_REQUESTED: Final = (RunEnqueued, RunStopping, RunFailed, RunDeleted)
 
 
 class CallerJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
@@ -68,7 +77,10 @@ class CallerJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tru
 
 
 class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """A live or expired run. `Schedule` is empty if none triggered it. `Partial`: some of its details are unknown."""
+    """A live or expired run. `Schedule` is empty if none triggered it. `Partial`: some of its details are unknown.
+
+    `RetryOf` is the run that this one repeats, or empty.
+    """
 
     id: str
     name: str
@@ -86,6 +98,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     schedule: str
     caller: CallerJson | None
     partial: bool
+    retry_of: str
 
 
 class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -112,6 +125,7 @@ class AttemptJson(msgspec.Struct, frozen=True, rename="pascal"):
 class HistoryRunDetailJson(HistoryRunJson, frozen=True):
     """A run with its events and attempts. `Definition` is as in `Run`, null if unknown. `WaitMilliseconds` is its time
     in the queue, -1 while it is still there. `LogEvents` are its events with all their fields, as in `/events`.
+    `Retries` are the last 100 runs that repeat it, oldest first.
     """
 
     path: str
@@ -121,6 +135,7 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True):
     wait_milliseconds: int
     waits: Sequence[HistoryWait]
     log_events: Sequence[Mapping[str, JsonValue]]
+    retries: Sequence[str]
 
 
 class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
@@ -133,7 +148,10 @@ class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
 
 
 class StatsJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
-    """The runs of a job that ended in one step. Durations are those of runs that succeeded or failed."""
+    """The runs of a job that ended in one step. Durations are those of runs that succeeded or failed.
+
+    Runs that were `Cancelled` do not count as `Failed`.
+    """
 
     job: str
     from_ms: int = msgspec.field(name="From")
@@ -143,6 +161,7 @@ class StatsJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
     deleted: int
     wait_milliseconds: PercentilesJson | None
     run_milliseconds: PercentilesJson | None
+    cancelled: int = 0
 
 
 class FieldChangeJson(msgspec.Struct, frozen=True, rename={"field": "Field", "before": "From", "after": "To"}):
@@ -186,6 +205,7 @@ def history_run_json(run: HistoryRun, position_in_queue: int = -1) -> HistoryRun
         schedule="" if run.schedule is None else schedule_id_text(run.schedule),
         caller=_caller_json(run.actor, run.cause),
         partial=run.partial,
+        retry_of="" if run.retry_of is None else run_id_text(run.retry_of),
     )
 
 
@@ -203,7 +223,7 @@ def history_detail_json(detail: HistoryRunDetail, internal: bool, position_in_qu
                 each.at,
                 type_name(each.event),
                 redacted(event_detail(each.event), internal),
-                _caller_json(each.actor, each.cause) if isinstance(each.event, RunEnqueued | RunDeleted) else None,
+                _caller_json(each.actor, each.cause) if isinstance(each.event, _REQUESTED) else None,
             )
             for each in detail.events
         ],
@@ -224,6 +244,7 @@ def history_detail_json(detail: HistoryRunDetail, internal: bool, position_in_qu
             for each in detail.waits
         ],
         log_events=[_log_event(each, run.job, internal) for each in detail.events],
+        retries=list(map(run_id_text, detail.retries)),
     )
 
 
@@ -236,7 +257,8 @@ def _log_event(each: HistoryRunEvent, job: str, internal: bool) -> Mapping[str, 
 def stats_json(step: StepStats) -> StatsJson:
     """One step of one job."""
     waited, ran = _percentiles_json(step.waited), _percentiles_json(step.ran)
-    return StatsJson(step.job, step.from_ms, step.to_ms, step.succeeded, step.failed, step.deleted, waited, ran)
+    outcomes = step.succeeded, step.failed, step.deleted
+    return StatsJson(step.job, step.from_ms, step.to_ms, *outcomes, waited, ran, step.cancelled)
 
 
 def _percentiles_json(each: Percentiles | None) -> PercentilesJson | None:

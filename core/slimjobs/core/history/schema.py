@@ -44,7 +44,7 @@ _TABLES: Final = f"""
 CREATE TABLE meta (id INTEGER PRIMARY KEY, body);
 CREATE TABLE runs (
     seq INTEGER PRIMARY KEY, id, job, definition, caller, schedule, status, reason,
-    enqueued_at, admitted_at, ended_at, private, listed, body
+    enqueued_at, admitted_at, ended_at, private, listed, retry_of, body
 );
 CREATE INDEX runs_by_id ON runs (id);
 CREATE INDEX runs_by_job ON runs (job);
@@ -54,6 +54,7 @@ CREATE INDEX runs_by_caller ON runs (caller) WHERE caller IS NOT NULL;
 CREATE INDEX runs_by_schedule ON runs (schedule) WHERE schedule IS NOT NULL;
 CREATE INDEX runs_by_status ON runs (status, seq, job) WHERE {NOT_SUCCEEDED};
 CREATE INDEX runs_by_reason ON runs (reason) WHERE reason IS NOT NULL;
+CREATE INDEX runs_by_original ON runs (retry_of) WHERE retry_of IS NOT NULL;
 CREATE TABLE triggers (seq INTEGER PRIMARY KEY, args, body);
 CREATE TABLE outputs (seq, attempt, failed, body, UNIQUE (seq, attempt));
 CREATE TABLE callers (name, caller, PRIMARY KEY (name, caller)) WITHOUT ROWID;

@@ -150,6 +150,7 @@ class Tables:
                 None if row.ended_at < 0 else row.ended_at,
                 +row.private,
                 +row.listed,
+                row.retry_of,
                 _encode(row),
             )
             for row in rows.runs.values()
@@ -205,7 +206,7 @@ class Tables:
         for stored in self.bodies(Sums, f"SELECT body FROM sums WHERE key IN {EACH}", (json_array(added),)):
             stored.add(added[stored.key])
             added[stored.key] = stored
-        empty_keys = {key for key, each in added.items() if not (each.succeeded or each.failed or each.deleted)}
+        empty_keys = {key for key, each in added.items() if each.is_empty}
         if empty_keys:
             self.connection.execute(f"DELETE FROM sums WHERE key IN {EACH}", (json_array(empty_keys),))
         kept = [(key, each.job, each.private, _encode(each)) for key, each in added.items() if key not in empty_keys]

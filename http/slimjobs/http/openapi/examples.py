@@ -125,6 +125,7 @@ PAST_RUN: Final = HistoryRunJson(
     schedule="",
     caller=CALLER,
     partial=False,
+    retry_of="",
 )
 PAST_DETAIL: Final = HistoryRunDetailJson(
     **msgspec.structs.asdict(PAST_RUN),
@@ -134,6 +135,7 @@ PAST_DETAIL: Final = HistoryRunDetailJson(
     attempt_list=[AttemptJson(1, AT + 900, AT + 3000, 1, "Error", True)],
     wait_milliseconds=500,
     waits=[HistoryWait(WhyKind.CAP, "2 of 2 runs hold a slot", (ID,), AT, AT + 500, 7)],
+    retries=[],
     log_events=[{"Index": "7.0", "At": AT, "Type": TYPE_NAMES[RunEnqueued], "Job": "fibonacci", "Id": ID}],
 )
 STATS: Final = StatsJson(

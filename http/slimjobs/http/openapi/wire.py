@@ -191,6 +191,12 @@ class CreatedJson(msgspec.Struct, frozen=True, rename="pascal"):
     id: Id
 
 
+class CountJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The number of runs that an action was applied to, or in a dry run would be."""
+
+    count: int
+
+
 class BatchItemJson(msgspec.Struct, frozen=True, rename="pascal"):
     """The run created by one trigger of a batch."""
 

@@ -42,7 +42,7 @@ from slimjobs.core.history.rendering import (
     why_no_run,
 )
 from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
-from slimjobs.eventlog.events.runs import job_object_name, parse_run_id
+from slimjobs.eventlog.events.runs import RunId, job_object_name, parse_run_id
 from slimjobs.eventlog.events.schedules import ScheduleId
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.openapi import examples
@@ -78,12 +78,14 @@ from slimjobs.projections.history.views import (
     HistoryResult,
     HistoryRun,
     HistoryRunDetail,
+    HistoryStart,
     HistoryStatus,
     RunFilter,
     StatsFilter,
 )
 
 MAX_TEXT_CHARACTERS: Final = 1000
+MAX_IDS: Final = 200
 HOUR_MS: Final = 3_600_000
 MAX_STEP_MS: Final = 366 * 24 * HOUR_MS
 
@@ -97,6 +99,12 @@ def _text(name: str, example: str, description: str) -> Parameter[str | None]:
     schema = {"type": "string", "pattern": "^[^\\u0000]+$", "maxLength": MAX_TEXT_CHARACTERS}
     expected = f"a text of 1 to {MAX_TEXT_CHARACTERS} characters without NUL"
     return Parameter(name, "query", schema, example, description, parse, None, expected)
+
+
+def _parse_ids(text: str) -> tuple[RunId, ...] | None:
+    parts = text.split(",")
+    ids = tuple(filter(None, map(parse_run_id, parts)))
+    return ids if len(ids) == len(parts) <= MAX_IDS else None
 
 
 JOB_FILTER: Final = job_filter("Only this job.")
@@ -143,6 +151,30 @@ STEP: Final[Parameter[int]] = Parameter(
     HOUR_MS,
     f"{DURATION_FORMS}, from 1s to 366d",
 )
+IDS: Final[Parameter[tuple[RunId, ...]]] = Parameter(
+    "id",
+    "query",
+    {"type": "string", "pattern": f"^[a-z2-7]{{16}}(,[a-z2-7]{{16}}){{0,{MAX_IDS - 1}}}$"},
+    examples.ID,
+    f"Only the runs with these ids, at most {MAX_IDS}.",
+    _parse_ids,
+    (),
+    f"1 to {MAX_IDS} ids with commas, each 16 characters of a-z and 2-7",
+)
+RUN_FILTERS: Final = (
+    JOB_FILTER,
+    STATUSES,
+    REASON,
+    FROM,
+    TO,
+    ACTIVE_AT,
+    SCHEDULE,
+    CALLER,
+    TEXT_IN_ARGS,
+    QUEUED_AT,
+    STARTED,
+    IDS,
+)
 
 START_HEADERS: Final = (HISTORY_FROM, HISTORY_PARTIAL)
 REFUSALS: Final = (*READ, 503)
@@ -171,20 +203,7 @@ def _list_response(description: str, items: object, example: msgspec.Struct, csv
         run_csv([examples.PAST_RUN], True),
     ),
     refusals=REFUSALS,
-    parameters=(
-        JOB_FILTER,
-        STATUSES,
-        REASON,
-        FROM,
-        TO,
-        ACTIVE_AT,
-        SCHEDULE,
-        CALLER,
-        TEXT_IN_ARGS,
-        QUEUED_AT,
-        STARTED,
-        *LIST_PARAMETERS,
-    ),
+    parameters=(*RUN_FILTERS, *LIST_PARAMETERS),
     description="A run is in a period if the time from its trigger to its end overlaps it. External callers see only "
     "runs of public jobs, without `Caller`.",
 )
@@ -193,19 +212,7 @@ async def search_runs(
 ) -> HttpResponse | StreamingResponse:
     if (refusal := await _check_filters(api, context, arguments, arguments[CALLER])) is not None:
         return refusal
-    where = RunFilter(
-        job=arguments[JOB_FILTER],
-        statuses=arguments[STATUSES],
-        reason=arguments[REASON],
-        from_ms=arguments[FROM],
-        to_ms=arguments[TO],
-        active_at=arguments[ACTIVE_AT],
-        schedule=arguments[SCHEDULE],
-        caller=arguments[CALLER],
-        text=arguments[TEXT_IN_ARGS],
-        queued_at=arguments[QUEUED_AT],
-        started=arguments[STARTED],
-    )
+    where = run_filter(arguments)
     return await HistoryList(
         "runs",
         lambda history, limit, before: history.runs(where, limit, before),
@@ -343,13 +350,37 @@ async def list_changes(
     ).respond(api, context, arguments)
 
 
+def run_filter(arguments: RouteArguments) -> RunFilter:
+    """The values of `RUN_FILTERS`."""
+    return RunFilter(
+        job=arguments[JOB_FILTER],
+        statuses=arguments[STATUSES],
+        reason=arguments[REASON],
+        from_ms=arguments[FROM],
+        to_ms=arguments[TO],
+        active_at=arguments[ACTIVE_AT],
+        schedule=arguments[SCHEDULE],
+        caller=arguments[CALLER],
+        text=arguments[TEXT_IN_ARGS],
+        queued_at=arguments[QUEUED_AT],
+        started=arguments[STARTED],
+        ids=arguments[IDS],
+    )
+
+
+def check_period(arguments: RouteArguments) -> None:
+    """Raise BadRequest for a reversed period."""
+    first, last = arguments[FROM], arguments[TO]
+    if first is not None and last is not None and first > last:
+        raise bad_request(f"the parameter 'from' must not be after 'to'; each is {TIME_FORMS}")
+
+
 async def _check_filters(
     api: ApiContext, context: RequestContext, arguments: RouteArguments, caller: str | None
 ) -> HttpResponse | None:
     """The 403 for a filter that this caller may not use, else None. Raises BadRequest for a reversed period."""
-    first, last, job = arguments[FROM], arguments[TO], arguments[JOB_FILTER]
-    if first is not None and last is not None and first > last:
-        raise bad_request(f"the parameter 'from' must not be after 'to'; each is {TIME_FORMS}")
+    check_period(arguments)
+    job = arguments[JOB_FILTER]
     if caller is not None and not context.caller.internal:
         return refusal_response(Forbidden("Only internal callers may filter by caller."), context.path)
     return None if job is None else await api.forbidden(job, context, arguments[STALE])
@@ -364,13 +395,21 @@ async def _find_run(
 ) -> HistoryResult[HistoryRunDetail] | HttpResponse:
     """The run in the path, or the 404."""
     if (run := parse_run_id(arguments[RUN])) is None:
-        detail = f"No run '{printable(arguments[RUN])}' exists: an id has 16 characters of a-z and 2-7."
-        return problem(PROBLEM_TYPES[UnknownRun], detail, context.path, {})
+        return invalid_id(arguments[RUN], context)
     internal, stale = context.caller.internal, arguments[STALE]
     found = await api.service.history.read(lambda history: history.run(run), internal=internal, stale=stale)
     if found.value is not None:
         return HistoryResult(found.value, found.start, found.index)
-    response = problem(
-        PROBLEM_TYPES[UnknownRun], why_no_run(run, found.start), context.path, {}, start_headers(found.start)
-    )
-    return msgspec.structs.replace(response, index=found.index)
+    return no_such_run(run, found.start, found.index, context)
+
+
+def invalid_id(text: str, context: RequestContext) -> HttpResponse:
+    """The 404 for a text that is no id."""
+    detail = f"No run '{printable(text)}' exists: an id has 16 characters of a-z and 2-7."
+    return problem(PROBLEM_TYPES[UnknownRun], detail, context.path, {})
+
+
+def no_such_run(run: RunId, start: HistoryStart, index: int, context: RequestContext) -> HttpResponse:
+    """The 404 for a run that the history does not have, or not for this caller."""
+    response = problem(PROBLEM_TYPES[UnknownRun], why_no_run(run, start), context.path, {}, start_headers(start))
+    return msgspec.structs.replace(response, index=index)

@@ -18,10 +18,11 @@ from slimjobs.core.decide.commands import Deleted, DeleteRun
 from slimjobs.core.decide.errors import OutcomeUnknown, UnknownRun
 from slimjobs.core.event_feed.redaction import redacted
 from slimjobs.core.history.api import HistoryError, HistoryQueries
+from slimjobs.core.history.rendering import OUTPUT_SOURCE, last_lines
 from slimjobs.core.machine.requests.queries import ListRuns, ShowRun, ShowStatus
 from slimjobs.core.node.service import Reply
 from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
-from slimjobs.eventlog.events.runs import job_object_name, parse_run_id, run_id_text
+from slimjobs.eventlog.events.runs import CANCELLED, job_object_name, parse_run_id, run_id_text
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import CreatedJson
@@ -154,7 +155,7 @@ async def delete_run(api: ApiContext, context: RequestContext, arguments: RouteA
     "GET /job/{name}/{id}/logs",
     "showOutput",
     "Show the output of a run",
-    ResponseSpec(200, "The raw output, with `follow` until the attempt ends.", OUTPUT),
+    ResponseSpec(200, "The raw output, with `follow` until the attempt ends.", OUTPUT, (OUTPUT_SOURCE,)),
     refusals=(*READ, UnknownRun, 503),
     parameters=(JOB, RUN, FOLLOW, TAIL, ATTEMPT, STALE),
     description="If a followed output breaks off without its last chunk, it is incomplete: the node stopped, or the "
@@ -176,13 +177,18 @@ async def run_output(
         chunks = await live_output(api, arguments, reply.value.row.name, reply.value.uid)
     except OutputMissing as missing:
         kept = await _from_history(api, context, lambda history: history.output(run, arguments[ATTEMPT]).value)
+        row = reply.value.row
+        # Kubernetes cannot stop a pod without deleting it.
+        if row.reason == CANCELLED and kept and not kept.error and kept.attempt == (arguments[ATTEMPT] or row.attempts):
+            headers = (NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"kept"))
+            return HttpResponse(200, last_lines(kept.output, arguments[TAIL]), PLAIN_TEXT, headers, reply.index)
         advice = (
             f" The end of attempt {kept.attempt} is kept at /runs/{arguments[RUN]}/logs."
             if kept and not kept.error
             else ""
         )
         return msgspec.structs.replace(output_problem(missing, context, advice), index=reply.index)
-    return StreamingResponse(chunks, PLAIN_TEXT, (NO_SNIFFING,), reply.index)
+    return StreamingResponse(chunks, PLAIN_TEXT, (NO_SNIFFING, (OUTPUT_SOURCE.encode(), b"live")), reply.index)
 
 
 async def live_output(api: ApiContext, arguments: RouteArguments, name: str, uid: str) -> AsyncGenerator[bytes, None]:

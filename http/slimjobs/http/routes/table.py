@@ -14,6 +14,7 @@ from slimjobs.http.routes import (
     identity,
     node,
     overview,
+    run_actions,
     runs,
     schedule_preview,
     schedules,
@@ -25,6 +26,7 @@ ROUTES: Final = tuple(
     for module in (
         triggers,
         runs,
+        run_actions,
         schedules,
         schedule_preview,
         history,
@@ -36,7 +38,7 @@ ROUTES: Final = tuple(
         dashboard,
     )
     for route in module.group.routes
-)
+) + tuple(run_actions.bulk_group.routes)
 
 TAGS: Final[Mapping[str, str]] = {
     "runs": "Each trigger of a job creates a run.",

@@ -22,11 +22,12 @@ from slimjobs.eventlog.events.cluster import (
     MemberDropped,
     MemberNamed,
 )
-from slimjobs.eventlog.events.definitions import Overrides, Visibility
+from slimjobs.eventlog.events.definitions import Overrides, Source, Visibility
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
+    CANCELLED,
     AttemptEnded,
     AttemptStarted,
     ImageGivenUp,
@@ -41,12 +42,15 @@ from slimjobs.eventlog.events.runs import (
     RunGone,
     RunId,
     RunsExpired,
+    RunStopping,
     RunSucceeded,
 )
 from slimjobs.eventlog.events.schedules import (
+    Author,
     BackupRestored,
     ScheduleAdded,
     ScheduleFired,
+    ScheduleId,
     ScheduleMadeUp,
     SchedulePaused,
     ScheduleRemoved,
@@ -100,8 +104,8 @@ _CHANGES: Final = frozenset(
 )
 _OF_A_RUN: Final = frozenset(
     {RunAdmitted, RunBound, AttemptStarted, AttemptEnded, ImageNotPulled, ImageWaitEnded, ImageGivenUp}
-    | {RunSucceeded, RunFailed, RunDeleted, RunGone}
     | {NotificationDelivered, NotificationGivenUp}
+    | {RunStopping, RunSucceeded, RunFailed, RunDeleted, RunGone}
 )
 
 
@@ -185,6 +189,7 @@ class RowMapper:
                     _append_event(row, index, position, record, msgspec.structs.replace(event, run=NO_RUN))
                 elif type(event) is ScheduleFired or type(event) is ScheduleMadeUp:
                     row.schedule, row.instant = event.schedule, event.instant
+                    row.trusted = self._has_trusted_author(event.schedule)
                 elif type(event) is OutputKept:
                     output = HistoryOutput(event.attempt, event.output, event.truncated, event.error)
                     rows.outputs.append((row.seq, output))
@@ -200,7 +205,8 @@ class RowMapper:
         sums = self.sums.get(key)
         if sums is None:
             sums = self.sums[key] = Sums(HOUR_MS, key[0] * HOUR_MS, row.job, row.private)
-        sums.count(row.status, row.admitted_at - row.enqueued_at, row.ended_at - row.admitted_at, runs)
+        outcome = CANCELLED if row.reason == CANCELLED else row.status
+        sums.count(outcome, row.admitted_at - row.enqueued_at, row.ended_at - row.admitted_at, runs)
 
     def forget(self, row: StoredRun) -> None:
         """Take back what a dropped run counts for."""
@@ -241,8 +247,21 @@ class RowMapper:
         load.queued += 1
         if actor is not None:
             row.schedule = actor.schedule
+        if event.retry_of is not None:
+            original = self._rows.runs.get(event.retry_of)
+            row.retry_of, row.trusted = event.retry_of, original is not None and original.trusted
+            row.instant = -1 if event.scheduled_at is None else event.scheduled_at
+        elif row.schedule is not None:
+            row.trusted = self._has_trusted_author(row.schedule)
+        else:
+            row.trusted = record.cause not in ("", "external")  # a run from a snapshot has no cause
         if event.path or event.overrides != _NO_OVERRIDES:
             self._rows.triggers.append(StoredTrigger(seq, event.overrides, event.path))
+
+    def _has_trusted_author(self, schedule: ScheduleId) -> bool:
+        known = self._subject(subject_key(ChangeSubject.SCHEDULE, schedule_id_text(schedule)))
+        added = None if known is None else known.event
+        return isinstance(added, ScheduleAdded) and (added.source is not Source.API or added.author is Author.INTERNAL)
 
     # Status and reason follow the fold of the state. A time that lies after a later event is from before a clock reset.
     def _advance(self, row: StoredRun, event: Event, at: int) -> None:
@@ -350,13 +369,14 @@ def _earlier_runs(events: Sequence[Located]) -> set[RunId]:
     named = {
         each.runs[0] if type(each) is RunsExpired else getattr(each, "run", None) or NO_RUN for _, _, _, each in events
     }
+    named.update([each.retry_of for _, _, _, each in events if type(each) is RunEnqueued and each.retry_of])
     named.difference_update([each.run for _, _, _, each in events if type(each) is RunEnqueued])
     named.discard(NO_RUN)
     return named
 
 
 def _append_event(row: StoredRun, index: int, position: int, record: Record, event: Event) -> None:
-    actor = record.actor_at(position) if type(event) is RunDeleted else None
+    actor = record.actor_at(position) if type(event) in (RunDeleted, RunStopping, RunFailed) else None
     cause = _CAUSES.get(record.cause, record.cause)
     events = row.events
     events.append(

@@ -50,6 +50,7 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     - `queue`: the name of its definition, if that is not `job`
     - `private`: its definition was private, or is unknown
     - `ahead`, `taken`: the queued runs and the held slots of its definition when it was enqueued; -1 if unknown
+    - `trusted`: its overrides are known not to be written by an external caller
     """
 
     seq: int
@@ -78,6 +79,8 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     schedule: ScheduleId | None = None
     instant: int = -1
     events: list[StoredEvent] = []
+    retry_of: RunId | None = None
+    trusted: bool = False
 
     @property
     def index(self) -> int:

@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.projections.history.views import HistoryStatus, Percentiles, StepStats
 
 HOUR_MS: Final = 3_600_000
@@ -30,14 +31,22 @@ class Sums(msgspec.Struct, array_like=True, gc=False):
     deleted: int = 0
     waited: dict[int, int] = {}
     ran: dict[int, int] = {}
+    cancelled: int = 0
 
     @property
     def key(self) -> str:
         """Identifies the row. Keys of one step sort by time."""
         return f"{sums_prefix(self.step, self.start)}{self.job}/{self.private:d}"
 
+    @property
+    def is_empty(self) -> bool:
+        return not (self.succeeded or self.failed or self.deleted or self.cancelled)
+
     def count(self, status: str, waited_ms: int, ran_ms: int, runs: int = 1) -> None:
-        """Count an ended run; with `runs` = -1, take it back."""
+        """Count an ended run by its status, or as `CANCELLED`; with `runs` = -1, take it back."""
+        if status == CANCELLED:
+            self.cancelled += runs
+            return
         if status == HistoryStatus.DELETED:
             self.deleted += runs
             return
@@ -54,6 +63,7 @@ class Sums(msgspec.Struct, array_like=True, gc=False):
         self.succeeded += other.succeeded
         self.failed += other.failed
         self.deleted += other.deleted
+        self.cancelled += other.cancelled
         for mine, theirs in ((self.waited, other.waited), (self.ran, other.ran)):
             for duration, runs in theirs.items():
                 if total := mine.get(duration, 0) + runs:
@@ -65,7 +75,8 @@ class Sums(msgspec.Struct, array_like=True, gc=False):
         """The sums as readers get them."""
         outcomes = self.succeeded, self.failed, self.deleted
         end = self.start + self.step
-        return StepStats(self.job, self.start, end, *outcomes, _percentiles(self.waited), _percentiles(self.ran))
+        durations = _percentiles(self.waited), _percentiles(self.ran)
+        return StepStats(self.job, self.start, end, *outcomes, *durations, self.cancelled)
 
 
 def sums_prefix(step: int, start: int) -> str:

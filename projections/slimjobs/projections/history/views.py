@@ -75,6 +75,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     text: str | None = None
     queued_at: int | None = None
     started: bool = False
+    ids: tuple[RunId, ...] = ()
 
 
 class HistoryRun(msgspec.Struct, frozen=True):
@@ -106,6 +107,24 @@ class HistoryRun(msgspec.Struct, frozen=True):
     instant: int
     listed: bool
     partial: bool
+    retry_of: RunId | None = None
+
+
+class RetrySource(msgspec.Struct, frozen=True, gc=False):
+    """What a retry needs of a run. `external`: an external caller is known to have triggered it.
+
+    `trusted`: its overrides are known not to be written by an external caller.
+    """
+
+    id: RunId
+    job: str
+    status: HistoryStatus
+    reason: str
+    overrides: Overrides
+    path: str
+    instant: int
+    external: bool
+    trusted: bool
 
 
 class HistoryRunEvent(msgspec.Struct, frozen=True):
@@ -153,6 +172,7 @@ class HistoryRunDetail(msgspec.Struct, frozen=True):
     events: tuple[HistoryRunEvent, ...]
     attempts: tuple[HistoryAttempt, ...]
     waits: tuple[HistoryWait, ...]
+    retries: tuple[RunId, ...] = ()
 
 
 class HistoryOutput(msgspec.Struct, frozen=True):
@@ -186,7 +206,10 @@ class Percentiles(msgspec.Struct, frozen=True, gc=False):
 
 
 class StepStats(msgspec.Struct, frozen=True, gc=False):
-    """The runs of a job that ended in one step. Durations are of runs that succeeded or failed; None without any."""
+    """The runs of a job that ended in one step. Durations are of runs that succeeded or failed; None without any.
+
+    Runs that were `cancelled` do not count as failed.
+    """
 
     job: str
     from_ms: int
@@ -196,6 +219,7 @@ class StepStats(msgspec.Struct, frozen=True, gc=False):
     deleted: int
     waited: Percentiles | None
     ran: Percentiles | None
+    cancelled: int = 0
 
 
 class ChangeSubject(enum.StrEnum):

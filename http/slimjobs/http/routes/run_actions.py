@@ -1,0 +1,306 @@
+"""The routes that retry and cancel a run, and those that retry, cancel or delete all runs that match a filter.
+
+The history says what a run was and which runs match; the leader decides what happens to each. A retry, of however many
+runs, is one trigger, and so all or none. Cancelling and deleting go in batches, between which others are served.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Sequence
+from functools import partial
+from typing import Final
+
+import msgspec
+import trio
+
+from slimjobs.core.decide.commands import (
+    MAX_RUNS_TO_END,
+    CancelRun,
+    Deleted,
+    EndRuns,
+    RunRequest,
+    RunsAccepted,
+    RunsEnded,
+    Trigger,
+)
+from slimjobs.core.decide.errors import (
+    FieldError,
+    Forbidden,
+    Invalid,
+    NoLeader,
+    NotPossible,
+    OutcomeUnknown,
+    Refusal,
+    UnknownRun,
+    WrongState,
+)
+from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
+from slimjobs.core.history.api import HistoryTooLarge
+from slimjobs.core.node.service import Reply
+from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, parse_run_id, run_id_text
+from slimjobs.eventlog.raft.types import Index
+from slimjobs.http.context import ApiContext, BadRequest, RequestContext, acquire_slot, new_run_ids
+from slimjobs.http.openapi import examples
+from slimjobs.http.openapi.wire import CountJson, CreatedJson
+from slimjobs.http.problems import PROBLEM_TYPES, problem, refusal_response, unknown_outcome
+from slimjobs.http.responses import HttpResponse, json_response
+from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, WRITE, ResponseSpec, RouteGroup, json_spec
+from slimjobs.http.routes.history import RUN_FILTERS, check_period, invalid_id, no_such_run, run_filter
+from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
+from slimjobs.http.routes.parameters import KEY, RUN, RouteArguments, bad_request, switch
+from slimjobs.http.routes.triggers import QUEUE_TIMEOUT_SECONDS, REPLAYABLE, created, not_created
+from slimjobs.http.schemas.requests import MAX_BATCH
+from slimjobs.projections.history.views import HistoryStatus, RetrySource, RunFilter
+
+MAX_SELECTED: Final = 200_000
+"""The most runs that one request cancels or deletes. Selecting one takes about 25 bytes."""
+
+BATCH_SECONDS: Final = 10.0
+"""Longer than any command takes on a node that runs."""
+
+ENDED: Final = (HistoryStatus.SUCCEEDED, HistoryStatus.FAILED, HistoryStatus.DELETED)
+UNFINISHED: Final = tuple(status for status in HistoryStatus if status not in ENDED)
+
+DRY_RUN: Final = switch("dryRun", "Only count the runs.")
+_COUNTED: Final = ResponseSpec(200, "The number of runs.", {JSON_TYPE: (CountJson, CountJson(3))})
+_FILTERED: Final = "For internal callers. It needs at least one of the filters of `GET /runs`."
+_IN_BATCHES: Final = "An error midway has the `Count` so far; repeat the request for the rest."
+
+group: Final = RouteGroup("runs")
+bulk_group: Final = RouteGroup("runs", external_error="Only internal callers may act on many runs at once.")
+
+
+@group.add(
+    "POST /runs/{id}/retry",
+    "retryRun",
+    "Run an ended run again",
+    ResponseSpec(202, "The new run was enqueued.", {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))}, REPLAYABLE),
+    refusals=(*ENQUEUE, UnknownRun, WrongState, NotPossible, 503),
+    parameters=(RUN, KEY),
+    description="The new run has the same overrides and path, without `NotBefore`, and today's definition. An external "
+    "caller may retry only runs that were triggered externally.",
+)
+async def retry_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    run, internal = parse_run_id(arguments[RUN]), context.caller.internal
+    if run is None:
+        return invalid_id(arguments[RUN], context)
+    _check_request(arguments, arguments[KEY])
+    source = await _find(api, context, run)
+    if isinstance(source, HttpResponse):
+        return source
+    if source.status not in ENDED:
+        rule = "only a run that has ended can be retried"
+        return refusal_response(WrongState(run, source.status, source.reason, rule), context.path)
+    if not (internal or source.external):
+        refusal = Forbidden("External callers may retry only runs that were triggered externally.")
+        return refusal_response(refusal, context.path)
+    [new] = new_run_ids(1)
+    key = idempotency_key(arguments[KEY], f"/runs/{arguments[RUN]}/retry", context, None)
+    reply = await api.command(Trigger((_retry_request(source, new, ""),), internal, key), context)
+    if isinstance(reply.value, RunsAccepted):
+        return created(202, f"/job/{source.job}", reply.value.runs[0], reply.value.replayed, reply.index)
+    return not_created(api, context, _explained(reply, context), f"/job/{source.job}", new)
+
+
+@group.add(
+    "POST /runs/{id}/cancel",
+    "cancelRun",
+    "Cancel a run, and keep its record and output",
+    json_spec(
+        200, "Nothing of the run can start any more. It fails once nothing of it runs.", CreatedJson(examples.ID)
+    ),
+    json_spec(
+        202, "The cancellation is recorded, but not confirmed by the orchestrator yet.", CreatedJson(examples.ID)
+    ),
+    refusals=(*WRITE, UnknownRun, WrongState, NotPossible, 503),
+    parameters=(RUN,),
+    description="The run ends as `Failed` with the reason `Cancelled`. For an external caller, a run of a private job "
+    "does not exist.",
+)
+async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    if (run := parse_run_id(arguments[RUN])) is None:
+        return invalid_id(arguments[RUN], context)
+    _check_request(arguments)
+    reply = await api.command(CancelRun(run, context.caller.internal), context)
+    if isinstance(reply.value, Deleted):
+        return json_response(200 if reply.value.promised else 202, CreatedJson(arguments[RUN]), reply.index)
+    if isinstance(reply.value, OutcomeUnknown):
+        detail = "The run may or may not have been cancelled. Cancel it again."
+        return msgspec.structs.replace(unknown_outcome(detail, "/runs", run, context.path), index=reply.index)
+    if isinstance(reply.value, UnknownRun):  # it may have left the lists
+        past = await _find(api, context, run)
+        if isinstance(past, HttpResponse):
+            return past
+        reply = Reply(reply.index, WrongState(run, past.status, past.reason, CANCEL_RULE))
+    return api.refusal(reply, context)
+
+
+@bulk_group.add(
+    "POST /runs/retry",
+    "retryRuns",
+    "Retry the ended runs that match a filter, all or none",
+    msgspec.structs.replace(_COUNTED, headers=("Idempotent-Replayed",)),
+    refusals=(*ENQUEUE, NotPossible, 503),
+    parameters=(*RUN_FILTERS, DRY_RUN, KEY),
+    description=f"{_FILTERED} At most {MAX_BATCH} runs. The `pointer` of an error begins with the id of its run.",
+)
+async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    _check_request(arguments, arguments[KEY])
+    requested = _required_filter(arguments)
+    key = None if arguments[DRY_RUN] else idempotency_key(arguments[KEY], "/runs/retry", context, requested)
+    async with acquire_slot(api.long_batches[True], QUEUE_TIMEOUT_SECONDS) as acquired:
+        if not acquired:
+            return refusal_response(NoLeader("other large batches are ahead of it"), context.path)
+        sources: Sequence[RetrySource] = ()
+        problems: tuple[FieldError, ...] = ()
+        try:
+            if (where := _narrowed(requested, ENDED)) is not None:
+                found = await api.service.history.read(
+                    lambda history: history.retry_sources(where, MAX_BATCH, api.settings.max_batch_bytes), internal=True
+                )
+                sources = found.value
+        except HistoryTooLarge as error:
+            if key is None:
+                raise
+            problems = (FieldError("", str(error)),)  # the key may have been used while fewer runs matched
+        if arguments[DRY_RUN] or not (sources or key):
+            return json_response(200, CountJson(len(sources)), api.newest_index)
+        runs = zip(sources, new_run_ids(len(sources)), strict=True)
+        requests = tuple(_retry_request(source, new, f"/{run_id_text(source.id)}") for source, new in runs)
+        reply = await api.command(Trigger(requests, True, key, problems), context)
+    if isinstance(reply.value, RunsAccepted):
+        return json_response(200, CountJson(len(reply.value.runs)), reply.index, replayed(reply.value.replayed))
+    return api.refusal(_explained(reply, context), context)
+
+
+@bulk_group.add(
+    "POST /runs/cancel",
+    "cancelRuns",
+    "Cancel the unfinished runs that match a filter",
+    _COUNTED,
+    refusals=(*WRITE, NotPossible, 503),
+    parameters=(*RUN_FILTERS, DRY_RUN),
+    description=f"{_FILTERED} {_IN_BATCHES}",
+)
+async def cancel_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    return await _end_runs(api, context, arguments, delete=False)
+
+
+@bulk_group.add(
+    "POST /runs/delete",
+    "deleteRuns",
+    "Delete the runs that match a filter and have not expired",
+    _COUNTED,
+    refusals=(*WRITE, NotPossible, 503),
+    parameters=(*RUN_FILTERS, DRY_RUN),
+    description=f"{_FILTERED} {_IN_BATCHES}",
+)
+async def delete_runs(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    return await _end_runs(api, context, arguments, delete=True)
+
+
+async def _end_runs(
+    api: ApiContext, context: RequestContext, arguments: RouteArguments, *, delete: bool
+) -> HttpResponse:
+    """Cancel or delete the runs that match now.
+
+    Runs that hold a slot come last. Before, their slots would go to queued runs that are about to be ended.
+    """
+    _check_request(arguments)
+    where = _narrowed(_required_filter(arguments), tuple(HistoryStatus) if delete else UNFINISHED)
+    if where is None:
+        return json_response(200, CountJson(0), api.newest_index)
+    async with acquire_slot(api.bulk_lock, QUEUE_TIMEOUT_SECONDS) as acquired:
+        if not acquired:
+            return refusal_response(NoLeader("other requests for many runs are ahead of it"), context.path)
+        found = await api.service.history.read(lambda history: history.run_ids(where, MAX_SELECTED), internal=True)
+        if arguments[DRY_RUN]:
+            return json_response(200, CountJson(len(found.value) // RUN_ID_BYTES), found.index)
+        count, index, holders = 0, found.index, bytearray()
+        for ids, keep_slots in ((found.value, True), (holders, False)):
+            for batch in _batches(ids):
+                reply = None
+                # Shielded, so that a caller who hangs up does not leave the request half done.
+                with trio.move_on_after(BATCH_SECONDS, shield=True):
+                    reply = await api.unless_stopped(partial(api.command, EndRuns(batch, delete, keep_slots), context))
+                reply = reply or Reply(Index(index), OutcomeUnknown())
+                if not isinstance(reply.value, RunsEnded):
+                    return _interrupted(api, context, reply, count, "deleted" if delete else "cancelled")
+                count, index = count + reply.value.count, reply.index
+                holders += b"".join(reply.value.holders)
+    return json_response(200, CountJson(count), index)
+
+
+def _batches(ids: bytearray) -> Iterator[tuple[RunId, ...]]:
+    size = MAX_RUNS_TO_END * RUN_ID_BYTES
+    for start in range(0, len(ids), size):
+        batch = bytes(ids[start : start + size])
+        yield tuple(RunId(batch[at : at + RUN_ID_BYTES]) for at in range(0, len(batch), RUN_ID_BYTES))
+
+
+def _interrupted(api: ApiContext, context: RequestContext, reply: Reply, count: int, done: str) -> HttpResponse:
+    """The response if a batch was refused, or its outcome is unknown, after `count` runs."""
+    refusal, response = reply.value, api.refusal(reply, context)
+    assert isinstance(refusal, Refusal)
+    if isinstance(refusal, OutcomeUnknown):
+        detail = f"At least {count} runs were {done} before the request was interrupted. Repeat it for the rest."
+    elif count:
+        detail = f"{count} runs were {done}. Repeat the request for the rest, which was refused: {refusal.detail}"
+    else:
+        detail = refusal.detail
+    document = problem(PROBLEM_TYPES[type(refusal)], detail, context.path, {"Count": count})
+    return msgspec.structs.replace(response, body=document.body)
+
+
+def _check_request(arguments: RouteArguments, key: bytes | None = None) -> None:
+    """Raise BadRequest for an invalid key, and for a body: filters or overrides in it must not be silently ignored."""
+    problems = key_problems(key)
+    if arguments.request.body.strip() not in (b"", b"{}"):
+        problems.append(FieldError("", "this route takes no body"))
+    if problems:
+        raise BadRequest(Invalid(tuple(problems)))
+
+
+def _required_filter(arguments: RouteArguments) -> RunFilter:
+    check_period(arguments)
+    if empty := [each.name for each in RUN_FILTERS if "" in arguments.request.query.get(each.name, ())]:
+        raise bad_request(f"the parameter '{empty[0]}' must not be empty")
+    if (where := run_filter(arguments)) == RunFilter():
+        raise bad_request(f"give at least one filter: {', '.join(each.name for each in RUN_FILTERS)}")
+    return where
+
+
+def _narrowed(where: RunFilter, allowed: Collection[HistoryStatus]) -> RunFilter | None:
+    """The filter for those of its runs that have one of these statuses; None if it excludes them all."""
+    statuses = tuple(status for status in where.statuses or allowed if status in allowed)
+    return msgspec.structs.replace(where, statuses=statuses) if statuses else None
+
+
+async def _find(api: ApiContext, context: RequestContext, run: RunId) -> RetrySource | HttpResponse:
+    """A run of the history, or the 404."""
+    found = await api.service.history.read(
+        lambda history: history.retry_sources(RunFilter(ids=(run,)), 1, 0), internal=context.caller.internal
+    )
+    return found.value[0] if found.value else no_such_run(run, found.start, found.index, context)
+
+
+def _retry_request(source: RetrySource, new: RunId, pointer: str) -> RunRequest:
+    overrides = source.overrides
+    return RunRequest(
+        new,
+        source.job,
+        overrides,
+        source.path,
+        pointer,
+        retry_of=source.id,
+        untrusted=not source.trusted,
+        scheduled_at=source.instant if source.instant >= 0 else None,
+    )
+
+
+def _explained(reply: Reply, context: RequestContext) -> Reply:
+    """The reply, with the reason why an internal caller's retry is subject to the rules for external ones."""
+    if not (context.caller.internal and isinstance(reply.value, Forbidden)):
+        return reply
+    reason = "An external caller may have written the overrides, so they are checked as its own"
+    return Reply(reply.index, Forbidden(f"{reason}: {reply.value.detail}", reply.value.problems))

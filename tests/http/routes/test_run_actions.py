@@ -1,0 +1,335 @@
+"""Retry, cancel and the bulk routes, over TCP, in front of a node with a real log and a real store."""
+
+import json
+from ipaddress import ip_network
+
+import msgspec
+import pytest
+import trio
+
+from slimjobs.core.decide.commands import Configure, DeclaredDefinition, EndRuns
+from slimjobs.core.decide.errors import DiskFull, OutcomeUnknown
+from slimjobs.core.node.service import Reply
+from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
+from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.http.context import ApiSettings
+from slimjobs.http.routes import run_actions
+from slimjobs.projections.runs import tables
+from tests.http.support.client import Client, running
+from tests.http.support.live_node import FakeOrchestrator, node_with_history
+
+SLOW = Definition(image="b:1", visibility=Visibility.PUBLIC, number_parallel_job=1)
+DEFINITIONS = {
+    "default": Definition(),
+    "brief": Definition(image="a:1", visibility=Visibility.PUBLIC, ttl_seconds_after_finished=0),
+    "slow": SLOW,
+}
+KEY = {"idempotency-key": "once"}
+UNSAFE = {"Environments": [{"name": "LD_PRELOAD", "value": "x"}]}
+BULK = ["/runs/cancel", "/runs/retry", "/runs/delete"]
+
+
+@pytest.fixture
+def orchestrator():
+    return FakeOrchestrator()
+
+
+@pytest.fixture
+async def node(tmp_path, orchestrator, monkeypatch):
+    monkeypatch.setattr(tables, "MIN_LISTED_SECONDS", 0)
+    async with node_with_history(tmp_path / "data", DEFINITIONS.items(), orchestrator) as started:
+        yield started
+
+
+@pytest.fixture
+async def client(node):
+    async with running(node, ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),))) as started:
+        yield started
+
+
+@pytest.fixture
+def external(client):
+    return Client(client.port, client.stop, validated=True, address="127.0.0.9")
+
+
+async def until(client, target, holds):
+    with trio.fail_after(10):
+        while not holds(response := await client.get(target)):  # noqa: ASYNC110 - polls as a client does
+            await trio.sleep(0.01)
+    return response.json
+
+
+async def in_status(client, run, status):
+    return await until(client, f"/runs/{run}", lambda response: response.json["Status"] == status)
+
+
+async def trigger(client, target="slow", body=b""):
+    response = await client.post(f"/job/{target}", body)
+    assert response.status == 202, response.body
+    return response.json["Id"]
+
+
+async def started(client, target="slow", body=b""):
+    return (await in_status(client, await trigger(client, target, body), "Running"))["Id"]
+
+
+async def cancelled(client, target="slow", body=b""):
+    run = await trigger(client, target, body)
+    await cancel(client, run)
+    return run
+
+
+async def cancel(client, run):
+    assert (await client.post(f"/runs/{run}/cancel")).status == 200
+    return await in_status(client, run, "Failed")
+
+
+async def queue(client, count):
+    accepted = await client.post("/jobs", [{"Name": "slow", "Args": [f"n{at}"]} for at in range(count)])
+    return [each["Id"] for each in accepted.json]
+
+
+async def count(client, target, **options):
+    response = await client.post(target, **options)
+    assert response.status == 200, response.body
+    return response.json["Count"]
+
+
+async def configure(node, slow):
+    declared = {name: DeclaredDefinition(each, Source.CONFIGURATION) for name, each in DEFINITIONS.items()}
+    await node.command(Configure(declared | {"slow": DeclaredDefinition(slow, Source.CONFIGURATION)}))
+
+
+# Cancel -------------------------------------------------------------------------------------------------------------
+
+
+async def test_cancel_ends_queued_run_and_keeps_it(client):
+    _, queued, last = await queue(client, 3)
+    assert (await client.post(f"/runs/{queued}/cancel")).json == {"Id": queued}
+    for path in (f"/job/slow/{queued}", f"/runs/{queued}"):
+        shown = (await client.get(path)).json
+        assert (shown["Status"], shown["Reason"], shown["StartTimestamp"]) == ("Failed", "Cancelled", -1)
+    assert (shown["Events"][-1]["Type"], shown["Events"][-1]["Caller"]["Kind"]) == ("RunFailed", "Internal")
+    assert (await client.get(f"/job/slow/{last}")).json["PositionInQueue"] == 1
+
+
+async def test_cancel_keeps_output_of_deleted_object(client, orchestrator):
+    orchestrator.written = b"half way\n"
+    run = await started(client)
+    shown = await cancel(client, run)
+    assert not orchestrator.jobs
+    assert shown["Reason"] == "Cancelled"
+    assert [each["Caller"]["Kind"] for each in shown["Events"] if each["Type"] == "RunStopping"] == ["Internal"]
+    assert (await client.get(f"/runs/{run}/logs")).body == b"half way\n"
+    assert (await client.get(f"/job/slow/{run}/logs")).body == b"half way\n"
+
+
+async def test_cancelled_run_holds_slot_and_never_succeeds(client, orchestrator):
+    orchestrator.stops_slowly = True
+    run, following = await started(client), await trigger(client)
+    assert [(await client.post(f"/runs/{run}/cancel")).status for _ in range(2)] == [200, 200]
+    assert [why["Kind"] for why in (await client.get(f"/job/slow/{run}")).json["Why"]] == ["Stopping"]
+    assert (await client.get(f"/job/slow/{following}")).json["Status"] == "Queued"
+    orchestrator.end(parse_run_id(run), 0)
+    assert (await in_status(client, run, "Failed"))["Reason"] == "Cancelled"
+    await in_status(client, following, "Running")
+
+
+async def test_run_being_stopped_can_be_deleted(client, orchestrator):
+    orchestrator.stops_slowly = True
+    run, following = await started(client), await trigger(client)
+    await client.post(f"/runs/{run}/cancel")
+    assert (await client.delete(f"/job/slow/{run}")).status == 200
+    await in_status(client, following, "Running")
+    response = await client.post(f"/runs/{run}/cancel")
+    assert (response.status, response.json["Status"]) == (409, "Deleted")
+
+
+@pytest.mark.parametrize("job", ["slow", "brief"])
+async def test_cancel_of_ended_run_is_409(client, orchestrator, job):
+    run = await started(client, job)
+    orchestrator.end(parse_run_id(run), 0)
+    await in_status(client, run, "Succeeded")
+    response = await client.post(f"/runs/{run}/cancel")
+    assert (response.status, response.json["Status"]) == (409, "Succeeded")
+
+
+@pytest.mark.parametrize("action", ["cancel", "retry"])
+async def test_private_run_looks_like_unknown_one(client, external, action):
+    private = await trigger(client, "other", {"Args": ["x"]})
+    responses = [await external.post(f"/runs/{run}/{action}") for run in (private, "a" * 16)]
+    assert [each.status for each in responses] == [404, 404]
+    assert responses[0].body.decode().replace(private, "a" * 16) == responses[1].body.decode()
+    assert (await client.post(f"/runs/nonsense/{action}")).status == 404
+
+
+async def test_cancellations_are_not_counted_as_failures(client):
+    await started(client)
+    await cancelled(client)
+    for step in ("1h", "1m"):
+        [stats] = (await client.get(f"/stats?step={step}")).json
+        assert (stats["Cancelled"], stats["Failed"], stats["RunMilliseconds"]) == (1, 0, None)
+    assert b'outcomes_total{definition="slow",outcome="Cancelled"} 1' in (await client.get("/metrics")).body
+
+
+# Retry --------------------------------------------------------------------------------------------------------------
+
+
+async def test_retry_repeats_expired_run(client, orchestrator):
+    run = await started(client, "brief/a/b", {"Args": ["x"]})
+    orchestrator.end(parse_run_id(run), 1)
+    await until(client, f"/job/brief/{run}", lambda response: response.status == 404)
+    response = await client.post(f"/runs/{run}/retry")
+    new = response.json["Id"]
+    assert (response.status, response.headers["location"]) == (202, f"/job/brief/{new}")
+    for path in (f"/job/brief/{new}", f"/runs/{new}"):
+        shown = (await client.get(path)).json
+        assert (shown["RetryOf"], shown["Path"], shown["Definition"]["Args"]) == (run, "a/b", ["x"])
+    assert [each["RetryOf"] for each in (await client.get("/job/brief")).json] == [run]
+    assert (await client.get(f"/runs/{run}")).json["Retries"] == [new]
+
+
+async def test_retry_of_unfinished_run_is_409(client):
+    _, queued = await queue(client, 2)
+    response = await client.post(f"/runs/{queued}/retry")
+    assert (response.status, response.json["Status"]) == (409, "Queued")
+
+
+async def test_retry_with_key_enqueues_once(client):
+    await started(client)
+    run = await cancelled(client)
+    first, again = [await client.post(f"/runs/{run}/retry", headers=KEY) for _ in range(2)]
+    assert (again.json, again.headers["idempotent-replayed"]) == (first.json, "true")
+    assert (await client.get(f"/job/slow/{first.json['Id']}")).json["RetryOf"] == run
+    assert (await client.get(f"/runs/{run}")).json["Retries"] == [first.json["Id"]]
+
+
+async def test_retry_refuses_overrides(client):
+    assert (await client.post(f"/runs/{await cancelled(client)}/retry", {"Args": ["other"]})).status == 400
+
+
+async def test_external_caller_retries_only_external_runs(client, external):
+    ours, theirs = await cancelled(client), await cancelled(external)
+    assert (await external.post(f"/runs/{ours}/retry")).status == 403
+    assert (await external.post(f"/runs/{theirs}/retry")).status == 202
+
+
+async def test_retries_give_external_text_no_internal_rights(node, client, external):
+    await configure(node, msgspec.structs.replace(SLOW, allowed_overrides=("Environments/LD_PRELOAD",)))
+    await started(client)
+    ours, theirs = await cancelled(client, body=UNSAFE), await cancelled(external, body=UNSAFE)
+    retried = (await client.post(f"/runs/{theirs}/retry")).json["Id"]
+    schedule = (await external.post("/job-schedules/slow", {"Schedule": "0 0 1 1 *", **UNSAFE})).json["Id"]
+    scheduled = (await client.post(f"/job-schedules/slow/{schedule}/run")).json["Id"]
+    assert await count(client, f"/runs/cancel?id={retried},{scheduled}") == 2
+    await configure(node, SLOW)
+    for run in (theirs, retried, scheduled):
+        response = await client.post(f"/runs/{run}/retry")
+        assert response.status == 403
+        assert "An external caller may have written" in response.json["detail"]
+    assert (await client.post(f"/runs/{ours}/retry")).status == 202
+
+
+# Many at once -------------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("path", BULK)
+async def test_bulk_never_widens_filter(client, external, path):
+    await queue(client, 2)
+    await cancelled(client)
+    before = (await client.get("/runs?status=Queued,Failed")).json
+    empty = [f"job=slow&{name}=" for name in ("status", "reason", "from", "to", "schedule", "caller", "q", "id")]
+    others = ["", "dryRun=true", "job=", "job=slow&limit=1", "job=slow&dryrun=true", "job=slow&job=brief", "id=x"]
+    for query in (*empty, *others, "job=slow&from=2&to=1"):
+        assert (await client.post(f"{path}?{query}")).status == 400, query
+    assert (await client.post(f"{path}?job=slow", {"status": "Queued"})).status == 400
+    assert (await external.post(f"{path}?job=slow")).status == 403
+    assert await count(client, f"{path}?job=slow&dryRun=true") == {"cancel": 2, "retry": 1, "delete": 3}[path[6:]]
+    assert (await client.get("/runs?status=Queued,Failed")).json == before
+
+
+@pytest.mark.parametrize(("action", "status"), [("cancel", "Failed"), ("delete", "Deleted")])
+async def test_bulk_admits_none_of_its_own_runs(client, monkeypatch, action, status):
+    monkeypatch.setattr(run_actions, "MAX_RUNS_TO_END", 2)
+    first, *queued = await queue(client, 7)
+    await in_status(client, first, "Running")
+    spared = await trigger(client, body={"Args": ["x"]})
+    assert await count(client, f"/runs/{action}?job=slow&q=n") == 7
+    await in_status(client, spared, "Running")
+    shown = (await client.get(f"/runs?id={','.join(queued)}")).json
+    assert [(each["Status"], each["StartTimestamp"]) for each in shown] == [(status, -1)] * 6
+
+
+@pytest.mark.parametrize(("refusal", "status"), [(OutcomeUnknown(), 504), (DiskFull(), 507)])
+async def test_interrupted_bulk_reports_count(node, client, monkeypatch, refusal, status):
+    monkeypatch.setattr(run_actions, "MAX_RUNS_TO_END", 2)
+    await queue(client, 6)
+    real, batches = node.command, []
+
+    async def second_fails(command, actor=None):
+        batches.append(command)
+        return Reply(1, refusal) if len(batches) == 2 else await real(command, actor)
+
+    monkeypatch.setattr(node, "command", second_fails)
+    response = await client.post("/runs/cancel?status=Queued")
+    assert (response.status, response.json["Count"]) == (status, 2)
+    assert await count(client, "/runs/cancel?status=Queued") == 3
+
+
+async def test_bulk_continues_after_caller_hangs_up(node, client, monkeypatch):
+    monkeypatch.setattr(run_actions, "MAX_RUNS_TO_END", 1)
+    *_, last = await queue(client, 30)
+    real, begun = node.command, trio.Event()
+
+    async def noting(command, actor=None):
+        if isinstance(command, EndRuns):
+            begun.set()
+        return await real(command, actor)
+
+    monkeypatch.setattr(node, "command", noting)
+    async with await client.connect() as stream:
+        await stream.send_all(b"POST /runs/cancel?job=slow HTTP/1.1\r\nhost: localhost\r\ncontent-length: 0\r\n\r\n")
+        await begun.wait()
+    await in_status(client, last, "Failed")
+
+
+async def test_bulk_above_limit_does_nothing(client, monkeypatch):
+    monkeypatch.setattr(run_actions, "MAX_SELECTED", 2)
+    await queue(client, 4)
+    response = await client.post("/runs/cancel?job=slow")
+    assert (response.status, "More than 2 runs match" in response.json["detail"]) == (400, True)
+    assert (await client.get("/runs?status=Failed")).json == []
+
+
+@pytest.mark.parametrize("matching", [0, 2])
+async def test_bulk_retry_with_key_enqueues_once(client, monkeypatch, matching):
+    monkeypatch.setattr(run_actions, "MAX_BATCH", 3)
+    await started(client)
+    ended = [await cancelled(client) for _ in range(matching)]
+    assert await count(client, "/runs/retry?job=slow", headers=KEY) == matching
+    for _ in range(2):  # more runs match, and then too many
+        await cancelled(client)
+        again = await client.post("/runs/retry?job=slow", headers=KEY)
+        assert (again.json, again.headers["idempotent-replayed"]) == ({"Count": matching}, "true")
+    assert [each["RetryOf"] for each in (await client.get("/job/slow?status=Queued")).json] == ended
+    assert (await client.post("/runs/retry?job=brief", headers=KEY)).status == 422
+
+
+async def test_bulk_retry_is_all_or_none(node, client):
+    await configure(node, msgspec.structs.replace(SLOW, images_whitelist=("b:*",)))
+    await started(client)
+    await cancelled(client)
+    outdated = await cancelled(client, body={"Image": "b:2"})
+    await configure(node, SLOW)
+    response = await client.post("/runs/retry?job=slow")
+    assert [each["pointer"] for each in response.json["errors"]] == [f"/{outdated}/Image"]
+    assert (await client.get("/runs?status=Queued")).json == []
+
+
+async def test_bulk_retry_bounds_bytes(node):
+    settings = ApiSettings(trusted_networks=(ip_network("127.0.0.1/32"),), max_batch_bytes=1000)
+    async with running(node, settings) as client:
+        first, _ = [await cancelled(client, body={"Args": ["x" * 2000]}) for _ in range(2)]
+        response = await client.post("/runs/retry?job=slow")
+        assert (response.status, "SlimFaas__MaxBatchBytes" in json.dumps(response.json)) == (400, True)
+        assert await count(client, f"/runs/retry?id={first}") == 1

@@ -156,6 +156,8 @@ class Run(msgspec.Struct, array_like=True):
     history: list[HistoryEvent] = []
     without_image_since: int = -1
     given_up: bool = False
+    stop: RunStopping | None = None
+    awaits_start_since: int = -1
 
     @property
     def scheduled_at(self) -> int | None:
@@ -163,8 +165,11 @@ class Run(msgspec.Struct, array_like=True):
         enqueued = self.history[0].event
         return enqueued.scheduled_at if type(enqueued) is RunEnqueued else None
 
-    stop: RunStopping | None = None
-    awaits_start_since: int = -1
+    @property
+    def retry_of(self) -> RunId | None:
+        """The run that this one repeats."""
+        enqueued = self.history[0].event
+        return enqueued.retry_of if type(enqueued) is RunEnqueued else None
 
 
 decode_run = msgspec.msgpack.Decoder(Run).decode

@@ -343,6 +343,7 @@ VIEWS = {
         ),
         next_cursor="q7",
     ),
+    "RunPage/retry": RunPage((RunRow("id", "name", RunStatus.QUEUED, 1, AT, retry_of="other"),)),
     "RunDetail/delayed": RunDetail(
         RunRow("id", "name", RunStatus.QUEUED, 1, AT, not_before_timestamp=AT + 1, estimated_start_timestamp=AT + 2),
         "fib",

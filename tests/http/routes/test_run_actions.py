@@ -1,6 +1,7 @@
 """Retry, cancel and the bulk routes, over TCP, in front of a node with a real log and a real store."""
 
 import json
+import time
 from ipaddress import ip_network
 
 import msgspec
@@ -20,7 +21,7 @@ from tests.http.support.live_node import FakeOrchestrator, node_with_history
 
 SLOW = Definition(image="b:1", visibility=Visibility.PUBLIC, number_parallel_job=1)
 DEFINITIONS = {
-    "default": Definition(),
+    "default": Definition(image="c:1"),
     "brief": Definition(image="a:1", visibility=Visibility.PUBLIC, ttl_seconds_after_finished=0),
     "slow": SLOW,
 }
@@ -189,6 +190,13 @@ async def test_retry_repeats_expired_run(client, orchestrator):
     assert (await client.get(f"/runs/{run}")).json["Retries"] == [new]
 
 
+async def test_retry_keeps_priority_and_drops_delay(client):
+    await started(client)
+    run = await cancelled(client, body={"Priority": 3, "NotBefore": int(time.time() * 1000) + 3_600_000})
+    shown = (await client.get((await client.post(f"/runs/{run}/retry")).headers["location"])).json
+    assert (shown["Priority"], shown.get("NotBeforeTimestamp")) == (3, None)
+
+
 async def test_retry_of_unfinished_run_is_409(client):
     _, queued = await queue(client, 2)
     response = await client.post(f"/runs/{queued}/retry")
@@ -238,7 +246,9 @@ async def test_bulk_never_widens_filter(client, external, path):
     await queue(client, 2)
     await cancelled(client)
     before = (await client.get("/runs?status=Queued,Failed")).json
-    empty = [f"job=slow&{name}=" for name in ("status", "reason", "from", "to", "schedule", "caller", "q", "id")]
+    empty = [
+        f"job=slow&{name}=" for name in ("status", "reason", "from", "to", "schedule", "caller", "q", "started", "id")
+    ]
     others = ["", "dryRun=true", "job=", "job=slow&limit=1", "job=slow&dryrun=true", "job=slow&job=brief", "id=x"]
     for query in (*empty, *others, "job=slow&from=2&to=1"):
         assert (await client.post(f"{path}?{query}")).status == 400, query

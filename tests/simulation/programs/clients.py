@@ -12,6 +12,7 @@ from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId
 from tests.core.machine.support.chaos import run_of
+from tests.core.machine.support.run_actions import draw_ending
 from tests.simulation.programs.cluster import CAPS, ProgramCluster
 
 KEYS: Final = 8
@@ -48,6 +49,8 @@ class Clients:
         elif roll < 0.6:
             job, run = self._random.choice(self.triggered)
             await self._request(DeleteRun(job, run, True))
+        elif roll < 0.67:
+            await self._request(draw_ending(self._random, self.triggered))
         else:
             await self._request(self._query(), stale=self._random.random() < 0.2)
 

@@ -285,7 +285,7 @@ async def _find(api: ApiContext, context: RequestContext, run: RunId) -> RetrySo
 
 
 def _retry_request(source: RetrySource, new: RunId, pointer: str) -> RunRequest:
-    overrides = source.overrides
+    overrides = msgspec.structs.replace(source.overrides, not_before=None)
     return RunRequest(
         new,
         source.job,

@@ -78,6 +78,7 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     priority: int | msgspec.UnsetType = msgspec.UNSET
     not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    retry_of: str | msgspec.UnsetType = msgspec.UNSET
 
 
 @with_fields((field.name, rendered_type(field) | None, None) for field in SCHEDULE_OVERRIDE_FIELDS)

@@ -170,6 +170,7 @@ def queued_row(state: State, run: RunId, estimates: StartEstimates | None = None
         priority=_or_unset(queued.overrides.priority),
         not_before_timestamp=_or_unset(queued.overrides.not_before),
         estimated_start_timestamp=_or_unset(estimates.of(numbers, queued, position) if estimates else None),
+        retry_of=msgspec.UNSET if queued.retry_of is None else run_id_text(queued.retry_of),
     )
 
 
@@ -187,6 +188,7 @@ def admitted_row(run: Run) -> RunRow:
         run.attempt,
         priority=_or_unset(run.overrides.priority),
         not_before_timestamp=_or_unset(run.overrides.not_before),
+        retry_of=msgspec.UNSET if run.retry_of is None else run_id_text(run.retry_of),
     )
 
 

@@ -11,10 +11,12 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from slimjobs.core.decide.commands import (
+    CancelRun,
     Configure,
     Configured,
     DeclaredDefinition,
     DeleteRun,
+    EndRuns,
     IdempotencyKey,
     RunRequest,
     Trigger,
@@ -29,6 +31,7 @@ from slimjobs.core.decide.runs.admission import (
     record_readiness,
     with_consequences,
 )
+from slimjobs.core.decide.runs.cancellation import decide_cancellation, decide_ending
 from slimjobs.core.decide.runs.deadlines import expire_due
 from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.observation import ObjectState, events_for_observation
@@ -128,6 +131,15 @@ class LogBuilder:
     def delete(self, job: str, run: RunId, *, internal: bool = True) -> Decision | Refusal:
         """Delete a run."""
         return self._append_decision(decide_deletion(self.state, DeleteRun(job, run, internal), self.observed))
+
+    def cancel(self, run: RunId, *, internal: bool = True, repeated: bool = False) -> Decision | Refusal:
+        """Cancel a run. Needs event level 2."""
+        command = CancelRun(run, internal, repeated)
+        return self._append_decision(decide_cancellation(self.state, command, self.observed, self.limits))
+
+    def end_runs(self, command: EndRuns) -> Decision | Refusal:
+        """Cancel or delete a batch. Needs event level 2."""
+        return self._append_decision(decide_ending(self.state, command, self.observed, self.limits))
 
     # Observations ---------------------------------------------------------------------------------------------------
 

@@ -72,10 +72,14 @@ def assert_equals_fold(reader, records):
         each for each in changes if each[0] >= start.index
     ]
     for step in (60_000, HOUR_MS, DAY_MS):
-        counted = Counter((row.ended_at // step * step, row.job, row.status) for row in stored if row.ended_at >= 0)
+        counted = Counter(
+            (row.ended_at // step * step, row.job, "Cancelled" if row.reason == "Cancelled" else row.status)
+            for row in stored
+            if row.ended_at >= 0
+        )
         summed = Counter()
         for each in reader.stats(StatsFilter(0, 1 << 60, step)).value:
-            for status in ("Succeeded", "Failed", "Deleted"):
+            for status in ("Succeeded", "Failed", "Deleted", "Cancelled"):
                 summed[each.from_ms, each.job, status] += getattr(each, status.lower())
         assert +summed == counted
     return start

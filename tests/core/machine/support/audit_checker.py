@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
-from slimjobs.core.decide.commands import Command, DeleteRun, RunSchedule, Trigger
+from slimjobs.core.decide.commands import CancelRun, Command, DeleteRun, EndRuns, RunSchedule, Trigger
 from slimjobs.core.orchestrators.ports import ObservedJob
 from slimjobs.eventlog.events.actors import Actor, ActorKind
 from slimjobs.eventlog.events.cluster import ClusterFounded, LevelRaised
 from slimjobs.eventlog.events.levels import FIRST_LEVEL
 from slimjobs.eventlog.events.record import Record
-from slimjobs.eventlog.events.runs import AttemptEnded, OutputKept, RunDeleted, RunEnqueued, RunId
+from slimjobs.eventlog.events.runs import (
+    CANCELLED,
+    AttemptEnded,
+    OutputKept,
+    RunDeleted,
+    RunEnqueued,
+    RunFailed,
+    RunId,
+    RunStopping,
+)
 from slimjobs.eventlog.events.schedules import ScheduleFired
 from tests.core.machine.support.invariants import CheckCounter, Invariant
 from tests.core.machine.support.orchestrator import output_of
@@ -29,6 +38,8 @@ class AuditChecker:
         self._requests: dict[tuple[type, RunId], set[str]] = {}
         self._count = 0
         self._ended: set[tuple[RunId, int]] = set()
+        self._kept: set[tuple[RunId, int]] = set()
+        self._stopping: set[RunId] = set()
         self._output_owed: dict[RunId, set[int]] = {}
 
     def actor_for(self, command: Command) -> Actor:
@@ -42,6 +53,10 @@ class AuditChecker:
                 expected = [(RunEnqueued, run)]
             case DeleteRun(run=run):
                 expected = [(RunDeleted, run)]
+            case CancelRun(run):
+                expected = [(RunStopping, run)]
+            case EndRuns(runs, delete):
+                expected = [(RunDeleted if delete else RunStopping, run) for run in runs]
             case _:
                 expected = []
         for each in expected:
@@ -61,13 +76,21 @@ class AuditChecker:
                     assert actor == Actor(ActorKind.SCHEDULE, schedule=schedule, instant=instant), record
                 case RunEnqueued(run) | RunDeleted(run) if not record.cause.startswith("schedule "):
                     self._check_caller(actor, self._requests.get((type(event), run), set()), record)
+                case RunStopping(run, reason) | RunFailed(run, reason):
+                    if reason == CANCELLED and (type(event) is RunStopping or run not in self._stopping):
+                        assert (RunStopping, run) in self._requests, f"{run.hex()} is cancelled without a request"
+                        self._check_caller(actor, self._requests[RunStopping, run], record)
+                    if type(event) is RunStopping:
+                        self._stopping.add(run)
                 case AttemptEnded(run, attempt, _, exit_code):
                     self._ended.add((run, attempt))
-                    if exit_code != 0 and self._level > FIRST_LEVEL:
+                    if exit_code != 0 and self._level > FIRST_LEVEL and (run, attempt) not in self._kept:
                         self._output_owed.setdefault(run, set()).add(attempt)
                 case OutputKept(run, _, attempt, output, _, error):
                     self._checked.count(Invariant.OUTPUT)
-                    assert (run, attempt) in self._ended, f"{event} comes before the end of its attempt"
+                    is_due = (run, attempt) in self._ended or run in self._stopping
+                    assert is_due, f"{event} comes before the end of its attempt"
+                    self._kept.add((run, attempt))
                     assert output == (b"" if error else output_of(run, attempt)), f"{event} has other output"
                     self._output_owed.get(run, set()).discard(attempt)
             if type(event) is RunDeleted:

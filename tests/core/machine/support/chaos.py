@@ -31,6 +31,7 @@ from slimjobs.projections.views import RunDetail, RunStatus
 from tests.core.machine.support.cluster_world import ClusterWorld, Host
 from tests.core.machine.support.invariants import Invariant
 from tests.core.machine.support.network import HEALTHY, NetworkConditions
+from tests.core.machine.support.run_actions import draw_ending, draw_retry
 from tests.core.machine.support.timeline import MILLISECOND
 from tests.core.machine.support.world import definition
 
@@ -120,6 +121,12 @@ class Chaos:
         job, run = self.random.choice(self.triggered)
         if roll < 0.55:
             self.world.call(name, DeleteRun(job, run, True))
+        elif roll < 0.62:
+            self.world.call(name, draw_ending(self.random, self.triggered))
+        elif roll < 0.65 and job in DEFINITIONS:
+            new = [run_of(len(self.triggered) + 1 + i) for i in range(self.random.choice([1, 1, 3]))]
+            self.triggered += [(job, each) for each in new]
+            self.world.call(name, draw_retry(self.random, job, [run], new))
         elif roll < 0.9:
             wait_seconds = self.random.choice([0.0, 0.0, 0.0, 1.0, 5.0])
             self.world.query(name, ShowRun(job, run, True, wait_seconds), stale=self.random.random() < 0.2)

@@ -13,12 +13,15 @@ from collections.abc import Iterable
 import msgspec
 
 from slimjobs.core.decide.commands import (
+    CancelRun,
     Command,
     Configure,
     Deleted,
     DeleteRun,
+    EndRuns,
     RunsAccepted,
     RunSchedule,
+    RunsEnded,
     ScheduleCommand,
     Trigger,
 )
@@ -34,6 +37,7 @@ from slimjobs.core.decide.errors import (
     TooManyKeys,
     UnknownRun,
     UnknownSchedule,
+    WrongState,
 )
 from slimjobs.core.machine.inputs import Token
 from slimjobs.core.machine.outputs import Response
@@ -85,7 +89,7 @@ class ClientChecker:
         self._refused: set[RunId] = set()
         self._fired: set[RunId] = set()
         self._deletions: dict[RunId, int] = {}
-        self._keys: dict[RunId, bytes] = {}
+        self._keys: dict[RunId, tuple[bytes, RunId]] = {}
         self._enqueued_keys: dict[bytes, RunId] = {}
         self._floor = Index(0)
         self._abandoned: set[Token] = set()
@@ -104,7 +108,10 @@ class ClientChecker:
         self.waiting[token] = WaitingCaller(node, message, self._floor, until_ns, stale)
         match message:
             case Trigger(runs=runs, key=key) if key is not None:
-                self._keys.update((each.run, key.key) for each in runs)
+                self._keys.update((each.run, (key.key, runs[0].run)) for each in runs)
+            case EndRuns(runs, delete=True):
+                self.deletion_requested.update(runs)
+                self._deletions.update({run: self._deletions.get(run, 0) + 1 for run in runs})
             case DeleteRun(run=run):
                 self.deletion_requested.add(run)
                 self._deletions[run] = self._deletions.get(run, 0) + 1
@@ -143,7 +150,7 @@ class ClientChecker:
         assert caller.node == node, f"{response} is given at {node} instead of {caller.node}"
         self.responses[response.token] = response
         assert response.index <= self._consistency.last_index, f"{response} is sent before it is committed"
-        if isinstance(caller.message, Trigger | DeleteRun | Configure | ScheduleCommand):
+        if isinstance(caller.message, Trigger | DeleteRun | CancelRun | EndRuns | Configure | ScheduleCommand):
             self._check_outcome(caller, response)
         elif not isinstance(response.value, NoLeader | OutcomeUnknown):
             self._check_view(caller, response)
@@ -153,6 +160,7 @@ class ClientChecker:
             self._floor = max(self._floor, response.index)
 
     def _check_outcome(self, caller: WaitingCaller, response: Response) -> None:
+        log = self._consistency.log_checker
         match caller.message, response.value:
             case Trigger(runs), RunsAccepted(accepted):
                 self._accepted([each.run for each in runs], accepted, runs[0].job)
@@ -170,6 +178,20 @@ class ClientChecker:
             case RunSchedule(run=run), refusal:
                 assert isinstance(refusal, NOT_APPLIED), response
                 self._refuse([run])
+            case CancelRun(run), Deleted(promised):
+                self._checked.count(Invariant.CANCELLED)
+                assert run in log.cancelled, "a cancellation is acknowledged that is not in the log"
+                if promised:
+                    self._orchestrator.forbidden.add(run)
+            case CancelRun(run), WrongState(status=status):
+                assert run in log.outcomes, f"{response} about a run that has not ended"
+                assert self._consistency.status_at(run, response.index) == status, f"{response} names another status"
+            case EndRuns(runs), RunsEnded(_, holders):
+                self._checked.count(Invariant.CANCELLED)
+                for run in runs:
+                    is_listed = self._consistency.status_at(run, caller.floor) is not None
+                    is_done = run in log.outcomes or run in log.cancelled or run in holders
+                    assert is_done or not is_listed, f"{response} has skipped {run.hex()}"
             case DeleteRun(run=run), Deleted(promised=True):
                 self._orchestrator.forbidden.add(run)
             case DeleteRun(run=run), NoLeader() | DiskFull():
@@ -228,6 +250,6 @@ class ClientChecker:
                 self._fired.add(event.run)
 
     def _enqueue_key(self, run: RunId) -> None:
-        if (key := self._keys.get(run)) is not None:
-            first = self._enqueued_keys.setdefault(key, run)
-            assert first == run, f"the key {key!r} is enqueued twice"
+        if run in self._keys:
+            key, request = self._keys[run]  # a request is known by its first run
+            assert self._enqueued_keys.setdefault(key, request) == request, f"the key {key!r} is enqueued twice"

@@ -11,6 +11,7 @@ class Invariant(enum.Enum):
 
     ONE_END = "an acknowledged trigger stays in the log and ends exactly once"
     ONE_RELEASE = "at most one object of a run is released, none after its deletion was acknowledged"
+    CANCELLED = "an acknowledged cancellation is in the log, the run ends as cancelled, and nothing of it starts"
     CAP = "no run is admitted above the cap, and only runs with a slot execute"
     FIFO = "among runs with the same dependencies, the earliest is admitted first"
     INSTANTS = "every instant of a schedule fires once, or is skipped with a recorded reason"

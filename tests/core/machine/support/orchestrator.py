@@ -123,6 +123,9 @@ class SimulatedOrchestrator:
                 self._change(msgspec.structs.replace(job, ttl_seconds=ttl_seconds))
             case GiveUp():
                 self._give_up(job)
+            case Stop() if job.run[-1] % 2:  # as the process runner does; Kubernetes deletes it
+                if job.phase not in {Phase.RUNNING, *FINAL}:
+                    self._change(msgspec.structs.replace(job, phase=Phase.FAILED, reason="Stopped"))
             case Delete() | Stop():
                 self._change(msgspec.structs.replace(job, ending=True))
         return Accepted()
@@ -160,7 +163,7 @@ class SimulatedOrchestrator:
         if job.ending or job.phase is not Phase.SUSPENDED:
             return
         self.checked.count(Invariant.ONE_RELEASE)
-        assert job.run not in self.forbidden, "a run starts after its deletion was acknowledged"
+        assert job.run not in self.forbidden, "a run starts after its deletion or cancellation was acknowledged"
         uids = self.released.setdefault(job.run, set())
         uids.add(job.uid)
         assert len(uids) == 1, "two objects of one run were released"
@@ -188,6 +191,8 @@ class SimulatedOrchestrator:
         if job.ending or job.phase in FINAL:
             self.vanish(name)
         elif job.phase is Phase.PENDING:
+            self.checked.count(Invariant.CANCELLED)
+            assert job.run not in self.forbidden, "an attempt starts after a deletion or cancellation was acknowledged"
             running = msgspec.structs.replace(job, phase=Phase.RUNNING, attempts=(ObservedAttempt(1, 1),))
             self._change(running)
         else:

@@ -21,15 +21,13 @@ CHUNK_ROWS: Final = 5000
 
 _STATUSES: Final = tuple(HistoryStatus)
 
-_LATEST: Final = f"""FROM runs INDEXED BY runs_by_outcome WHERE {IS_OUTCOME} AND definition = number
-    ORDER BY ended_at DESC, seq DESC"""
-
-# The last N outcomes of a name are among the last N of those N versions whose last outcomes are the latest. All runs of
-# one version are equally private, so one of them decides.
-_OUTCOMES: Final = f"""SELECT runs.* FROM (
-    SELECT number FROM definitions WHERE name = ?1 AND (SELECT ?2 OR NOT private {_LATEST} LIMIT 1)
-    ORDER BY (SELECT ended_at {_LATEST} LIMIT 1) DESC, number DESC LIMIT ?3
-) CROSS JOIN runs WHERE seq IN (SELECT seq {_LATEST} LIMIT ?3) ORDER BY ended_at DESC, seq DESC LIMIT ?3"""
+# All runs of one version of a definition are equally private, so one of them decides. The `+` removes the integer
+# affinity of `number`, with which SQLite would not search the index.
+_OUTCOMES: Final = f"""SELECT * FROM runs INDEXED BY runs_by_outcome WHERE {IS_OUTCOME} AND definition IN (
+    SELECT +number FROM definitions WHERE name = ?1 AND (?2 OR NOT (
+        SELECT private FROM runs INDEXED BY runs_by_outcome WHERE {IS_OUTCOME} AND definition = +number LIMIT 1
+    ))
+) ORDER BY ended_at DESC LIMIT ?3"""
 
 
 def recent_outcomes(

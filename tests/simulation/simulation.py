@@ -31,6 +31,7 @@ from tests.simulation.clock_reset import ClockOperator
 from tests.simulation.cron_jobs import OWN, CronJobs
 from tests.simulation.expiry_checker import TIMES_TO_LIVE, ExpiryChecker
 from tests.simulation.faults import TABLE, Disks, Fault, restore_service
+from tests.simulation.ordering import RunOrdering
 from tests.simulation.predecessor import unsettled_foreign_jobs
 from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals
@@ -79,6 +80,7 @@ class Simulation(Chaos):
         self.expiry_checker = ExpiryChecker(self.world.consistency.checked, self.max_finished)
         self.clock_operator = ClockOperator(self)
         self.small_disks = SmallDisks(self)
+        self.ordering = RunOrdering(scenario.seed, self.world)
         self.world.consistency.on_read = self._read
         self._overdue: dict[ScheduleId, int] = {}
         self._last_trigger: Trigger | None = None
@@ -174,7 +176,7 @@ class Simulation(Chaos):
             self._call(self.random.choice(live).name)
 
     def _trigger(self) -> Trigger:
-        trigger = super()._trigger()
+        trigger = self.ordering.applied_to(super()._trigger())
         if (
             not trigger.key
             and self.schedules.random() < CRON_JOB_SHARE

@@ -43,7 +43,14 @@ from slimjobs.projections.history.views import (
     StatsFilter,
     StepStats,
 )
-from slimjobs.projections.history.waiting import attempts_of, queue_exit, rebased, waits_of
+from slimjobs.projections.history.waiting import (
+    attempts_of,
+    overtaking_of,
+    queue_exit,
+    rebased,
+    split_at_delay,
+    waits_of,
+)
 from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.why import MAX_IDS
 
@@ -373,7 +380,10 @@ class HistoryReader:
             tuple[int], "attempt", "SELECT attempt FROM outputs WHERE seq = ? AND NOT failed", (row.seq,)
         )
         attempts = attempts_of(events, {attempt for (attempt,) in outputs})
-        waits = () if definition is None else self._waits(row, definition, resets)
+        delay, due = split_at_delay(row, shown.overrides.not_before)
+        waits = tuple(rebased(wait, resets) for wait in delay)
+        if definition is not None and due is not None:
+            waits += (*self._waits(due, definition, resets), *overtaking_of(due))
         return self._result(
             HistoryRunDetail(shown, uid, definition, events, attempts, waits, retries=self._retries(run))
         )
@@ -417,7 +427,7 @@ class HistoryReader:
         for sql, *parameters in (ended,) if until >= 0 else (ended, ("ended_at IS NULL",)):
             where = self._visible_runs()
             where.add(str(sql), *parameters)
-            where.add("admitted_at <= ? AND seq != ?", since, row.seq)
+            where.add("admitted_at <= ? AND id != ?", since, row.id)
             where.add("definition IN (SELECT number FROM definitions WHERE name = ?)", row.queue or row.job)
             select = f"SELECT body FROM runs INDEXED BY runs_by_end WHERE {where.sql} LIMIT {MAX_IDS}"
             holders += self.tables.bodies(StoredRun, select, where.parameters)
@@ -524,7 +534,7 @@ class HistoryReader:
             where.add("ended_at >= ? AND (ended_at > ? OR seq > ?) AND ended_at < ?", after[0], *after, end)
             rows = self.tables.tuples(
                 tuple[int, int, str, int, int, int, int],
-                f"ended_at, seq, job, status, reason IS '{CANCELLED}', enqueued_at, coalesce(admitted_at, 0)",
+                f"ended_at, seq, job, status, reason IS '{CANCELLED}', enqueued_at + delay_ms, coalesce(admitted_at, 0)",
                 f"SELECT * FROM runs INDEXED BY runs_by_end WHERE {where.sql} ORDER BY ended_at, seq LIMIT 2000",
                 where.parameters,
             )
@@ -573,12 +583,12 @@ class HistoryReader:
 
 def _sums_by_step(rows: Iterable[tuple[int, int, str, int, int, int, int]], step: int) -> Iterable[Sums]:
     sums: dict[tuple[int, str], Sums] = {}
-    for ended_at, _, job, status, is_cancelled, enqueued_at, admitted_at in rows:
+    for ended_at, _, job, status, is_cancelled, due_at, admitted_at in rows:
         key = ended_at // step * step, job
         if key not in sums:
             sums[key] = Sums(step, *key, private=False)
         sums[key].count(
-            CANCELLED if is_cancelled else _STATUSES[status], admitted_at - enqueued_at, ended_at - admitted_at
+            CANCELLED if is_cancelled else _STATUSES[status], max(admitted_at - due_at, 0), ended_at - admitted_at
         )
     return sums.values()
 

@@ -46,7 +46,7 @@ from slimjobs.projections.history.views import (
     Percentiles,
     StepStats,
 )
-from slimjobs.projections.runs.listing import event_detail
+from slimjobs.projections.runs.listing import event_detail, or_unset
 from slimjobs.projections.views import WhyKind
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"
@@ -99,6 +99,8 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     caller: CallerJson | None
     partial: bool
     retry_of: str
+    priority: int | msgspec.UnsetType = msgspec.UNSET
+    not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -122,7 +124,7 @@ class AttemptJson(msgspec.Struct, frozen=True, rename="pascal"):
     output_kept: bool
 
 
-class HistoryRunDetailJson(HistoryRunJson, frozen=True):
+class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     """A run with its events and attempts. `Definition` is as in `Run`, null if unknown. `WaitMilliseconds` is its time
     in the queue, -1 while it is still there. `LogEvents` are its events with all their fields, as in `/events`.
     `Retries` are the last 100 runs that repeat it, oldest first.
@@ -136,6 +138,7 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True):
     waits: Sequence[HistoryWait]
     log_events: Sequence[Mapping[str, JsonValue]]
     retries: Sequence[str]
+    estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
@@ -206,6 +209,8 @@ def history_run_json(run: HistoryRun, position_in_queue: int = -1) -> HistoryRun
         caller=_caller_json(run.actor, run.cause),
         partial=run.partial,
         retry_of="" if run.retry_of is None else run_id_text(run.retry_of),
+        priority=or_unset(run.overrides.priority),
+        not_before_timestamp=or_unset(run.overrides.not_before),
     )
 
 

@@ -19,7 +19,7 @@ from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.storage.files import PRIVATE_FILE_MODE
 from slimjobs.projections.history.views import HistoryStatus
 
-SCHEMA_VERSION: Final = 4
+SCHEMA_VERSION: Final = 6
 """A file of any other version is rebuilt."""
 
 STORE_NAME: Final = "history.sqlite"
@@ -44,7 +44,7 @@ _TABLES: Final = f"""
 CREATE TABLE meta (id INTEGER PRIMARY KEY, body);
 CREATE TABLE runs (
     seq INTEGER PRIMARY KEY, id, job, definition, caller, schedule, status, reason,
-    enqueued_at, admitted_at, ended_at, private, listed, retry_of, body
+    enqueued_at, delay_ms, admitted_at, ended_at, private, listed, retry_of, body
 );
 CREATE INDEX runs_by_id ON runs (id);
 CREATE INDEX runs_by_job ON runs (job);

@@ -40,7 +40,17 @@ _IDS_PER_STATEMENT: Final = 128
 
 _RUN_UPDATE: Final = "ON CONFLICT (seq) DO UPDATE SET " + ", ".join(
     f"{column} = excluded.{column}"
-    for column in ("schedule", "status", "reason", "enqueued_at", "admitted_at", "ended_at", "listed", "body")
+    for column in (
+        "schedule",
+        "status",
+        "reason",
+        "enqueued_at",
+        "delay_ms",
+        "admitted_at",
+        "ended_at",
+        "listed",
+        "body",
+    )
 )
 _PERIOD_UPDATE: Final = """ON CONFLICT (period) DO UPDATE SET
     first_ended = min(first_ended, excluded.first_ended), last_enqueued = max(last_enqueued, excluded.last_enqueued)"""
@@ -146,6 +156,7 @@ class Tables:
                 STATUS_CODES[row.status],
                 row.reason or None,
                 row.enqueued_at,
+                row.delay_ms,
                 None if row.admitted_at < 0 else row.admitted_at,
                 None if row.ended_at < 0 else row.ended_at,
                 +row.private,

@@ -178,6 +178,8 @@ def _merged_runs(tables: Tables, mapper: RowMapper, chunk: _Chunk) -> NewRows:
                 theirs.instant,
             )
             row.ahead, row.taken, row.partial = theirs.ahead, theirs.taken, theirs.partial
+            if row.admitted_at >= 0 and theirs.admitted_at >= 0:
+                row.overtaken = theirs.overtaken
             earlier = [each for each in theirs.events if row.index + each.index < chunk.request.start]
             row.events = earlier + [each for each in row.events if row.index + each.index >= chunk.request.start]
             taken.discard(row.seq)

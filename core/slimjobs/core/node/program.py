@@ -71,6 +71,7 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.eventlog.storage.errors import StorageError
 from slimjobs.eventlog.storage.requests import DiskRequest, DiskResponse, Persist, SnapshotHeader, SnapshotRefused
 from slimjobs.eventlog.transport.hello import Hello, PeerConnected, PeerDisconnected
+from slimjobs.projections.runs.estimates import estimated_start
 from slimjobs.projections.runs.listing import queued_row
 
 _log: structlog.typing.FilteringBoundLogger = structlog.get_logger("slimjobs.node")
@@ -191,6 +192,10 @@ class Node:
         """See `NodeService`."""
         state = self._machine.state
         return queued_row(state, run).position_in_queue if run in state.queued else -1
+
+    def estimated_start(self, run: RunId) -> int | None:
+        """See `NodeService`."""
+        return estimated_start(self._machine.state, run, self._clock.now().wall_ms)
 
     @property
     def settled(self) -> Index:

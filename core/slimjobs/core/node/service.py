@@ -49,6 +49,9 @@ class NodeService(Protocol):
     def queue_position(self, run: RunId) -> int:
         """The position of a run in its queue on this node now, from 1; -1 if it is not queued."""
 
+    def estimated_start(self, run: RunId) -> int | None:
+        """When a queued run will start, by this node's state (Unix ms); None if that cannot be told."""
+
     @property
     def history(self) -> HistoryService:
         """Queries about runs and changes, for as long as they are retained."""

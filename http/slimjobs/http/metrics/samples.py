@@ -67,6 +67,7 @@ def _definition_samples(row: DefinitionGauges, now_ms: int) -> Iterator[Sample]:
     yield _durations("wait_seconds", labels, counters.waited, MS)
     yield _durations("run_seconds", labels, counters.ran, MS)
     yield Sample("queued_runs", labels, row.queued)
+    yield Sample("delayed_runs", labels, row.delayed)
     yield Sample("runs_waiting_for_dependencies", labels, row.waiting_for_dependencies)
     yield Sample("runs_waiting_for_nothing", labels, row.startable)
     waited_ms = 0 if row.first_queued_at < 0 else max(0, now_ms - row.first_queued_at)

@@ -52,6 +52,7 @@ METRICS: Final = (
     Metric("wait_seconds", H, LOG, BY_DEFINITION, "Time that runs waited for a slot."),
     Metric("run_seconds", H, LOG, BY_DEFINITION, "Time that runs held their slot until they succeeded or failed."),
     Metric("queued_runs", G, LOG, BY_DEFINITION, "Queued runs."),
+    Metric("delayed_runs", G, LOG, BY_DEFINITION, "Queued runs whose `NotBefore` has not come."),
     Metric(
         "runs_waiting_for_dependencies",
         G,
@@ -67,7 +68,11 @@ METRICS: Final = (
         "Queued runs with a free slot and all dependencies ready. Should be above 0 only for a moment.",
     ),
     Metric(
-        "oldest_queued_seconds", G, LOG, BY_DEFINITION, "Waiting time of the oldest queued run; 0 if there is none."
+        "oldest_queued_seconds",
+        G,
+        LOG,
+        BY_DEFINITION,
+        "Longest wait of a queued run since it is due; 0 if there is none.",
     ),
     Metric("slots", G, LOG, BY_DEFINITION, "Number of slots (NumberParallelJob)."),
     Metric("slots_allowed", G, LOG, BY_DEFINITION, "Slots that may be used: fewer under a limit, 0 while paused."),

@@ -241,6 +241,8 @@ async def show_run(api: ApiContext, context: RequestContext, arguments: RouteArg
     if isinstance(found, HttpResponse):
         return found
     detail = history_detail_json(found.value, context.caller.internal, _position(api, found.value.run))
+    if detail.position_in_queue > 0 and (start := api.service.estimated_start(found.value.run.id)) is not None:
+        detail = msgspec.structs.replace(detail, estimated_start_timestamp=start)
     return json_response(200, detail, found.index, start_headers(found.start))
 
 

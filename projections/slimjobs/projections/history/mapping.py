@@ -37,6 +37,7 @@ from slimjobs.eventlog.events.runs import (
     RunAdmitted,
     RunBound,
     RunDeleted,
+    RunDue,
     RunEnqueued,
     RunFailed,
     RunGone,
@@ -103,7 +104,7 @@ _CHANGES: Final = frozenset(
     | {ScheduleAdded, ScheduleRemoved, SchedulePaused, ScheduleResumed}
 )
 _OF_A_RUN: Final = frozenset(
-    {RunAdmitted, RunBound, AttemptStarted, AttemptEnded, ImageNotPulled, ImageWaitEnded, ImageGivenUp}
+    {RunDue, RunAdmitted, RunBound, AttemptStarted, AttemptEnded, ImageNotPulled, ImageWaitEnded, ImageGivenUp}
     | {NotificationDelivered, NotificationGivenUp}
     | {RunStopping, RunSucceeded, RunFailed, RunDeleted, RunGone}
 )
@@ -185,6 +186,8 @@ class RowMapper:
                     _append_event(row, index, position, record, _EXPIRED)
             elif (row := runs.get(getattr(event, "run", NO_RUN))) is not None:
                 if type(event) in _OF_A_RUN:
+                    if type(event) is RunAdmitted:
+                        self._count_admission(row, is_seeded=index <= self._progress.index)
                     self._advance(row, event, record.at)
                     _append_event(row, index, position, record, msgspec.structs.replace(event, run=NO_RUN))
                 elif type(event) is ScheduleFired or type(event) is ScheduleMadeUp:
@@ -206,7 +209,8 @@ class RowMapper:
         if sums is None:
             sums = self.sums[key] = Sums(HOUR_MS, key[0] * HOUR_MS, row.job, row.private)
         outcome = CANCELLED if row.reason == CANCELLED else row.status
-        sums.count(outcome, row.admitted_at - row.enqueued_at, row.ended_at - row.admitted_at, runs)
+        waited = max(row.admitted_at - row.enqueued_at - row.delay_ms, 0)
+        sums.count(outcome, waited, row.ended_at - row.admitted_at, runs)
 
     def forget(self, row: StoredRun) -> None:
         """Take back what a dropped run counts for."""
@@ -228,7 +232,7 @@ class RowMapper:
         if load is None:
             load = self._progress.loads[queue] = QueueLoad()
         index, actor = seq >> POSITION_BITS, record.actor_at(position)
-        is_seeded = index <= self._progress.index
+        is_seeded, priority = index <= self._progress.index, event.overrides.priority or 0
         row = self._rows.runs[event.run] = StoredRun(
             seq,
             event.run,
@@ -240,11 +244,14 @@ class RowMapper:
             record.at,
             record.cause,
             actor,
-            -1 if is_seeded else load.queued,
+            -1 if is_seeded else _count_from(load.due, priority),
             -1 if is_seeded else load.taken,
             record.at,
         )
         load.queued += 1
+        row.priority, row.is_delayed = priority, event.overrides.not_before is not None
+        if not row.is_delayed:
+            _count_as_due(row, load)
         if actor is not None:
             row.schedule = actor.schedule
         if event.retry_of is not None:
@@ -263,12 +270,24 @@ class RowMapper:
         added = None if known is None else known.event
         return isinstance(added, ScheduleAdded) and (added.source is not Source.API or added.author is Author.INTERNAL)
 
+    # The runs of a snapshot do not come in the order of their admissions.
+    def _count_admission(self, row: StoredRun, *, is_seeded: bool) -> None:
+        admitted = self._progress.loads[row.queue or row.job].admitted
+        admitted[row.priority] = admitted.get(row.priority, 0) + (not is_seeded)
+        row.overtaken = _count_from(admitted, row.priority + 1) - row.overtaken
+
     # Status and reason follow the fold of the state. A time that lies after a later event is from before a clock reset.
     def _advance(self, row: StoredRun, event: Event, at: int) -> None:
         if type(event) is RunAdmitted:
             row.status, row.holds_slot = HistoryStatus.PENDING, True
             row.enqueued_at, row.admitted_at = min(row.enqueued_at, at), at
             self._load(row, queued=-1, taken=1)
+        elif type(event) is RunDue:
+            if row.is_delayed:  # after a clock reset, a run may become due a second time
+                _count_as_due(row, self._progress.loads[row.queue or row.job])
+            row.enqueued_at = min(row.enqueued_at, at)
+            row.is_delayed, row.delay_ms = False, at - row.enqueued_at
+            row.ahead = -1 if row.delay_ms else row.ahead
         elif type(event) is RunBound:
             row.bound = True
         elif type(event) is AttemptStarted:
@@ -308,6 +327,8 @@ class RowMapper:
             load = self._progress.loads[row.queue or row.job]
             load.queued += queued
             load.taken += taken
+            if queued and not row.is_delayed:
+                load.due[row.priority] = load.due.get(row.priority, 0) + queued
             if not load.queued and not load.taken:
                 del self._progress.loads[row.queue or row.job]
 
@@ -362,6 +383,16 @@ class RowMapper:
         if own is None and index > self._progress.snapshot_index:
             own = self._subject(subject_key(ChangeSubject.DEFINITION, DEFAULT_DEFINITION))
         return own is None or own.index > index or _is_private(own.event)
+
+
+def _count_from(counts: Mapping[int, int], priority: int) -> int:
+    """The sum of the counts of this priority and all higher ones."""
+    return sum([count for each, count in counts.items() if each >= priority])
+
+
+def _count_as_due(row: StoredRun, load: QueueLoad) -> None:
+    load.due[row.priority] = load.due.get(row.priority, 0) + 1
+    row.overtaken = _count_from(load.admitted, row.priority + 1)
 
 
 def _earlier_runs(events: Sequence[Located]) -> set[RunId]:

@@ -49,8 +49,12 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
 
     - `queue`: the name of its definition, if that is not `job`
     - `private`: its definition was private, or is unknown
-    - `ahead`, `taken`: the queued runs and the held slots of its definition when it was enqueued; -1 if unknown
+    - `ahead`, `taken`: the queued runs and the held slots of its definition when it was enqueued; -1 if unknown.
+      `ahead` counts due runs of at least its priority, and becomes -1 at the end of a delay
     - `trusted`: its overrides are known not to be written by an external caller
+    - `delay_ms`: the time until its `RunDue`; `is_delayed`: that has not come yet
+    - `overtaken`: the runs of a higher priority that were admitted while it was due. Until its own admission, those
+      before it was due
     """
 
     seq: int
@@ -78,6 +82,10 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     listed: bool = True
     schedule: ScheduleId | None = None
     instant: int = -1
+    priority: int = 0
+    is_delayed: bool = False
+    delay_ms: int = 0
+    overtaken: int = 0
     events: list[StoredEvent] = []
     retry_of: RunId | None = None
     trusted: bool = False
@@ -149,11 +157,13 @@ class StoredChange(msgspec.Struct, array_like=True, gc=False):
     partial: bool
 
 
-class QueueLoad(msgspec.Struct, array_like=True, gc=False):
-    """The number of queued runs and of held slots of a definition."""
+class QueueLoad(msgspec.Struct, array_like=True):
+    """The number of queued runs and of held slots of a definition, and by priority its due and its admitted runs."""
 
     queued: int = 0
     taken: int = 0
+    due: dict[int, int] = {}
+    admitted: dict[int, int] = {}
 
 
 class HistoryProgress(msgspec.Struct):

@@ -6,9 +6,10 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 
 import msgspec
 
-from slimjobs.eventlog.events.runs import AttemptEnded, AttemptStarted
+from slimjobs.eventlog.events.runs import AttemptEnded, AttemptStarted, RunDue
 from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
 from slimjobs.projections.history.views import HistoryAttempt, HistoryRunEvent, HistoryWait
+from slimjobs.projections.runs.why import delay_detail
 from slimjobs.projections.views import WhyKind
 
 Holders = Callable[[int, int], tuple[str, ...]]
@@ -16,9 +17,39 @@ Holders = Callable[[int, int], tuple[str, ...]]
 
 
 def queue_exit(row: StoredRun) -> tuple[int, int] | None:
-    """The index and time at which a run left its queue, with its first event after `RunEnqueued`."""
+    """The index and time at which a run left its queue, with its first event after `RunEnqueued`.
+
+    A run with a `NotBefore` must have passed `split_at_delay`.
+    """
     first = next(row.later_events(), None)
     return None if first is None else (first.index, first.at)
+
+
+def split_at_delay(row: StoredRun, not_before: int | None) -> tuple[list[HistoryWait], StoredRun | None]:
+    """The wait for a run's `NotBefore`, and the run as if it was enqueued when that ended; None if it never was due."""
+    if not_before is None:
+        return [], row
+    count = sum(isinstance(each.event, RunDue) for each in row.events)
+    until = row.recorded_at + row.events[max(count - 1, 0)].at if row.events else -1
+    wait = HistoryWait(WhyKind.NOT_BEFORE, delay_detail(not_before), (), row.enqueued_at, until, row.index)
+    if not count:
+        return [wait], None
+    due = row.events[count - 1]
+    events = [msgspec.structs.replace(each, index=each.index - due.index) for each in row.events[count:]]
+    rest = msgspec.structs.replace(row, seq=row.seq + (due.index << POSITION_BITS), enqueued_at=until, events=events)
+    return [wait] if due.index else [], rest
+
+
+def overtaking_of(row: StoredRun) -> list[HistoryWait]:
+    """The wait of an admitted run for the runs of a higher priority, if any were admitted before it."""
+    if row.admitted_at < 0 or row.overtaken <= 0 or row.partial:
+        return []
+    runs = (
+        "1 run with a higher priority was"
+        if row.overtaken == 1
+        else f"{row.overtaken} runs with a higher priority were"
+    )
+    return [HistoryWait(WhyKind.AHEAD, f"{runs} admitted first.", (), row.enqueued_at, row.admitted_at, row.index)]
 
 
 def waits_of(

@@ -1,24 +1,45 @@
 """Estimates when queued runs start, if every run takes the job's mean duration and no further run overtakes them.
 
 Each slot is free when its holder has had the mean duration, and then starts a run once per mean duration. A run starts
-after the runs ahead of it, except those that wait for a dependency or are not due by then.
+after the runs ahead of it, except those that wait for a dependency or are not due by then. A pause or limit
+withholds slots until its end, or for ever if it has none.
 """
 
 from __future__ import annotations
 
 from functools import cached_property
 from itertools import islice
-from typing import Final
+from typing import Final, NamedTuple
 
+from slimjobs.eventlog.events.runs import CANCELLED, RunId
 from slimjobs.projections.runs.order import Lane, place_of
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import Queue, QueuedNumbers, QueuedRun, State, unpack_finished
+from slimjobs.projections.state import (
+    Queue,
+    QueuedNumbers,
+    QueuedRun,
+    Run,
+    State,
+    queued_numbers,
+    unpack_finished,
+    unpack_queued,
+)
 from slimjobs.projections.views import RunStatus
 
 MIN_DURATIONS: Final = 3
 RECENT_DURATIONS: Final = 20
 
 _LAST_INSTANT: Final = 253_402_300_799_000  # the end of the year 9999, where the dates of most clients end
+_NEVER: Final = _LAST_INSTANT + 1
+
+
+class _Phase(NamedTuple):
+    """A time with a constant number of slots: when each is free first, in order, and how many runs start in them."""
+
+    start: int
+    end: int
+    free_at: list[int]
+    starts: int
 
 
 def mean_duration(state: State, queue: Queue) -> int | None:
@@ -27,11 +48,25 @@ def mean_duration(state: State, queue: Queue) -> int | None:
     The latest runs count while enough of them are in the lists, and otherwise all that the counters have seen.
     """
     ended = (unpack_finished(state.finished[run]) for run in islice(reversed(queue.finished), RECENT_DURATIONS))
-    recent = [run.ended_at - run.admitted_at for run in ended if run.attempt or run.status is RunStatus.SUCCEEDED]
+    recent = [run.ended_at - run.admitted_at for run in ended if _is_typical(run)]
     if len(recent) >= MIN_DURATIONS:
-        return sum(recent) // len(recent)
+        return max(sum(recent) // len(recent), 1)
     ran, is_shared = queue.counters.ran, queue.name not in state.counters.by_name
-    return None if is_shared or sum(ran.counts) < MIN_DURATIONS else ran.total // sum(ran.counts)
+    return None if is_shared or sum(ran.counts) < MIN_DURATIONS else max(ran.total // sum(ran.counts), 1)
+
+
+def _is_typical(run: Run) -> bool:
+    return run.status is RunStatus.SUCCEEDED or (run.attempt > 0 and run.reason != CANCELLED)
+
+
+def estimated_start(state: State, run: RunId, now_ms: int) -> int | None:
+    """When this run will start (Unix ms); None if it is not queued, or if that cannot be told."""
+    if (packed := state.queued.get(run)) is None:
+        return None
+    numbers, queued = queued_numbers(packed), unpack_queued(packed)
+    queue = state.queue_of(numbers.definition)
+    position = queue.order.position(place_of(numbers.ordinal, queued.overrides))
+    return StartEstimates(state, queue, now_ms).of(numbers, queued, position)
 
 
 class StartEstimates:
@@ -43,7 +78,7 @@ class StartEstimates:
     def of(self, numbers: QueuedNumbers, queued: QueuedRun, position: int) -> int | None:
         """When the run at this position will start (Unix ms); None if that cannot be told."""
         state, queue, mean = self._state, self._queue, self._mean
-        if mean is None or not self._free_at:
+        if mean is None:
             return None
         if not_ready(state, state.depends_on(numbers.definition, queued.overrides), state.dependencies):
             return None
@@ -55,12 +90,18 @@ class StartEstimates:
             start = self._start_after(ahead + min(delayed, queue.delays.before(start + 1)), mean)
         if queued.is_delayed and (instant := queued.overrides.not_before) is not None:
             with_same_instant = queue.delays.before(instant, place) - queue.delays.before(instant)
-            start = max(start, instant + with_same_instant // len(self._free_at) * mean)
+            slots = sum(len(phase.free_at) for phase in self._phases if phase.start <= max(instant, start) < phase.end)
+            start = max(start, instant + with_same_instant // max(slots, 1) * mean)
         return start if start <= _LAST_INSTANT else None
 
     def _start_after(self, ahead: int, mean: int) -> int:
-        rounds, slot = divmod(ahead, len(self._free_at))
-        return self._free_at[slot] + rounds * mean
+        """When the run after so many others starts; after `_LAST_INSTANT` if it never does."""
+        for phase in self._phases:
+            if ahead < phase.starts:
+                rounds, slot = divmod(ahead, len(phase.free_at))
+                return phase.free_at[slot] + rounds * mean
+            ahead -= phase.starts
+        return _NEVER
 
     @cached_property
     def _mean(self) -> int | None:
@@ -73,9 +114,20 @@ class StartEstimates:
 
     # A deleted run, or a Job of an earlier cluster, has no known start. The first is ending; the second may take long.
     @cached_property
-    def _free_at(self) -> list[int]:
-        """When each slot is free, earliest first."""
-        queue, active, now, mean = self._queue, self._state.active, self._now_ms, self._mean or 0
-        ends = [max(active[run].admitted_at + mean, now) if run in active else now for run in queue.holders]
-        ends = sorted([*ends, *[now + mean] * queue.predecessors])
-        return [now] * min(queue.free, queue.order.length) + ends[max(-queue.free, 0) :]
+    def _phases(self) -> list[_Phase]:
+        state, queue, start, mean = self._state, self._queue, self._now_ms, self._mean or 1
+        busy = [state.active[run].admitted_at + mean if run in state.active else start for run in queue.holders]
+        busy += [start + mean] * queue.predecessors
+        tables = state.restrictions.pauses, state.restrictions.limits
+        caps = [(each.until or _NEVER, each.slots) for table in tables if (each := table.get(queue.name)) is not None]
+        caps.append((_NEVER, min(queue.slots, queue.taken + queue.order.length)))
+        phases = []
+        for end in sorted({until for until, _ in caps if until > start}):
+            slots = min(slots for until, slots in caps if until >= end)
+            busy = sorted([*(max(each, start) for each in busy), *[start] * (slots - len(busy))])
+            surplus, free_at = busy[: len(busy) - slots], busy[len(busy) - slots :]
+            rounds = [max(-((each - end) // mean), 0) for each in free_at]
+            phases.append(_Phase(start, end, free_at, sum(rounds)))
+            busy = [each + count * mean for each, count in zip(free_at, rounds, strict=True)]
+            busy, start = busy + surplus, end
+        return phases

@@ -167,9 +167,9 @@ def queued_row(state: State, run: RunId, estimates: StartEstimates | None = None
         RunStatus.QUEUED,
         position,
         numbers.at,
-        priority=_or_unset(queued.overrides.priority),
-        not_before_timestamp=_or_unset(queued.overrides.not_before),
-        estimated_start_timestamp=_or_unset(estimates.of(numbers, queued, position) if estimates else None),
+        priority=or_unset(queued.overrides.priority),
+        not_before_timestamp=or_unset(queued.overrides.not_before),
+        estimated_start_timestamp=or_unset(estimates.of(numbers, queued, position) if estimates else None),
         retry_of=msgspec.UNSET if queued.retry_of is None else run_id_text(queued.retry_of),
     )
 
@@ -186,13 +186,14 @@ def admitted_row(run: Run) -> RunRow:
         run.ended_at,
         run.reason,
         run.attempt,
-        priority=_or_unset(run.overrides.priority),
-        not_before_timestamp=_or_unset(run.overrides.not_before),
+        priority=or_unset(run.overrides.priority),
+        not_before_timestamp=or_unset(run.overrides.not_before),
         retry_of=msgspec.UNSET if run.retry_of is None else run_id_text(run.retry_of),
     )
 
 
-def _or_unset(value: int | None) -> int | msgspec.UnsetType:
+def or_unset(value: int | None) -> int | msgspec.UnsetType:
+    """The value of a field that JSON leaves out if there is none."""
     return msgspec.UNSET if value is None else value
 
 

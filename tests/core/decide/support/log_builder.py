@@ -33,6 +33,7 @@ from slimjobs.core.decide.runs.admission import (
 )
 from slimjobs.core.decide.runs.cancellation import decide_cancellation, decide_ending
 from slimjobs.core.decide.runs.deadlines import expire_due
+from slimjobs.core.decide.runs.delays import end_delays
 from slimjobs.core.decide.runs.deletion import decide_deletion
 from slimjobs.core.decide.runs.observation import ObjectState, events_for_observation
 from slimjobs.core.decide.runs.trigger import decide_trigger
@@ -176,8 +177,10 @@ class LogBuilder:
         self.append(expire_surplus(self.state, self.limits))
 
     def wait(self, seconds: float) -> None:
-        """Let time pass, and remove the ended runs that are due."""
+        """Let time pass, end the delays that are over, and remove the ended runs that are due."""
         self.now += int(seconds * 1000)
+        while events := end_delays(self.state, self.observed, self.now):
+            self.append(events)
         self.append(expire_due(self.state, self.now))
 
     # Random histories -----------------------------------------------------------------------------------------------
@@ -189,6 +192,8 @@ class LogBuilder:
 
     def drain(self) -> None:
         """Let every run end: all dependencies become ready, and every object succeeds or is gone."""
+        while self.state.delaying:
+            self.wait(100)
         for name in ("db", "web"):
             self.depend(name, True)
         while self.state.active or self.state.deleted:
@@ -228,6 +233,12 @@ OBSERVATIONS = (
 def _trigger(builder: LogBuilder, a: int, b: int) -> None:
     jobs = (JOBS[a % len(JOBS)],) if b % 3 else (JOBS[a % len(JOBS)], JOBS[b % len(JOBS)])
     builder.trigger(*jobs, overrides=OVERRIDES[b % len(OVERRIDES)])
+
+
+def _trigger_in_order(builder: LogBuilder, a: int, b: int) -> None:
+    not_before = (None, builder.now, builder.now + 1000, builder.now + 60_000)[b % 4]
+    overrides = msgspec.structs.replace(OVERRIDES[b % len(OVERRIDES)], priority=a % 3 - 1, not_before=not_before)
+    builder.trigger(JOBS[a % len(JOBS)], overrides=overrides)
 
 
 def _trigger_with_key(builder: LogBuilder, a: int, b: int) -> None:
@@ -292,4 +303,5 @@ _ACTIONS = (
     _observe_replacement,
     _reject,
     _new_leader,
+    _trigger_in_order,
 )

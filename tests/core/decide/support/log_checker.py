@@ -1,14 +1,15 @@
 """A second, naive interpretation of the log, with plain lists and sets instead of indices and order statistics.
 
-It knows only the event types. It checks every event (one outcome for each run, never above the cap, first in, first out
-among the runs that could start), and its result can be compared with the state.
+It knows only the event types. It checks every event (one outcome for each run, never above the cap, never early, by
+priority and then first in, first out among the runs that could start), and its result can be compared with the state.
 """
 
 from __future__ import annotations
 
+from bisect import insort
 from collections.abc import Collection, Iterator
 
-from slimjobs.eventlog.events.cluster import DefinitionDeclared, DependencyChanged
+from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, DependencyChanged
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import (
@@ -16,6 +17,7 @@ from slimjobs.eventlog.events.runs import (
     RunAdmitted,
     RunBound,
     RunDeleted,
+    RunDue,
     RunEnqueued,
     RunFailed,
     RunGone,
@@ -39,11 +41,14 @@ class LogChecker:
         self.holders: dict[str, set[RunId]] = {}
         self.bound: dict[RunId, str] = {}
         self.outcomes: dict[RunId, str] = {}
+        self.delayed: set[RunId] = set()
+        self.at = 0
         self.deleting: set[RunId] = set()
         self.cancelled: set[RunId] = set()
 
     def read(self, record: Record, observed: Collection[str]) -> None:
         """Check a record event by event. `observed`: the dependencies that the leader has seen itself."""
+        self.at = record.at
         for event in record.events:
             self._check_event(event, observed)
 
@@ -57,7 +62,14 @@ class LogChecker:
             case RunEnqueued(run):
                 assert run not in self.enqueued, "a run is enqueued once"
                 self.enqueued[run] = event
-                self.queues.setdefault(self.queue_of(run), []).append(run)
+                queue = self.queues.setdefault(self.queue_of(run), [])
+                insort(queue, run, key=lambda each: -(self.enqueued[each].overrides.priority or 0))
+                if event.overrides.not_before is not None:
+                    self.delayed.add(run)
+            case RunDue(run):
+                self._end_delay(run)
+            case ClockReset():
+                self.delayed.update(run for queue in self.queues.values() for run in queue if self._is_early(run))
             case RunAdmitted(run):
                 self._admit(run, observed)
             case RunBound(run, uid):
@@ -85,13 +97,22 @@ class LogChecker:
             case _:
                 pass
 
+    def _is_early(self, run: RunId) -> bool:
+        return self.at < (self.enqueued[run].overrides.not_before or 0)
+
+    def _end_delay(self, run: RunId) -> None:
+        assert run in self.queues[self.queue_of(run)], "only a queued run becomes due"
+        assert not self._is_early(run), f"{run.hex()} is due before its NotBefore"
+        self.delayed.remove(run)
+
     def _admit(self, run: RunId, observed: Collection[str]) -> None:
         queue, name = self.queues[self.queue_of(run)], self.queue_of(run)
         holders = self.holders.setdefault(name, set())
         assert len(holders) < self.caps[name], f"{name} is above its cap"
-        assert self.could_start(run, observed), "a run is admitted before its dependencies are ready"
+        assert not self._is_early(run), "a run is admitted before its NotBefore"
+        assert self.could_start(run, observed), "a run is admitted before it is due and its dependencies are ready"
         ahead = [each for each in queue[: queue.index(run)] if self.could_start(each, observed)]
-        assert not ahead, "a run is admitted before one that was there first"
+        assert not ahead, "a run is admitted before one that has a higher priority, or was there first"
         queue.remove(run)
         holders.add(run)
 
@@ -128,7 +149,7 @@ class LogChecker:
         names = enqueued.overrides.depends_on
         if names is None:
             names = self.versions[enqueued.definition][1].depends_on
-        return all(name in observed and self.ready.get(name, False) for name in names)
+        return run not in self.delayed and all(name in observed and self.ready.get(name, False) for name in names)
 
     def idle_slots(self, observed: Collection[str]) -> Iterator[RunId]:
         """Runs that wait although they could start and a slot is free. Between records there must be none."""

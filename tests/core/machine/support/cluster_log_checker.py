@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from slimjobs.eventlog.events.runs import RunId
+from slimjobs.projections.state import State
 from tests.core.decide.support.log_checker import LogChecker
 from tests.core.machine.support.invariants import CheckCounter, Invariant
 
@@ -21,13 +22,32 @@ class ClusterLogChecker(LogChecker):
         queue, holders = self.queues[name], self.holders.setdefault(name, set())
         self._checked.count(Invariant.CAP)
         assert len(holders) < self.caps[name], f"{name} is above its cap"
+        if self.enqueued[run].overrides.not_before is not None:
+            self._checked.count(Invariant.NOT_EARLY)
+            assert run not in self.delayed, f"{run.hex()} is admitted before it is due"
+            assert not self._is_early(run), f"{run.hex()} is admitted before its NotBefore"
         self._checked.count(Invariant.FIFO)
         assert self.could_start(run, self.ready), "a run is admitted before its dependencies are ready"
         needs = self.needs_of(run)
-        ahead = [each for each in queue[: queue.index(run)] if self.needs_of(each) <= needs]
-        assert not ahead, f"{run.hex()} is admitted before {[each.hex() for each in ahead]}, which were enqueued first"
+        ahead = [
+            each for each in queue[: queue.index(run)] if each not in self.delayed and self.needs_of(each) <= needs
+        ]
+        assert not ahead, f"{run.hex()} is admitted before {[each.hex() for each in ahead]}, which are ahead of it"
         queue.remove(run)
         holders.add(run)
+
+    def _end_delay(self, run: RunId) -> None:
+        self._checked.count(Invariant.NOT_EARLY)
+        super()._end_delay(run)
+
+    def assert_no_idle_slot(self, state: State) -> None:
+        """After a record, no due run without dependencies may wait in a queue that has a free slot."""
+        for name, runs in self.queues.items():
+            if runs:
+                self._checked.count(Invariant.NO_IDLE_SLOT)
+                if state.queues[name].free > 0:
+                    waiting = [run.hex() for run in runs if run not in self.delayed and not self.needs_of(run)]
+                    assert not waiting, f"{waiting} wait although '{name}' has a free slot"
 
     def _end(self, run: RunId, outcome: str) -> None:
         self._checked.count(Invariant.ONE_END)

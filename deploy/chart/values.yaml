@@ -42,6 +42,13 @@ networkPolicy: true
 # which the person who installs the chart must be allowed to grant.
 tokens: false
 
+# Name of a Secret whose key `tokens` has one name:token per line. Such a token makes its caller internal, in the
+# dashboard and in REST (docs/access.md). A change of the Secret takes effect without a restart.
+accessTokensSecret: ""
+
+# Name of a Secret with tls.crt and tls.key. Port 5000 then serves only HTTPS (docs/https.md).
+httpsSecret: ""
+
 # Mutual TLS between the nodes. docs/kubernetes.md says how to change it for a running cluster.
 #   auto:     `helm install` generates a certificate, and `helm upgrade` keeps what the nodes have. `helm template`
 #             (and so Argo CD) cannot keep a certificate, and generates none: set peersTlsSecret there.

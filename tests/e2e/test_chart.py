@@ -53,6 +53,8 @@ CHOSEN: Final[Mapping[str, Any]] = {
     "service": {"type": "NodePort", "nodePort": 30021},
     "networkPolicy": False,
     "tokens": True,
+    "accessTokensSecret": "team",
+    "httpsSecret": "certificate",
     "peersTls": "disabled",
     "peersTlsSecret": "peers",
     "podAnnotations": {"example.com/team": "jobs"},
@@ -123,6 +125,20 @@ def test_invalid_value_is_rejected_by_name(values: Mapping[str, Any], expected: 
     result = helm("jobs", "jobs", values)
     assert result.returncode == 1
     assert expected in result.stderr
+
+
+def test_secrets_are_mounted_where_the_settings_point() -> None:
+    objects = release("jobs", "jobs", accessTokensSecret="team", httpsSecret="certificate")
+    pod = one(objects, "StatefulSet", "jobs-slimfaas")["spec"]["template"]["spec"]
+    [container], environment = pod["containers"], container_environment(objects, "jobs-slimfaas")
+    secrets = {each["name"]: each["secret"]["secretName"] for each in pod["volumes"] if "secret" in each}
+    mounted = {each["mountPath"]: secrets.get(each["name"]) for each in container["volumeMounts"]}
+    files = [Path(environment[f"SlimFaas__{name}"]) for name in ("AccessTokenFile", "HttpTlsCertificate", "HttpTlsKey")]
+    keys = [f"{mounted[str(file.parent)]}/{file.name}" for file in files]
+    assert keys == ["team/tokens", "certificate/tls.crt", "certificate/tls.key"]
+    assert {container[f"{kind}Probe"]["httpGet"]["scheme"] for kind in ("startup", "liveness", "readiness")} == {
+        "HTTPS"
+    }
 
 
 def test_global_values_are_allowed() -> None:

@@ -76,6 +76,16 @@ spec:
             - name: SlimData__TlsAuthority
               value: /tls/ca.crt
             {{- end }}
+            {{- if .Values.accessTokensSecret }}
+            - name: SlimFaas__AccessTokenFile
+              value: /access/tokens
+            {{- end }}
+            {{- if .Values.httpsSecret }}
+            - name: SlimFaas__HttpTlsCertificate
+              value: /https/tls.crt
+            - name: SlimFaas__HttpTlsKey
+              value: /https/tls.key
+            {{- end }}
             {{- range $setting, $value := .Values.settings }}
             - name: {{ $setting }}
               value: {{ $value | quote }}
@@ -89,6 +99,9 @@ spec:
             httpGet:
               path: /health
               port: slimfaas
+              {{- if .Values.httpsSecret }}
+              scheme: HTTPS
+              {{- end }}
             periodSeconds: 2
             timeoutSeconds: 8
             failureThreshold: 60
@@ -96,12 +109,18 @@ spec:
             httpGet:
               path: /health
               port: slimfaas
+              {{- if .Values.httpsSecret }}
+              scheme: HTTPS
+              {{- end }}
             periodSeconds: 10
             timeoutSeconds: 8
           readinessProbe:
             httpGet:
               path: /ready
               port: slimfaas
+              {{- if .Values.httpsSecret }}
+              scheme: HTTPS
+              {{- end }}
             periodSeconds: 2
             timeoutSeconds: 8
           lifecycle:
@@ -128,12 +147,32 @@ spec:
               mountPath: /tls
               readOnly: true
             {{- end }}
+            {{- if .Values.accessTokensSecret }}
+            - name: access
+              mountPath: /access
+              readOnly: true
+            {{- end }}
+            {{- if .Values.httpsSecret }}
+            - name: https
+              mountPath: /https
+              readOnly: true
+            {{- end }}
       volumes:
         - name: configuration
           configMap:
             name: {{ $name }}-config
         {{- with $tlsSecret }}
         - name: tls
+          secret:
+            secretName: {{ . }}
+        {{- end }}
+        {{- with .Values.accessTokensSecret }}
+        - name: access
+          secret:
+            secretName: {{ . }}
+        {{- end }}
+        {{- with .Values.httpsSecret }}
+        - name: https
           secret:
             secretName: {{ . }}
         {{- end }}

@@ -13,6 +13,7 @@ import trio
 from hypercorn.typing import ASGIFramework, ASGIReceiveCallable, ASGISendCallable, ASGISendEvent, HTTPScope, Scope
 
 from slimjobs.core.addresses import host_of
+from slimjobs.core.decide.errors import Forbidden
 from slimjobs.core.machine.memory_gauge import REQUEST_REFUSED
 from slimjobs.core.node.service import NodeService
 from slimjobs.core.orchestrators.ports import Authenticator, NullAuthenticator
@@ -24,7 +25,7 @@ from slimjobs.http.middleware.negotiation import reject_encoded
 from slimjobs.http.middleware.request_log import RequestLog
 from slimjobs.http.middleware.tracing import REQUEST_ID, trace_of
 from slimjobs.http.middleware.trust import TrustPolicy
-from slimjobs.http.problems import DETAILS, plain_problem, too_large
+from slimjobs.http.problems import DETAILS, plain_problem, refusal_response, too_large
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.dashboard import FILES_PREFIX
@@ -105,8 +106,10 @@ class Application:
             if tokens is None or token is None or scope["method"] != "GET":  # a command must get its response
                 await self._dispatch(scope, headers, context, receive, responder)
             else:
-                with tokens.until_revoked(token):
+                with tokens.until_revoked(token) as revocation:
                     await self._dispatch(scope, headers, context, receive, responder)
+                if revocation.cancelled_caught and not responder.status:
+                    await responder.send_response(refusal_response(Forbidden("The token was revoked."), context.path))
         finally:
             route, seconds = route_of(scope["method"], context.path), trio.current_time() - started
             self._api.metrics.count_response(route, scope["method"], responder.status, seconds)

@@ -132,6 +132,20 @@ def test_demo_survives_the_leaders_death(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
+def test_demo_leaves_a_failure_a_queue_and_schedules(tmp_path: Path) -> None:
+    with demonstration(tmp_path) as demo:
+        demo.wait_for_output(r"in the dashboard: \S+\n")
+        client = connect(*in_order(demo.stdout, r"in the dashboard: (\S+)/\n"))
+        until(lambda: client.request("GET", "/runs?status=Failed").body, "an import fails")
+        [failed] = client.request("GET", "/runs?status=Failed").body
+        assert b"expected a price" in b"".join(client.stream(f"/runs/{failed['Id']}/logs"))
+        jobs = {each["Name"]: each for each in client.request("GET", "/jobs/status").body["Definitions"]}
+        assert (jobs["encode-video"]["Queued"] > 30, len(jobs["send-report"]["Schedules"])) == (True, 2)
+        demo.process.send_signal(signal.SIGINT)
+        assert demo.exit_code() == 0
+
+
+@pytest.mark.slow
 def test_demo_resumes_after_sigkill(tmp_path: Path) -> None:
     with demonstration(tmp_path) as first:
         first.wait_for_output(" running\n", 3)

@@ -59,12 +59,12 @@ class AccessTokens:
         return self._by_digest.get(self._digest(token))
 
     @contextmanager
-    def until_revoked(self, token: NamedToken) -> Iterator[None]:
+    def until_revoked(self, token: NamedToken) -> Iterator[trio.CancelScope]:
         """Cancel the block when this token is revoked: a stream of events or output would otherwise outlive it."""
         with trio.CancelScope() as scope:
             self._in_use[scope] = token
             try:
-                yield
+                yield scope
             finally:
                 del self._in_use[scope]
 

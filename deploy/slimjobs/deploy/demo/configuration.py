@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Final
 
 from slimjobs.deploy.demo.local_cluster import NODES, PORT_RANGE, LocalCluster, free_ports, node_ports
+from slimjobs.deploy.demo.showcase import DEFINITIONS, SCHEDULES
 from slimjobs.deploy.server.peering import RAFT_PORT
 
 RUNNER: Final = "runner"
@@ -79,5 +80,9 @@ async def cluster_with_free_ports(directory: Path, http_port: int) -> DemoCluste
         "ReadyPort": service_port,
         "TimeoutSecondBeforeSetReplicasMin": SERVICE_IDLE_SECONDS,
     }
-    jobs = {"Configurations": {JOB: definition}, "Dependencies": {SERVICE: service}}
+    jobs = {
+        "Configurations": {JOB: definition, **DEFINITIONS},
+        "Schedules": SCHEDULES,
+        "Dependencies": {SERVICE: service},
+    }
     return DemoCluster(directory, http_ports, raft_ports, jobs, SETTINGS, service_port)

@@ -67,7 +67,7 @@ async def _demonstrate(directory: Path, port: int, exit_when_done: bool) -> None
             started.set()
             cluster = await cluster_with_free_ports(directory, port)
             async with open_children(cluster, lock_fd) as children:
-                failures += await _run_scenario(DemoScenario(cluster, children), stop)
+                failures += await _run_scenario(DemoScenario(cluster, children), stop, showcase=not exit_when_done)
                 if not exit_when_done and not stop.is_set():
                     print_stderr("\nThe nodes keep running; press ctrl-C to stop them.")
                     await stop.wait()
@@ -76,12 +76,14 @@ async def _demonstrate(directory: Path, port: int, exit_when_done: bool) -> None
         raise CommandError(ExitCode.FAILED, *failures)
 
 
-async def _run_scenario(scenario: DemoScenario, stop: trio.Event) -> list[str]:
+async def _run_scenario(scenario: DemoScenario, stop: trio.Event, *, showcase: bool) -> list[str]:
     """Run the scenario until it is over or stopped. Returns the checks that failed."""
     failures: list[str] = []
     async with trio.open_nursery() as nursery:
         nursery.start_soon(_cancel_at, stop, nursery.cancel_scope)
         failures += await scenario.run()
+        if showcase:
+            await scenario.fill_dashboard()
         nursery.cancel_scope.cancel()
     return failures
 

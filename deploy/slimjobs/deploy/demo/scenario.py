@@ -19,6 +19,7 @@ from slimjobs.deploy.demo.local_cluster import NODES, SOCKET
 from slimjobs.deploy.demo.node_client import POLL_SECONDS, in_thread, leader_of, request
 from slimjobs.deploy.demo.processes import ChildProcess
 from slimjobs.deploy.demo.runs import RunWatcher, list_runs, trigger, with_status
+from slimjobs.deploy.demo.showcase import start_showcase
 from slimjobs.deploy.exits import CommandError
 
 RUNS: Final = 8
@@ -52,6 +53,12 @@ class DemoScenario:
             nursery.cancel_scope.cancel()
         await self._check_outcome()
         return self._failures
+
+    async def fill_dashboard(self) -> None:
+        """Start the further jobs, and print where to watch them."""
+        await start_showcase(self._cluster.url())
+        click.echo("\nMore jobs have been started: an import that fails, a queue of videos, and scheduled reports.")
+        click.echo(f"Watch them in the dashboard: {self._cluster.url(NODES[0])}/")
 
     @property
     def _expected(self) -> Sequence[str]:

@@ -71,6 +71,10 @@ UNKNOWN_TOKEN_BEHIND_PROXY: Final = (
     "The bearer token is not accepted: it is unknown or revoked, or it is a service account's and came through a proxy "
     "that is not in SlimFaas__TrustedProxies."
 )
+_WITH_REFUSED_TOKEN: Final = {
+    **dict.fromkeys((UNKNOWN_HOST, UNKNOWN_ADDRESS, SIDECAR), UNKNOWN_TOKEN),
+    UNKNOWN_PROXY: UNKNOWN_TOKEN_BEHIND_PROXY,
+}
 
 _LOCAL_TOKEN: Final = LOCAL_TOKEN_HEADER.lower().encode()
 
@@ -141,7 +145,8 @@ class TrustPolicy:
         Header names are lower case, and repeated headers joined by commas. Waits only for the review of a token, if
         that decides.
         """
-        bearer = _BEARER.fullmatch(headers[b"authorization"]) if b"authorization" in headers else None
+        authorization = headers.get(b"authorization", b"")
+        bearer = _BEARER.fullmatch(authorization) if authorization else None
         cross_origin = is_cross_origin(headers, scheme)
         named = None
         if bearer is not None and self._access_tokens is not None and not cross_origin:
@@ -162,8 +167,10 @@ class TrustPolicy:
                 caller = msgspec.structs.replace(caller, user=user)
         if named is not None:
             return Caller(caller.address, True, caller.identity, named.name, token=named)
-        if token is not None and not (caller.internal and caller.identity.service_account):
-            return msgspec.structs.replace(caller, token_refused=True)
+        # An internal pod's token is not reviewed, so it is not known to be wrong.
+        if authorization[:7].lower() == b"bearer " and not (caller.internal and caller.identity.service_account):
+            reason = _WITH_REFUSED_TOKEN.get(caller.reason, caller.reason)
+            return msgspec.structs.replace(caller, reason=reason, token_refused=True)
         return caller
 
     async def _by_address(self, peer: str, headers: Headers, token: str | None, cross_origin: bool) -> Caller:
@@ -173,8 +180,7 @@ class TrustPolicy:
         if cross_origin:
             return Caller(caller.address, False, reason=OTHER_ORIGIN, cross_origin=True)
         if client is None:
-            reason = UNKNOWN_PROXY if token is None else UNKNOWN_TOKEN_BEHIND_PROXY
-            return Caller(caller.address, False, reason=reason)
+            return Caller(caller.address, False, reason=UNKNOWN_PROXY)
         if self._authenticator.has_address(caller.address) or (caller.internal and self._is_safe_host(_host(headers))):
             return Caller(caller.address, True)
         # A browser whose requests arrive from loopback or a trusted network can reach what the page's author cannot.
@@ -202,10 +208,8 @@ class TrustPolicy:
 
     async def _by_token(self, external: Caller, token: str | None) -> Caller:
         """A caller that is external unless this is the token of a service account."""
-        if token is None:
+        if token is None or not await self._authenticator.has_token(token, external.address):
             return external
-        if not await self._authenticator.has_token(token, external.address):
-            return msgspec.structs.replace(external, reason=UNKNOWN_TOKEN)
         return Caller(external.address, True, self._authenticator.workload_of(token))
 
     def _is_proxy(self, peer: str) -> bool:

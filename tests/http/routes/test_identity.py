@@ -1,0 +1,118 @@
+"""Sign-in with a named token, and `GET /whoami`."""
+
+from ipaddress import ip_network
+
+import h11
+import pytest
+import trio
+
+from slimjobs.core.configuration import access_tokens
+from slimjobs.core.configuration.access_tokens import AccessTokens
+from slimjobs.core.orchestrators.ports import CallerIdentity, NullAuthenticator
+from slimjobs.eventlog.events.definitions import Definition, Visibility
+from slimjobs.http.context import ApiSettings
+from slimjobs.http.middleware import trust
+from tests.http.support.client import running
+from tests.http.support.event_client import open_event_stream
+from tests.http.support.live_node import live_node
+
+ALICE, BOB = "3f9a1c7e5b2d8046a1b2c3d4e5f60718", "81706f5e4d3c2b1a6408d2b5e7c1a9f3"
+ACCOUNT = "token.of.an-account"
+TRUSTED = "127.0.0.2"
+INGRESS = {"x-forwarded-for": "203.0.113.7"}
+
+
+class Accounts(NullAuthenticator):
+    async def has_token(self, token, address):
+        assert token != BOB, "a named token needs no review"
+        return token == ACCOUNT
+
+    def workload_of(self, token):
+        return CallerIdentity("", "deployer")
+
+
+def bearer(token):
+    return {"authorization": f"Bearer {token}"}
+
+
+@pytest.fixture
+def tokens(tmp_path):
+    (tmp_path / "tokens").write_text(f"alice:{ALICE}\nbob:{BOB}\n")
+    return AccessTokens(tmp_path / "tokens")
+
+
+@pytest.fixture
+async def client(tokens):
+    definitions = [
+        ("default", Definition(image="a:1")),
+        ("open", Definition(image="a:1", visibility=Visibility.PUBLIC)),
+    ]
+    settings = ApiSettings((ip_network(TRUSTED),), access_tokens=tokens, service_account_tokens=True)
+    async with live_node(definitions) as live, running(live.node, settings, authenticator=Accounts()) as client:
+        yield client
+
+
+@pytest.mark.parametrize(
+    ("address", "headers", "expected"),
+    [
+        ("127.0.0.1", {}, (False, "", False, trust.UNKNOWN_ADDRESS)),
+        ("127.0.0.1", bearer(ALICE), (True, "alice", False, "")),
+        ("127.0.0.1", bearer(ACCOUNT), (True, "deployer", False, "")),
+        ("127.0.0.1", bearer(ALICE[1:]), (False, "", True, trust.UNKNOWN_TOKEN)),
+        ("127.0.0.1", bearer(f'"{ALICE}"'), (False, "", True, trust.UNKNOWN_TOKEN)),
+        ("127.0.0.1", {"authorization": "Basic YTpi"}, (False, "", False, trust.UNKNOWN_ADDRESS)),
+        ("127.0.0.1", INGRESS, (False, "", False, trust.UNKNOWN_PROXY)),
+        ("127.0.0.1", INGRESS | bearer(BOB), (True, "bob", False, "")),
+        ("127.0.0.1", INGRESS | bearer(ACCOUNT), (False, "", True, trust.UNKNOWN_TOKEN_BEHIND_PROXY)),
+        (TRUSTED, {}, (True, "", False, "")),
+        (TRUSTED, bearer(ALICE), (True, "alice", False, "")),
+        (TRUSTED, bearer("wrong"), (True, "", True, "")),
+    ],
+    ids=range(12),
+)
+async def test_whoami_classifies_the_caller(client, address, headers, expected):
+    client.address = address
+    shown = (await client.get("/whoami", headers)).json
+    assert (shown["Internal"], shown["Name"], shown["TokenRefused"], shown["Reason"]) == expected
+    assert (shown["Address"], shown["SignIn"], shown["TokenKinds"]) == (address, True, ["Named", "ServiceAccount"])
+
+
+async def test_whoami_offers_no_sign_in_without_tokens(external_client):
+    shown = (await external_client.get("/whoami")).json
+    assert (shown["SignIn"], shown["TokenKinds"]) == (False, [])
+
+
+async def test_wrong_token_leaves_the_caller_external(client):
+    public, private = [await client.post(f"/job/{job}", headers=bearer("wrong")) for job in ("open", "secret")]
+    assert (public.status, private.status) == (202, 403)
+    assert private.json["detail"].endswith(trust.UNKNOWN_TOKEN)
+    assert {each.headers["www-authenticate"] for each in (public, private)} == {'Bearer error="invalid_token"'}
+    assert "www-authenticate" not in (await client.post("/job/secret", headers=bearer(ALICE))).headers
+
+
+async def test_revocation_ends_only_the_streams_of_that_token(client, tokens, tmp_path, nursery, monkeypatch):
+    monkeypatch.setattr(access_tokens, "POLL_SECONDS", 0.01)
+    nursery.start_soon(tokens.reload_forever, lambda _: None)
+    async with (
+        open_event_stream(client, "/events?job=secret", bearer(ALICE)) as revoked,
+        open_event_stream(client, "/events?job=secret", bearer(BOB)) as kept,
+    ):
+        (tmp_path / "new").write_text(f"bob:{BOB}\n")
+        (tmp_path / "new").rename(tmp_path / "tokens")
+        with pytest.raises((h11.RemoteProtocolError, trio.BrokenResourceError)):
+            await revoked.event()
+        assert (await client.post("/job/secret", headers=bearer(ALICE))).status == 403
+        assert (await client.post("/job/secret", headers=bearer(BOB))).status == 202
+        assert (await kept.event())["Actor"]["User"] == "bob"
+
+
+async def test_revocation_ends_a_long_poll_with_403(client, tokens, tmp_path, nursery, monkeypatch):
+    run = (await client.post("/job/secret", headers=bearer(ALICE))).json["Id"]
+    while (await client.get(f"/job/secret/{run}?wait=0.05", bearer(ALICE))).json["Status"] != "Running":
+        pass
+    (tmp_path / "tokens").write_text("")
+    monkeypatch.setattr(access_tokens, "POLL_SECONDS", 0.1)
+    nursery.start_soon(tokens.reload_forever, lambda _: None)
+    with trio.fail_after(10):
+        refused = await client.get(f"/job/secret/{run}?wait=60", bearer(ALICE))
+    assert (refused.status, "revoked" in refused.json["detail"]) == (403, True)

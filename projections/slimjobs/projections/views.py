@@ -174,12 +174,12 @@ class Restriction(msgspec.Struct, frozen=True, array_like=True):
     note: str = ""
 
 
-@added(2, "pause", "limit", optional=True)
+@added(2, "pause", "limit", "first_queued_at", optional=True)
 class DefinitionStatus(msgspec.Struct, frozen=True):
     """A definition with its queued and active runs. `queue` and `active` have the first 100 of them.
 
     `is_removed`: it is no longer in force, but has runs that have not ended. `last_ended` is the run that ended last,
-    as long as it is in the lists.
+    as long as it is in the lists. `first_queued_at` is when the longest wait of a due run began.
     """
 
     name: str
@@ -194,6 +194,7 @@ class DefinitionStatus(msgspec.Struct, frozen=True):
     last_ended: RunRow | None = None
     pause: Restriction | None = None
     limit: Restriction | None = None
+    first_queued_at: int = -1
 
 
 class Status(msgspec.Struct, frozen=True, tag="Status"):

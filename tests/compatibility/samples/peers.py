@@ -264,6 +264,7 @@ REQUESTS = {
     "ListSchedules": ListSchedules(job="fib", internal=True),
     "ListFires": ListFires(job="fib", schedule=SCHEDULE, internal=True, from_ms=AT, to_ms=AT + 1, limit=50),
     "ShowStatus": ShowStatus(True),
+    "ShowStatus/rows": ShowStatus(True, 5),
     "ShowBackup": ShowBackup(),
     "ShowMeasures": ShowGauges(True),
     "ShowCluster": ShowCluster(),
@@ -395,6 +396,7 @@ VIEWS = {
     "Measures/restrictions": Gauges(
         (DefinitionGauges("fib", TALLY, paused=1, withheld_slots=3),), 1, 2, (3, 4), 5, 6, 7, 8, 9, 10
     ),
+    "Status/oldest": Status((DefinitionStatus("fib", Source.API, DEFINITION, 1, 0, (), (), first_queued_at=AT),), ()),
     "ScheduleList": ScheduleList((SCHEDULE_ROW,)),
     "FireList": FireList(
         fires=(fire(FireOutcome.FIRED), fire(FireOutcome.LATE), fire(FireOutcome.REPLACED), fire(FireOutcome.SKIPPED)),

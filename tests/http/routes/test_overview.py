@@ -84,7 +84,17 @@ async def test_status_of_one_job_with_few_rows(client):
     [shown] = (await client.get("/jobs/status?job=open&rows=1")).json["Definitions"]
     assert (shown["Name"], shown["Queued"], len(shown["Queue"]), len(shown["Active"])) == ("open", 3, 1, 1)
     [default] = (await client.get("/jobs/status?job=undefined&rows=0")).json["Definitions"]
-    assert default["Name"] == "default"
+    assert (default["Name"], default["OldestQueuedTimestamp"]) == ("default", -1)
+
+
+async def test_oldest_wait_ignores_priorities(client):
+    _, oldest = await enqueue(client, "open", 2)
+    await trio.sleep(0.002)  # the next run belongs to a later millisecond
+    assert (await client.post("/job/open", {"Priority": 5})).status == 202
+    [shown] = (await client.get("/jobs/status?job=open")).json["Definitions"]
+    first, second = shown["Queue"]
+    assert second["Id"] == oldest
+    assert shown["OldestQueuedTimestamp"] == second["InQueueTimestamp"] < first["InQueueTimestamp"]
 
 
 async def preview(client, **query):

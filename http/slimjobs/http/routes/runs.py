@@ -236,19 +236,17 @@ def _no_output_reason(detail: RunDetail, internal: bool) -> str:
     parameters=(STATUS_OF, ROWS, STALE),
 )
 async def show_status(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    job, rows = arguments[STATUS_OF], arguments[ROWS]
+    job = arguments[STATUS_OF]
     if job is not None and (refusal := await api.forbidden(job, context, arguments[STALE])) is not None:
         return refusal
-    reply = await api.view(ShowStatus(context.caller.internal), arguments[STALE])
+    reply = await api.view(ShowStatus(context.caller.internal, arguments[ROWS]), arguments[STALE])
     if not isinstance(reply.value, Status):
         return api.refusal(reply, context)
     # The state forgets a run at the end of its TTL, the history does not.
     last_ended = await _from_history(api, context, lambda history: history.last_ended().value) or {}
     shown = {each.name: each for each in reply.value.definitions}
     definitions = tuple(
-        _with_last_ended(
-            msgspec.structs.replace(each, queue=each.queue[:rows], active=each.active[:rows]), last_ended.get(name)
-        )
+        _with_last_ended(each, last_ended.get(name))
         for name, each in shown.items()
         if job is None or name == (job if job in shown else DEFAULT)
     )

@@ -113,6 +113,7 @@ class DefinitionStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     definition: DefinitionJson
     removed: bool
     last_ended: RunRow | None
+    oldest_queued_timestamp: int = -1
 
 
 class StatusJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -199,4 +200,5 @@ def _definition_status(status: DefinitionStatus, internal: bool) -> DefinitionSt
         definition=definition_json(status.definition, internal),
         removed=status.is_removed,
         last_ended=status.last_ended,
+        oldest_queued_timestamp=status.first_queued_at,
     )

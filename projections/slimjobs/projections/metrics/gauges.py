@@ -7,9 +7,6 @@ for each definition, and `OTHERS` if some definitions share their counters.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
-from heapq import merge
-from itertools import islice
 from typing import Final
 
 import msgspec
@@ -17,9 +14,9 @@ import msgspec
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added
 from slimjobs.projections.metrics.counters import HIDDEN, OTHERS, DefinitionCounters, new_counters
 from slimjobs.projections.metrics.webhooks import WebhookGauges, webhook_gauges
-from slimjobs.projections.runs.order import ORDINAL_BITS
+from slimjobs.projections.runs.waits import wait_starts
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued, waiting_since
+from slimjobs.projections.state import Queue, State
 from slimjobs.projections.views import RunStatus
 
 ENDING: Final = "Ending"
@@ -27,8 +24,6 @@ ENDING: Final = "Ending"
 
 HOLDERS: Final = (RunStatus.PENDING, RunStatus.RUNNING, RunStatus.IMAGE_PULL_BACK_OFF, ENDING)
 """The possible statuses of a run that holds a slot."""
-
-MAX_INSPECTED: Final = 100
 
 
 @added(2, "paused", "withheld_slots", "delayed", optional=True)
@@ -124,7 +119,7 @@ def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
     row.waiting_for_dependencies += 0 if queue.is_paused else blocked  # they wake no dependency
     row.delayed += delayed
     row.startable += queue.order.length - blocked - delayed if queue.free > 0 else 0
-    for at in _wait_starts(state, queue):
+    for at in wait_starts(state, queue):
         row.first_queued_at = at if row.first_queued_at < 0 else min(at, row.first_queued_at)
     holders = row.holders
     for run in queue.holders:
@@ -134,15 +129,3 @@ def _add_queue(row: DefinitionGauges, state: State, queue: Queue) -> None:
 
 
 # A run without `NotBefore` has waited longer than all behind it in its band. One with it may be the last to become due.
-def _wait_starts(state: State, queue: Queue) -> Iterator[int]:
-    """Since when the first due runs of each priority wait."""
-    for band in queue.order.bands:
-        places = merge(*(lane.after((band << ORDINAL_BITS) - 1) for lane in queue.lanes.values()))
-        for place in islice(places, MAX_INSPECTED):
-            if place >> ORDINAL_BITS != band:
-                break
-            packed = state.queued[queue.order.run_at(place)]
-            queued = unpack_queued(packed)
-            yield waiting_since(queued_numbers(packed), queued)
-            if queued.due is None:
-                break

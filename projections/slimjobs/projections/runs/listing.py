@@ -33,6 +33,7 @@ from slimjobs.projections.runs.effective import effective
 from slimjobs.projections.runs.estimates import StartEstimates
 from slimjobs.projections.runs.follow_ups import follow_ups_of, parent_of
 from slimjobs.projections.runs.order import DEFAULT_BAND, ORDINAL_BITS, place_of
+from slimjobs.projections.runs.waits import wait_starts
 from slimjobs.projections.runs.why import why_queued, why_stopping
 from slimjobs.projections.schedules.listing import schedule_row
 from slimjobs.projections.schedules.tables import Schedule
@@ -278,17 +279,18 @@ def oldest_departure(state: State) -> Departure | None:
 
 
 def status_of_definitions(
-    state: State, is_visible: Callable[[str], bool], now_ms: int = 0
+    state: State, is_visible: Callable[[str], bool], now_ms: int = 0, rows: int = MAX_STATUS_ROWS
 ) -> tuple[DefinitionStatus, ...]:
     """All definitions with their queues, active runs and schedules, without what the reader may not see.
 
-    Each list has the first 100. A removed definition is included as long as it has queued or active runs.
+    Lists have the first `rows` runs and the first 100 schedules. A removed definition is included as long as it has
+    queued or active runs.
     """
     latest = {version.name: version for version in state.versions.values()}  # sorted by version number
     shown = (
         name for name in sorted(latest) if (name in state.current or _is_draining(state, name)) and is_visible(name)
     )
-    return tuple(_status_of_definition(state, latest[name], is_visible, now_ms) for name in shown)
+    return tuple(_status_of_definition(state, latest[name], is_visible, now_ms, rows) for name in shown)
 
 
 def _is_draining(state: State, name: str) -> bool:
@@ -297,11 +299,11 @@ def _is_draining(state: State, name: str) -> bool:
 
 
 def _status_of_definition(
-    state: State, version: Version, is_visible: Callable[[str], bool], now_ms: int
+    state: State, version: Version, is_visible: Callable[[str], bool], now_ms: int, rows: int
 ) -> DefinitionStatus:
     queue = state.queues[version.name]
     estimates = StartEstimates(state, queue, now_ms)
-    waiting = (queue.order.run_at(place) for place in islice(queue.order.after(-1), MAX_STATUS_ROWS))
+    waiting = (queue.order.run_at(place) for place in islice(queue.order.after(-1), rows))
     active = (state.active[run] for run in queue.holders if run in state.active)
     schedules = (schedule for schedule in _schedules_under(state, version.name) if is_visible(schedule.job))
     ended = next((unpack_finished(state.finished[run]) for run in reversed(queue.finished)), None)
@@ -312,11 +314,12 @@ def _status_of_definition(
         queue.order.length,
         len(queue.holders),
         tuple(queued_row(state, run, estimates) for run in waiting if is_visible(unpack_queued(state.queued[run]).job)),
-        tuple(admitted_row(run) for run in islice(active, MAX_STATUS_ROWS) if is_visible(run.job)),
+        tuple(admitted_row(run) for run in islice(active, rows) if is_visible(run.job)),
         tuple(map(schedule_row, islice(schedules, MAX_STATUS_ROWS))),
         is_removed=version.name not in state.current,
         pause=state.restrictions.pauses.get(version.name),
         limit=state.restrictions.limits.get(version.name),
+        first_queued_at=min(wait_starts(state, queue), default=-1),
         last_ended=admitted_row(ended) if ended is not None and is_visible(ended.job) else None,
     )
 

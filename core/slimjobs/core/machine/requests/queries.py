@@ -67,10 +67,12 @@ class ListFires(msgspec.Struct, frozen=True, array_like=True, tag="ListFires"):
     limit: int
 
 
+@added(2, "rows", optional=True)
 class ShowStatus(msgspec.Struct, frozen=True, array_like=True, tag="ShowStatus"):
-    """Every definition that the caller may see."""
+    """Every definition that the caller may see, with at most `rows` queued runs and as many active ones."""
 
     internal: bool
+    rows: int = 100
 
 
 class ShowBackup(msgspec.Struct, frozen=True, array_like=True, tag="ShowBackup"):

@@ -45,7 +45,8 @@ def read(
     if isinstance(query, ShowStatus):
         is_visible = (lambda _: True) if query.internal else partial(is_public, state)
         return Status(
-            status_of_definitions(state, is_visible, now_ms), tuple(problems(state)) if query.internal else ()
+            status_of_definitions(state, is_visible, now_ms, query.rows),
+            tuple(problems(state)) if query.internal else (),
         )
     if isinstance(query, ShowBackup):
         return backup_view(state)

@@ -1,0 +1,27 @@
+"""Finds the longest wait in a queue without visiting all its runs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from heapq import merge
+from itertools import islice
+from typing import Final
+
+from slimjobs.projections.runs.order import ORDINAL_BITS
+from slimjobs.projections.state import Queue, State, queued_numbers, unpack_queued, waiting_since
+
+MAX_INSPECTED: Final = 100
+
+
+def wait_starts(state: State, queue: Queue) -> Iterator[int]:
+    """Since when the first due runs of each priority wait."""
+    for band in queue.order.bands:
+        places = merge(*(lane.after((band << ORDINAL_BITS) - 1) for lane in queue.lanes.values()))
+        for place in islice(places, MAX_INSPECTED):
+            if place >> ORDINAL_BITS != band:
+                break
+            packed = state.queued[queue.order.run_at(place)]
+            queued = unpack_queued(packed)
+            yield waiting_since(queued_numbers(packed), queued)
+            if queued.due is None:
+                break

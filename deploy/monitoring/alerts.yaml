@@ -105,6 +105,16 @@ groups:
           summary: A schedule of {{ $labels.definition }} was due and did not fire ({{ $labels.outcome }})
           description: slimjobs schedule audit --job {{ $labels.definition }} lists each instant with its reason.
 
+      - alert: SlimjobsWebhookIsFailing
+        expr: >-
+          max by (job, webhook) (slimfaas_jobs_oldest_notification_seconds) > 600
+          or max by (job, webhook) (increase(slimfaas_jobs_notifications_total{outcome="GivenUp"}[15m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: Notifications for the webhook {{ $labels.webhook }} are late, or were given up
+          description: GET /jobs/status names the cause. The events of type NotificationGivenUp list what was lost.
+
       - alert: SlimjobsLimitIsNear
         # Above a limit, callers are refused. The lists of finished runs are always full and drop their oldest entries.
         expr: >-

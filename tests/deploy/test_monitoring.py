@@ -57,6 +57,8 @@ def series(tmp_path_factory: pytest.TempPathFactory) -> Series:
     """The series of a node that ran jobs. It has no API server, so those series come from the table."""
     definitions = {"quick": {"Command": ["/bin/true"]}, "broken": {"Command": ["/bin/false"], "BackoffLimit": 0}}
     jobs = {"Configurations": definitions, "Schedules": {"quick": [{"Schedule": "@yearly"}]}}
+    definitions["quick"]["Notify"] = ["ops"]
+    jobs["Webhooks"] = {"ops": {"UrlVariable": "UNSET"}}
     directory = str(tmp_path_factory.mktemp("monitored"))
     monitored = Node({"SlimData__Directory": directory, "SlimFaas__JobsConfiguration": json.dumps(jobs)})
     try:

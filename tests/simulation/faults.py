@@ -28,6 +28,7 @@ from tests.core.machine.support.timeline import MILLISECOND
 from tests.core.machine.support.world import definition
 from tests.simulation.cron_jobs import NAMES as CRON_JOBS
 from tests.simulation.expiry_checker import TIMES_TO_LIVE
+from tests.simulation.notifications import break_receiver
 from tests.simulation.predecessor import delete_left_job, leave_jobs
 from tests.simulation.small_disks import small_disk
 from tests.simulation.worlds import DEPENDENCIES, SCALING
@@ -503,6 +504,7 @@ def reload(simulation: Simulation) -> None:
         name: msgspec.structs.replace(
             definition(random.randint(1, 4), random.choice(TIMES_TO_LIVE)),
             max_queued_jobs=random.choice([None, None, 5, 50]),
+            notify=simulation.receivers.notify,
             depends_on=random.choice([(), (), DEPENDENCIES[:1], DEPENDENCIES]),
         )
         for name in simulation.definitions
@@ -598,6 +600,9 @@ TABLE: Final = (
     Fault("service-watch-fails", fail_service_watch, 1),
     Fault("cron-jobs-change", change_cron_job, 2),
     Fault("cron-job-watch-fails", fail_cron_job_watch, 1),
+    Fault("receiver-fails", partial(break_receiver, fault="fails"), 2),
+    Fault("receiver-hangs", partial(break_receiver, fault="hangs"), 1),
+    Fault("receiver-loses-responses", partial(break_receiver, fault="loses responses"), 1),
     Fault("reload", reload, 1),
     Fault("configuration-broken", break_configuration, 0.5),
     Fault("repeated-calls", repeat_calls, 3),

@@ -32,6 +32,7 @@ from tests.simulation.cron_jobs import OWN, CronJobs
 from tests.simulation.expiry_checker import TIMES_TO_LIVE, ExpiryChecker
 from tests.simulation.faults import TABLE, Disks, Fault, restore_service
 from tests.simulation.ordering import RunOrdering
+from tests.simulation.notifications import Receivers
 from tests.simulation.predecessor import unsettled_foreign_jobs
 from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals
@@ -81,6 +82,7 @@ class Simulation(Chaos):
         self.clock_operator = ClockOperator(self)
         self.small_disks = SmallDisks(self)
         self.ordering = RunOrdering(scenario.seed, self.world)
+        self.receivers = Receivers(self.world, scenario.seed)
         self.world.consistency.on_read = self._read
         self._overdue: dict[ScheduleId, int] = {}
         self._last_trigger: Trigger | None = None
@@ -101,6 +103,7 @@ class Simulation(Chaos):
         self.cron_jobs.read(record)
         self.expiry_checker.read(record)
         self.clock_operator.read(record)
+        self.receivers.read(record)
 
     def _draw(self, rng: Random) -> None:
         election_seconds = rng.choice(ELECTION_SECONDS)
@@ -253,6 +256,7 @@ class Simulation(Chaos):
         self.expect_nodes(len(self.names))
         self.clock_operator.correct_clocks()
         self.server.end_faults()
+        self.receivers.faults.clear()
         self.server.remove_foreign_jobs()
         self.world.effect_delay_ns = (MILLISECOND, 20 * MILLISECOND)
         self.world.moves_ms = (1, 60)
@@ -302,6 +306,7 @@ class Simulation(Chaos):
             pending += [f"{run.hex()} is kept beyond its time" for run in self.expiry_checker.overdue(at)]
         pending += unsettled_foreign_jobs(self)
         pending += self.clock_operator.unsettled()
+        pending += self.receivers.unsettled()
         return super().unsettled() + pending + self.cron_jobs.unsettled(state, frozenset(self.world.definitions))
 
     def heal_disk(self, host: Host) -> None:

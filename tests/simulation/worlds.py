@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from slimjobs.core.machine.cluster.messages import PeerMessage
+from slimjobs.core.machine.outputs import Output, StartDelivery
 from slimjobs.core.orchestrators.ports import Scaling
 from slimjobs.eventlog.events.definitions import Definition
-from tests.core.machine.support.cluster_world import ClusterWorld
+from tests.core.machine.support.cluster_world import ClusterWorld, Host
 from tests.core.machine.support.discovery import SLEEPS
 from tests.core.machine.support.stored_world import StoredWorld
 from tests.simulation.server import FaultyOrchestrator
@@ -21,7 +23,7 @@ SCALING: Final = Scaling(1, 0, sleep_after_seconds=20)
 
 class SimulatedWorld(ClusterWorld):
     """A world with a `FaultyOrchestrator` and two services. One is scaled to zero when idle; the other is not ours to
-    scale.
+    scale. `on_delivery` gets each request to a webhook, and a function for its result.
     """
 
     def __init__(self, names: Sequence[str], definitions: dict[str, Definition], seed: int = 0) -> None:
@@ -38,6 +40,12 @@ class SimulatedWorld(ClusterWorld):
         """The orchestrator, typed as what it is here."""
         assert isinstance(self.orchestrator, FaultyOrchestrator)
         return self.orchestrator
+
+    def _carry_out(self, host: Host, output: Output) -> None:
+        if isinstance(output, StartDelivery):
+            self.on_delivery(output, partial(self._receive, host, host.generation))
+        else:
+            super()._carry_out(host, output)
 
     def _on_message(self, sender: str, message: PeerMessage, content: bytes) -> None:
         super()._on_message(sender, message, content)

@@ -17,9 +17,11 @@ from slimjobs.core.configuration.jobs import Configuration, read_configuration
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.settings import read_settings
 from slimjobs.core.configuration.source import ConfigurationSource
+from slimjobs.core.configuration.webhooks import WebhookFormat
 from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.overrides.references import defined_variables, first_container, is_confidential
 from slimjobs.core.decide.runs.trigger import validate_runs
+from slimjobs.core.notifications.endpoints import WebhookError, load_endpoint
 from slimjobs.deploy.cli.options import FileName
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr
@@ -40,7 +42,7 @@ def check_configuration(file: Path | None, as_json: bool) -> None:
     Reads FILE ('-' is stdin), or without one the configuration that the environment variables name.
     """
     configuration, problems = _read(file)
-    checks = (_rejected_schedules, _job_dependencies, _unrestricted_jobs)
+    checks = (_rejected_schedules, _job_dependencies, _unrestricted_jobs, _doubtful_webhooks)
     warnings = [] if configuration is None else [warning for check in checks for warning in check(configuration)]
     if as_json:
         click.echo(json.dumps({"Valid": configuration is not None, "Problems": problems, "Warnings": warnings}))
@@ -98,6 +100,18 @@ def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:
             yield f"{start} and refers to a Secret or ConfigMap, which a caller's overrides may expose; {advice}"
         if not has_command:
             yield f"{start} and has no Command, so a caller's Args can be the command; add a Command"
+
+
+# Only a warning, since the files and variables may exist only where the nodes run.
+def _doubtful_webhooks(configuration: Configuration) -> Iterator[str]:
+    """Webhooks whose URL or secret cannot be read here, or whose receiver cannot verify the sender."""
+    for name, webhook in configuration.webhooks.items():
+        try:
+            load_endpoint(webhook)
+        except WebhookError as error:
+            yield f"the webhook {name} cannot be used here: {error}"
+        if webhook.secret is None and webhook.format is WebhookFormat.STANDARD:
+            yield f"the webhook {name} has no secret, so its requests are not signed"
 
 
 def _has_references(definition: Definition) -> bool:

@@ -33,6 +33,7 @@ class Invariant(enum.Enum):
     SPACE = "on small volumes, new work is accepted again once the queue has drained"
     ACTOR = "each trigger, deletion and fire names its own actor"
     OUTPUT = "the output of a failed attempt is committed before its object may expire"
+    NOTIFIED = "every notification is sent only once committed, with one id, and is delivered or given up on record"
     BOUNDS = "nothing grows without bound"
 
 

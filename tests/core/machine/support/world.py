@@ -41,6 +41,7 @@ from slimjobs.core.machine.outputs import (
     Response,
     SaveSnapshot,
     Send,
+    StartDelivery,
     StartEffect,
     StartScaling,
     Stop,
@@ -102,6 +103,7 @@ class World:
         self.wake_at: int | None = None
         self.in_flight: list[InFlight] = []
         self.output_reads: list[ReadOutput] = []
+        self.deliveries: list[StartDelivery] = []
         self.pending_requests: dict[Token, Command | Query] = {}
         self.responses: dict[Token, Response] = {}
         self.acknowledged: dict[RunId, str] = {}
@@ -132,6 +134,7 @@ class World:
         self.disk.lose_power(kept)
         self.pending_requests.clear()
         self.output_reads.clear()
+        self.deliveries.clear()
         self._expected.clear()
         self.orchestrator.watch = None
         self.boot()
@@ -146,6 +149,8 @@ class World:
                     self.in_flight.append(InFlight(self.generation, effect_id, effect))
                 case ReadOutput():
                     self.output_reads.append(output)
+                case StartDelivery():
+                    self.deliveries.append(output)
                 case StartScaling():
                     self.scalings.append(output)
                 case Observe(watch):

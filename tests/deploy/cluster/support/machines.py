@@ -235,7 +235,7 @@ def cluster(
             )
             for name, port in zip(NAMES, http_ports, strict=True)
         ]
-        for machine in machines:
+        for machine in machines if "SlimFaas__JobsConfigurationFile" not in settings else ():
             machine.settings["SlimFaas__JobsConfiguration"] = configuration(definitions)
         running = Cluster(machines, runner, network, seed)
         try:

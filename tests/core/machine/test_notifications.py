@@ -1,0 +1,294 @@
+"""Notifications on one machine: what is sent when, and how each one ends."""
+
+from itertools import count, pairwise
+
+import msgspec
+import pytest
+
+from slimjobs.core.decide.commands import (
+    AddSchedule,
+    CancelRun,
+    DeleteRun,
+    ResetClock,
+    RunRequest,
+    Trigger,
+)
+from slimjobs.core.machine.inputs import DeliveryEnded, Now, WebhooksLoaded
+from slimjobs.core.machine.leader.notifier import REQUESTS_PER_WEBHOOK, SHARED_REQUESTS
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
+from slimjobs.eventlog.events.notifications import GiveUpReason, NotificationDelivered, NotificationGivenUp
+from slimjobs.eventlog.events.record import decode_record
+from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleId, ScheduleSkipped
+from slimjobs.eventlog.raft import EntryKind
+from slimjobs.eventlog.storage.requests import FreeSpace
+from slimjobs.projections.metrics.webhooks import WebhookGauges, webhook_gauges
+from slimjobs.projections.snapshot import restore, snapshot_frames
+from tests.core.machine.support.world import World, definition
+
+SECOND = 10**9
+FAILED, SUCCEEDED, SKIPPED = NotifyOutcome
+NUMBERS = count()
+
+
+def notifying(*webhooks, on=tuple(NotifyOutcome), **settings):
+    notify = tuple(Subscription(name, on) for name in webhooks or ["ops"])
+    job = msgspec.structs.replace(definition(1), notify=notify, keep_failed_output_bytes=0)
+    world = World({"job": job}, MachineSettings(**settings))
+    wait(world, 1)
+    return world
+
+
+def work(world, succeeds=None):
+    """Do all that needs neither time nor a receiver. Runs end only if `succeeds` says how."""
+    while True:
+        if world.disk.pending:
+            world.write()
+        elif world.in_flight:
+            world.arrive(world.in_flight[0])
+            world.reply(world.in_flight[0])
+        elif world.orchestrator.watch is not None and world.orchestrator.watch.ahead:
+            world.watch()
+        elif succeeds is not None and (moving := world.orchestrator.moving()):
+            world.orchestrator.move(moving[0], succeeds=succeeds)
+        else:
+            return
+
+
+def wait(world, seconds):
+    work(world)
+    world.pass_time(seconds * SECOND)
+    work(world)
+
+
+def trigger(world, runs=1):
+    ids = [RunId(next(NUMBERS).to_bytes(10)) for _ in range(runs)]
+    world.call(Trigger(tuple(RunRequest(run, "job") for run in ids), True))
+    return ids
+
+
+def end_runs(world, runs=1, succeeds=False):
+    ids = trigger(world, runs)
+    work(world, succeeds)
+    wait(world, 0)
+    return ids
+
+
+def respond(world, started, error="", retry_after=0):
+    world.deliveries.remove(started)
+    world.turn(DeliveryEnded(started.webhook, started.id, error, retry_after))
+    work(world)
+
+
+def deliver(world, webhook="ops"):
+    """Accept the requests to a webhook until none follows, and return them."""
+    received = []
+    while started := next((each for each in world.deliveries if each.webhook == webhook), None):
+        received.append(started)
+        respond(world, started)
+    return received
+
+
+def logged(world, kind):
+    records = [decode_record(each.payload) for each in world.disk.history.values() if each.kind is EntryKind.RECORD]
+    return [event for record in records for event in record.events if type(event) is kind]
+
+
+def problems(world):
+    return [each for each in world.machine.problems(world.now) if each.startswith("Webhook")]
+
+
+@pytest.mark.parametrize("outcome", [FAILED, SUCCEEDED])
+def test_only_wanted_outcomes_are_sent(outcome):
+    world = notifying(on=(outcome,))
+    runs = {FAILED: end_runs(world)[0], SUCCEEDED: end_runs(world, succeeds=True)[0]}
+    [sent] = deliver(world)
+    assert (sent.notification.run, sent.notification.outcome) == (runs[outcome], outcome)
+    assert logged(world, NotificationDelivered) == [
+        NotificationDelivered(runs[outcome], "job", sent.id, "ops", outcome)
+    ]
+    world.check_log()
+
+
+def test_cancelled_and_deleted_runs_notify_nobody():
+    world = notifying()
+    running, queued, deleted = trigger(world, 3)
+    work(world)
+    for command in (DeleteRun("job", deleted, True), CancelRun(queued, True), CancelRun(running, True)):
+        world.call(command)
+    world.settle()
+    assert not world.unfinished()
+    assert not world.machine.state.notifications.queues
+
+
+def test_notification_waits_for_commit():
+    world = notifying()
+    trigger(world)
+    work(world)
+    while not world.machine.state.notifications.queues:
+        work(world)
+        world.orchestrator.move(world.orchestrator.moving()[0], succeeds=True)
+        world.watch()
+    world.pass_time(SECOND)
+    assert not world.deliveries
+    world.settle_node()
+    world.wake()
+    assert len(world.deliveries) == 1
+
+
+def test_restart_repeats_only_what_is_not_recorded():
+    world = notifying()
+    end_runs(world, 2)
+    respond(world, world.deliveries[0])
+    [unanswered] = world.deliveries
+    world.crash()
+    wait(world, 1)
+    assert deliver(world) == [unanswered]
+    assert len(logged(world, NotificationDelivered)) == 2
+
+
+def test_dead_receiver_backs_off_and_recovers():
+    world = notifying()
+    runs, times = end_runs(world, 20), []
+    for _ in range(9):
+        while not world.deliveries:
+            world.wake()
+        [started] = world.deliveries
+        times.append(world.now.monotonic_ns // SECOND)
+        respond(world, started, "refused")
+    assert [later - earlier for earlier, later in pairwise(times)] == [1, 2, 4, 8, 16, 32, 60, 60]
+    [problem] = problems(world)
+    assert "'ops' has been failing since 20" in problem
+    assert problem.endswith("refused. Pending notifications: 20")
+    wait(world, 60)
+    assert sorted(each.notification.run for each in deliver(world)) == runs
+    assert not problems(world)
+
+
+def test_retry_after_is_honoured_up_to_five_minutes():
+    world = notifying()
+    end_runs(world)
+    for requested, waited in ((30, 30), (10**6, 300)):
+        respond(world, world.deliveries[0], "429", requested)
+        wait(world, waited - 1)
+        assert not world.deliveries
+        wait(world, 1)
+        assert world.deliveries
+
+
+def test_rejected_notification_holds_back_no_other():
+    world = notifying()
+    rejected, *others = end_runs(world, 4)
+    respond(world, world.deliveries[0], "400")
+    wait(world, 1)
+    assert [each.notification.run for each in deliver(world)] == [*others, rejected]
+
+
+def test_deadline_gives_up_on_record():
+    world = notifying(notification_deadline_seconds=100)
+    [run] = end_runs(world)
+    for seconds in (1, 98):
+        respond(world, world.deliveries[0], "refused")
+        wait(world, seconds)
+    respond(world, started := world.deliveries[0], "refused")
+    assert not logged(world, NotificationGivenUp)
+    wait(world, 1)
+    expected = NotificationGivenUp(run, "job", started.id, "ops", FAILED, GiveUpReason.DEADLINE, "refused")
+    assert logged(world, NotificationGivenUp) == [expected]
+    assert ["has missed notifications" in each for each in problems(world)] == [True]
+    wait(world, 3600)
+    assert not problems(world)
+    assert not world.deliveries
+
+
+def test_overflow_hits_only_the_longest_queue():
+    world = notifying("dead", "ops", max_pending_notifications=10)
+    runs = []
+    for _ in range(6):
+        runs += end_runs(world, 5)
+        assert [each.notification.run for each in deliver(world)] == runs[-5:]
+    given_up = logged(world, NotificationGivenUp)
+    assert {(each.webhook, each.reason) for each in given_up} == {("dead", GiveUpReason.OVERFLOW)}
+    assert [each.run for each in given_up] == runs[1:26]  # the first is in flight
+    state = world.machine.state
+    since = state.notifications.queues["dead"].oldest_since
+    rows = WebhookGauges("dead", 5, since, 0, 25), WebhookGauges("ops", 0, -1, 30, 0)
+    assert webhook_gauges(state, internal=True) == rows
+    assert webhook_gauges(state, internal=False) == (WebhookGauges("(hidden)", 5, since, 30, 25),)
+
+
+def test_hanging_receivers_leave_a_request_for_each_other():
+    world = notifying("a", "b", "c", "ops")
+    end_runs(world, 30)
+    for started in [each for each in world.deliveries if each.webhook != "ops"]:
+        respond(world, started)
+    assert sum(each.webhook == "a" for each in world.deliveries) == REQUESTS_PER_WEBHOOK
+    assert len(world.deliveries) == SHARED_REQUESTS + 4
+    assert len(deliver(world)) == 30
+    wait(world, 60)
+    assert [each.partition(".")[0] for each in problems(world)] == [f"Webhook '{name}' is behind" for name in "abc"]
+
+
+def test_full_disk_stops_sending_and_loses_nothing():
+    world = notifying()
+    end_runs(world, 3)
+    world.turn(FreeSpace(0))
+    respond(world, world.deliveries[0])
+    assert not world.deliveries
+    world.turn(FreeSpace(1 << 30))
+    wait(world, 1)
+    assert len(deliver(world)) == 2
+    assert len(logged(world, NotificationDelivered)) == 3
+
+
+def test_skipped_instants_are_collected():
+    world = notifying(on=(SKIPPED,))
+    plan = Plan("* * * * *", "UTC", concurrency=ConcurrencyPolicy.FORBID)
+    for number in range(3):
+        world.request(AddSchedule(ScheduleId(bytes([number]) * 10), "job", plan, True))
+    counts = []
+    for _ in range(22):
+        wait(world, 60)
+        wait(world, 0)
+        counts += [each.notification.subject.count for each in deliver(world)]
+    assert counts == [1, 32, 30]
+    assert sum(counts) == sum(each.count for each in logged(world, ScheduleSkipped))
+    world.check_log()
+
+
+def test_unknown_webhook_is_listed_and_given_up_once_unused():
+    world = notifying()
+    world.turn(WebhooksLoaded(frozenset()))
+    assert problems(world) == ["Webhook 'ops', which 'job' notifies, is not in this node's configuration"]
+    end_runs(world)
+    respond(world, world.deliveries[0], "unknown")
+    assert not logged(world, NotificationGivenUp)
+    world.definitions["job"] = definition(1)
+    world.crash()
+    world.turn(WebhooksLoaded(frozenset()))
+    wait(world, 1)
+    assert [each.reason for each in logged(world, NotificationGivenUp)] == [GiveUpReason.WEBHOOK_REMOVED]
+
+
+def test_clock_reset_moves_the_deadline_but_not_the_content():
+    world = notifying(notification_deadline_seconds=100)
+    right = world.now.wall_ms
+    world.now = Now(right + 10**9, world.now.monotonic_ns)
+    end_runs(world)
+    respond(world, first := world.deliveries[0], "refused")
+    world.now = Now(right, world.now.monotonic_ns)
+    world.request(ResetClock())
+    wait(world, 1)
+    respond(world, second := world.deliveries[0], "refused")
+    assert (second.id, second.notification.at) == (first.id, first.notification.at)
+    wait(world, 100)
+    assert len(logged(world, NotificationGivenUp)) == 1
+
+
+def test_snapshot_keeps_pending_notifications():
+    world = notifying("a", "b")
+    end_runs(world, 70)
+    state = world.machine.state
+    assert [len(queue.pending) for queue in state.notifications.queues.values()] == [70, 70]
+    assert restore(snapshot_frames(state)).notifications.queues == state.notifications.queues

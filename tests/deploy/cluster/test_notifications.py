@@ -1,0 +1,97 @@
+"""Notifications of real nodes: through the death of the leader, and without a credential in anything they emit."""
+
+import json
+import urllib.request
+
+import pytest
+
+from tests.core.notifications.support.receiver import OK, OTHER_SECRET, SECRET, TOKEN, receiver, status
+from tests.deploy.cluster.support.machines import cluster
+from tests.deploy.support.nodes import node, slimjobs, until
+
+VALUE = "value-of-a-variable"
+BROKEN = {
+    "Command": ["/bin/sh", "-c", "exit 3"],
+    "BackoffLimit": 0,
+    "NumberParallelJob": 4,
+    "Environments": [{"name": "A", "value": VALUE}],
+}
+
+
+def text_of(port, path):
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}{path}", timeout=10) as response:
+        return response.read().decode()
+
+
+def problems(port):
+    return " ".join(json.loads(text_of(port, "/jobs/status"))["Problems"])
+
+
+@pytest.mark.slow
+def test_notifications_survive_the_leader(tmp_path):
+    file, secret = tmp_path / "jobs.json", tmp_path / "secret"
+    secret.write_text(SECRET)
+    settings = {"SlimFaas__JobsConfigurationFile": str(file), "SlimFaas__JobsConfiguration": ""}
+    with receiver() as ops:
+        ops.response = status(503)
+        webhooks = {"ops": {"Url": ops.url, "SecretFile": str(secret)}}
+        file.write_text(json.dumps({"Webhooks": webhooks, "Configurations": {"broken": BROKEN | {"Notify": ["ops"]}}}))
+        with cluster(tmp_path, {}, **settings) as running:
+            leader = running.until_ready()
+            one, other = running.followers()
+            runs = {one.request("POST", "/job/broken")[1]["Id"] for _ in range(5)}
+            until(lambda: "status 503. Pending notifications: 5" in problems(one.port), "the receiver is listed")
+            shown = [problems(other.port)]
+            assert ops.requests[0].verify()["data"]["ExitCode"] == 3
+            secret.write_text(OTHER_SECRET)
+            until(lambda: len(ops.requests) >= 3, "more than a second has passed")
+
+            leader.kill()
+            refused = len(ops.requests)
+            ops.response = OK
+            until(lambda: all(each.request("GET", "/runs")[0] == 200 for each in (one, other)), "there is a leader")
+            until(lambda: "Webhook" not in problems(one.port), "the receiver has recovered")
+            delivered = 'slimfaas_jobs_notifications_total{outcome="Delivered",webhook="ops"} 5.0'
+            until(lambda: delivered in text_of(one.port, "/metrics"), "all are delivered")
+            assert {each.verify(OTHER_SECRET)["data"]["Id"] for each in ops.requests[refused:]} == runs
+            assert len({(each.headers["webhook-id"], each.body) for each in ops.requests}) == 5
+            for run in runs:
+                last = other.request("GET", f"/runs/{run}")[1]["Events"][-1]
+                assert (last["Type"], last["Webhook"]) == ("NotificationDelivered", "ops")
+            shown += [text_of(one.port, path) for path in ("/events", "/changes", "/jobs/status", "/metrics")]
+    shown += [str(machine.node.messages) for machine in running.machines]
+    shown.append(slimjobs("check", str(file)).stdout)
+    stored = [path.read_bytes() for path in tmp_path.glob("node-*/**/*") if path.is_file()]
+    for content in (*stored, *map(str.encode, shown)):
+        for hidden in (TOKEN, f":{ops.server_port}/", SECRET[6:], OTHER_SECRET[6:]):
+            assert hidden.encode() not in content
+    assert not any(VALUE.encode() in each.body for each in ops.requests)
+
+
+@pytest.mark.slow
+def test_hanging_receiver_delays_nothing(tmp_path):
+    file = tmp_path / "jobs.json"
+    file.write_text("{}")
+    settings = {"SlimFaas__JobsConfigurationFile": str(file), "SlimFaas__JobsConfiguration": ""}
+    with receiver() as ops, receiver() as hanging, node(tmp_path / "node", **settings) as served:
+        hanging.response = None
+        served.ready()
+        webhooks = {"ops": {"Url": ops.url}, "hanging": {"Url": hanging.url}, "unset": {"UrlVariable": "UNSET"}}
+        job = BROKEN | {"Notify": list(webhooks)}
+        file.write_text(json.dumps({"Webhooks": webhooks, "Configurations": {"broken": job}}))
+        until(lambda: "Webhook 'unset' cannot be used" in problems(served.port), "the webhooks are loaded")
+        runs = {served.trigger("broken") for _ in range(10)}
+        until(lambda: len(ops.requests) == 10, "the healthy receiver has them all", 12)
+        assert {each.json["data"]["Id"] for each in ops.requests} == runs
+        assert hanging.connections == 1
+        served.process.terminate()
+        assert served.exit_code(5) == 0
+
+
+def test_check_warns_of_unusable_and_unsigned_webhooks(tmp_path):
+    webhooks = {"ops": {"UrlFile": str(tmp_path / TOKEN)}, "chat": {"Url": "https://localhost/", "Format": "Slack"}}
+    checked = slimjobs("check", "-", "--json", stdin=json.dumps({"Webhooks": webhooks}))
+    assert json.loads(checked.stdout)["Warnings"] == [
+        "the webhook ops cannot be used here: its UrlFile cannot be read: No such file or directory",
+        "the webhook ops has no secret, so its requests are not signed",
+    ]

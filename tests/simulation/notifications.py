@@ -1,0 +1,129 @@
+"""Simulated receivers of webhooks, their faults, and the check that every notification ends on record."""
+
+from __future__ import annotations
+
+from collections import Counter
+from functools import partial
+from random import Random
+
+import msgspec
+
+from slimjobs.core.machine.inputs import DeliveryEnded
+from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved
+from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
+from slimjobs.eventlog.events.notifications import GiveUpReason, NotificationDelivered, NotificationGivenUp
+from slimjobs.eventlog.events.runs import CANCELLED, RunEnqueued, RunFailed, RunSucceeded
+from slimjobs.eventlog.events.schedules import ScheduleSkipped, SkipReason
+from slimjobs.projections.notifications.tables import SKIP_WINDOW_MS, unpack_notification
+from tests.core.machine.support.invariants import Invariant
+from tests.core.machine.support.timeline import MILLISECOND, SECOND
+
+WEBHOOKS = ("ops", "chat")
+SUBSCRIPTIONS = (Subscription("ops", tuple(NotifyOutcome)), Subscription("chat", (NotifyOutcome.FAILED,)))
+TIMEOUT_NS = 15 * SECOND
+
+
+class Receivers:
+    """The receivers of a world. In half of the seeds, jobs notify them.
+
+    `faults`: how each webhook misbehaves now. `owed`: the runs that a webhook must be told of, by the committed log.
+    `skips_owed`: the same for the number of skipped instants.
+    """
+
+    def __init__(self, world, seed):
+        self._world = world
+        self._random = rng = Random(f"{seed} webhooks")
+        self.notify = SUBSCRIPTIONS if rng.random() < 0.5 else ()
+        self._deadline_seconds, self._max_pending = rng.choice([20, 86_400]), rng.choice([6, 5000])
+        self.faults = {}
+        self._versions, self._current, self._accepted = {}, {}, {}
+        self._owed, self._ended, self._skips_owed = set(), set(), Counter()
+        self._sent, self._received = {}, set()
+        for host in world.hosts.values():
+            host.settings = msgspec.structs.replace(
+                host.settings,
+                notification_deadline_seconds=self._deadline_seconds,
+                max_pending_notifications=self._max_pending,
+            )
+        for name in world.definitions.keys() - {"default"}:
+            world.definitions[name] = msgspec.structs.replace(world.definitions[name], notify=self.notify)
+        world.on_delivery = self._on_request
+
+    def _on_request(self, started, respond):
+        # The committed log is read after the call that made the request.
+        self._world.timeline.after(0, partial(self._check_request, started))
+        fault = self.faults.get(started.webhook)
+        delay_ns = TIMEOUT_NS if fault in ("hangs", "loses responses") else self._random.randint(1, 20) * MILLISECOND
+        if fault in (None, "loses responses"):
+            self._received.add(started.id)
+        self._world.timeline.after(delay_ns, partial(respond, DeliveryEnded(started.webhook, started.id, fault or "")))
+
+    def _check_request(self, started):
+        self._world.consistency.checked.count(Invariant.NOTIFIED)
+        notification = started.notification
+        assert notification.index <= self._world.consistency.last_index, f"{started} is sent before it is committed"
+        if notification.run is not None:
+            about = started.webhook, notification.run, notification.outcome
+            assert about in self._owed or about in self._ended, f"{started} reports what is not in the log"
+            assert self._sent.setdefault(about, started.id) == started.id, f"{started} has had another id"
+        content = msgspec.structs.replace(notification, pending_since=0)
+        assert self._sent.setdefault(started.id, content) == content, f"{started} has had another content"
+
+    def read(self, record):
+        """Track what is owed, and check each notification that ends. The record is not applied yet."""
+        for event in record.events:
+            match event:
+                case DefinitionDeclared(number, name, _, definition):
+                    self._versions[number] = self._current[name] = definition.notify
+                case DefinitionRemoved(name):
+                    del self._current[name]
+                case RunEnqueued(run):
+                    self._accepted[run] = self._versions[event.definition]
+                case RunSucceeded(run) | RunFailed(run) if getattr(event, "reason", "") != CANCELLED:
+                    outcome = NotifyOutcome.FAILED if isinstance(event, RunFailed) else NotifyOutcome.SUCCEEDED
+                    self._owed |= {(each.webhook, run, outcome) for each in self._accepted[run] if outcome in each.on}
+                case ScheduleSkipped() if event.reason is not SkipReason.PAUSED:
+                    for each in self._current.get(event.job, ()):
+                        self._skips_owed[each.webhook] += event.count * (NotifyOutcome.SCHEDULE_SKIPPED in each.on)
+                case NotificationDelivered() | NotificationGivenUp():
+                    self._end(event, record.at)
+
+    def _end(self, event, at):
+        self._world.consistency.checked.count(Invariant.NOTIFIED)
+        queues = self._world.consistency.state.notifications.queues
+        pending = unpack_notification(queues[event.webhook].pending[event.notification])
+        if isinstance(event, NotificationDelivered):
+            assert event.notification in self._received, f"{event} has not reached its receiver"
+        elif event.reason is GiveUpReason.DEADLINE:
+            assert at >= pending.pending_since + 1000 * self._deadline_seconds, f"{event} comes too early"
+        else:
+            assert sum(len(queue.pending) for queue in queues.values()) > self._max_pending, f"{event} has no cause"
+        if event.run is None:
+            self._skips_owed[event.webhook] -= pending.subject.count
+        else:
+            about = event.webhook, event.run, event.outcome
+            assert about in self._owed, f"{event} is not owed"
+            self._owed.remove(about)
+            self._ended.add(about)
+
+    def unsettled(self):
+        """What is still owed. Skipped instants may be held until their window ends."""
+        pending = [f"{webhook} is not notified of {run.hex()}" for webhook, run, _ in sorted(self._owed)]
+        leader, held = self._world.leader, Counter()
+        now_ms = 0 if leader is None else leader.clock.now(self._world.timeline.now_ns).wall_ms
+        for name, queue in self._world.consistency.state.notifications.queues.items():
+            in_time = (each for job, each in queue.held.items() if now_ms < queue.windows[job] + SKIP_WINDOW_MS)
+            held[name] = sum(each.subject.count for each in in_time)
+        return pending + [
+            f"{name} misses skipped instants" for name in WEBHOOKS if self._skips_owed[name] != held[name]
+        ]
+
+
+def break_receiver(simulation, fault):
+    """One receiver misbehaves for a while."""
+    receivers = simulation.receivers
+    if receivers.notify:
+        webhook = simulation.random.choice(WEBHOOKS)
+        receivers.faults[webhook] = fault
+        simulation.world.record_line("the receiver of", webhook, fault)
+        simulation.later((1000, 40_000), partial(receivers.faults.pop, webhook, None))

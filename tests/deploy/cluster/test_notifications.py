@@ -57,7 +57,7 @@ def test_notifications_survive_the_leader(tmp_path):
             assert len({(each.headers["webhook-id"], each.body) for each in ops.requests}) == 5
             for run in runs:
                 last = other.request("GET", f"/runs/{run}")[1]["Events"][-1]
-                assert (last["Type"], last["Webhook"]) == ("NotificationDelivered", "ops")
+                assert (last["Type"], last["Detail"]) == ("NotificationDelivered", "ops")
             shown += [text_of(one.port, path) for path in ("/events", "/changes", "/jobs/status", "/metrics")]
     shown += [str(machine.node.messages) for machine in running.machines]
     shown.append(slimjobs("check", str(file)).stdout)

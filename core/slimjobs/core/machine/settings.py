@@ -17,6 +17,7 @@ class MachineSettings(msgspec.Struct, frozen=True):
 
     `installation`: the label of this installation's Jobs, which may be empty. None if the orchestrator has no labels;
     objects of other clusters are then ignored. `retention_days`: None if history does not age out by a timer.
+    `max_pending_notifications` is for all webhooks together.
     `service_variables`: the environment by which a job reaches this service.
     """
 

@@ -32,7 +32,7 @@ ADDRESS_SECONDS: Final = 2.0
 MIN_HASHED_CERTIFICATES: Final = 50
 """A directory with fewer is taken for an addition to the system's bundle, not for a copy of it."""
 
-CONNECTION_ERRORS: Final = (OSError, UnicodeError, trio.BrokenResourceError, h11.ProtocolError)
+CONNECTION_ERRORS: Final = (OSError, ValueError, trio.BrokenResourceError, h11.ProtocolError)
 
 
 class ReceiverConnection:
@@ -132,7 +132,7 @@ def describe_failure(error: BaseException) -> str:
         return f"its certificate was rejected: {reason}"
     if isinstance(cause, ssl.SSLError):
         return f"TLS failed: {getattr(cause, 'reason', None) or 'the connection was closed'}"
-    if isinstance(cause, socket.gaierror | UnicodeError):
+    if isinstance(cause, socket.gaierror | ValueError):
         return "its host name cannot be resolved"
     if isinstance(cause, OSError) and cause.errno:
         return f"the connection failed: {os.strerror(cause.errno)}"

@@ -78,7 +78,10 @@ class WebhookSender:
                 is_kept = await connection.is_reusable() and len(self._idle) < MAX_IDLE_CONNECTIONS
                 return response
             finally:
-                self._idle.append((endpoint, connection)) if is_kept else connection.close()
+                if is_kept:
+                    self._idle.append((endpoint, connection))
+                else:
+                    connection.close()
 
         if idle := next((each for each in self._idle if each[0] == endpoint), None):
             self._idle.remove(idle)

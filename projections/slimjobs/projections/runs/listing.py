@@ -13,6 +13,7 @@ from typing import Final
 
 import msgspec
 
+from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import (
     AttemptEnded,
@@ -259,6 +260,10 @@ def event_detail(event: Event) -> str:
             return f"{target}/{run_id_text(follow_up)}"
         case FollowUpDropped(target=target, detail=detail):
             return f"{target}: {detail}"
+        case NotificationDelivered(webhook=webhook):
+            return webhook
+        case NotificationGivenUp(webhook=webhook, reason=reason, error=error):
+            return f"{webhook}: {reason}{f', {error}' if error else ''}"
         case ImageNotPulled(detail=detail):
             return detail
         case _:

@@ -116,7 +116,9 @@ class Notifier:
         for queue in self._journal.state.notifications.queues.values():
             receiver = self._receivers[queue.name]
             receiver.delivered = {key: None for key in receiver.delivered if key in queue.pending}
-            if receiver.error and queue.pending and not receiver.delivered and receiver.error != queue.error:
+            if not queue.pending:
+                receiver.error = ""
+            if receiver.error and not receiver.delivered and receiver.error != queue.error:
                 yield WebhookFailing(queue.name, receiver.error)
             for key in receiver.delivered:
                 sent = unpack_notification(queue.pending[key])

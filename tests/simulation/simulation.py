@@ -31,8 +31,8 @@ from tests.simulation.clock_reset import ClockOperator
 from tests.simulation.cron_jobs import OWN, CronJobs
 from tests.simulation.expiry_checker import TIMES_TO_LIVE, ExpiryChecker
 from tests.simulation.faults import TABLE, Disks, Fault, restore_service
-from tests.simulation.ordering import RunOrdering
 from tests.simulation.notifications import Receivers
+from tests.simulation.ordering import RunOrdering
 from tests.simulation.predecessor import unsettled_foreign_jobs
 from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals

@@ -13,7 +13,7 @@ from slimjobs.core.machine.inputs import CommandRequest, Input, Now, QueryReques
 from slimjobs.core.machine.machine import Machine
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
+from slimjobs.eventlog.events.definitions import MAX_PRIORITY, MIN_PRIORITY, Definition, Overrides, Source
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.raft import Membership, NodeId, Start
 from slimjobs.eventlog.storage.requests import Persist, Persisted
@@ -25,9 +25,10 @@ FREE_BYTES = 1 << 50
 
 
 class QueueMachine:
-    """A machine whose disk is ready at once, and the ids of its queued runs."""
+    """A machine whose disk is ready at once, and the ids of its queued runs. Each run gets one of `priorities`."""
 
-    def __init__(self) -> None:
+    def __init__(self, priorities: Sequence[int | None] = (None,)) -> None:
+        self._overrides = [Overrides(args=("42",), priority=each) for each in priorities]
         limits = Limits(queued_jobs=1 << 40, queued_bytes=1 << 50)
         settings = MachineSettings(limits=limits, snapshot_interval_entries=1 << 40, snapshot_interval_bytes=1 << 50)
         start = Start(id=NodeId(1), seed=1, membership=Membership())
@@ -50,7 +51,9 @@ class QueueMachine:
         for _ in range(max(count // TURN, 1)):
             fresh = [RunId(secrets.token_bytes(10)) for _ in range(TURN)]
             requests = [
-                CommandRequest(Token(1), Trigger((RunRequest(run, "job", Overrides(args=("42",))),), True), "bench")
+                CommandRequest(
+                    Token(1), Trigger((RunRequest(run, "job", secrets.choice(self._overrides)),), True), "bench"
+                )
                 for run in fresh
             ]
             started = time.perf_counter()
@@ -76,9 +79,13 @@ def main() -> list[Row]:
     short_trigger, short_look_up = queue.trigger(TURN * 20), queue.look_up()
     queue.trigger(LONG)
     long_trigger, long_look_up = queue.trigger(TURN * 20), queue.look_up()
+    queue = QueueMachine(range(MIN_PRIORITY, MAX_PRIORITY + 1))
+    queue.trigger(LONG)
+    ratio = queue.look_up() / long_look_up
     return [
         Row(f"a trigger in the machine, {SHORT:,} queued", f"{short_trigger:.1f} us", ""),
         Row(f"the same, {LONG:,} queued", f"{long_trigger - short_trigger:+.1f} us", "at most +20"),
         Row(f"a look-up with position, {SHORT:,} queued", f"{short_look_up:.1f} us", ""),
         Row(f"the same, {LONG:,} queued", f"{long_look_up - short_look_up:+.1f} us", "at most +20"),
+        Row(f"the same with 19 priorities, {LONG:,} queued", f"{ratio:.2f} times that", "at most 2"),
     ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from tests.mutants import access, cluster, consensus, disk, fencing, notifications, schedules
+from tests.mutants import access, cluster, consensus, disk, fencing, notifications, ordering, schedules
 from tests.mutants.mutant import Mutant
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -15,5 +15,6 @@ MUTANTS: Final[Sequence[Mutant]] = (
     *fencing.MUTANTS,
     *access.MUTANTS,
     *schedules.MUTANTS,
+    *ordering.MUTANTS,
     *notifications.MUTANTS,
 )

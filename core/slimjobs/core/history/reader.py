@@ -534,7 +534,7 @@ class HistoryReader:
             where.add("ended_at >= ? AND (ended_at > ? OR seq > ?) AND ended_at < ?", after[0], *after, end)
             rows = self.tables.tuples(
                 tuple[int, int, str, int, int, int, int],
-                f"ended_at, seq, job, status, reason IS '{CANCELLED}', enqueued_at + delay_ms, coalesce(admitted_at, 0)",
+                f"ended_at, seq, job, status, reason IS '{CANCELLED}', enqueued_at + delay_ms, ifnull(admitted_at, 0)",
                 f"SELECT * FROM runs INDEXED BY runs_by_end WHERE {where.sql} ORDER BY ended_at, seq LIMIT 2000",
                 where.parameters,
             )

@@ -178,16 +178,15 @@ class Leader:
         if is_full_pass:
             self._raise_level(now)
         self._start_watch()
+        if self._journal.state.delaying:  # first, or runs that are behind the due ones would take the free slots
+            due = end_delays(self._journal.state, self.services.observed, now.wall_ms)
+            self._journal.record(due, "time", now.wall_ms)
         if self.services.has_changes:
             self.services.reconcile(now)
         if self.discovery.has_changes:
             self.discovery.decide(self.services.observed, now)
         if self._needs_catch_up:
             self._catch_up(now)
-        if self._journal.state.delaying:  # before the requests, whose runs would otherwise take the free slots
-            self._journal.record(
-                end_delays(self._journal.state, self.services.observed, now.wall_ms), "time", now.wall_ms
-            )
         if self._has_enough_voters:
             self._dispatcher.serve(self.services.observed, now)
         else:

@@ -56,7 +56,7 @@ def test_dependency_sleeps_until_the_run_is_due(world):
 
 @pytest.mark.parametrize("overrides", [Overrides(priority=1), Overrides(not_before=1_700_000_000_000)])
 def test_level_1_refuses_priorities_and_delays(overrides):
-    world = World({"fib": definition(cap=1)}, MachineSettings(hold_event_level=True))
+    world = World({"fib": definition(cap=1)}, MachineSettings(event_level=1))
     world.settle()
     refusal = world.request(trigger(1, overrides=overrides))
     assert isinstance(refusal, NotPossible)

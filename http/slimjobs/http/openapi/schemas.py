@@ -45,13 +45,15 @@ def _complete(schema: Schema) -> Schema:
     """A component as clients see it: without title, and with only the first paragraph of its description.
 
     msgspec treats a field with a default as optional. That is true only in requests, and for fields that are left out
-    if they have their default (so `null` is never sent). All other fields are marked as required.
+    if they have their default (None or UNSET, so `null` is never sent). All other fields are marked as required.
     """
     component = {key: value for key, value in schema.items() if key != "title"}
     if "description" in component:
         component["description"] = " ".join(component["description"].split("\n\n")[0].split())
     if component.get("type") == "object" and component.get("additionalProperties") is not False:
         component["required"] = [
-            key for key, each in component["properties"].items() if each.get("default", "") is not None
+            key
+            for key, each in component["properties"].items()
+            if key in component.get("required", ()) or each.get("default") is not None
         ]
     return component

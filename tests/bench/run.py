@@ -18,6 +18,7 @@ sys.path.insert(0, str(Path(__file__).parents[2]))
 from slimjobs.deploy.server.assembly import SWITCH_INTERVAL_SECONDS
 from tests.bench import (
     against_etcd,
+    bulk,
     callers,
     catch_up,
     history,
@@ -47,6 +48,7 @@ PARTS: Final[Mapping[str, tuple[str, Callable[[], list[Row]]]]] = {
     "transport": ("The transport between two processes", transport.main),
     "recovery": ("Starting on a log of 300,000 records", recovery.main),
     "queue": ("Short and long queues", queue_lengths.main),
+    "bulk": ("Many runs at once", bulk.main),
     "schedules": ("Schedules that are due", schedules.main),
     "notifications": ("Notifications of one node", notifications.main),
     "history": ("The history store", history.main),

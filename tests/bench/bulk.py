@@ -71,7 +71,9 @@ def main():
             with_result("under 2 s", seconds < 2, "each run is listed as ended, and then expires"),
         ),
         Row("longest other trigger meanwhile", f"{longest_ms:.0f} ms", "under 100 ms"),
-        Row(f"retrying {RETRIED:,} runs", f"{retry_seconds:.1f} s, longest other trigger {retry_longest_ms:.0f} ms", ""),
+        Row(
+            f"retrying {RETRIED:,} runs", f"{retry_seconds:.1f} s, longest other trigger {retry_longest_ms:.0f} ms", ""
+        ),
         Row("most memory: queued, cancelled, retried", f"{full:.1f}, {cancelled:.1f}, {retried:.1f} MiB", "at most 74"),
     ]
 

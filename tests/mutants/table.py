@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from tests.mutants import access, cluster, consensus, disk, fencing, notifications, ordering, schedules
+from tests.mutants import access, cluster, consensus, disk, fencing, notifications, ordering, run_actions, schedules
 from tests.mutants.mutant import Mutant
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -17,4 +17,5 @@ MUTANTS: Final[Sequence[Mutant]] = (
     *schedules.MUTANTS,
     *ordering.MUTANTS,
     *notifications.MUTANTS,
+    *run_actions.MUTANTS,
 )

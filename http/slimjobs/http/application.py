@@ -149,7 +149,8 @@ class Application:
     def _check_memory(self, method: str, context: RequestContext) -> HttpResponse | None:
         """The 503 for a request above the minimum while memory is short; None if the request may go on."""
         # Deletes free memory and metrics show the shortage, so they get a reserve. Probes get a larger one.
-        reserve = 1.0 if context.path in PROBES else 0.5 if method == "DELETE" or context.path == "/metrics" else 0.0
+        has_reserve = method == "DELETE" or context.path in ("/metrics", "/runs/cancel", "/runs/delete")
+        reserve = 1.0 if context.path in PROBES else 0.5 if has_reserve else 0.0
         if self._in_progress < MINIMUM_CONNECTIONS * (1 + reserve):
             return None
         return None if self._api.metrics.memory.allows(REQUEST_BYTES) else self._unavailable(MEMORY, context)

@@ -5,6 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
+from slimjobs.core.supervisor.supervisor import OUTPUT_WAIT_SECONDS
+from slimjobs.core.decide.commands import CancelRun
 from slimjobs.core.decide.commands import DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Phase
@@ -81,6 +83,28 @@ def test_output_is_in_log_but_not_in_state():
     assert output_of(run_id(0), 1) not in b"".join(snapshot_frames(world.machine.state))
     assert not world.output_reads
     assert not world.orchestrator.objects
+
+
+@pytest.mark.parametrize("is_read", [True, False])
+def test_stop_waits_for_output_but_not_for_ever(is_read):
+    world = World({"job": definition(1, KEPT)})
+    world.orchestrator.moving = list  # nothing moves by itself
+    wait(world, 2)
+    world.call(Trigger((RunRequest(run_id(0), "job"),), True))
+    work(world)
+    [name] = world.orchestrator.objects
+    world.orchestrator.move(name)
+    work(world)
+    world.call(CancelRun(run_id(0), True))
+    work(world)
+    wait(world, OUTPUT_WAIT_SECONDS - 1)
+    assert not world.orchestrator.objects[name].ending
+    if is_read:
+        finish_reads(world)
+    else:
+        wait(world, 1)
+    assert world.orchestrator.objects[name].ending
+    assert len(logged(world, OutputKept)) == is_read
 
 
 def test_slow_reads_hold_no_slot_and_are_bounded():

@@ -36,6 +36,11 @@ DEFINITIONS: Final[Mapping[str, Mapping[str, Any]]] = {
         "NumberParallelJob": CAP,
         "Command": ["sh", "-c", "trap '' TERM; sleep 3600.125 & wait; wait"],
     },
+    "talkative": {
+        **COMMON,
+        "NumberParallelJob": CAP,
+        "Command": ["sh", "-c", "trap 'sleep 3; exit 0' TERM; echo working; while :; do sleep 0.125; done"],
+    },
     "doomed": {
         **COMMON,
         "Command": ["sh", "-c", "seq 5000; echo no database; exit 3"],

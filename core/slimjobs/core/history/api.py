@@ -66,8 +66,8 @@ class HistoryQueries(Protocol):
     def run(self, run: RunId) -> HistoryResult[HistoryRunDetail | None]:
         """One run."""
 
-    def run_ids(self, where: RunFilter, limit: int) -> HistoryResult[bytearray]:
-        """The concatenated ids of the runs that are still in the lists, oldest first. Raises `HistoryTooLarge`."""
+    def run_ids(self, where: RunFilter, limit: int, *, listed: bool) -> HistoryResult[bytearray]:
+        """The concatenated ids of the runs, or only of `listed` ones, oldest first. Raises `HistoryTooLarge`."""
 
     def retry_sources(self, where: RunFilter, limit: int, max_bytes: int) -> HistoryResult[list[RetrySource]]:
         """The runs, oldest first. Raises `HistoryTooLarge`, also if several have `max_bytes` of overrides and paths."""

@@ -190,10 +190,10 @@ class HistoryReader:
         return self._result(self._views(rows, seqs), seqs[-1] if has_more else None)
 
     @_query
-    def run_ids(self, where: RunFilter, limit: int) -> HistoryResult[bytearray]:
+    def run_ids(self, where: RunFilter, limit: int, *, listed: bool) -> HistoryResult[bytearray]:
         """See `HistoryQueries`."""
         ids = bytearray()
-        for seqs in self._matches(where, "listed", limit, 2000):
+        for seqs in self._matches(where, "listed" if listed else "1", limit, 2000):
             rows = self.tables.tuples(
                 tuple[int, str], "seq, hex(id)", f"SELECT * FROM runs WHERE seq IN {EACH}", (json_array(seqs),)
             )

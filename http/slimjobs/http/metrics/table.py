@@ -47,7 +47,7 @@ METRICS: Final = (
         C,
         LOG,
         ("definition", "outcome"),
-        "Ended runs: Succeeded, Deleted, or the reason of the failure.",
+        "Ended runs: Succeeded, Deleted, Cancelled, or the reason of the failure.",
     ),
     Metric("wait_seconds", H, LOG, BY_DEFINITION, "Time that runs waited for a slot."),
     Metric("run_seconds", H, LOG, BY_DEFINITION, "Time that runs held their slot until they succeeded or failed."),

@@ -6,7 +6,7 @@ runs, is one trigger, and so all or none. Cancelling and deleting go in batches,
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator
 from functools import partial
 from typing import Final
 
@@ -35,7 +35,7 @@ from slimjobs.core.decide.errors import (
     WrongState,
 )
 from slimjobs.core.decide.runs.cancellation import CANCEL_RULE
-from slimjobs.core.history.api import HistoryTooLarge
+from slimjobs.core.history.api import HistoryTooLarge, HistoryUnavailable
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, parse_run_id, run_id_text
 from slimjobs.eventlog.raft.types import Index
@@ -54,6 +54,9 @@ from slimjobs.projections.history.views import HistoryStatus, RetrySource, RunFi
 
 MAX_SELECTED: Final = 200_000
 """The most runs that one request cancels or deletes. Selecting one takes about 25 bytes."""
+
+RETRY_BYTES: Final = 800
+"""The memory that a bulk retry takes for each run with short overrides."""
 
 BATCH_SECONDS: Final = 10.0
 """Longer than any command takes on a node that runs."""
@@ -151,18 +154,13 @@ async def retry_runs(api: ApiContext, context: RequestContext, arguments: RouteA
     async with acquire_slot(api.long_batches[True], QUEUE_TIMEOUT_SECONDS) as acquired:
         if not acquired:
             return refusal_response(NoLeader("other large batches are ahead of it"), context.path)
-        sources: Sequence[RetrySource] = ()
         problems: tuple[FieldError, ...] = ()
         try:
-            if (where := _narrowed(requested, ENDED)) is not None:
-                found = await api.service.history.read(
-                    lambda history: history.retry_sources(where, MAX_BATCH, api.settings.max_batch_bytes), internal=True
-                )
-                sources = found.value
+            sources = await _retry_sources(api, requested)
         except HistoryTooLarge as error:
             if key is None:
                 raise
-            problems = (FieldError("", str(error)),)  # the key may have been used while fewer runs matched
+            sources, problems = [], (FieldError("", str(error)),)  # the key may have been used while fewer matched
         if arguments[DRY_RUN] or not (sources or key):
             return json_response(200, CountJson(len(sources)), api.newest_index)
         runs = zip(sources, new_run_ids(len(sources)), strict=True)
@@ -213,7 +211,9 @@ async def _end_runs(
     async with acquire_slot(api.bulk_lock, QUEUE_TIMEOUT_SECONDS) as acquired:
         if not acquired:
             return refusal_response(NoLeader("other requests for many runs are ahead of it"), context.path)
-        found = await api.service.history.read(lambda history: history.run_ids(where, MAX_SELECTED), internal=True)
+        found = await api.service.history.read(
+            lambda history: history.run_ids(where, MAX_SELECTED, listed=True), internal=True
+        )
         if arguments[DRY_RUN]:
             return json_response(200, CountJson(len(found.value) // RUN_ID_BYTES), found.index)
         count, index, holders = 0, found.index, bytearray()
@@ -282,6 +282,18 @@ async def _find(api: ApiContext, context: RequestContext, run: RunId) -> RetrySo
         lambda history: history.retry_sources(RunFilter(ids=(run,)), 1, 0), internal=context.caller.internal
     )
     return found.value[0] if found.value else no_such_run(run, found.start, found.index, context)
+
+
+async def _retry_sources(api: ApiContext, requested: RunFilter) -> list[RetrySource]:
+    """The ended runs that match, if there is memory to retry them all. Raises `HistoryError`."""
+    if (where := _narrowed(requested, ENDED)) is None:
+        return []
+    read = api.service.history.read
+    ids = await read(lambda history: history.run_ids(where, MAX_BATCH, listed=False), internal=True)
+    if not api.metrics.memory.allows(len(ids.value) // RUN_ID_BYTES * RETRY_BYTES):
+        raise HistoryUnavailable("This node is short of memory for so many runs; nothing was done. Narrow the filter.")
+    max_bytes = api.settings.max_batch_bytes
+    return (await read(lambda history: history.retry_sources(where, MAX_BATCH, max_bytes), internal=True)).value
 
 
 def _retry_request(source: RetrySource, new: RunId, pointer: str) -> RunRequest:

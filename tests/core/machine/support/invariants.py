@@ -31,7 +31,7 @@ class Invariant(enum.Enum):
     HISTORY = "the history store of every node equals the fold of the log, from its first index on"
     GIVEN_UP = "only runs that wait for their image are given up"
     SPACE = "on small volumes, new work is accepted again once the queue has drained"
-    ACTOR = "each trigger, deletion and fire names its own actor"
+    ACTOR = "each trigger, deletion, cancellation and fire names its own actor"
     OUTPUT = "the output of a failed attempt is committed before its object may expire"
     NOTIFIED = "every notification is sent only once committed, with one id, and is delivered or given up on record"
     BOUNDS = "nothing grows without bound"

@@ -1,0 +1,25 @@
+"""A node cancels a full queue, and retries runs of it, within the memory of its pod."""
+
+from tests.bench.bulk import QUEUED, fill
+from tests.deploy.support.nodes import SLIMJOBS, Node, configuration
+from tests.e2e.support.cgroups import POD_MIB, memory_group
+
+
+def test_bulk_actions_fit_the_pod(tmp_path, record_property):
+    settings = {
+        "SlimData__Directory": str(tmp_path),
+        "SlimFaas__JobsConfiguration": configuration({"waiting": {"Command": ["/bin/true"], "DependsOn": ["absent"]}}),
+        "MALLOC_ARENA_MAX": "2",
+    }
+    with memory_group(POD_MIB) as pod:
+        node = Node(settings, program=(*pod.launcher, *SLIMJOBS))
+        try:
+            fill(node.client, "waiting", QUEUED)
+            record_property("MiB with a full queue", pod.take_peak_mib())
+            assert node.client.request("POST", "/runs/cancel?job=waiting").body == {"Count": QUEUED}
+            record_property("MiB while cancelling", pod.take_peak_mib())
+            assert node.client.request("POST", "/runs/retry?q=777").body == {"Count": 10_000}
+            record_property("MiB while retrying", pod.take_peak_mib())
+            assert (pod.oom_kills, node.process.poll()) == (0, None)
+        finally:
+            node.kill()

@@ -1,0 +1,32 @@
+"""Mutants of cancelling and retrying: a run that goes on, a slot that is freed early, and rights that are gained."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from tests.mutants.mutant import Mutant
+
+MUTANTS: Final[Sequence[Mutant]] = (
+    Mutant(
+        "cancellation-frees-slot-of-bound-run",
+        "core/decide/runs/cancellation.py",
+        "if active is None or not active.uid:",
+        "if True:",
+        ("core/decide/runs/test_cancellation.py::test_bound_run_holds_slot_and_ends_as_cancelled[Failed-False]",),
+    ),
+    Mutant(
+        "bulk-cancellation-admits-its-own-runs",
+        "core/decide/runs/cancellation.py",
+        "(holders if command.keep_slots else runs).append(run)",
+        "runs.append(run)",
+        ("core/decide/runs/test_cancellation.py::test_batch_admits_none_of_its_own_runs[False]",),
+    ),
+    Mutant(
+        "retry-makes-external-overrides-trusted",
+        "projections/history/mapping.py",
+        "original is not None and original.trusted",
+        "True",
+        ("http/routes/test_run_actions.py::test_retries_give_external_text_no_internal_rights",),
+    ),
+)

@@ -85,6 +85,7 @@ ROUTE_CASES: Final[tuple[RouteCase, ...]] = (
     RouteCase("POST /job/{name}", "/job/{job}", 400, "{"),
     RouteCase("POST /job/{name}", "/job/{job}", 400, '{"Unknown": 1}'),
     RouteCase("POST /job/{name}/{id}", "/job/{job}/a/path", 202),
+    RouteCase("POST /job/{name}", "/job/{job}?wait=0.01", 202),
     RouteCase("POST /job/{name}/{id}", "/job/{job}/a/path", 202, chunked=True),
     RouteCase("POST /jobs", "/jobs", 400, '[{"Name": "{job}", "Unknown": 1}]', chunked=True),
     RouteCase("POST /jobs", "/jobs", 202, '[{"Name": "open"}, {"Name": "{job}"}]'),

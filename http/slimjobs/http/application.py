@@ -7,6 +7,7 @@ Triggers are the hot path, and Quart would cost more than all their other work. 
 from __future__ import annotations
 
 from typing import Final
+from urllib.parse import parse_qs
 
 import structlog
 import trio
@@ -29,7 +30,7 @@ from slimjobs.http.problems import DETAILS, plain_problem, refusal_response, too
 from slimjobs.http.responses import HttpResponse
 from slimjobs.http.routes import triggers
 from slimjobs.http.routes.dashboard import FILES_PREFIX
-from slimjobs.http.routes.declaration import Route
+from slimjobs.http.routes.declaration import WITH_BODY, Route
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import route_of
 from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, MINIMUM_CONNECTIONS, REQUEST_BYTES, BodyBudget, BufferedBody
@@ -131,11 +132,12 @@ class Application:
             await responder.send_response(refusal)
             return
         budget = self._internal_bodies if context.caller.internal else self._external_bodies
-        body = BufferedBody(receive, budget if scope["method"] == "POST" else None)
+        body = BufferedBody(receive, budget if scope["method"] in WITH_BODY else None)
         self._in_progress += 1
         try:
             if scope["method"] == "POST" and (trigger := triggers.match(context.path)) is not None:
-                if (response := await self._trigger(*trigger, headers, context, body.receive)) is not None:
+                query = parse_qs(scope["query_string"].decode("latin-1")) if scope["query_string"] else {}
+                if (response := await self._trigger(*trigger, query, headers, context, body.receive)) is not None:
                     await responder.send_response(response)
             else:
                 REQUEST_CONTEXT.set((context, headers))
@@ -175,6 +177,7 @@ class Application:
         self,
         route: Route,
         path_values: dict[str, str],
+        query: dict[str, list[str]],
         headers: Headers,
         context: RequestContext,
         receive: ASGIReceiveCallable,
@@ -191,7 +194,7 @@ class Application:
         if len(body) > limit:
             return too_large(limit, context.path)
         try:
-            response = await route.respond(self._api, context, RawRequest("POST", path_values, {}, headers, body))
+            response = await route.respond(self._api, context, RawRequest("POST", path_values, query, headers, body))
             assert isinstance(response, HttpResponse)
             return response
         except Exception:  # the client must get a response after any error

@@ -17,7 +17,7 @@ from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.stateful_set import parse_pod_name
 from slimjobs.core.decide.commands import Command
 from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, Refusal
-from slimjobs.core.machine.requests.queries import ListFires, ListRuns, ListSchedules, ShowRun, ShowStatus
+from slimjobs.core.machine.requests.queries import CheckTrigger, ListFires, ListRuns, ListSchedules, ShowRun, ShowStatus
 from slimjobs.core.node.service import NodeService, Reply
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
 from slimjobs.eventlog.events.runs import RUN_ID_BYTES, RunId, ids_of_batch
@@ -39,7 +39,7 @@ MAX_CONCURRENT_VIEWS: Final = 4
 QUEUE_TIMEOUT_SECONDS: Final = 5.0
 """How long a request waits for one of these slots."""
 
-View = ListRuns | ShowRun | ListSchedules | ListFires | ShowStatus
+View = ListRuns | ShowRun | CheckTrigger | ListSchedules | ListFires | ShowStatus
 _T = TypeVar("_T")
 
 
@@ -145,6 +145,7 @@ class ApiContext:
         self.metrics_pages: dict[bool, tuple[float, bytes]] = {}
         self.streams = Counter[bool]()
         self.exports = Counter[bool]()
+        self.waiting_triggers = Counter[bool]()
         self.long_batches = {True: trio.Lock(), False: trio.Lock()}
         self.previews = {True: trio.Lock(), False: trio.Lock()}
         self.bulk_lock = trio.Lock()

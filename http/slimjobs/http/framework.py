@@ -19,7 +19,7 @@ from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.problems import DETAILS, plain_problem, too_large
 from slimjobs.http.responses import NO_CONTENT, WITHOUT_CONTENT, Header, HttpResponse, StreamingResponse
 from slimjobs.http.routes import triggers
-from slimjobs.http.routes.declaration import Route
+from slimjobs.http.routes.declaration import WITH_BODY, Route
 from slimjobs.http.routes.parameters import RawRequest
 from slimjobs.http.routes.table import ROUTES
 
@@ -82,7 +82,7 @@ class QuartApp(QuartTrio):
     async def _dispatch(self, route: Route, **path_values: str) -> Response:
         context, headers = REQUEST_CONTEXT.get()
         body = b""
-        if route.method == "POST":
+        if route.method in WITH_BODY:
             limit = route.body_limit(self._api.settings)
             if (request.content_length or 0) <= limit:
                 body = await request.get_data(cache=False, as_text=False, parse_form_data=False)

@@ -22,10 +22,10 @@ _UNWRAPPED: Final = ("Definition.", "Plan.Overrides.", "Plan.")
 
 def changed_fields(change: StoredChange, *, internal: bool) -> tuple[FieldChange, ...]:
     """The fields that differ. External callers get only what they see of the events."""
-    if change.action in ("Paused", "Resumed"):
-        paused = change.action == "Paused"
-        return (FieldChange("Paused", not paused, paused),)
     before, after = _fields(change.before, internal), _fields(change.after, internal)
+    if change.action in ("Paused", "Resumed"):  # a paused queue may be paused again, with another end or reason
+        paused = change.action == "Paused"
+        before, after = {"Paused": not paused or change.before is not None} | before, {"Paused": paused} | after
     is_whole = change.before is None or change.after is None
     names = after | before
     # An empty list or object is a leaf. If it has items on the other side, those already show the change.

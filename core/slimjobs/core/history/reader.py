@@ -15,7 +15,8 @@ from slimjobs.core.history.schema import NOT_SUCCEEDED, PERIOD_MS, STATUS_CODES,
 from slimjobs.core.history.tables import EACH, LAST_SEQ, Tables, Value, json_array, within
 from slimjobs.eventlog.events.cluster import ClockReset
 from slimjobs.eventlog.events.definitions import Definition, Overrides
-from slimjobs.eventlog.events.runs import CANCELLED, RunBound, RunEnqueued, RunId, run_id_text
+from slimjobs.eventlog.events.runs import CANCELLED, FollowUpEvent, RunBound, RunEnqueued, RunId, run_id_text
+from slimjobs.projections.history.restrictions import with_restrictions
 from slimjobs.projections.history.rows import (
     POSITION_BITS,
     UNKNOWN_POSITIONS,
@@ -372,7 +373,9 @@ class HistoryReader:
             events = tuple(
                 HistoryRunEvent(each.index, each.position, each.at, OUTSIDE * (each.cause == OUTSIDE), each.event)
                 for each in events
+                if not isinstance(each.event, FollowUpEvent)  # the target may be private
             )
+        parent = row.parent if self._public is None else None
         uid = next((each.event.uid for each in events if isinstance(each.event, RunBound)), "")
         defined = self._definition(row.definition)
         definition = None if defined is None else effective(defined, shown.overrides)
@@ -385,7 +388,7 @@ class HistoryReader:
         if definition is not None and due is not None:
             waits += (*self._waits(due, definition, resets), *overtaking_of(due))
         return self._result(
-            HistoryRunDetail(shown, uid, definition, events, attempts, waits, retries=self._retries(run))
+            HistoryRunDetail(shown, uid, definition, events, attempts, waits, retries=self._retries(run), parent=parent)
         )
 
     def _retries(self, run: RunId) -> tuple[RunId, ...]:
@@ -411,14 +414,14 @@ class HistoryReader:
         select = """SELECT body FROM dependencies WHERE name = ?1 AND seq < ?3
             AND seq >= coalesce((SELECT max(seq) FROM dependencies WHERE name = ?1 AND seq < ?2), 0)
             ORDER BY seq DESC LIMIT ?4"""
-        dependencies = {
-            name: sorted(
-                self.tables.bodies(StoredDependency, select, (name, first, end, MAX_DEPENDENCY_CHANGES)),
-                key=lambda change: change.seq,
-            )
-            for name in definition.depends_on
-        }
+
+        def changes(name: str) -> list[StoredDependency]:
+            found = self.tables.bodies(StoredDependency, select, (name, first, end, MAX_DEPENDENCY_CHANGES))
+            return sorted(found, key=lambda change: change.seq)
+
+        dependencies = {name: changes(name) for name in definition.depends_on}
         waits = waits_of(row, definition.number_parallel_job, dependencies, partial(self._holders, row))
+        waits = with_restrictions(row, waits, changes, partial(self._holders, row))
         return tuple(rebased(wait, resets) for wait in waits)
 
     def _holders(self, row: StoredRun, since: int, until: int) -> tuple[str, ...]:

@@ -46,8 +46,10 @@ from slimjobs.projections.history.views import (
     Percentiles,
     StepStats,
 )
+from slimjobs.projections.runs.follow_ups import follow_ups_of
 from slimjobs.projections.runs.listing import event_detail, or_unset
-from slimjobs.projections.views import WhyKind
+from slimjobs.projections.runs.restrictions import without_note
+from slimjobs.projections.views import FollowUp, WhyKind
 
 HISTORY_FROM: Final = "X-SlimFaas-History-From"
 HISTORY_PARTIAL: Final = "X-SlimFaas-History-Partial"
@@ -139,6 +141,8 @@ class HistoryRunDetailJson(HistoryRunJson, frozen=True, kw_only=True):
     log_events: Sequence[Mapping[str, JsonValue]]
     retries: Sequence[str]
     estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    parent: str = ""
+    follow_ups: Sequence[FollowUp] = ()
 
 
 class PercentilesJson(msgspec.Struct, frozen=True, rename="pascal", gc=False):
@@ -245,12 +249,20 @@ def history_detail_json(detail: HistoryRunDetail, internal: bool, position_in_qu
         ],
         wait_milliseconds=-1 if left_queue_at < 0 else max(0, left_queue_at - run.enqueued_at),
         waits=[
-            msgspec.structs.replace(each, detail=redacted(each.detail, internal or each.kind is not WhyKind.RETRY))
-            for each in detail.waits
+            msgspec.structs.replace(each, detail=wait_detail(each.kind, each.detail, internal)) for each in detail.waits
         ],
+        parent="" if detail.parent is None else run_id_text(detail.parent),
+        follow_ups=follow_ups_of(each.event for each in detail.events),
         log_events=[_log_event(each, run.job, internal) for each in detail.events],
         retries=list(map(run_id_text, detail.retries)),
     )
+
+
+def wait_detail(kind: WhyKind, detail: str, internal: bool) -> str:
+    """A reason to wait, as this caller may see it. A retry quotes the orchestrator, and a restriction an operator."""
+    if kind in (WhyKind.PAUSED, WhyKind.LIMIT) and not internal:
+        return without_note(detail)
+    return redacted(detail, internal or kind is not WhyKind.RETRY)
 
 
 def _log_event(each: HistoryRunEvent, job: str, internal: bool) -> Mapping[str, JsonValue]:

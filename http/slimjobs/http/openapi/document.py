@@ -21,7 +21,7 @@ from slimjobs.core.history.rendering import (
 from slimjobs.core.version import VERSION
 from slimjobs.http.openapi.refusals import SCHEMAS, name_of, response_of, status_of
 from slimjobs.http.openapi.schemas import schemas_of
-from slimjobs.http.routes.declaration import Media, RefusalKind, ResponseSpec, Route
+from slimjobs.http.routes.declaration import WITH_BODY, Media, RefusalKind, ResponseSpec, Route
 from slimjobs.http.routes.parameters import Parameter, Schema
 from slimjobs.http.routes.table import ROUTES, TAGS
 
@@ -195,7 +195,7 @@ def _by_status(route: Route) -> Iterator[tuple[int, list[RefusalKind]]]:
         kinds.append(404)  # with some values, the path matches no route
     if route.media:
         kinds.append(406)
-    if route.method == "POST":
+    if route.method in WITH_BODY:
         kinds += [408, 413, 415, 503]
     ordered = sorted(dict.fromkeys(kinds), key=lambda kind: (status_of(kind), name_of([kind])))
     for status, same in groupby(ordered, key=status_of):

@@ -36,14 +36,17 @@ from slimjobs.core.configuration.readers import (
 from slimjobs.core.configuration.resources import read_resources
 from slimjobs.core.configuration.schedules import STARTING_DEADLINE_SECONDS
 from slimjobs.core.configuration.setting_types import NODE_NAME
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
-from slimjobs.http.schemas.responses import with_fields
+from slimjobs.http.schemas.responses import DefinitionJson, QueueLimitJson, QueuePauseJson, with_fields
+from slimjobs.projections.history.views import HistoryStatus
 from slimjobs.projections.views import Fire
 
 JOB_NAME: Final = "^[A-Za-z0-9][A-Za-z0-9-]{1,28}[A-Za-z0-9]$"
 ID: Final = "^[a-z2-7]{16}$"
 CURSOR: Final = "^[0-9]{1,15}(\\.[0-9]{1,9})?$"
 WITHOUT_NUL: Final = "^[^\\u0000]*$"
+WITHOUT_CONTROLS: Final = "^[^\\u0000-\\u001f\\u007f-\\u009f]*$"
 
 Id = Annotated[str, Meta(pattern=ID)]
 JobName = Annotated[str, Meta(pattern=JOB_NAME)]
@@ -185,10 +188,43 @@ class TransferRequest(RequestBody, frozen=True):
     to: NodeName | None = None
 
 
-class CreatedJson(msgspec.Struct, frozen=True, rename="pascal"):
-    """The id of the created or affected resource."""
+class QueuePauseRequest(RequestBody, frozen=True):
+    """When the pause ends by itself, within 366 days, and a reason for other operators."""
+
+    until: Instant | None = None
+    reason: Annotated[str, Meta(pattern=WITHOUT_CONTROLS, max_length=MAX_NOTE_CHARACTERS)] | None = None
+
+
+class QueueLimitRequest(QueuePauseRequest, frozen=True, kw_only=True):
+    """How many runs may hold a slot, below `NumberParallelJob`. The other keys are as for a pause."""
+
+    limit: Annotated[int, Meta(ge=1, le=MAX_INTEGER)]
+
+
+class QueueJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The pause and the limit of a queue; null if it has none."""
+
+    name: str
+    pause: QueuePauseJson | None
+    limit: QueueLimitJson | None
+
+
+class DryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """The run that a trigger would create. `Queue` names the definition that applies: the job's, or `default`."""
+
+    job: str
+    queue: str
+    path: str
+    starts_at_once: bool
+    definition: DefinitionJson
+
+
+class CreatedJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=True):
+    """The id of the created or affected resource. Only a trigger with `wait` gets its run's `Status` and `Reason`."""
 
     id: Id
+    status: HistoryStatus | None = None
+    reason: str | None = None
 
 
 class CountJson(msgspec.Struct, frozen=True, rename="pascal"):

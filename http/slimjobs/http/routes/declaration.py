@@ -31,6 +31,9 @@ JSON_TYPE: Final = JSON.decode()
 NDJSON_TYPE: Final = NDJSON.decode()
 TEXT: Final = "text/plain"
 
+WITH_BODY: Final = frozenset({"POST", "PUT"})
+"""The methods whose bodies are read."""
+
 Media = Mapping[str, tuple[Any, object]]
 """Content by media type: its type, or a schema if Python's types cannot express it; and an example."""
 

@@ -22,7 +22,8 @@ from slimjobs.core.history.rendering import OUTPUT_SOURCE, last_lines
 from slimjobs.core.machine.requests.queries import ListRuns, ShowRun, ShowStatus
 from slimjobs.core.node.service import Reply
 from slimjobs.core.orchestrators.ports import OutputMissing, OutputUnavailable
-from slimjobs.eventlog.events.runs import CANCELLED, job_object_name, parse_run_id, run_id_text
+from slimjobs.eventlog.events.runs import CANCELLED, RunFailed, job_object_name, parse_run_id, run_id_text
+from slimjobs.eventlog.events.type_names import TYPE_NAMES
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.openapi import examples
 from slimjobs.http.openapi.wire import CreatedJson
@@ -224,7 +225,8 @@ async def _chain(first: bytes, rest: AsyncIterator[bytes]) -> AsyncGenerator[byt
 def _no_output_reason(detail: RunDetail, internal: bool) -> str:
     if detail.row.finish_timestamp < 0:
         return f"The run is {detail.row.status} and has not written anything yet."
-    return f"The run never started, so it has written nothing: {redacted(detail.events[-1].detail, internal)}"
+    cause = next((each.detail for each in reversed(detail.events) if each.type == TYPE_NAMES[RunFailed]), "")
+    return f"The run never started, so it has written nothing: {redacted(cause, internal)}"
 
 
 @group.add(

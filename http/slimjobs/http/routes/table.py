@@ -14,6 +14,7 @@ from slimjobs.http.routes import (
     identity,
     node,
     overview,
+    queues,
     run_actions,
     runs,
     schedule_preview,
@@ -27,6 +28,7 @@ ROUTES: Final = tuple(
         triggers,
         runs,
         run_actions,
+        queues,
         schedules,
         schedule_preview,
         history,
@@ -42,6 +44,7 @@ ROUTES: Final = tuple(
 
 TAGS: Final[Mapping[str, str]] = {
     "runs": "Each trigger of a job creates a run.",
+    "queues": "Pauses and limits of the queues; for internal callers only.",
     "schedules": "Schedules trigger jobs automatically.",
     "history": "Past and present runs and changes, for as long as the log is kept.",
     "events": "Everything that happened, in log order.",
@@ -59,7 +62,8 @@ _PATH: Final = re.compile("|".join(f"({re.sub(r'{.*?}', '[^/]+', path)})/?" for 
 
 def route_of(method: str, path: str) -> str:
     """The document's path for a request. The number of results is bounded, whatever clients send."""
-    if method == "POST" and path.startswith("/job/"):  # the path after the name belongs to the caller
-        return "/job/{name}/{id}" if 0 < path.find("/", len("/job/")) < len(path) - 1 else "/job/{name}"
+    if method == "POST" and path.startswith(("/job/", "/dry-run/")):  # the path after the name belongs to the caller
+        _, root, rest = path.split("/", 2)
+        return f"/{root}/{{name}}/{{id}}" if 0 <= rest.find("/") < len(rest) - 1 else f"/{root}/{{name}}"
     found = _PATH.fullmatch(path)
     return UNMATCHED if found is None or found.lastindex is None else _PATHS[found.lastindex - 1]

@@ -1,4 +1,4 @@
-"""The routes that trigger jobs: read the body, generate run ids, send the command, and render its result.
+"""The routes that trigger jobs or check a trigger: read the body, generate run ids, send it, and render its result.
 
 `application` finds them with `match` and calls them itself: Quart would cost more than all their other work.
 """
@@ -13,7 +13,8 @@ import msgspec
 import trio
 
 from slimjobs.core.decide.commands import MAX_PATH_CHARACTERS, IdempotencyKey, RunRequest, RunsAccepted, Trigger
-from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUnknown
+from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, NotPossible, OutcomeUnknown
+from slimjobs.core.machine.requests.queries import CheckTrigger
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import RunId, run_id_text
@@ -21,14 +22,26 @@ from slimjobs.eventlog.raft.types import Index
 from slimjobs.http.context import ApiContext, RequestContext, acquire_slot, new_run_ids
 from slimjobs.http.middleware.tracing import with_trace, within_size_limit
 from slimjobs.http.openapi import examples
-from slimjobs.http.openapi.wire import BatchItemJson, BatchItemRequest, CreatedJson, TriggerRequest
+from slimjobs.http.openapi.wire import BatchItemJson, BatchItemRequest, CreatedJson, DryRunJson, TriggerRequest
 from slimjobs.http.problems import refusal_response, unknown_outcome, unknown_outcomes
 from slimjobs.http.responses import JSON, NDJSON, HttpResponse, json_response
-from slimjobs.http.routes.declaration import ENQUEUE, JSON_TYPE, NDJSON_TYPE, BodySpec, ResponseSpec, Route, RouteGroup
+from slimjobs.http.routes.declaration import (
+    ENQUEUE,
+    JSON_TYPE,
+    NDJSON_TYPE,
+    BodySpec,
+    ResponseSpec,
+    Route,
+    RouteGroup,
+    json_spec,
+)
 from slimjobs.http.routes.idempotency import idempotency_key, key_problems, replayed
 from slimjobs.http.routes.parameters import JOB, KEY, Parameter, RouteArguments, in_path
+from slimjobs.http.routes.trigger_wait import TRIGGER_WAIT, wait_for_end
 from slimjobs.http.schemas.requests import MAX_BATCH, BadBody, Batch, NamedTrigger, ParsedBody, read_batch, read_trigger
+from slimjobs.http.schemas.responses import definition_json
 from slimjobs.http.server.budgets import PARSE_SLICE_BYTES
+from slimjobs.projections.views import DryRun
 
 QUEUE_TIMEOUT_SECONDS: Final = 30.0
 """How long a large batch waits for earlier ones."""
@@ -36,8 +49,11 @@ QUEUE_TIMEOUT_SECONDS: Final = 30.0
 _UNSAFE_IN_PATH: Final = re.compile("[\0\ufffd]")  # invalid UTF-8 was decoded as U+FFFD
 
 # The path after the name belongs to the caller. Like Quart, ignore extra slashes at the start.
-_TRIGGER_PATH: Final = re.compile(r"/+job/(?P<name>[^/]+|\Z)(?:/(?P<id>[^/].*)?)?", re.S)
-URL_RULES: Final = ("/job/<name>", "/job/<name>/", "/job/<name>/<path:path>", "/jobs")
+_TRIGGER_PATH: Final = re.compile(r"/+(?P<root>job|dry-run)/(?P<name>[^/]+|\Z)(?:/(?P<id>[^/].*)?)?", re.S)
+URL_RULES: Final = (
+    *(f"/{root}/<name>{rest}" for root in ("job", "dry-run") for rest in ("", "/", "/<path:path>")),
+    "/jobs",
+)
 """The paths that `match` accepts, in Quart's notation."""
 
 group: Final = RouteGroup("runs", ignores_query=True)
@@ -45,11 +61,15 @@ group: Final = RouteGroup("runs", ignores_query=True)
 REPLAYABLE: Final = ("Location", "Idempotent-Replayed")
 ENQUEUED: Final = ResponseSpec(
     202,
-    "The run was enqueued.",
+    "The run was enqueued. After `wait`, with its status unless that could not be read.",
     {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))},
     REPLAYABLE,
     ("showRun", "showOutput", "deleteRun"),
 )
+CHECKED: Final = json_spec(
+    200, "The trigger would be accepted.", DryRunJson("fibonacci", "fibonacci", "", True, examples.DEFINITION)
+)
+DRY_RUN_REFUSALS: Final = tuple(each for each in (*ENQUEUE, NotPossible) if each is not OutcomeUnknown)
 OVERRIDES: Final = BodySpec(
     {JSON_TYPE: (TriggerRequest, {"Args": ["42"], "Environments": [{"name": "LEVEL", "value": "info"}]})}
 )
@@ -66,7 +86,7 @@ REST_OF_PATH: Final = _rest_of_path(MAX_PATH_CHARACTERS)
 def match(path: str) -> tuple[Route, dict[str, str]] | None:
     """The route of a POST to this path, and the values in the path; None if it is not a trigger."""
     if (found := _TRIGGER_PATH.fullmatch(path)) is not None:
-        return _ROUTE_OF["/job/{name}/{id}"], found.groupdict("")
+        return _ROUTE_OF[f"/{found['root']}/{{name}}/{{id}}"], found.groupdict("")
     return (_ROUTE_OF["/jobs"], {}) if path.lstrip("/") == "jobs" else None
 
 
@@ -77,7 +97,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     "Trigger a run of a job with a path that ends in logs",
     ENQUEUED,
     refusals=ENQUEUE,
-    parameters=(JOB, _rest_of_path(MAX_PATH_CHARACTERS - len("/logs")), KEY),
+    parameters=(JOB, _rest_of_path(MAX_PATH_CHARACTERS - len("/logs")), KEY, TRIGGER_WAIT),
     body=OVERRIDES,
     description="A path may have any number of segments, and may equal the path of another route.",
 )
@@ -87,7 +107,7 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     "Trigger a run of a job with a path",
     ENQUEUED,
     refusals=ENQUEUE,
-    parameters=(JOB, REST_OF_PATH, KEY),
+    parameters=(JOB, REST_OF_PATH, KEY, TRIGGER_WAIT),
     body=OVERRIDES,
     description="The same, with the path after the job's name passed to the run as `SLIMFAAS_JOB_PATH`.",
 )
@@ -97,12 +117,59 @@ def match(path: str) -> tuple[Route, dict[str, str]] | None:
     "Trigger a run of a job",
     ENQUEUED,
     refusals=ENQUEUE,
-    parameters=(JOB, KEY),
+    parameters=(JOB, KEY, TRIGGER_WAIT),
     body=OVERRIDES,
     description="Names without a definition use the definition `Default`. The response is sent once a majority of the "
     "nodes has the run on disk.",
 )
 async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    job, command = arguments[JOB], _read_single(context, arguments)
+    if isinstance(command, Invalid):
+        return await api.forbidden(job, context) or refusal_response(command, context.path)
+    reply = await api.command(command, context)
+    if not isinstance(reply.value, RunsAccepted):
+        return not_created(api, context, reply, f"/job/{job}", command.runs[0].run)
+    response = created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index)
+    if not arguments[TRIGGER_WAIT]:
+        return response
+    outcome = await wait_for_end(api, job, reply.value.runs[0], context.caller.internal, arguments[TRIGGER_WAIT])
+    return msgspec.structs.replace(response, body=msgspec.json.encode(outcome), index=api.newest_index)
+
+
+# Not a parameter of the trigger: release 0.1.0 would ignore that, and run the job.
+@group.add(
+    "POST /dry-run/{name}/{id}",
+    "dryRunWithPath",
+    "Check a trigger with a path without running it",
+    CHECKED,
+    refusals=DRY_RUN_REFUSALS,
+    parameters=(JOB, REST_OF_PATH, KEY),
+    body=OVERRIDES,
+)
+@group.add(
+    "POST /dry-run/{name}",
+    "dryRun",
+    "Check a trigger without running it",
+    CHECKED,
+    refusals=DRY_RUN_REFUSALS,
+    parameters=(JOB, KEY),
+    body=OVERRIDES,
+    description="It is refused exactly as the trigger would be now. Nothing is written, and the key stays unused.",
+)
+async def dry_run(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
+    job, command = arguments[JOB], _read_single(context, arguments)
+    if isinstance(command, Invalid):
+        return await api.forbidden(job, context) or refusal_response(command, context.path)
+    reply = await api.view(CheckTrigger(command), stale=False)
+    if not isinstance(result := reply.value, DryRun):
+        return api.refusal(reply, context)
+    definition = definition_json(result.definition, context.caller.internal)
+    checked = DryRunJson(job, result.queue, arguments[REST_OF_PATH], result.starts_at_once, definition)
+    return json_response(200, checked, reply.index)
+
+
+def _read_single(context: RequestContext, arguments: RouteArguments) -> Trigger | Invalid:
+    """The trigger of one run, with the problems found so far; only these if its body cannot be read at all."""
     job, path, key, body = arguments[JOB], arguments[REST_OF_PATH], arguments[KEY], arguments.request.body
     problems = [*_path_problems(path), *key_problems(key)]
     overrides: ParsedBody | None
@@ -112,14 +179,11 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
         [overrides] = error.partial or [None]
         problems += error.problems
     if not isinstance(overrides, Overrides):
-        return await api.forbidden(job, context) or refusal_response(Invalid(tuple(problems)), context.path)
+        return Invalid(tuple(problems))
     [run] = new_run_ids(1)
     digests = None if problems else idempotency_key(key, f"/job/{job}/{path}", context, [NamedTrigger(job, overrides)])
     requested = RunRequest(run, job, with_trace(overrides, context.trace.variables), path)
-    reply = await _submit(api, (requested,), context, digests, problems)
-    if isinstance(reply.value, RunsAccepted):
-        return created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index)
-    return not_created(api, context, reply, f"/job/{job}", run)
+    return Trigger((requested,), context.caller.internal, digests, tuple(problems))
 
 
 def created(status: int, parent_path: str, resource: bytes, is_replayed: bool, index: int) -> HttpResponse:

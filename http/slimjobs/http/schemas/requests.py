@@ -17,19 +17,29 @@ import msgspec
 
 from slimjobs.core.configuration import schedules
 from slimjobs.core.configuration.job_fields import OVERRIDE_KEYS, read_overrides
-from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, JsonValue, printable
-from slimjobs.core.configuration.readers import JsonObject, checked_string, known_keys, read_boolean
+from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, JsonNumber, JsonValue, printable
+from slimjobs.core.configuration.readers import (
+    IntegerReader,
+    JsonObject,
+    checked_string,
+    known_keys,
+    read_boolean,
+    read_instant,
+)
 from slimjobs.core.configuration.setting_types import NAME, NODE_NAME
 from slimjobs.core.configuration.strict_json import BodyDocument, JsonSyntaxError, parse_body, type_name
 from slimjobs.core.decide.errors import FieldError
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.names import JOB_NAME_RULE, job_name
+from slimjobs.eventlog.events.queues import MAX_NOTE_CHARACTERS, QueueLimitChanged, QueuePaused
 from slimjobs.eventlog.events.schedules import Plan
 
 MAX_BATCH: Final = 10_000  # a batch is one decision; this many take about 100 ms, in which other requests wait
 MAX_BATCH_PROBLEMS: Final = 10_000
 
 TRANSFER_KEYS: Final = known_keys("To")
+PAUSE_KEYS: Final = known_keys("Until", "Reason")
+LIMIT_KEYS: Final = known_keys("Limit", "Until", "Reason")
 SCHEDULE_KEYS: Final = known_keys(*schedules.KEYS.values(), "Paused")
 BATCH_KEYS: Final = known_keys("Name", *OVERRIDE_KEYS.values())
 _WHITESPACE: Final = b" \t\r\n"
@@ -120,6 +130,30 @@ def read_transfer(body: bytes) -> str:
     return name
 
 
+def read_pause(job: str, body: bytes) -> QueuePaused:
+    """Read the pause of a queue; with an empty body it has no end. Raises BadBody."""
+    document = BodyDocument()
+    fields = JsonObject(_root_object(document, body), PAUSE_KEYS)
+    pause = QueuePaused(job, fields.get("Until", read_instant), fields.get_or("Reason", _read_note, ""))
+    _raise_errors(document)
+    return pause
+
+
+def read_limit(job: str, body: bytes) -> QueueLimitChanged:
+    """Read the limit of a queue. Only the service knows its range. Raises BadBody."""
+    document = BodyDocument()
+    fields = JsonObject(_root_object(document, body), LIMIT_KEYS)
+    limit, until = fields.require("Limit", _read_limit), fields.get("Until", read_instant)
+    note = fields.get_or("Reason", _read_note, "")
+    _raise_errors(document)
+    return QueueLimitChanged(job, limit, until, note)
+
+
+def _read_limit(location: JsonLocation) -> int | None:
+    """Zero is left to the service too, whose error explains how to stop a queue."""
+    return 0 if isinstance(location.value, JsonNumber) and location.value == "0" else IntegerReader(1)(location)
+
+
 def problems_of_unexpected_body(body: bytes) -> tuple[FieldError, ...]:
     """The errors of a body on a route that takes none: only an empty one and an empty object are accepted."""
     document = BodyDocument()
@@ -136,6 +170,14 @@ def node_name_error(name: str) -> str | None:
     return None if re.fullmatch(NODE_NAME, name) else f"'{printable(name)}' is not {NAME.description}"
 
 
+_NOTE: Final = re.compile(rf"[^\0-\x1f\x7f-\x9f]{{0,{MAX_NOTE_CHARACTERS}}}")
+_read_note: Final = checked_string(
+    lambda note: (
+        None
+        if _NOTE.fullmatch(note)
+        else f"must be one line of at most {MAX_NOTE_CHARACTERS} characters, without control characters"
+    )
+)
 _read_job_name: Final = checked_string(
     lambda name: None if job_name(name) else f"'{printable(name)}' is not a valid job name: {JOB_NAME_RULE}"
 )

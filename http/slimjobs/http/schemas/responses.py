@@ -15,12 +15,17 @@ from slimjobs.core.configuration.rendering import (
     rendered_type,
 )
 from slimjobs.core.event_feed.redaction import redacted
+from slimjobs.core.history.rendering import wait_detail
 from slimjobs.core.machine.requests.queries import ClusterView, MemberRow
 from slimjobs.eventlog.events.definitions import Definition, Source, Visibility
 from slimjobs.eventlog.events.levels import addition_of
+from slimjobs.eventlog.events.runs import FollowUpDropped, FollowUpEnqueued
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy
+from slimjobs.eventlog.events.type_names import TYPE_NAMES
 from slimjobs.projections.views import (
     DefinitionStatus,
+    FollowUp,
+    Restriction,
     RunDetail,
     RunEvent,
     RunRow,
@@ -28,11 +33,11 @@ from slimjobs.projections.views import (
     ScheduleRow,
     Status,
     Why,
-    WhyKind,
 )
 
 _Struct = TypeVar("_Struct", bound=type[msgspec.Struct])
 
+_FOLLOW_UP_TYPES: Final = (TYPE_NAMES[FollowUpEnqueued], TYPE_NAMES[FollowUpDropped])  # they may name private jobs
 _ATTRIBUTES: Final = {field.key: field.name for field in OVERRIDE_FIELDS}
 
 
@@ -79,6 +84,8 @@ class RunJson(msgspec.Struct, frozen=True, rename="pascal"):
     not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     estimated_start_timestamp: int | msgspec.UnsetType = msgspec.UNSET
     retry_of: str | msgspec.UnsetType = msgspec.UNSET
+    parent: str = ""
+    follow_ups: Sequence[FollowUp] = ()
 
 
 @with_fields((field.name, rendered_type(field) | None, None) for field in SCHEDULE_OVERRIDE_FIELDS)
@@ -98,6 +105,20 @@ class ScheduleJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=T
     args: Sequence[str] | None
 
 
+class QueuePauseJson(msgspec.Struct, frozen=True, rename="pascal"):
+    """A pause. `Until` is -1 if only an operator ends it. `Reason` is empty for external callers."""
+
+    since: int
+    until: int
+    reason: str
+
+
+class QueueLimitJson(QueuePauseJson, frozen=True):
+    """A limit on the runs that hold a slot, below `NumberParallelJob`. The other keys are as in a pause."""
+
+    limit: int
+
+
 class DefinitionStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     """One definition with its queue, active runs and schedules. A removed one only finishes its remaining runs."""
 
@@ -114,6 +135,8 @@ class DefinitionStatusJson(msgspec.Struct, frozen=True, rename="pascal"):
     removed: bool
     last_ended: RunRow | None
     oldest_queued_timestamp: int = -1
+    pause: QueuePauseJson | None = None
+    limit: QueueLimitJson | None = None
 
 
 class StatusJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -144,14 +167,15 @@ def run_json(detail: RunDetail, internal: bool) -> RunJson:
         job=detail.job,
         path=detail.path,
         definition=definition_json(detail.definition, internal),
-        events=[msgspec.structs.replace(event, detail=redacted(event.detail, internal)) for event in detail.events],
-        why=[_why(why, internal) for why in detail.why],
+        events=[
+            msgspec.structs.replace(event, detail=redacted(event.detail, internal))
+            for event in detail.events
+            if internal or event.type not in _FOLLOW_UP_TYPES
+        ],
+        why=[msgspec.structs.replace(why, detail=wait_detail(why.kind, why.detail, internal)) for why in detail.why],
+        parent=detail.parent if internal else "",
+        follow_ups=detail.follow_ups if internal else (),
     )
-
-
-def _why(why: Why, internal: bool) -> Why:
-    """A reason to wait. Only a retry quotes the orchestrator."""
-    return msgspec.structs.replace(why, detail=redacted(why.detail, internal)) if why.kind is WhyKind.RETRY else why
 
 
 def status_json(status: Status, internal: bool) -> StatusJson:
@@ -186,6 +210,20 @@ def schedule_json(row: ScheduleRow, internal: bool) -> ScheduleJson:
     )
 
 
+def pause_json(pause: Restriction | None, internal: bool) -> QueuePauseJson | None:
+    """The pause of a queue, as this caller may see it."""
+    return None if pause is None else QueuePauseJson(*_restriction_fields(pause, internal))
+
+
+def limit_json(limit: Restriction | None, internal: bool) -> QueueLimitJson | None:
+    """The limit of a queue, as this caller may see it."""
+    return None if limit is None else QueueLimitJson(*_restriction_fields(limit, internal), limit.slots)
+
+
+def _restriction_fields(each: Restriction, internal: bool) -> tuple[int, int, str]:
+    return each.since, -1 if each.until is None else each.until, each.note if internal else ""
+
+
 def _definition_status(status: DefinitionStatus, internal: bool) -> DefinitionStatusJson:
     return DefinitionStatusJson(
         name=status.name,
@@ -201,4 +239,6 @@ def _definition_status(status: DefinitionStatus, internal: bool) -> DefinitionSt
         removed=status.is_removed,
         last_ended=status.last_ended,
         oldest_queued_timestamp=status.first_queued_at,
+        pause=pause_json(status.pause, internal),
+        limit=limit_json(status.limit, internal),
     )

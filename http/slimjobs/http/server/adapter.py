@@ -95,9 +95,9 @@ class AsgiRequest(TaskGroup, ABC):
 
     @property
     def is_safe_to_drop(self) -> bool:
-        """True for methods that only read, and for a POST whose handler still waits for the body."""
+        """True for methods that only read, and for a POST or PUT whose handler still waits for the body."""
         waits_for_body = self._is_reading and not self._has_whole_body and not self.is_responding
-        return self._scope["method"] in SAFE_METHODS or (self._scope["method"] == "POST" and waits_for_body)
+        return self._scope["method"] in SAFE_METHODS or (self._scope["method"] in ("POST", "PUT") and waits_for_body)
 
     async def run_app(self) -> None:
         """Run the application and log its errors. `is_complete` then tells whether the response was sent whole."""

@@ -24,12 +24,15 @@ from slimjobs.eventlog.events.cluster import (
 )
 from slimjobs.eventlog.events.definitions import Overrides, Source, Visibility
 from slimjobs.eventlog.events.notifications import NotificationDelivered, NotificationGivenUp
+from slimjobs.eventlog.events.queues import QueueEvent, QueueLimitChanged
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.retention import HistoryDropped
 from slimjobs.eventlog.events.runs import (
     CANCELLED,
     AttemptEnded,
     AttemptStarted,
+    FollowUpDropped,
+    FollowUpEnqueued,
     ImageGivenUp,
     ImageNotPulled,
     ImageWaitEnded,
@@ -58,6 +61,7 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleResumed,
     schedule_id_text,
 )
+from slimjobs.projections.history.restrictions import as_dependency
 from slimjobs.projections.history.rows import (
     COMMON_CAUSES,
     NO_RUN,
@@ -74,6 +78,7 @@ from slimjobs.projections.history.rows import (
 )
 from slimjobs.projections.history.statistics import HOUR_MS, Sums
 from slimjobs.projections.history.views import ChangeSubject, HistoryOutput, HistoryStatus
+from slimjobs.projections.runs.restrictions import restriction_of
 from slimjobs.projections.state import DEFAULT_DEFINITION
 
 SLICE_EVENTS: Final = 1000
@@ -105,6 +110,7 @@ _CHANGES: Final = frozenset(
 )
 _OF_A_RUN: Final = frozenset(
     {RunDue, RunAdmitted, RunBound, AttemptStarted, AttemptEnded, ImageNotPulled, ImageWaitEnded, ImageGivenUp}
+    | {FollowUpEnqueued, FollowUpDropped}
     | {NotificationDelivered, NotificationGivenUp}
     | {RunStopping, RunSucceeded, RunFailed, RunDeleted, RunGone}
 )
@@ -198,6 +204,8 @@ class RowMapper:
                     rows.outputs.append((row.seq, output))
             elif type(event) is DependencyChanged:
                 rows.dependencies.append(StoredDependency(index << POSITION_BITS | position, record.at, event))
+            elif isinstance(event, QueueEvent):
+                self._restrict(index, position, record, event)
             elif type(event) in _CHANGES:
                 self._change(index, position, record, event)
         return rows
@@ -307,6 +315,8 @@ class RowMapper:
         elif type(event) is RunGone:
             self._load(row, queued=0, taken=-row.holds_slot)
             row.holds_slot = False
+        elif type(event) is FollowUpEnqueued and (follow_up := self._rows.runs.get(event.follow_up)) is not None:
+            follow_up.parent = row.id
         elif type(event) is ImageNotPulled:
             row.status, row.reason = HistoryStatus.IMAGE_PULL_BACK_OFF, "ImagePullBackOff"
         elif type(event) is ImageWaitEnded:
@@ -375,6 +385,30 @@ class RowMapper:
             )
         )
 
+    def _restrict(self, index: int, position: int, record: Record, event: QueueEvent) -> None:
+        seq, stored = index << POSITION_BITS | position, as_dependency(event)
+        self._rows.dependencies.append(StoredDependency(seq, record.at, stored))
+        key = subject_key(ChangeSubject.QUEUE, stored.name)
+        known = self._subject(key)
+        is_unknown = index <= self._progress.snapshot_index and (known is None or known.index > index)
+        before = None if known is None or is_unknown else known.event
+        after = None if restriction_of(event, record.at) is None else event
+        self._rows.subjects[key] = None if after is None else Subject(index, after)
+        if isinstance(event, QueueLimitChanged):
+            action = "LimitRemoved" if after is None else "Limited"
+        else:
+            action = "Resumed" if after is None else "Paused"
+        # The queue of a removed definition does not take on the visibility of Default.
+        is_removed = self._subject(subject_key(ChangeSubject.DEFINITION, event.job)) is None
+        private = is_removed or self._is_job_private(event.job, index)
+        job, actor = event.job, record.actor_at(position)
+        self._rows.changes.append(
+            StoredChange(
+                seq, record.at, ChangeSubject.QUEUE, job, job, action, record.cause, actor, before, after, private,
+                is_unknown,
+            )
+        )  # fmt: skip
+
     def _subject(self, key: str) -> Subject | None:
         return self._rows.subjects[key] if key in self._rows.subjects else self._stored.subject(key)
 
@@ -401,6 +435,7 @@ def _earlier_runs(events: Sequence[Located]) -> set[RunId]:
         each.runs[0] if type(each) is RunsExpired else getattr(each, "run", None) or NO_RUN for _, _, _, each in events
     }
     named.update([each.retry_of for _, _, _, each in events if type(each) is RunEnqueued and each.retry_of])
+    named.update(each.follow_up for _, _, _, each in events if type(each) is FollowUpEnqueued)
     named.difference_update([each.run for _, _, _, each in events if type(each) is RunEnqueued])
     named.discard(NO_RUN)
     return named

@@ -89,6 +89,7 @@ class StoredRun(msgspec.Struct, array_like=True, gc=False):
     events: list[StoredEvent] = []
     retry_of: RunId | None = None
     trusted: bool = False
+    parent: RunId | None = None
 
     @property
     def index(self) -> int:
@@ -122,7 +123,7 @@ class StoredTrigger(msgspec.Struct, array_like=True, gc=False):
 
 
 class StoredDependency(msgspec.Struct, array_like=True, gc=False):
-    """A dependency became ready or unready."""
+    """A dependency became ready or unready, or a pause or limit of a queue began or ended (see `restrictions`)."""
 
     seq: int
     at: int

@@ -13,8 +13,10 @@ from slimjobs.eventlog.events.definitions import Visibility
 from slimjobs.eventlog.events.record import Record
 from slimjobs.eventlog.events.schedules import ScheduleAdded, schedule_id_text
 from slimjobs.projections.history.mapping import SLICE_EVENTS, Located, NewRows
+from slimjobs.projections.history.restrictions import as_dependency
 from slimjobs.projections.history.rows import POSITION_BITS, UNKNOWN_POSITIONS, StoredDependency, Subject, subject_key
 from slimjobs.projections.history.views import ChangeSubject
+from slimjobs.projections.runs.restrictions import event_of
 from slimjobs.projections.state import DEFAULT_DEFINITION, HistoryEvent, State, caller_bytes
 
 SLICE_BYTES = 256 * 1024
@@ -39,6 +41,13 @@ def rows_of_state(state: State, first_index: int) -> Iterator[NewRows]:
     rows = NewRows()
     for name, node in state.members.items():
         rows.subjects[subject_key(ChangeSubject.MEMBER, name)] = Subject(state.index, MemberNamed(name, node))
+    restrictions = (*state.restrictions.pauses.items(), *state.restrictions.limits.items())
+    for position, (name, restriction) in enumerate(restrictions, UNKNOWN_POSITIONS + len(state.dependencies)):
+        stored = as_dependency(change := event_of(name, restriction))
+        rows.subjects[subject_key(ChangeSubject.QUEUE, stored.name)] = Subject(state.index, change)
+        if first_index == state.index + 1:
+            seq = state.index << POSITION_BITS | position
+            rows.dependencies.append(StoredDependency(seq, restriction.since, stored))
     if first_index == state.index + 1:
         for position, (name, known) in enumerate(sorted(state.dependencies.items()), UNKNOWN_POSITIONS):
             event = DependencyChanged(name, known.ready, known.reason)

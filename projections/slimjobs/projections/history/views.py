@@ -173,6 +173,7 @@ class HistoryRunDetail(msgspec.Struct, frozen=True):
     attempts: tuple[HistoryAttempt, ...]
     waits: tuple[HistoryWait, ...]
     retries: tuple[RunId, ...] = ()
+    parent: RunId | None = None
 
 
 class HistoryOutput(msgspec.Struct, frozen=True):
@@ -229,6 +230,7 @@ class ChangeSubject(enum.StrEnum):
     SCHEDULE = "Schedule"
     MEMBER = "Member"
     CLUSTER = "Cluster"
+    QUEUE = "Queue"
 
 
 class ChangeFilter(msgspec.Struct, frozen=True):
@@ -252,9 +254,9 @@ class FieldChange(msgspec.Struct, frozen=True):
 class HistoryChange(msgspec.Struct, frozen=True):
     """A change. `name` is that of the definition or member, or the id of the schedule or cluster.
 
-    `action` is Added, Changed, Removed, Paused or Resumed; for the cluster Founded, Restored, LevelRaised,
-    ClockReset, LeaderTransferred or HistoryDropped. `partial`: the previous value is unknown. External callers get no
-    `actor` and no `cause`, and fields as they see them in events.
+    `action` is Added, Changed, Removed, Paused or Resumed; for a queue also Limited or LimitRemoved; for the cluster
+    Founded, Restored, LevelRaised, ClockReset, LeaderTransferred or HistoryDropped. `partial`: the previous value is
+    unknown. External callers get no `actor` and no `cause`, and fields as they see them in events.
     """
 
     index: int

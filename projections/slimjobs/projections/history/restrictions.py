@@ -1,0 +1,79 @@
+"""Pauses and limits in the history's account of a run's wait.
+
+Each is stored like a dependency of all runs in its queue, which is not ready while the restriction lasts. So it is
+indexed, trimmed and copied to peers with the real ones. Its name has a slash, which no real one has.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+
+import msgspec
+
+from slimjobs.eventlog.events.cluster import DependencyChanged
+from slimjobs.eventlog.events.queues import QueueEvent
+from slimjobs.projections.history.rows import POSITION_BITS, StoredDependency, StoredRun
+from slimjobs.projections.history.views import HistoryWait
+from slimjobs.projections.history.waiting import Holders, queue_exit
+from slimjobs.projections.runs.restrictions import describe_restriction, kind_of, restriction_of
+from slimjobs.projections.views import WhyKind
+
+Changes = Callable[[str], Sequence[StoredDependency]]
+"""The changes of a dependency: the last one before a run was enqueued, and those until it left the queue."""
+
+
+def restriction_name(kind: WhyKind, queue: str) -> str:
+    """The name under which the pause or the limit of a queue is stored."""
+    return f"{queue}/{kind}"
+
+
+def as_dependency(event: QueueEvent) -> DependencyChanged:
+    """The stored form of a change of a restriction."""
+    name, restriction = restriction_name(kind_of(event), event.job), restriction_of(event, 0)
+    if restriction is None:
+        return DependencyChanged(name, ready=True)
+    return DependencyChanged(name, ready=False, reason=describe_restriction(event.job, restriction))
+
+
+def with_restrictions(
+    row: StoredRun, waits: list[HistoryWait], changes: Changes, holders: Holders
+) -> list[HistoryWait]:
+    """The waits of a run with those for a pause or a limit, which replace waits for a slot while they last."""
+    queue = row.queue or row.job
+    pauses = list(_periods(row, WhyKind.PAUSED, changes(restriction_name(WhyKind.PAUSED, queue))))
+    limited = list(_periods(row, WhyKind.LIMIT, changes(restriction_name(WhyKind.LIMIT, queue))))
+    if not pauses and not limited:
+        return waits
+    restricted = sorted((*pauses, *limited), key=lambda wait: wait.since)
+    for_slot = [part for wait in limited for part in _outside(wait, pauses)]
+    for_slot += [part for wait in waits if wait.kind is WhyKind.CAP for part in _outside(wait, restricted)]
+    held = (msgspec.structs.replace(wait, ids=holders(wait.since, wait.until)) for wait in for_slot)
+    others = (wait for wait in waits if wait.kind is not WhyKind.CAP)
+    return sorted((*pauses, *others, *(wait for wait in held if wait.ids)), key=lambda wait: wait.index)
+
+
+def _periods(row: StoredRun, kind: WhyKind, changes: Iterable[StoredDependency]) -> Iterator[HistoryWait]:
+    """When the restriction was in force while the run was queued."""
+    left_index, left_at = queue_exit(row) or (None, -1)
+    wait = None
+    for change in changes:
+        index = max(row.index, change.seq >> POSITION_BITS)
+        at = row.enqueued_at if index == row.index else change.at
+        if wait is not None and index > wait.index:
+            yield msgspec.structs.replace(wait, since=min(wait.since, at), until=at)
+        wait = None if change.event.ready else HistoryWait(kind, change.event.reason, (), at, index=index)
+    if wait is not None and wait.index != left_index:
+        yield wait if left_at < 0 else msgspec.structs.replace(wait, since=min(wait.since, left_at), until=left_at)
+
+
+def _outside(wait: HistoryWait, periods: Iterable[HistoryWait]) -> Iterator[HistoryWait]:
+    """The parts of a wait that none of these periods covers. They are sorted by their start."""
+    for period in periods:
+        if 0 <= period.until <= wait.since or 0 <= wait.until <= period.since:
+            continue
+        if wait.since < period.since:
+            yield msgspec.structs.replace(wait, until=period.since)
+        if period.until < 0 or 0 <= wait.until <= period.until:
+            return
+        wait = msgspec.structs.replace(wait, since=period.until, index=max(wait.index, period.index))
+    yield wait

@@ -5,7 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from tests.mutants import access, cluster, consensus, disk, fencing, notifications, ordering, run_actions, schedules
+from tests.mutants import (
+    access,
+    cluster,
+    consensus,
+    disk,
+    fencing,
+    notifications,
+    ordering,
+    restrictions,
+    run_actions,
+    schedules,
+)
 from tests.mutants.mutant import Mutant
 
 MUTANTS: Final[Sequence[Mutant]] = (
@@ -18,4 +29,5 @@ MUTANTS: Final[Sequence[Mutant]] = (
     *ordering.MUTANTS,
     *notifications.MUTANTS,
     *run_actions.MUTANTS,
+    *restrictions.MUTANTS,
 )

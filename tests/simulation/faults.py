@@ -30,6 +30,7 @@ from tests.simulation.cron_jobs import NAMES as CRON_JOBS
 from tests.simulation.expiry_checker import TIMES_TO_LIVE
 from tests.simulation.notifications import break_receiver
 from tests.simulation.predecessor import delete_left_job, leave_jobs
+from tests.simulation.queue_operator import with_follow_ups
 from tests.simulation.small_disks import small_disk
 from tests.simulation.worlds import DEPENDENCIES, SCALING
 
@@ -511,7 +512,7 @@ def reload(simulation: Simulation) -> None:
     }
     caps = {name: each.number_parallel_job for name, each in definitions.items()}
     simulation.world.record_line("the configuration is read again:", caps)
-    simulation.world.reload(definitions)
+    simulation.world.reload(with_follow_ups(simulation.scenario.seed, definitions, simulation.world.timeline.now_ns))
 
 
 def break_configuration(simulation: Simulation) -> None:

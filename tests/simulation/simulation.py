@@ -34,6 +34,7 @@ from tests.simulation.faults import TABLE, Disks, Fault, restore_service
 from tests.simulation.notifications import Receivers
 from tests.simulation.ordering import RunOrdering
 from tests.simulation.predecessor import unsettled_foreign_jobs
+from tests.simulation.queue_operator import QueueOperator, with_follow_ups
 from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals
 from tests.simulation.server import INSTALLATION, FaultyOrchestrator
@@ -64,7 +65,7 @@ class Simulation(Chaos):
         self.catching_up: dict[str, Index] = {}
         self.calls = 0
         self.is_stored = rng.random() < STORED_SHARE
-        self.definitions = self._draw_definitions(rng)
+        self.definitions = with_follow_ups(scenario.seed, self._draw_definitions(rng), "first")
         names = [f"node-{number}" for number in range(rng.choice(NODES))]
         kind = SimulatedStoredWorld if self.is_stored else SimulatedWorld
         super().__init__(kind(names, dict(self.definitions), scenario.seed), {})
@@ -80,6 +81,7 @@ class Simulation(Chaos):
         self.cron_jobs = CronJobs(self.world.discovery, self.world.consistency.checked)
         self.expiry_checker = ExpiryChecker(self.world.consistency.checked, self.max_finished)
         self.clock_operator = ClockOperator(self)
+        self.queue_operator = QueueOperator(self)
         self.small_disks = SmallDisks(self)
         self.ordering = RunOrdering(scenario.seed, self.world)
         self.receivers = Receivers(self.world, scenario.seed)
@@ -148,6 +150,7 @@ class Simulation(Chaos):
         self._begin()
         self.world.timeline.after(0, self._call_next)
         self.world.timeline.after(0, self._inject_next)
+        self.queue_operator.start()
         self.world.run_for(self.scenario.seconds)
         self.faults_active = False
         self._end_faults()
@@ -307,6 +310,7 @@ class Simulation(Chaos):
         pending += unsettled_foreign_jobs(self)
         pending += self.clock_operator.unsettled()
         pending += self.receivers.unsettled()
+        pending += self.queue_operator.unsettled()
         return super().unsettled() + pending + self.cron_jobs.unsettled(state, frozenset(self.world.definitions))
 
     def heal_disk(self, host: Host) -> None:

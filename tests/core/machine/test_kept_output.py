@@ -5,9 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from slimjobs.core.supervisor.supervisor import OUTPUT_WAIT_SECONDS
-from slimjobs.core.decide.commands import CancelRun
-from slimjobs.core.decide.commands import DeleteRun, RunRequest, Trigger
+from slimjobs.core.decide.commands import CancelRun, DeleteRun, RunRequest, Trigger
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.core.supervisor.output_reads import (
@@ -17,6 +15,7 @@ from slimjobs.core.supervisor.output_reads import (
     RETRY_SECONDS,
     OutputRead,
 )
+from slimjobs.core.supervisor.supervisor import OUTPUT_WAIT_SECONDS
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import OutputKept, RunFailed, RunId
 from slimjobs.eventlog.raft import EntryKind

@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import insort
 from collections.abc import Collection, Iterator
 
-from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, DependencyChanged
+from slimjobs.eventlog.events.cluster import ClockReset, DefinitionDeclared, DefinitionRemoved, DependencyChanged
 from slimjobs.eventlog.events.definitions import Definition
 from slimjobs.eventlog.events.record import Event, Record
 from slimjobs.eventlog.events.runs import (
@@ -27,6 +27,8 @@ from slimjobs.eventlog.events.runs import (
     RunSucceeded,
 )
 from slimjobs.projections.state import State
+from tests.core.decide.support.follow_up_checker import check_follow_ups
+from tests.core.decide.support.restriction_checker import RestrictionChecker
 
 
 class LogChecker:
@@ -44,19 +46,36 @@ class LogChecker:
         self.delayed: set[RunId] = set()
         self.at = 0
         self.deleting: set[RunId] = set()
+        self.removed: set[str] = set()
+        self.restrictions = RestrictionChecker()
         self.cancelled: set[RunId] = set()
 
     def read(self, record: Record, observed: Collection[str]) -> None:
         """Check a record event by event. `observed`: the dependencies that the leader has seen itself."""
         self.at = record.at
         for event in record.events:
+            self._check_restrictions(event, record)
             self._check_event(event, observed)
+        self._check_follow_ups(record)
+
+    def _check_restrictions(self, event: Event, record: Record) -> None:
+        self.restrictions.read(event, record, self.removed.__contains__)
+        if isinstance(event, RunAdmitted):
+            name = self.queue_of(event.run)
+            held = len(self.holders.get(name, ()))
+            assert self.restrictions.allows(name, held), f"a run of {name} is admitted while paused or above its limit"
+
+    def _check_follow_ups(self, record: Record) -> int:
+        return check_follow_ups(record, lambda run: self.versions[self.enqueued[run].definition][1])
 
     def _check_event(self, event: Event, observed: Collection[str]) -> None:
         match event:
             case DefinitionDeclared(number, name, _, definition):
                 self.versions[number] = name, definition
                 self.caps[name] = definition.number_parallel_job
+                self.removed.discard(name)
+            case DefinitionRemoved(name):
+                self.removed.add(name)
             case DependencyChanged(name, ready, _):
                 self.ready[name] = ready
             case RunEnqueued(run):
@@ -154,7 +173,8 @@ class LogChecker:
     def idle_slots(self, observed: Collection[str]) -> Iterator[RunId]:
         """Runs that wait although they could start and a slot is free. Between records there must be none."""
         for name, queue in self.queues.items():
-            if len(self.holders.get(name, ())) < self.caps[name]:
+            held = len(self.holders.get(name, ()))
+            if held < self.caps[name] and self.restrictions.allows(name, held):
                 yield from (run for run in queue if self.could_start(run, observed))
 
     def assert_matches(self, state: State) -> None:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from slimjobs.eventlog.events.runs import RunId
+from slimjobs.eventlog.events.queues import QueueEvent
+from slimjobs.eventlog.events.record import Event, Record
+from slimjobs.eventlog.events.runs import RunAdmitted, RunId
 from slimjobs.projections.state import State
 from tests.core.decide.support.log_checker import LogChecker
 from tests.core.machine.support.invariants import CheckCounter, Invariant
@@ -48,6 +50,18 @@ class ClusterLogChecker(LogChecker):
                 if state.queues[name].free > 0:
                     waiting = [run.hex() for run in runs if run not in self.delayed and not self.needs_of(run)]
                     assert not waiting, f"{waiting} wait although '{name}' has a free slot"
+
+    def _check_restrictions(self, event: Event, record: Record) -> None:
+        if isinstance(event, QueueEvent | RunAdmitted):
+            self._checked.count(Invariant.RESTRICTED)
+        super()._check_restrictions(event, record)
+
+    def _check_follow_ups(self, record: Record) -> int:
+        self._checked.last = Invariant.FOLLOW_UPS
+        count = super()._check_follow_ups(record)
+        if count:
+            self._checked.counts[Invariant.FOLLOW_UPS] += count
+        return count
 
     def _end(self, run: RunId, outcome: str) -> None:
         self._checked.count(Invariant.ONE_END)

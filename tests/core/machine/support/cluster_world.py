@@ -56,6 +56,7 @@ from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.eventlog.raft import Index, NodeId, Raft, Role
 from slimjobs.eventlog.storage.requests import InstallSnapshot, PublishSnapshot, SnapshotRefused
 from slimjobs.eventlog.transport.hello import NO_BACKUP, Hello
+from slimjobs.projections.runs.restrictions import needed_now
 from tests.core.machine.support.client_checker import ClientChecker
 from tests.core.machine.support.cluster_disk import ClusterDisk
 from tests.core.machine.support.consistency_checker import ConsistencyChecker, raft_of
@@ -598,7 +599,8 @@ class ClusterWorld:
         self.record_line(host.name, "scales", scale.name, "to", scale.replicas)
         if host is self.leader and (service := self.discovery.services.get(scale.name)) is not None:
             sleeps = scale.version == service.version and scale.replicas < service.replicas
-            assert not (sleeps and scale.name in self.consistency.state.needed), "scaled down while a run needs it"
+            is_needed = scale.name in needed_now(self.consistency.state)
+            assert not (sleeps and is_needed), "scaled down while a run needs it"
         delay_ns = self.random.randint(*self.effect_delay_ns)
         if self.random.random() < self.effects_late:
             delay_ns = self.random.randint(0, 20) * SECOND

@@ -16,6 +16,8 @@ class Invariant(enum.Enum):
     FIFO = "among due runs with the same dependencies, the highest priority is admitted first, then the earliest"
     NOT_EARLY = "no run becomes due or is admitted before its NotBefore"
     NO_IDLE_SLOT = "no due run without dependencies waits while its queue has a free slot"
+    RESTRICTED = "no run is admitted while its queue is paused or at its limit, and neither ends early"
+    FOLLOW_UPS = "each follow-up is enqueued once with the end of its parent, or recorded as dropped"
     INSTANTS = "every instant of a schedule fires once, or is skipped with a recorded reason"
     CLOCK_RESET = "only a log that is ahead is reset, and only instants after the reset fire again"
     OVERLAP = "a schedule that forbids or replaces overlapping runs fires once they have ended"

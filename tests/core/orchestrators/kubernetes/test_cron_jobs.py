@@ -229,3 +229,10 @@ def test_allowed_overrides_come_from_an_annotation(written, allowed):
 def test_invalid_override_names_its_annotation():
     [problem] = found_definition(read(changed(f"{NOTE}|SlimFaas/AllowedOverrides", "Args,Command"))).problems
     assert problem.startswith("the annotation SlimFaas/AllowedOverrides[1]: 'Command' is not a key")
+
+
+def test_follow_up_annotations_are_read() -> None:
+    written = changed(f"{NOTE}|SlimFaas/OnSuccess", "report, Mail")
+    written["metadata"]["annotations"] |= {"SlimFaas/OnFailure": "mend", "SlimFaas/AllowPublicParents": "true"}
+    found = definition(written)
+    assert (found.on_success, found.on_failure, found.allow_public_parents) == (("report", "mail"), ("mend",), True)

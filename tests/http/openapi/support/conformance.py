@@ -40,8 +40,8 @@ def check_response(method: str, target: str, status: int, headers: Mapping[str, 
 
 def path_of(method: str, path: str) -> str | None:
     """The path in the document that matches this one, if there is one."""
-    if method == "POST" and re.fullmatch("/job/[^/]+/.+", path):
-        return "/job/{name}/{id}"
+    if method == "POST" and (found := re.fullmatch("/(job|dry-run)/[^/]+/.+", path)):
+        return f"/{found[1]}/{{name}}/{{id}}"
     path = path if path.count("/") == 1 else path.rstrip("/")
     matching = [each for each in DOCUMENT["paths"] if re.fullmatch(re.sub(r"\{\w+\}", "[^/]+", each), path)]
     return min(matching, key=lambda each: each.count("{"), default=None)

@@ -1,0 +1,34 @@
+"""Mutants of pauses, limits and follow-ups."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from tests.mutants.mutant import Mutant
+
+RESTRICTIONS: Final = "core/machine/test_restrictions.py"
+
+MUTANTS: Final[Sequence[Mutant]] = (
+    Mutant(
+        "changed-definition-ignores-the-limit",
+        "projections/state.py",
+        "return (slots if self.ceiling is None else min(slots, self.ceiling)) - self.taken",
+        "return slots - self.taken",
+        (f"{RESTRICTIONS}::test_restriction_outlasts_a_changed_definition",),
+    ),
+    Mutant(
+        "snapshot-forgets-the-pause",
+        "projections/snapshot.py",
+        "        update_ceiling(state, name)",
+        "        pass",
+        (f"{RESTRICTIONS}::test_snapshot_restores_the_free_slots",),
+    ),
+    Mutant(
+        "follow-up-is-lost-on-a-full-disk",
+        "core/machine/leader/follow_ups.py",
+        "journal.record(events + dropped, ",
+        "journal.record(events, ",
+        ("core/machine/test_follow_ups.py::test_full_disk_still_ends_the_parent",),
+    ),
+)

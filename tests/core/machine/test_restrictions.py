@@ -165,7 +165,7 @@ def test_paused_queue_wakes_no_dependency(world):
     world.request(trigger(1, overrides=ON_CACHE))
     world.request(trigger(2))
     for _ in range(3):
-        assert world.request(ShowStatus(True)).problems == ()
+        assert world.machine.problems(world.now) == ()
         world.pass_time(1000 * SECOND)
     assert world.scalings == []
     [row] = [each for each in world.request(ShowGauges(True)).definitions if each.definition == "fib"]

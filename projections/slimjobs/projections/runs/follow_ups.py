@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 import msgspec
@@ -69,6 +69,15 @@ def apply_follow_up(state: State, event: FollowUpEvent) -> None:
         dropped[event.target] = DroppedFollowUps(earlier + 1, state.at, event.run, event.detail)
         if len(dropped) > DROPPED_TARGETS_KEPT:
             del dropped[next(iter(dropped))]
+
+
+def describe_dropped_follow_ups(state: State, now_ms: int) -> Iterator[str]:
+    """A problem for each target whose follow-ups were dropped recently."""
+    for target, dropped in state.dropped_follow_ups.items():
+        if now_ms - dropped.at < DROPS_LISTED_MS:
+            runs = "1 follow-up run" if dropped.count == 1 else f"{dropped.count} follow-up runs"
+            last = f"last after run {run_id_text(dropped.parent)}"
+            yield f"{runs} of '{target}' could not be enqueued, {last}: {dropped.detail}"
 
 
 def rebase_dropped_follow_ups(state: State, at: int) -> None:

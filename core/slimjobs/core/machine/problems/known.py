@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from itertools import filterfalse
 
+from slimjobs.projections.runs.follow_ups import describe_dropped_follow_ups
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.clock import time_ahead
 from slimjobs.core.decide.runs.idempotency import key_problems
@@ -86,6 +87,7 @@ class KnownProblems:
         yield from self.of_disks
         yield from self._memory_problems()
         yield from self.stalled.problems(state)
+        yield from describe_dropped_follow_ups(state, self.wall_ms)
         yield from filter(None, (self._of_backups, self._of_history))
         if (ahead := time_ahead(state, self.wall_ms)) is not None:
             yield (

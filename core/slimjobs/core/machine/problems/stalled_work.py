@@ -52,11 +52,6 @@ class StalledWork:
         yield from self._schedule_problems(state)
         yield from _capped(self._queue_problems(state), "queues are full")
         yield from _capped(self._dependency_problems(state), "dependencies are not ready")
-        for target, dropped in state.dropped_follow_ups.items():
-            if dropped.at > self._now_ms - DROPS_LISTED_MS:
-                runs = "1 follow-up run" if dropped.count == 1 else f"{dropped.count} follow-up runs"
-                last = f"last after run {run_id_text(dropped.parent)}"
-                yield f"{runs} of '{target}' could not be enqueued, {last}: {dropped.detail}"
 
     def _queue_problems(self, state: State) -> Iterator[str]:
         limits = self._settings.limits

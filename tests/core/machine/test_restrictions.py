@@ -6,7 +6,7 @@ import pytest
 from slimjobs.core.decide.commands import Configure, DeclaredDefinition, QueueRestricted, ResetClock, RestrictQueue
 from slimjobs.core.decide.errors import Invalid, NotPossible, OutcomeUnknown, UnknownQueue
 from slimjobs.core.machine.inputs import Now
-from slimjobs.core.machine.requests.queries import CheckTrigger, ShowGauges, ShowStatus
+from slimjobs.core.machine.requests.queries import CheckTrigger, ShowGauges
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
 from slimjobs.projections.snapshot import restore, snapshot_frames

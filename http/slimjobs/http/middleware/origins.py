@@ -16,6 +16,8 @@ OPEN_TO_OTHER_ORIGINS: Final = frozenset(
         ("POST", "/job/{name}/{id}"),
         ("POST", "/job/{name}/{id}/logs"),
         ("POST", "/jobs"),
+        ("POST", "/dry-run/{name}"),  # it changes nothing, and must predict the trigger
+        ("POST", "/dry-run/{name}/{id}"),
         ("DELETE", "/job/{name}/{id}"),
         ("POST", "/job-schedules/{name}"),
         ("POST", "/job-schedules/{name}/{id}/pause"),

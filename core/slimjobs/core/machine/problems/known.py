@@ -6,7 +6,6 @@ from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 from itertools import filterfalse
 
-from slimjobs.projections.runs.follow_ups import describe_dropped_follow_ups
 from slimjobs.core.configuration.cron import is_time_zone
 from slimjobs.core.decide.clock import time_ahead
 from slimjobs.core.decide.runs.idempotency import key_problems
@@ -23,6 +22,7 @@ from slimjobs.core.machine.problems.unknown_authors import UnknownAuthors
 from slimjobs.core.machine.problems.webhooks import webhook_problems
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
+from slimjobs.projections.runs.follow_ups import describe_dropped_follow_ups
 from slimjobs.projections.state import EFFECTS, State
 
 

@@ -10,9 +10,8 @@ from slimjobs.core.decide.commands import RunRequest
 from slimjobs.core.decide.runs.trigger import forbid_if_private, validate_runs
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Source
-from slimjobs.eventlog.events.runs import RunId, run_id_text
+from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import Author, ScheduleId, schedule_id_text
-from slimjobs.projections.runs.follow_ups import DROPS_LISTED_MS
 from slimjobs.projections.runs.restrictions import needed_now
 from slimjobs.projections.schedules.tables import Schedule
 from slimjobs.projections.state import State

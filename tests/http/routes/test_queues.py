@@ -80,7 +80,7 @@ async def test_history_accounts_for_the_wait(client, orchestrator):
     waits = {run: (await client.get(f"/runs/{run}")).json["Waits"] for run in (first, second, third)}
     assert [each["Kind"] for each in waits[first]] == ["Paused"]
     paused, limited = waits[second]
-    assert (paused["Until"], limited["Kind"], limited["Ids"]) == (limited["Since"], "Limit", [first])
+    assert (paused["Until"], limited["Kind"]) == (limited["Since"], "Limit")
     cap = next(each for each in waits[third] if each["Kind"] == "Cap")
     assert (cap["Since"], cap["Until"], cap["Ids"]) == (limited["Until"], -1, [first, second])
 

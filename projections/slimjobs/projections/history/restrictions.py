@@ -44,12 +44,12 @@ def with_restrictions(
     limited = list(_periods(row, WhyKind.LIMIT, changes(restriction_name(WhyKind.LIMIT, queue))))
     if not pauses and not limited:
         return waits
-    restricted = sorted((*pauses, *limited), key=lambda wait: wait.since)
-    for_slot = [part for wait in limited for part in _outside(wait, pauses)]
-    for_slot += [part for wait in waits if wait.kind is WhyKind.CAP for part in _outside(wait, restricted)]
+    unready = [wait for wait in waits if wait.kind is WhyKind.DEPENDENCY]
+    for_slot = [part for wait in limited for part in _outside(wait, (*pauses, *unready))]
+    for_slot += [part for wait in waits if wait.kind is WhyKind.CAP for part in _outside(wait, (*pauses, *limited))]
     held = (msgspec.structs.replace(wait, ids=holders(wait.since, wait.until)) for wait in for_slot)
     others = (wait for wait in waits if wait.kind is not WhyKind.CAP)
-    return sorted((*pauses, *others, *(wait for wait in held if wait.ids)), key=lambda wait: wait.index)
+    return sorted((*pauses, *others, *held), key=lambda wait: wait.index)
 
 
 def _periods(row: StoredRun, kind: WhyKind, changes: Iterable[StoredDependency]) -> Iterator[HistoryWait]:
@@ -67,8 +67,8 @@ def _periods(row: StoredRun, kind: WhyKind, changes: Iterable[StoredDependency])
 
 
 def _outside(wait: HistoryWait, periods: Iterable[HistoryWait]) -> Iterator[HistoryWait]:
-    """The parts of a wait that none of these periods covers. They are sorted by their start."""
-    for period in periods:
+    """The parts of a wait that none of these periods covers."""
+    for period in sorted(periods, key=lambda each: each.since):
         if 0 <= period.until <= wait.since or 0 <= wait.until <= period.since:
             continue
         if wait.since < period.since:

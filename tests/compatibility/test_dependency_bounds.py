@@ -113,6 +113,19 @@ def test_lowest_versions_run_jobs_metrics_and_commands(lowest, tmp_path):
 
 
 @pytest.mark.slow
+def test_lowest_croniter_finds_calendar_days(lowest_environment):
+    """The tests of calendar days, with the lowest versions first on the path."""
+    [packages] = lowest_environment.glob("lib/*/site-packages")
+    script = (
+        f"import sys; sys.path.insert(0, {str(packages)!r}); import croniter; del sys.path[0]; import pytest;"
+        f"assert croniter.__file__.startswith({str(packages)!r});"
+        "sys.exit(pytest.main(['-q', '-m', '', 'tests/core/configuration/cron/test_calendar_days.py']))"
+    )
+    result = subprocess.run([sys.executable, "-c", script], cwd=ROOT, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+@pytest.mark.slow
 def test_lowest_versions_call_kubernetes(lowest, tmp_path):
     with forbidding_server() as (url, requests):
         kubeconfig = write_kubeconfig(tmp_path / "kubeconfig", url)

@@ -29,6 +29,7 @@ from tests.e2e.support.manifests import (
 from tests.e2e.support.namespaces import new_namespace, remove_namespace
 from tests.e2e.support.node_pods import ACCOUNT, as_mounted, container_environment, only_pod, three_pods
 from tests.e2e.support.recorder import check_history, recording
+from tests.e2e.support.sidecars import end_main_container
 
 Right = tuple[str, str, str]
 """API group, resource and verb."""
@@ -93,12 +94,19 @@ def test_role_has_exactly_the_used_verbs(
 ) -> None:
     started = len(plane.audit())
     add_a_dependency_of_the_other_kind(admin)
+    add_a_job_with_a_sidecar(admin)
     with demonstration(plane, demo, tmp_path) as node:
         run = node.trigger("fibonacci", "10")
         node.until_status("fibonacci", run, "Succeeded")
         assert slimjobs("logs", f"fibonacci/{run}", "--url", node.url).stdout == "55\n"
         depending = node.client.request("POST", "/job/fibonacci", {"DependsOn": ["database"]}).body["Id"]
         node.until_status("fibonacci", depending, "Succeeded")
+        until(lambda: "meshed" in str(node.client.request("GET", "/jobs/status").body), "the CronJob is found")
+        meshed = node.trigger("meshed")
+        end_main_container(admin, NAMESPACE, meshed, 0)
+        node.until_status("meshed", meshed, "Succeeded")
+        output = slimjobs("logs", f"meshed/{meshed}", "--url", node.url).stdout
+        assert output == f"http://slimfaas.{NAMESPACE}.svc:{node.port}\n"
         assert node.client.request("DELETE", f"/job/fibonacci/{run}").status in (200, 202)
         until(lambda: used_rights(plane, started) >= allowed(demo), "every right is used")
     assert used_rights(plane, started) == allowed(demo)
@@ -231,6 +239,16 @@ def add_a_dependency_of_the_other_kind(admin: AdminApi) -> None:
     spec = {"replicas": 0, "selector": {"matchLabels": {"app": "database"}}, "template": template}
     metadata = {"name": "database", "namespace": NAMESPACE}
     apply(admin, [{"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": metadata, "spec": spec}])
+
+
+def add_a_job_with_a_sidecar(admin: AdminApi) -> None:
+    """Create a CronJob that declares a public job with `StopSidecars`."""
+    main = {"name": "main", "image": "none", "command": ["sh", "-c", "echo $SLIMJOBS_URL; exec sleep 600"]}
+    pod = {"spec": {"restartPolicy": "Never", "containers": [main, {"name": "proxy", "image": "none"}]}}
+    annotations = {"SlimFaas/Job": "true", "SlimFaas/DefaultVisibility": "Public", "SlimFaas/StopSidecars": "true"}
+    metadata = {"name": "meshed", "namespace": NAMESPACE, "annotations": annotations}
+    spec = {"schedule": "@yearly", "suspend": True, "jobTemplate": {"spec": {"template": pod}}}
+    apply(admin, [{"apiVersion": "batch/v1", "kind": "CronJob", "metadata": metadata, "spec": spec}])
 
 
 def node_requests(plane: ControlPlane, started: int) -> list[Mapping[str, Any]]:

@@ -12,6 +12,9 @@ from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, Schedule
 from slimjobs.projections.state import State
 
 EXPRESSIONS: Final = ("* * * * *", "*/2 * * * *", "*/5 * * * *", "0 * * * *")
+CALENDAR_DAYS: Final = ("2#2", "TUEL")
+"""A simulation begins on a second Tuesday, two weeks before the last."""
+
 DEADLINES: Final = (0, 5, 30, 200)
 MAX_SCHEDULES: Final = 6
 
@@ -20,7 +23,11 @@ def draw_plan(random: Random) -> Plan:
     """A random schedule, usually due every few minutes."""
     overrides = random.choice([Overrides(), Overrides(args=("42",))])
     policy, deadline = random.choice(list(ConcurrencyPolicy)), random.choice(DEADLINES)
-    return Plan(random.choice(EXPRESSIONS), "UTC", overrides, policy, deadline)
+    expression = random.choice(EXPRESSIONS)
+    if deadline == DEADLINES[-1] and overrides.args:
+        day = CALENDAR_DAYS[policy is ConcurrencyPolicy.REPLACE]
+        return Plan(expression.removesuffix("*") + day, "UTC", overrides, policy, deadline, day)
+    return Plan(expression, "UTC", overrides, policy, deadline)
 
 
 def draw_declared(random: Random, jobs: list[str]) -> dict[str, tuple[Plan, ...]]:
@@ -46,6 +53,9 @@ def draw_command(random: Random, state: State, jobs: list[str], run: RunId) -> C
     roll = random.random()
     if roll < 0.4:
         return PauseSchedule(chosen.job, chosen.schedule, paused=random.random() < 0.5, internal=True)
+    if roll < 0.6:
+        missed = (state.at // 60_000 - run[-1] % 5 + 1) * 60_000  # it may be in the future, have fired, or be none
+        return RunSchedule(chosen.job, chosen.schedule, run, internal=True, instant=max(missed, 0))
     if roll < 0.7:
         return RunSchedule(chosen.job, chosen.schedule, run, internal=True)
     return RemoveSchedule(chosen.job, chosen.schedule, internal=True)

@@ -49,6 +49,7 @@ class FaultyOrchestrator(SharedOrchestrator):
     def __init__(self, caps: dict[str, int], random: Random) -> None:
         super().__init__(caps)
         self.hanging: set[str] = set()
+        self._unstartable: set[RunId] = set()
         self.retries = 0.0
         self.lost_pods = 0.0
         self.image_failures = 0.0
@@ -89,7 +90,14 @@ class FaultyOrchestrator(SharedOrchestrator):
 
     def moving(self) -> list[str]:
         """The names of the objects that will change by themselves."""
-        return [name for name in super().moving() if name not in self.hanging and not self._is_foreign(name)]
+        names = (name for name in super().moving() if name not in self.hanging and not self._is_foreign(name))
+        return [name for name in names if self.objects[name].ending or self.objects[name].run not in self._unstartable]
+
+    def _create(self, requested: Job) -> Outcome:
+        """Of the runs with a start deadline, one in eight never starts, even after the faults."""
+        if requested.definition.start_deadline_seconds is not None and sum(requested.run) % 8 == 0:
+            self._unstartable.add(requested.run)
+        return super()._create(requested)
 
     def move(self, name: str, *, succeeds: bool = True) -> None:
         """Let an object take its next step, or only its pods."""

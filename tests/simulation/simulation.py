@@ -39,6 +39,7 @@ from tests.simulation.scenario import ELECTION_SECONDS, Scenario, ScenarioResult
 from tests.simulation.schedules import draw_command, draw_declared, removals
 from tests.simulation.server import INSTALLATION, FaultyOrchestrator
 from tests.simulation.small_disks import SmallDisks
+from tests.simulation.start_deadlines import START_DEADLINES, StartDeadlineChecker
 from tests.simulation.worlds import DEPENDENCIES, SimulatedStoredWorld, SimulatedWorld
 
 STORED_SHARE: Final = 0.25
@@ -82,6 +83,7 @@ class Simulation(Chaos):
         self.expiry_checker = ExpiryChecker(self.world.consistency.checked, self.max_finished)
         self.clock_operator = ClockOperator(self)
         self.queue_operator = QueueOperator(self)
+        self.start_deadlines = StartDeadlineChecker(self.world.consistency.checked)
         self.small_disks = SmallDisks(self)
         self.ordering = RunOrdering(scenario.seed, self.world)
         self.receivers = Receivers(self.world, scenario.seed)
@@ -93,10 +95,13 @@ class Simulation(Chaos):
     def _draw_definitions(self, rng: Random) -> dict[str, Definition]:
         depends_on = rng.choice([(), DEPENDENCIES[:1]])
         timeout = rng.choice([300, 5])
+        start_seconds = Random(f"{self.scenario.seed} start").choice(START_DEADLINES)
         kept_seconds = Random(f"{self.scenario.seed} kept").choice(TIMES_TO_LIVE)
         return {
             "fib": msgspec.structs.replace(
-                definition(rng.choice([1, 2, 4]), kept_seconds), image_pull_deadline_seconds=timeout
+                definition(rng.choice([1, 2, 4]), kept_seconds),
+                image_pull_deadline_seconds=timeout,
+                start_deadline_seconds=start_seconds,
             ),
             "web": msgspec.structs.replace(definition(1, kept_seconds), depends_on=depends_on),
         }
@@ -106,6 +111,7 @@ class Simulation(Chaos):
         self.expiry_checker.read(record)
         self.clock_operator.read(record)
         self.receivers.read(record)
+        self.start_deadlines.read(record)
 
     def _draw(self, rng: Random) -> None:
         election_seconds = rng.choice(ELECTION_SECONDS)

@@ -24,5 +24,5 @@ def service_variables(settings: Settings, port: int, stateful_set: StatefulSet |
 # The manifests and the chart have a Service NAME for clients beside the headless NAME-nodes, which also lists pods that
 # are not ready. Of any other installation, only the StatefulSet's own Service is known to exist.
 def _service_host(stateful_set: StatefulSet) -> str:
-    has_client_service = stateful_set.service == f"{stateful_set.name}-nodes"
+    has_client_service = stateful_set.service.replace("-nodes", "") == stateful_set.name  # an overlay may add a suffix
     return f"{stateful_set.name if has_client_service else stateful_set.service}.{stateful_set.namespace}.svc"

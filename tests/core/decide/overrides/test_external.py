@@ -70,6 +70,13 @@ HARMLESS_NAMES = """
 """
 
 
+@pytest.mark.parametrize("name", ["SLIMFAAS_JOB_NAME", "SLIMFAAS_JOB_ATTEMPT", "SLIMFAAS_SCHEDULED_AT"])
+def test_context_variables_need_their_exact_name(name):
+    assert rule(name) is rule(name.lower()) is VariableRule.CONTEXT
+    assert rule(name, AllowedOverrides=["Environments/SLIMFAAS_*"]) is VariableRule.CONTEXT
+    assert rule(name, AllowedOverrides=[f"Environments/{name}"]) is rule(name, internal=True) is None
+
+
 def test_unsafe_variables_are_refused():
     assert [name for name in UNSAFE_NAMES.split() if rule(name) is not VariableRule.UNSAFE] == []
 

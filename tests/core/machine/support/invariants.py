@@ -19,6 +19,8 @@ class Invariant(enum.Enum):
     RESTRICTED = "no run is admitted while its queue is paused or at its limit, and neither ends early"
     FOLLOW_UPS = "each follow-up is enqueued once with the end of its parent, or recorded as dropped"
     INSTANTS = "every instant of a schedule fires once, or is skipped with a recorded reason"
+    MADE_UP = "only a past instant without a run is made up for, and a scheduled run knows its instant"
+    START_DEADLINE = "a run fails its start deadline only when that has passed and no attempt runs"
     CLOCK_RESET = "only a log that is ahead is reset, and only instants after the reset fire again"
     OVERLAP = "a schedule that forbids or replaces overlapping runs fires once they have ended"
     KEPT = "an ended run is kept until its TTL ends or newer runs displace it, and no longer"

@@ -18,6 +18,7 @@ from slimjobs.eventlog.events.schedules import (
     ScheduleAdded,
     ScheduleFired,
     ScheduleId,
+    ScheduleMadeUp,
     SchedulePaused,
     ScheduleRemoved,
     ScheduleResumed,
@@ -46,6 +47,7 @@ class ScheduleChecker:
     def __init__(self, checked: CheckCounter) -> None:
         self.schedules: dict[ScheduleId, Expected] = {}
         self.fired: set[tuple[ScheduleId, int]] = set()
+        self.made_up: set[tuple[ScheduleId, int]] = set()
         self.resets = 0
         self._checked = checked
 
@@ -76,6 +78,10 @@ class ScheduleChecker:
                     self._reset(at)
                 case ScheduleFired():
                     self._fired(event, record.at, enqueued)
+                    if record.actors:  # both need event level 2
+                        self._knows_instant(event, record)
+                case ScheduleMadeUp():
+                    self._made_up(event, record)
                 case ScheduleSkipped():
                     may_fire = not (restores or event.schedule in ends)
                     pause = event.schedule in pauses
@@ -97,6 +103,7 @@ class ScheduleChecker:
         """Instants after this time are due again. Earlier ones stay in `fired`, so they must not fire again."""
         self.resets += 1
         self.fired = {(schedule, instant) for schedule, instant in self.fired if instant <= at}
+        self.made_up = {(schedule, instant) for schedule, instant in self.made_up if instant <= at}
         for expected in self.schedules.values():
             if expected.due == NEVER or expected.due > at:
                 expected.due = _next(expected.timetable, at)
@@ -128,6 +135,7 @@ class ScheduleChecker:
         late_ms = at - event.instant
         assert late_ms <= 1000 * expected.plan.starting_deadline_seconds, f"{event} fires {late_ms} ms late"
         assert (event.schedule, event.instant) not in self.fired, "an instant fires twice"
+        assert (event.schedule, event.instant) not in self.made_up, "an instant fires that was made up for"
         assert event.run in enqueued, "a fire and its run are one record"
         self.fired.add((event.schedule, event.instant))
         self._checked.count(Invariant.OVERLAP)
@@ -135,6 +143,17 @@ class ScheduleChecker:
         assert not (is_exclusive and expected.runs), f"{event} fires beside {[run.hex() for run in expected.runs]}"
         expected.runs.add(event.run)
         self._advance(expected, event.instant, event.next_due, at)
+
+    def _made_up(self, event: ScheduleMadeUp, record: Record) -> None:
+        self._knows_instant(event, record)
+        assert _next(self.schedules[event.schedule].timetable, event.instant - 1) == event.instant <= record.at
+        assert (event.schedule, event.instant) not in self.fired | self.made_up, f"{event} is a second run"
+        self.made_up.add((event.schedule, event.instant))
+
+    def _knows_instant(self, event: ScheduleFired | ScheduleMadeUp, record: Record) -> None:
+        self._checked.count(Invariant.MADE_UP)
+        enqueued = [(each.run, each.scheduled_at) for each in record.events if isinstance(each, RunEnqueued)]
+        assert enqueued == [(event.run, event.instant)], f"the run of {event} is {enqueued}"
 
     def _skipped(self, event: ScheduleSkipped, at: int, *, fires: bool, may_fire: bool, pauses: bool) -> None:
         self._checked.count(Invariant.INSTANTS)

@@ -43,6 +43,14 @@ def container_of(definition: Definition) -> Any:
     return rendered(definition)["spec"]["template"]["spec"]["containers"][0]
 
 
+def test_context_precedes_and_yields_to_own_variables() -> None:
+    own = [{"name": "B", "value": "$(A)"}, {"name": "C", "value": "definition"}]
+    definition = Definition(pod_template=template(env=own[:1]), environments=(EnvironmentVariable("C", "definition"),))
+    job = Job(NAME, CLUSTER, RUN, "fibonacci", "a/path", definition, context=(("A", "$a"), ("B", "b"), ("C", "c")))
+    [container] = manifest(job)["spec"]["template"]["spec"]["containers"]
+    assert container["env"] == [*WHO, {"name": "A", "value": "$$a"}, *own]
+
+
 def test_job_is_suspended_and_not_collected() -> None:
     definition = Definition(
         image="fibonacci:1",

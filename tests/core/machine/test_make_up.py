@@ -1,0 +1,146 @@
+"""Making up for missed instants, and the event level of that and of calendar days, on a single node."""
+
+import msgspec
+import pytest
+
+from slimjobs.core.audit.schedules import ScheduleAudit
+from slimjobs.core.backups.document import head_of, read
+from slimjobs.core.configuration.cron import parse_cron
+from slimjobs.core.configuration.schedules import DeclaredSchedule
+from slimjobs.core.decide.commands import (
+    AddSchedule,
+    Configure,
+    PauseSchedule,
+    RestoreBackup,
+    RunsAccepted,
+    RunSchedule,
+)
+from slimjobs.core.decide.definitions import decide_discovery
+from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
+from slimjobs.core.machine.leader.timetable_cache import TimetableCache
+from slimjobs.core.machine.requests.queries import ListFires
+from slimjobs.core.machine.settings import MachineSettings
+from slimjobs.core.orchestrators.ports import FoundDefinition
+from slimjobs.eventlog.events.definitions import Definition, Overrides
+from slimjobs.eventlog.events.runs import run_id_text
+from slimjobs.eventlog.events.schedules import Plan
+from slimjobs.projections.schedules.backups import Backup, BackupSchedule
+from slimjobs.projections.schedules.tables import ROWS_KEPT, Schedules
+from tests.core.machine.support.world import World, definition
+from tests.core.machine.test_machine import SECOND, run_of
+from tests.core.machine.test_schedules import ID, records_of
+
+HOUR = 3_600_000
+FIRST = 1_700_002_800_000  # the first full hour of a world
+
+
+def new_world(**settings):
+    world = World({"fib": definition(cap=1)}, MachineSettings(**settings))
+    world.settle()
+    world.request(AddSchedule(ID, "fib", Plan("0 * * * *", "UTC", Overrides(args=("42",))), internal=True))
+    return world
+
+
+@pytest.fixture
+def world():
+    """Its schedule has skipped `FIRST` and the next hour, and fired the third."""
+    world = new_world()
+    world.pass_time((FIRST + 2 * HOUR - world.now.wall_ms) * 1_000_000)
+    world.settle()
+    return world
+
+
+def make_up(world, instant, number=1, internal=True):
+    return world.request(RunSchedule("fib", ID, run_of(number), internal, instant=instant))
+
+
+def audit(world):
+    result = ScheduleAudit(Schedules())
+    for record in records_of(world.disk.history.values()):
+        result.read(record)
+    return [(line.instant, line.outcome) for line in result.lines(0, 2 * FIRST, TimetableCache())]
+
+
+def test_skipped_instant_gets_one_run(world):
+    assert make_up(world, FIRST + HOUR) == RunsAccepted((run_of(1),))
+    run = world.machine.state.left_queue(run_of(1))
+    assert (run.scheduled_at, run.overrides.args) == (FIRST + HOUR, ("42",))
+    world.crash()
+    world.pass_time(SECOND)
+    world.settle()
+    assert make_up(world, FIRST + HOUR, 2) == RunsAccepted((run_of(1),), replayed=True)
+    fires = world.request(ListFires("fib", ID, True, 0, 2 * FIRST, 10)).fires
+    expected = [(FIRST + HOUR, "MadeUp"), (FIRST + 2 * HOUR, "Fired"), (FIRST, "Skipped")]
+    assert [(fire.instant, fire.outcome) for fire in fires] == expected
+    assert fires[0].id == run_id_text(run_of(1))
+    assert audit(world) == expected[::-1]
+    assert world.machine.state.schedules.by_id[ID].last_fired == FIRST + 2 * HOUR
+    world.check()
+
+
+@pytest.mark.parametrize(
+    ("instant", "kind", "text"),
+    [
+        (FIRST + 2 * HOUR, NotPossible, "2023-11-15T01:00:00Z was not missed: it fired as the run"),
+        (FIRST + 3 * HOUR, Invalid, "must be in the past"),
+        (FIRST + 1, Invalid, "'0 * * * *' in UTC; the first after 2023-11-14T23:00:00Z is 2023-11-15T00:00:00Z"),
+    ],
+)
+def test_other_times_are_refused(world, instant, kind, text):
+    refusal = make_up(world, instant)
+    assert isinstance(refusal, kind)
+    assert text in refusal.detail
+    assert world.machine.state.run_state(run_of(1)) is None
+
+
+def test_external_caller_is_refused(world):
+    world.request(AddSchedule(b"schedule-2", "open", Plan("0 * * * *", "UTC"), internal=False))
+    command = RunSchedule("open", b"schedule-2", run_of(1), internal=False)
+    assert isinstance(world.request(msgspec.structs.replace(command, instant=FIRST)), Forbidden)
+    assert world.request(command) == RunsAccepted((run_of(1),))
+
+
+def test_series_longer_than_the_ledger_can_be_repeated(world):
+    instants = dict(enumerate(range(FIRST, FIRST - 2 * ROWS_KEPT * HOUR, -HOUR), 1))
+    for number, instant in instants.items():
+        assert make_up(world, instant, number) == RunsAccepted((run_of(number),))
+    for number, instant in instants.items():
+        assert make_up(world, instant, 100 + number) == RunsAccepted((run_of(number),), replayed=True)
+    assert isinstance(make_up(world, FIRST + 2 * HOUR, 200), NotPossible)
+    assert world.request(ListFires("fib", ID, True, 0, 2 * FIRST, 10)).kept_from == FIRST + 3 * HOUR
+
+
+def test_forgotten_instant_is_audited_as_twice(world):
+    for number in range(ROWS_KEPT + 1):
+        make_up(world, FIRST - number * HOUR, number + 1)
+    world.pass_time(25 * 3600 * SECOND)
+    world.settle()
+    assert make_up(world, FIRST, 100) == RunsAccepted((run_of(100),))
+    assert audit(world)[-2:] == [(FIRST, "MadeUp"), (FIRST, "Twice")]
+
+
+def test_instant_of_a_pause_does_not_fire_later():
+    world = new_world()
+    world.request(PauseSchedule("fib", ID, paused=True, internal=True))
+    world.pass_time((FIRST + 1000 - world.now.wall_ms) * 1_000_000)
+    assert make_up(world, FIRST) == RunsAccepted((run_of(1),))
+    world.request(PauseSchedule("fib", ID, paused=False, internal=True))
+    world.settle()
+    assert audit(world) == [(FIRST, "Skipped"), (FIRST, "MadeUp")]
+
+
+def test_level_1_refuses_make_ups_and_calendar_days():
+    world, declared = new_world(event_level=1), DeclaredSchedule(parse_cron("0 0 * * friL"), Overrides())
+    plan = declared.plan("UTC")
+    head = head_of(Backup("old", 1, 1, (BackupSchedule(b"schedule-2", "fib", plan, FIRST),)))
+    assert head.format == 2
+    assert "level 2 is required for making up" in make_up(world, FIRST - HOUR).detail
+    for command in (
+        AddSchedule(b"schedule-2", "fib", plan, internal=True),
+        Configure({}, {"fib": (plan,)}),
+        RestoreBackup(read(head)),
+    ):
+        assert "level 2 is required for L and # in a schedule" in world.request(command).detail
+    found = FoundDefinition("monthly", Definition(image="a"), (declared,))
+    [refused] = decide_discovery(world.machine.state, [found], (), TimetableCache(), "UTC", world.now.wall_ms)
+    assert "level 2 is required for L and # in a schedule" in refused.problems[0]

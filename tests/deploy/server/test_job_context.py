@@ -1,0 +1,93 @@
+"""What a job learns from its environment, on real nodes."""
+
+import json
+
+import pytest
+
+from slimjobs.core.configuration.host import detect_environment
+from slimjobs.core.configuration.settings import read_settings
+from slimjobs.core.configuration.stateful_set import StatefulSet
+from slimjobs.deploy.server.job_url import service_variables
+from tests.deploy.support.nodes import SLIMJOBS, Node, node, slimjobs
+from tests.eventlog.transport.support.certificates import Authority
+
+SHOW = {"Command": ["sh", "-c", 'env; test "$SLIMFAAS_JOB_ATTEMPT" != 1']}
+JOBS = {
+    "default": SHOW,
+    "own": {
+        **SHOW,
+        "Environments": [{"name": name, "value": "own"} for name in ("SLIMJOBS_URL", "SLIMFAAS_JOB_ATTEMPT")],
+    },
+    "caller": {"Command": [*SLIMJOBS, "run", "own", "--wait"], "Visibility": "Private", "BackoffLimit": 0},
+}
+QUICK = {"SlimFaas__BackoffSeconds": "0.01"}
+
+
+def environment_of(served, job, run):
+    served.until_status(job, run, "Succeeded")
+    lines = slimjobs("logs", f"{job}/{run}", "--url", served.url).stdout.splitlines()
+    return dict(line.split("=", 1) for line in lines if line.startswith("SLIM"))
+
+
+@pytest.mark.slow
+def test_made_up_run_on_a_shared_runner_knows_its_context(tmp_path):
+    shared = {"SlimFaas__Runner": f"unix:{tmp_path / 'socket'}", **QUICK}
+    runner = Node({"SlimData__Directory": str(tmp_path / "runner"), **shared}, "runner")
+    try:
+        runner.ready()
+        with node(tmp_path / "data", JOBS, **shared) as served:
+            plan = {"Schedule": "0 0 L * *", "TimeZone": "Europe/Paris"}
+            schedule = served.client.request("POST", "/job-schedules/monthly", plan).body["Id"]
+            target = f"/job-schedules/monthly/{schedule}/run?for=2024-02-29T00:00%2B01:00"
+            run = served.client.request("POST", target).body["Id"]
+            assert served.client.request("POST", target).body["Id"] == run
+            assert environment_of(served, "monthly", run) == {
+                "SLIMFAAS_JOB_ID": run,
+                "SLIMFAAS_JOB_PATH": "",
+                "SLIMFAAS_JOB_NAME": "monthly",
+                "SLIMFAAS_JOB_ATTEMPT": "2",
+                "SLIMFAAS_SCHEDULED_AT": "2024-02-28T23:00:00Z",
+                "SLIMJOBS_URL": served.url,
+            }
+            shown = served.client.request("GET", f"/runs/{run}").body
+            assert (shown["Schedule"], shown["Instant"]) == (schedule, 1_709_161_200_000)
+            [line] = slimjobs("schedule", "audit", "--json", "--directory", str(served.directory)).stdout.splitlines()
+            assert json.loads(line).items() >= {"Verdict": "MadeUp", "Id": run, "Instant": 1_709_161_200_000}.items()
+            own = environment_of(served, "own", served.trigger("own"))
+            assert (own["SLIMJOBS_URL"], own["SLIMFAAS_JOB_ATTEMPT"]) == ("own", "own")
+            assert "SLIMFAAS_SCHEDULED_AT" not in own
+    finally:
+        runner.kill()
+
+
+@pytest.mark.slow
+def test_command_in_a_job_reaches_a_node_with_https(tmp_path):
+    files = Authority(tmp_path).files("jobs.example.com")
+    tls = {"SlimFaas__HttpTlsCertificate": str(files.certificate), "SlimFaas__HttpTlsKey": str(files.key)}
+    with node(tmp_path / "data", JOBS, **tls) as served:
+        result = slimjobs("run", "caller", "--logs", "--url", served.url, **tls)
+        assert result.returncode == 0, result.stdout + result.stderr
+        assert "Succeeded" in slimjobs("list", "own", "--url", served.url, **tls).stdout
+
+
+KUBERNETES = {"SlimFaas__Orchestrator": "Kubernetes"}
+
+
+@pytest.mark.parametrize(
+    ("settings", "name", "service", "url"),
+    [
+        ({"SlimFaas__HttpHost": "*"}, "", "", "http://127.0.0.1:81"),
+        ({"SlimFaas__HttpHost": "::"}, "", "", "http://[::1]:81"),
+        ({"SlimFaas__UrlForJobs": "https://a,http://b:1"}, "", "", "https://a,http://b:1"),
+        (KUBERNETES, "slimfaas", "slimfaas-nodes", "http://slimfaas.jobs.svc:81"),
+        (KUBERNETES, "slimfaas-b", "slimfaas-nodes-b", "http://slimfaas-b.jobs.svc:81"),
+        (KUBERNETES, "own", "headless", "http://headless.jobs.svc:81"),
+        (KUBERNETES, "", "", None),
+    ],
+)
+def test_url_follows_the_installation(settings, name, service, url, tmp_path):
+    loaded = read_settings(
+        {"SlimFaas__Orchestrator": "Process", **settings}, {}, detect_environment({}, tmp_path)
+    ).settings
+    stateful_set = StatefulSet(name, "jobs", service, 3) if name else None
+    assert dict(service_variables(loaded, 81, stateful_set)).get("SLIMJOBS_URL") == url

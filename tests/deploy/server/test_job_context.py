@@ -50,9 +50,11 @@ def test_made_up_run_on_a_shared_runner_knows_its_context(tmp_path):
                 "SLIMJOBS_URL": served.url,
             }
             shown = served.client.request("GET", f"/runs/{run}").body
-            assert (shown["Schedule"], shown["Instant"]) == (schedule, 1_709_161_200_000)
+            assert (shown["Schedule"], shown["ScheduledTimestamp"]) == (schedule, 1_709_161_200_000)
             [line] = slimjobs("schedule", "audit", "--json", "--directory", str(served.directory)).stdout.splitlines()
             assert json.loads(line).items() >= {"Verdict": "MadeUp", "Id": run, "Instant": 1_709_161_200_000}.items()
+            retried = served.client.request("POST", f"/runs/{run}/retry").body["Id"]
+            assert environment_of(served, "monthly", retried)["SLIMFAAS_SCHEDULED_AT"] == "2024-02-28T23:00:00Z"
             own = environment_of(served, "own", served.trigger("own"))
             assert (own["SLIMJOBS_URL"], own["SLIMFAAS_JOB_ATTEMPT"]) == ("own", "own")
             assert "SLIMFAAS_SCHEDULED_AT" not in own

@@ -81,7 +81,7 @@ class CallerJson(msgspec.Struct, frozen=True, rename="pascal", omit_defaults=Tru
 class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     """A live or expired run. `Schedule` is empty if none triggered it. `Partial`: some of its details are unknown.
 
-    `RetryOf` is the run that this one repeats, or empty.
+    `RetryOf` is the run that this one repeats, or empty. `ScheduledTimestamp` is the instant that it is for, if any.
     """
 
     id: str
@@ -103,6 +103,7 @@ class HistoryRunJson(msgspec.Struct, frozen=True, rename="pascal"):
     retry_of: str
     priority: int | msgspec.UnsetType = msgspec.UNSET
     not_before_timestamp: int | msgspec.UnsetType = msgspec.UNSET
+    scheduled_timestamp: int | msgspec.UnsetType = msgspec.UNSET
 
 
 class HistoryEventJson(msgspec.Struct, frozen=True, rename="pascal"):
@@ -215,6 +216,7 @@ def history_run_json(run: HistoryRun, position_in_queue: int = -1) -> HistoryRun
         retry_of="" if run.retry_of is None else run_id_text(run.retry_of),
         priority=or_unset(run.overrides.priority),
         not_before_timestamp=or_unset(run.overrides.not_before),
+        scheduled_timestamp=run.instant if run.instant >= 0 else msgspec.UNSET,
     )
 
 

@@ -262,10 +262,11 @@ class RowMapper:
             _count_as_due(row, load)
         if actor is not None:
             row.schedule = actor.schedule
+        if event.scheduled_at is not None:
+            row.instant = event.scheduled_at
         if event.retry_of is not None:
             original = self._rows.runs.get(event.retry_of)
             row.retry_of, row.trusted = event.retry_of, original is not None and original.trusted
-            row.instant = -1 if event.scheduled_at is None else event.scheduled_at
         elif row.schedule is not None:
             row.trusted = self._has_trusted_author(row.schedule)
         else:

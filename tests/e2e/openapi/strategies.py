@@ -8,11 +8,13 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from datetime import datetime
 from typing import Any, Final
 
 import schemathesis
 from hypothesis import strategies as st
 
+from slimjobs.core.configuration.readers import MAX_INSTANT_MS, MIN_INSTANT_MS
 from slimjobs.core.history.filters import parse_time
 from slimjobs.http.routes.history_lists import LIMIT
 from slimjobs.http.routes.runs import MAX_ROWS, MAX_WAIT_SECONDS
@@ -62,6 +64,8 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], __: M
     for each in body if isinstance(body, list) else [body]:
         if isinstance(each, dict) and isinstance(each.get("Environments"), list):
             each["Environments"] = _without_repeated_names(each["Environments"])
+        if isinstance(each, dict) and _is_instant(each.get("NotBefore")):
+            each["NotBefore"] = MIN_INSTANT_MS  # a schema cannot say "at most 366 days from now"
 
 
 # Otherwise a schedule of "Job" that was deleted at its `Location`, under "job", seems to be lost.
@@ -86,6 +90,13 @@ def _fit_history_filters(query: dict[str, Any]) -> None:
 def _without_repeated_names(variables: Sequence[object]) -> list[object]:
     named = {_name_of(each): each for each in variables if _name_of(each) is not None}
     return [*named.values(), *(each for each in variables if _name_of(each) is None)]
+
+
+def _is_instant(value: object) -> bool:
+    if isinstance(value, str):
+        with suppress(ValueError):
+            return datetime.fromisoformat(value.upper()).tzinfo is not None
+    return isinstance(value, int | float) and MIN_INSTANT_MS <= value <= MAX_INSTANT_MS and value == int(value)
 
 
 def _name_of(variable: object) -> str | None:

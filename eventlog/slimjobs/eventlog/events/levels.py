@@ -84,11 +84,18 @@ class _AddedField(NamedTuple):
 
 
 class _Layout(NamedTuple):
-    """The added fields of a struct, in order, and the positions of the fields that may hold additions."""
+    """The added fields of a struct, in order, and the positions of the fields that may hold additions.
+
+    `released` is the number of the other fields, and `defaults` has those of the added ones. `head` is what precedes the
+    fields in an array: the tag, if any. It is None for a struct that is encoded as a map.
+    """
 
     added: tuple[_AddedField, ...]
     nested: tuple[int, ...]
     keys: tuple[str, ...]
+    released: int
+    defaults: tuple[object, ...]
+    head: tuple[object, ...] | None
 
 
 @cache
@@ -105,7 +112,9 @@ def _layout(kind: type[msgspec.Struct]) -> _Layout | None:
     if config.omit_defaults and not config.array_like:
         raise TypeError(f"{kind.__name__}: a struct with omit_defaults cannot hold additions")
     new = tuple(_AddedField(field.name, field.default, declared[field.name]) for field in last)
-    return _Layout(new, nested, tuple(field.encode_name for field in fields))
+    head = None if not config.array_like else () if config.tag is None else (config.tag,)
+    keys, defaults = tuple(field.encode_name for field in fields), tuple(field.default for field in last)
+    return _Layout(new, nested, keys, len(fields) - len(new), defaults, head)
 
 
 def canonical(value: object) -> object:
@@ -113,24 +122,28 @@ def canonical(value: object) -> object:
     if isinstance(value, msgspec.Struct):
         layout = _layout(type(value))
         return value if layout is None else _canonical_struct(value, layout)
-    if isinstance(value, tuple | list):
+    if isinstance(value, (tuple, list)):  # building a union would take longer than the test
         return list(map(canonical, value))
     if isinstance(value, dict):
         return {key: canonical(each) for key, each in value.items()}
     return value
 
 
+# Every trigger passes here several times, and mostly uses no addition.
 def _canonical_struct(struct: msgspec.Struct, layout: _Layout) -> object:
-    values = list(msgspec.structs.astuple(struct))
-    for at in layout.nested:
-        values[at] = canonical(values[at])
-    for field in reversed(layout.added):
-        if getattr(struct, field.name) != field.default:
-            break
-        values.pop()
+    _, nested, _, end, defaults, head = layout
+    fields = msgspec.structs.astuple(struct)
+    if fields[end:] != defaults:
+        end = next(at + 1 for at in reversed(range(end, len(fields))) if fields[at] != defaults[at - end])
+    if head is not None and not nested:
+        return head + fields[:end]
+    values = list(fields[:end])
+    for at in nested:
+        if at < end:
+            values[at] = canonical(values[at])
+    if head is not None:
+        return [*head, *values]
     config = struct.__struct_config__
-    if config.array_like:
-        return values if config.tag is None else [config.tag, *values]
     if not layout.added:  # it stays a struct: a deterministic encoder sorts the keys of a dict, but not fields
         return msgspec.structs.replace(struct, **{struct.__struct_fields__[at]: values[at] for at in layout.nested})
     tag = {} if config.tag is None else {config.tag_field: config.tag}
@@ -142,13 +155,7 @@ _encoder: Final = msgspec.msgpack.Encoder()
 
 def encode(value: object) -> bytes:
     """Encodes a value as MessagePack. Use this for everything that is stored, sent or hashed."""
-    kind: type = type(value)
-    return _encoder.encode(value if _is_plain_struct(kind) else canonical(value))
-
-
-@cache
-def _is_plain_struct(kind: type) -> bool:
-    return issubclass(kind, msgspec.Struct) and _layout(kind) is None
+    return _encoder.encode(canonical(value))
 
 
 def additions(value: object, level: int) -> Iterator[Addition]:

@@ -1,0 +1,90 @@
+// Where the time of a run went: one bar from its trigger to its end, and a list of its parts.
+
+import { h, svg } from "../lib/dom.js";
+import { duration, elapsed } from "../lib/format.js";
+import { hasEnded, joined, runLink, time } from "../parts/widgets.js";
+import { span } from "./axes.js";
+
+const HEIGHT = 20;
+const MAX_LINKS = 3;
+
+/** Where waits overlap, the later kind in this table is shown. */
+const WAITS = {
+  Ahead: "Behind other runs",
+  Cap: "Waiting for a slot",
+  Limit: "Queue limited",
+  Dependency: "Waiting for a dependency",
+  Paused: "Queue paused",
+  NotBefore: "Delayed",
+};
+
+/** Everything that the run did from one time to another, or -1 if it still does. Later entries cover earlier ones. */
+function intervalsOf(run) {
+  const rank = (wait) => Object.keys(WAITS).indexOf(wait.Kind);
+  const intervals = [{ name: "In the queue", tone: "waiting", from: run.InQueueTimestamp, to: -1 }];
+  for (const wait of run.Waits.toSorted((one, other) => rank(one) - rank(other))) {
+    const tone = wait.Kind === "Cap" || wait.Kind === "Ahead" ? "waiting" : "waiting medium";
+    intervals.push({ name: WAITS[wait.Kind] ?? wait.Kind, tone, from: wait.Since, to: wait.Until, detail: wait.Detail, ids: wait.Ids });
+  }
+  if (run.StartTimestamp < 0) return intervals;
+  intervals.push({ name: "Starting", tone: "neutral", from: run.StartTimestamp, to: -1 });
+  for (const attempt of run.AttemptList.filter((each) => each.FinishTimestamp >= 0)) {
+    const isLast = attempt === run.AttemptList.at(-1) && (attempt.ExitCode === 0 || hasEnded(run)) && run.Reason !== "Cancelled";
+    intervals.push({ name: isLast ? "Finishing" : "Waiting to retry", tone: "neutral medium", from: attempt.FinishTimestamp, to: -1 });
+  }
+  run.Events.forEach((event, index) => {
+    if (event.Type !== "ImageNotPulled") return;
+    const end = run.Events.slice(index).find(({ Type }) => Type === "ImageWaitEnded" || Type === "AttemptStarted");
+    intervals.push({ name: "Pulling the image", tone: "busy medium", from: event.At, to: end?.At ?? -1, detail: event.Detail });
+  });
+  for (const attempt of run.AttemptList) {
+    const isOver = attempt.FinishTimestamp >= 0;
+    intervals.push({
+      name: `Attempt ${attempt.Number}`,
+      tone: !isOver ? (hasEnded(run) ? "neutral" : "busy") : attempt.ExitCode === 0 ? "good" : "bad",
+      from: Math.max(run.StartTimestamp, attempt.StartTimestamp < 0 ? attempt.FinishTimestamp : attempt.StartTimestamp),
+      to: attempt.FinishTimestamp,
+      detail: joined([attempt.ExitCode != null && `Exit code ${attempt.ExitCode}`, attempt.Reason], ", ").join(""),
+      isAttempt: true,
+    });
+  }
+  return intervals;
+}
+
+/** The consecutive parts of a range. An attempt is among them even if it took no measurable time. */
+function phasesOf(run, range) {
+  const clamp = (ms) => (ms < 0 ? range.to : Math.min(range.to, Math.max(range.from, ms)));
+  const intervals = intervalsOf(run).map((each) => ({ ...each, from: clamp(each.from), to: clamp(each.to) }));
+  const cuts = [...new Set(intervals.flatMap(({ from, to }) => [from, to]))].sort((one, other) => one - other);
+  const phases = [];
+  cuts.forEach((from, index) => {
+    const to = cuts[index + 1];
+    phases.push(...intervals.filter((each) => each.isAttempt && each.from === from && each.to <= from));
+    const interval = intervals.findLast((each) => each.from <= from && each.to >= to);
+    if (!interval) return;
+    if (phases.at(-1)?.interval === interval) phases.at(-1).to = to;
+    else phases.push({ ...interval, interval, from, to });
+  });
+  return phases;
+}
+
+export function phasesChart(run) {
+  const end = run.FinishTimestamp >= 0 ? run.FinishTimestamp : Math.max(Date.now(), ...run.Events.map((event) => event.At));
+  const range = { from: run.InQueueTimestamp, to: Math.max(end, run.InQueueTimestamp + 1) };
+  const phases = phasesOf(run, range);
+  const took = ({ from, to }) => (to === range.to && !hasEnded(run) ? elapsed : duration)(Math.max(0, to - from));
+  const bars = phases.map((phase) =>
+    svg("rect", { class: `mark run ${phase.tone}`, ...span(range, phase.from, phase.to), height: HEIGHT, rx: 3, "data-tip": `${phase.name}: ${took(phase)}` }),
+  );
+  const rows = phases.map((phase) =>
+    h(
+      "li",
+      null,
+      h("span", null, h("span", { class: `swatch ${phase.tone}` }), phase.name),
+      h("strong", null, took(phase)),
+      h("span", { class: "quiet" }, time(phase.from)),
+      h("span", { class: "quiet" }, joined([phase.detail, ...(phase.ids ?? []).slice(0, MAX_LINKS).map((id) => runLink(null, id))])),
+    ),
+  );
+  return h("div", { class: "phases" }, svg("svg", { width: "100%", height: HEIGHT, "aria-hidden": "true" }, bars), h("ol", null, rows));
+}

@@ -1,0 +1,92 @@
+// Adding, pausing, running and removing schedules.
+
+import { ApiError, bodyOf, create, request, send } from "../lib/api.js";
+import { h, render } from "../lib/dom.js";
+import { ZONE, fullTime, relative } from "../lib/format.js";
+import { currentUrl, jobUrl, navigate, scheduleUrl } from "../lib/urls.js";
+import { perform } from "../parts/toasts.js";
+import { button, quiet, runLink, scheduleLink, select } from "../parts/widgets.js";
+import { field, fieldRow, input, markField, openDialog } from "./dialog.js";
+import { numberOrText, overrideFields, overridesOf } from "./overrides.js";
+
+const TYPING_PAUSE_MS = 250;
+const POLICIES = [["Allow", "Start another run"], ["Forbid", "Skip this instant"], ["Replace", "Replace that run"]];
+
+/** The next instants of an expression, as the service computes them. */
+export async function nextInstants(schedule, timeZone, count) {
+  return (await bodyOf(await request("GET", "schedule-preview", { query: { schedule, timeZone, count } }))).Instants;
+}
+
+export const instantList = (instants) =>
+  h("ol", { class: "instants" }, instants.map((at) => h("li", { key: at }, h("span", null, fullTime(at)), quiet(relative(at)))));
+
+export function openAddSchedule(job, definition) {
+  const preview = h("div", { class: "preview", role: "status" });
+  const showHint = () => render(preview, quiet("Its next instants appear here, in your time."));
+  let timer;
+  const showPreview = async () => {
+    const [own, errors] = [timer, {}];
+    try {
+      const instants = expression.value.trim() && (await nextInstants(expression.value.trim(), zone.value.trim(), 5));
+      if (own !== timer) return;
+      if (instants) render(preview, instants.length ? instantList(instants) : "It would never fire.");
+      else showHint();
+    } catch (error) {
+      if (!(error instanceof ApiError)) throw error;
+      if (own !== timer) return;
+      for (const { pointer, detail } of error.errors) errors[pointer] = detail;
+      if (errors["/Schedule"] || errors["/TimeZone"]) showHint();
+      else render(preview, quiet(error.message));
+    }
+    for (const control of [expression, zone]) markField(control, errors[`/${control.name}`] ?? "");
+  };
+  const on = {
+    input() {
+      clearTimeout(timer);
+      timer = setTimeout(showPreview, TYPING_PAUSE_MS);
+    },
+  };
+  const expression = input("Schedule", { class: "mono", placeholder: "30 6 * * MON-FRI", on });
+  const zone = input("TimeZone", { value: ZONE, list: "zones", placeholder: "The service's default", on });
+  const submit = async ({ StartingDeadlineSeconds: deadline, ...values }) => {
+    const body = { ...overridesOf(values), Schedule: values.Schedule.trim() };
+    if (deadline.trim()) body.StartingDeadlineSeconds = numberOrText(deadline);
+    const { Id } = await create(`job-schedules/${job}`, { body });
+    return ["Added the schedule ", scheduleLink(job, Id, body.Schedule)];
+  };
+  const more = fieldRow(
+    field("If an earlier run is unfinished", select({ name: "ConcurrencyPolicy" }, POLICIES, "Allow")),
+    field("Starting deadline", input("StartingDeadlineSeconds", { inputmode: "numeric" }), "Seconds that an instant may be late."),
+  );
+  showHint();
+  openDialog(
+    { title: `Add a schedule to ${job}`, action: "Add schedule", submit },
+    fieldRow(field("Schedule", expression, "Minute, hour, day, month, weekday; or @daily."), field("Time zone", zone)),
+    h("datalist", { id: "zones" }, [...new Set(["UTC", ...Intl.supportedValuesOf("timeZone")])].map((value) => h("option", { value }))),
+    preview,
+    overrideFields(definition, { more }),
+  );
+}
+
+/** The buttons for one schedule. Only its source can remove one that is declared. */
+export function scheduleButtons({ Name: job, Id: id, Schedule: expression, Paused: isPaused, Source: source }, kind) {
+  const path = `job-schedules/${job}/${id}`;
+  const runNow = () => perform(path, async () => [`Triggered ${job}: `, runLink(job, (await create(`${path}/run`)).Id)]);
+  const toggle = () =>
+    perform(path, async () => {
+      await send("POST", `${path}/${isPaused ? "resume" : "pause"}`);
+      return isPaused ? "The schedule fires again." : "The schedule is paused.";
+    });
+  const submit = async () => {
+    await send("DELETE", path);
+    if (`#${currentUrl().path}` === scheduleUrl(job, id)) navigate(jobUrl(job));
+    return "The schedule is removed.";
+  };
+  const remove = () =>
+    openDialog(
+      { title: "Remove this schedule?", action: "Remove schedule", submit, isDestructive: true },
+      h("p", null, `${job} will no longer run at `, h("code", null, expression), ". Its past runs stay in the history."),
+    );
+  const named = (text, click, key) => button(text, click, { kind, key, label: `${text}: schedule ${expression} of ${job}` });
+  return [named("Run now", runNow), named(isPaused ? "Resume" : "Pause", toggle, "toggle"), source === "Api" && named("Remove", remove)];
+}

@@ -1,0 +1,101 @@
+// Requests to the REST API. Paths are relative to the page, so it works behind a path prefix.
+
+import { storedToken } from "./token.js";
+import { queryString } from "./urls.js";
+
+const READ_TIMEOUT_MS = 10_000;
+const WRITE_TIMEOUT_MS = 40_000;
+
+/** A request that did not succeed. `status` is 0 without a response; `errors` are those of a problem document. */
+export class ApiError extends Error {
+  constructor(status, message, errors = []) {
+    super(message);
+    this.status = status;
+    this.errors = errors;
+  }
+
+  /** Whether the same request would get the same response. */
+  get isRefusal() {
+    return this.status >= 400 && this.status < 500 && this.status !== 408 && this.status !== 429;
+  }
+}
+
+const noResponse = () => new ApiError(0, "The service does not respond.");
+
+let readsAreStale = false;
+
+/** While there is no leader, reads ask for this node's own state, which may be behind. */
+export function allowStaleReads(isAllowed) {
+  readsAreStale = isAllowed;
+}
+
+/** The response if it is a success. Throws ApiError. A `signal` of null means no timeout. */
+export async function request(method, path, { query, body, headers, token = storedToken(), signal } = {}) {
+  let response;
+  try {
+    response = await fetch(path + queryString(query), {
+      method,
+      body,
+      headers: { ...headers, ...(token && { Authorization: `Bearer ${token}` }) },
+      cache: "no-store",
+      signal: signal === undefined ? AbortSignal.timeout(READ_TIMEOUT_MS) : signal,
+    });
+  } catch {
+    throw noResponse();
+  }
+  if (response.ok) return response;
+  const problem = await response.json().catch(() => null);
+  throw new ApiError(response.status, problem?.detail ?? `The response was ${response.status}.`, problem?.errors);
+}
+
+/** A GET of the service's state. */
+export const read = (path, query, signal) =>
+  request("GET", path, { query: { ...query, consistency: readsAreStale ? "stale" : null }, signal });
+
+/** The body of a response as "json", "text" or "blob". Throws ApiError if it breaks off. */
+export const bodyOf = (response, form = "json") => response[form]().catch(() => Promise.reject(noResponse()));
+
+export const getJson = async (path, query) => bodyOf(await read(path, query));
+
+/** One page of a list, and the cursor of the next if there is one. */
+export async function getPage(path, query) {
+  const response = await read(path, query);
+  const next = response.headers.get("Link")?.match(/[?&]continue=([^&>]+)/)?.[1];
+  return { items: await bodyOf(response), next: next && decodeURIComponent(next) };
+}
+
+/** A request that changes something. Returns its JSON, if it has any. */
+export async function send(method, path, { query, body, headers } = {}) {
+  const response = await request(method, path, {
+    query,
+    body: body && JSON.stringify(body),
+    headers: { ...headers, ...(body && { "Content-Type": "application/json" }) },
+    signal: AbortSignal.timeout(WRITE_TIMEOUT_MS),
+  });
+  return response.status === 204 ? null : bodyOf(response);
+}
+
+/** The idempotency keys of requests that are under way, or whose outcome is unknown. */
+const openKeys = new Map();
+
+/** A POST that creates something. Until it has succeeded, repeating it uses the same key, so it takes effect once. */
+export async function create(path, { query, body } = {}) {
+  const identity = JSON.stringify([path, query, body]);
+  // `crypto.randomUUID` exists only on HTTPS and localhost.
+  if (!openKeys.has(identity)) openKeys.set(identity, crypto.getRandomValues(new Uint32Array(4)).join("-"));
+  try {
+    const created = await send("POST", path, { query, body, headers: { "Idempotency-Key": openKeys.get(identity) } });
+    openKeys.delete(identity);
+    return created;
+  } catch (error) {
+    if (error.status !== 0 && error.status !== 502 && error.status !== 504) throw error;
+    throw new ApiError(error.status, "The service did not confirm this. Try again: it will not be done twice.");
+  }
+}
+
+/** Saves a response as a file. A plain link would not carry the token, and would save an incomplete export. */
+export async function download(path, query, name) {
+  const url = URL.createObjectURL(await bodyOf(await read(path, query, null), "blob"));
+  Object.assign(document.createElement("a"), { href: url, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(url), 60_000);
+}

@@ -1,0 +1,81 @@
+// Times, durations and numbers as text. Times are Unix ms, negative for none, and are shown in the viewer's zone.
+
+export const SECOND = 1000;
+export const MINUTE = 60 * SECOND;
+export const HOUR = 60 * MINUTE;
+export const DAY = 24 * HOUR;
+
+export const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
+
+const monthAndDay = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
+const weekdays = new Intl.DateTimeFormat("en", { weekday: "short" });
+const pad = (number) => String(number).padStart(2, "0");
+const isoDate = (at) => `${at.getFullYear()}-${pad(at.getMonth() + 1)}-${pad(at.getDate())}`;
+
+export const day = (ms) => monthAndDay.format(ms);
+
+/** "14:05:09" */
+export function clock(ms) {
+  const at = new Date(ms);
+  return [at.getHours(), at.getMinutes(), at.getSeconds()].map(pad).join(":");
+}
+
+/** The zone's offset at this time: "UTC+5:30". */
+export function offset(ms) {
+  const minutes = -new Date(ms).getTimezoneOffset();
+  const size = Math.abs(minutes);
+  return minutes ? `UTC${minutes < 0 ? "-" : "+"}${Math.floor(size / 60)}${size % 60 ? `:${pad(size % 60)}` : ""}` : "UTC";
+}
+
+/** The time, with as much of the date as differs from today's. */
+export function shortTime(ms) {
+  const [at, now] = [new Date(ms), new Date()];
+  if (isoDate(at) === isoDate(now)) return clock(ms);
+  return `${at.getFullYear() === now.getFullYear() ? day(ms) : isoDate(at)} ${clock(ms)}`;
+}
+
+/** "Mon 2026-03-02 14:05:09 UTC+1" */
+export const fullTime = (ms) => `${weekdays.format(ms)} ${isoDate(new Date(ms))} ${clock(ms)} ${offset(ms)}`;
+
+/** The value of a `datetime-local` input. */
+export const inputTime = (ms) => (Number.isFinite(ms) ? `${isoDate(new Date(ms))}T${clock(ms)}` : "");
+
+/** A time from a URL, in Unix ms or ISO 8601; NaN if it is neither. */
+export const parseTime = (text) => new Date(/^\d+$/.test(text) ? Number(text) : text || NaN).getTime();
+
+/** "850 ms", "4.2 s", "3 min 5 s", "2 h", "3 d 4 h" */
+export function duration(ms) {
+  if (ms < SECOND) return `${Math.max(0, Math.round(ms))} ms`;
+  if (ms < 10 * SECOND) return `${Number((ms / SECOND).toFixed(1))} s`;
+  if (ms < MINUTE) return `${Math.floor(ms / SECOND)} s`;
+  const [large, largeUnit, small, smallUnit] =
+    ms < HOUR ? [MINUTE, "min", SECOND, "s"] : ms < DAY ? [HOUR, "h", MINUTE, "min"] : [DAY, "d", HOUR, "h"];
+  const rest = Math.floor((ms % large) / small);
+  return `${Math.floor(ms / large)} ${largeUnit}${rest ? ` ${rest} ${smallUnit}` : ""}`;
+}
+
+/** A duration that is still growing, in whole seconds. */
+export const elapsed = (ms) => (ms < SECOND ? "0 s" : duration(ms - (ms % SECOND)));
+
+/** "5 min ago", "in 2 h" */
+export function relative(ms) {
+  const distance = Math.abs(ms - Date.now());
+  if (distance < SECOND) return "now";
+  const [size, unit] =
+    distance < MINUTE ? [SECOND, "s"] : distance < 2 * HOUR ? [MINUTE, "min"] : distance < 2 * DAY ? [HOUR, "h"] : [DAY, "d"];
+  const text = `${Math.floor(distance / size)} ${unit}`;
+  return ms < Date.now() ? `${text} ago` : `in ${text}`;
+}
+
+export const number = (value) => value.toLocaleString("en");
+
+/** "1 run", "2,000 runs" */
+export const count = (value, noun) => `${number(value)} ${noun}${value === 1 ? "" : "s"}`;
+
+/** A share that is never rounded to none or all. */
+export function percent(part, whole) {
+  const rounded = Math.round((100 * part) / whole);
+  return part > 0 && rounded === 0 ? "<1%" : part < whole && rounded === 100 ? ">99%" : `${rounded}%`;
+}
+
+export const shorten = (text, length) => (text.length > length ? `${text.slice(0, length)}…` : text);

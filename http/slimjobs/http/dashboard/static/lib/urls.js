@@ -1,0 +1,29 @@
+// The URLs of the views. Those of jobs begin with `#/`, the others do not, so that no job's name can be taken for a view.
+
+/** "?a=1", without the parameters that are null or empty. */
+export function queryString(parameters = {}) {
+  const given = Object.entries(parameters).filter(([, value]) => value != null && value !== "");
+  return given.length ? `?${new URLSearchParams(given)}` : "";
+}
+
+export const jobUrl = (job, query) => `#/${job}${queryString(query)}`;
+export const runUrl = (job, id) => (job ? `#/${job}/${id}` : `#runs/${id}`);
+export const scheduleUrl = (job, id) => `#/${job}/schedules/${id}`;
+export const runsUrl = (query) => `#runs${queryString(query)}`;
+export const changesUrl = (query) => `#changes${queryString(query)}`;
+
+/** @returns {{path: string, query: Record<string, string>}} */
+export function currentUrl() {
+  const [, path, query] = location.hash.match(/^#?([^?]*)\??(.*)$/s);
+  return { path, query: Object.fromEntries(new URLSearchParams(query)) };
+}
+
+/** The current URL with these parameters changed. */
+export function urlWith(changes) {
+  const { path, query } = currentUrl();
+  return `#${path || "/"}${queryString({ ...query, ...changes })}`;
+}
+
+export function navigate(url) {
+  location.hash = url;
+}

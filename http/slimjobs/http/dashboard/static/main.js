@@ -1,0 +1,126 @@
+// The dashboard: a client of the public REST API. This file keeps the view of the current URL up to date.
+//
+// Once a second a visible tab asks how far the log goes (lib/service.js). Each source of the view reads again when that
+// has changed (lib/source.js), and the view is drawn anew (lib/dom.js). A hidden tab makes no requests.
+
+import { openSignIn } from "./dialogs/sign-in.js";
+import { h, render } from "./lib/dom.js";
+import { pollService, service, signals } from "./lib/service.js";
+import { currentUrl } from "./lib/urls.js";
+import { drawFrame } from "./parts/frame.js";
+import { toast } from "./parts/toasts.js";
+import { enableTooltips } from "./parts/tooltip.js";
+import { button, note, notice, pageHeader } from "./parts/widgets.js";
+import { createView, replaceReleasedUrl } from "./routes.js";
+
+const POLL_MS = 1000;
+const LOADING_DELAY_MS = 400; // until then the previous view stays, which avoids a flash
+const MAX_VISITS = 20;
+
+const main = document.querySelector("main");
+
+/** The latest entries of the browser's history, so that going back shows a view at once and where it was left. */
+const visits = new Map();
+
+/** @type {{path: string, view: import("./routes.js").View, beganAt: number, scrollY: number, isShown: boolean}} */
+let visit;
+let shownPath;
+let viewer;
+
+const sourcesOf = (view) => [...view.required, ...view.awaited, ...view.optional];
+
+function errorPage(view, error) {
+  const title = { 403: "Not allowed", 404: "Not found" }[error.status] ?? "Unavailable";
+  const canSignIn = error.isRefusal && !service.caller.Internal && service.caller.SignIn;
+  return [pageHeader(title, null, canSignIn && button("Sign in", openSignIn, { kind: "primary" })), notice("error", "neutral", error.message), view.drawMissing?.()];
+}
+
+function draw() {
+  const { view, path } = visit;
+  drawFrame(view.section);
+  const isLoaded = service.caller && [...view.required, ...view.awaited].every((source) => source.isSettled);
+  main.toggleAttribute("data-loaded", Boolean(isLoaded));
+  if (!isLoaded) {
+    if (path !== shownPath && performance.now() > visit.beganAt + LOADING_DELAY_MS) render(main, note("Loading…"));
+    return;
+  }
+  const failed = view.required.find((source) => source.value === undefined);
+  const outdated = service.state === "live" && sourcesOf(view).find((source) => source.error && source.value !== undefined);
+  const content = failed ? errorPage(view, failed.error) : view.draw();
+  render(main, h("div", { class: "stack", key: path }, outdated && notice("outdated", "waiting", `Parts of this page are out of date. ${outdated.error.message}`), content));
+  if (failed) view.pause?.();
+  else if (!document.hidden) view.afterDraw?.(main);
+  if (visit.isShown) return;
+  visit.isShown = true;
+  if (visit.scrollY !== undefined) scrollTo(0, visit.scrollY);
+  if (shownPath !== undefined && path !== shownPath) main.querySelector("h1").focus({ preventScroll: true });
+  shownPath = path;
+}
+
+function updateSources() {
+  const { view } = visit;
+  if (document.hidden || service.state === "connecting" || service.state === "lost") return;
+  for (const source of sourcesOf(view)) source.update(service.index).then((hasRead) => hasRead && view === visit.view && draw());
+}
+
+function openUrl() {
+  replaceReleasedUrl();
+  const { path, query } = currentUrl();
+  const previous = visit;
+  if (previous?.isShown) previous.scrollY = scrollY;
+  previous?.view.pause?.();
+  document.querySelector("dialog")?.close();
+  if (!history.state) history.replaceState(Math.random(), "");
+  // Another filter or period of the same view leaves the scroll position alone.
+  const staysInPlace = path === previous?.path && !query.continue && !previous.isLaterPage;
+  visit = visits.get(history.state) ?? { path, view: createView(), scrollY: staysInPlace ? undefined : 0, isLaterPage: Boolean(query.continue) };
+  Object.assign(visit, { beganAt: performance.now(), isShown: false });
+  visits.set(history.state, visit);
+  if (visits.size > MAX_VISITS) visits.delete(visits.keys().next().value);
+  document.title = visit.view.title ? `${visit.view.title} - slimjobs` : "slimjobs";
+  for (const source of sourcesOf(visit.view)) source.invalidate();
+  updateSources();
+  draw();
+}
+
+let timer;
+let isPolling = false;
+
+async function poll() {
+  clearTimeout(timer);
+  if (document.hidden || isPolling) return;
+  isPolling = true;
+  try {
+    await pollService();
+  } finally {
+    isPolling = false;
+    timer = setTimeout(poll, POLL_MS);
+  }
+  const current = service.caller && `${service.caller.Internal} ${service.caller.Name}`;
+  if (current !== viewer) {
+    // Nothing that one caller has read may be shown to the next.
+    viewer = current;
+    visits.clear();
+    render(main, note("Loading…"));
+    openUrl();
+  }
+  updateSources();
+  draw();
+}
+
+signals.addEventListener("redraw", draw);
+signals.addEventListener("refresh", () => {
+  for (const source of sourcesOf(visit.view)) source.invalidate();
+  updateSources();
+  draw();
+  poll();
+});
+signals.addEventListener("expired", () => toast("The service no longer accepts your token, so you are signed out.", "bad"));
+addEventListener("hashchange", openUrl);
+document.addEventListener("visibilitychange", () => (document.hidden ? visit.view.pause?.() : poll()));
+document.getElementById("skip").addEventListener("click", () => main.querySelector("h1")?.focus());
+
+history.scrollRestoration = "manual";
+enableTooltips();
+openUrl();
+poll();

@@ -1,0 +1,42 @@
+// A table of changes, as `GET /changes` has them.
+
+import { h } from "../lib/dom.js";
+import { count, fullTime, shorten } from "../lib/format.js";
+import { joinWords } from "../lib/shell.js";
+import { isInternal } from "../lib/service.js";
+import { callerName, jobLink, joined, quiet, table, time } from "./widgets.js";
+
+const MAX_OPEN_FIELDS = 3;
+
+function valueText(field, value) {
+  if (field === "Until" && value > 0) return fullTime(value);
+  if ((field === "Command" || field === "Args") && value.length) return joinWords(value);
+  return typeof value === "string" && value ? value : JSON.stringify(value);
+}
+
+function fieldChange({ Field: field, From: before, To: after }) {
+  const shown = (name, value) => value != null && h(name, null, shorten(valueText(field, value), 400));
+  return h("li", null, quiet(field), " ", joined([shown("del", before), shown("ins", after)], " → "));
+}
+
+function fieldChanges({ Fields: fields }) {
+  if (!fields.length) return null;
+  const list = h("ul", { class: "differences" }, fields.map(fieldChange));
+  return fields.length > MAX_OPEN_FIELDS ? h("details", null, h("summary", null, count(fields.length, "field")), list) : list;
+}
+
+const summary = ({ Kind: kind, Action: action }) => `${kind} ${action.replaceAll(/(?<=.)[A-Z]/g, " $&").toLowerCase()}`;
+
+export const changesTable = (changes, hasSubject) =>
+  table(
+    [
+      { title: "Time", kind: "plain", cell: (change) => time(change.At) },
+      { title: "Change", kind: "plain", cell: summary },
+      hasSubject && { title: "Of", kind: "plain name", cell: (change) => (change.Job ? jobLink(change.Job) : change.Name) },
+      { title: "Fields", kind: "text plain wide", cell: fieldChanges },
+      isInternal() && { title: "By", kind: "name", cell: (change) => callerName(change.Caller) },
+    ],
+    changes,
+    (change) => `${change.Index} ${change.Name}`,
+    "No changes.",
+  );

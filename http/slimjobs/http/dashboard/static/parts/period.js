@@ -1,0 +1,38 @@
+// The period that charts and figures cover, and the statistics for it.
+
+import { getJson } from "../lib/api.js";
+import { DAY, HOUR, MINUTE, SECOND } from "../lib/format.js";
+import { Source } from "../lib/source.js";
+import { urlWith } from "../lib/urls.js";
+import { segments } from "./widgets.js";
+
+const PERIODS = [
+  { name: "15m", text: "15 minutes", step: 30 * SECOND, steps: 30 },
+  { name: "1h", text: "hour", step: 2 * MINUTE, steps: 30 },
+  { name: "24h", text: "24 hours", step: HOUR, steps: 24 },
+  { name: "7d", text: "7 days", step: 6 * HOUR, steps: 28 },
+  { name: "30d", text: "30 days", step: DAY, steps: 30 },
+];
+
+export const periodOf = (query) => PERIODS.find(({ name }) => name === query.period) ?? PERIODS[2];
+
+export const periodChoice = (current) =>
+  segments("Period", PERIODS.map((period) => [period.name, urlWith({ period: period.name }), period === current]));
+
+/** The period in whole steps, the last of which contains `end`. */
+export function rangeOf({ step, steps }, end = Date.now()) {
+  const to = (Math.floor(end / step) + 1) * step;
+  return { from: Math.max(0, to - (steps + 1) * step), to, step };
+}
+
+/** A source of `{from, to, step, rows}`, with the rows of `GET /stats`. */
+export const statsSource = (period, job, end) =>
+  new Source(async () => {
+    const range = rangeOf(period, end);
+    return { ...range, rows: await getJson("stats", { job, from: range.from, to: range.to, step: range.step / SECOND }) };
+  }, 10 * SECOND);
+
+export function totals(rows) {
+  const sum = (key) => rows.reduce((total, row) => total + (row[key] ?? 0), 0);
+  return { succeeded: sum("Succeeded"), failed: sum("Failed"), stopped: sum("Deleted") + sum("Cancelled") };
+}

@@ -1,0 +1,56 @@
+// Schedules in a table, and the next instants and the ledger of one.
+
+import { nextInstants, instantList, scheduleButtons } from "../dialogs/schedules.js";
+import { getJson } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { count, duration } from "../lib/format.js";
+import { ago, badge, buttons, command, jobLink, joined, note, quiet, runLink, scheduleLink, status, statusOf, table, time } from "./widgets.js";
+
+export const schedulesTable = (schedules, hasJob) =>
+  table(
+    [
+      { title: "Schedule", kind: "lead", cell: (each) => [scheduleLink(each.Name, each.Id, each.Schedule), each.Paused && badge("Paused", "waiting")] },
+      hasJob && { title: "Job", kind: "plain name", cell: (each) => jobLink(each.Name) },
+      { title: "Time zone", kind: "plain", cell: (each) => each.TimeZone },
+      { title: "Arguments", kind: "text plain wide", cell: (each) => command(each.Args, 120) },
+      { title: "Next", cell: ({ Paused, NextExecutionTimestamp: next }) => !Paused && next >= 0 && [time(next), " ", quiet(ago(next))] },
+      { title: "Last", cell: (each) => time(each.LastExecutionTimestamp) },
+      { title: "Source", kind: "optional", cell: (each) => each.Source },
+      { title: "Actions", kind: "controls", cell: (each) => buttons(scheduleButtons(each, "small")) },
+    ],
+    schedules,
+    (each) => each.Id,
+    "No schedules.",
+  );
+
+/** The next instants of a schedule, and its latest ones with the runs that they started. */
+export async function loadInstants(schedule, nextCount, pastCount) {
+  const [next, { Fires: fires }] = await Promise.all([
+    nextInstants(schedule.Schedule, schedule.TimeZone, nextCount),
+    getJson(`job-schedules/${schedule.Name}/${schedule.Id}/fires`, { limit: pastCount }),
+  ]);
+  const ids = fires.map((fire) => fire.Id).filter(Boolean);
+  // The ledger is worth showing even while the history is unavailable.
+  const runs = ids.length ? await getJson("runs", { id: ids.join() }).catch(() => []) : [];
+  return { schedule, next, fires: fires.map((fire) => ({ ...fire, run: runs.find((run) => run.Id === fire.Id) })) };
+}
+
+export const nextList = ({ schedule, next }) => [schedule.Paused && note("These are skipped while it is paused."), instantList(next)];
+
+function fireDetail(fire) {
+  const late = fire.Outcome === "Late" && `by ${duration(fire.LateMilliseconds)}`;
+  return joined([late, fire.Reason, fire.Count > 1 && [`${count(fire.Count, "instant")} until `, time(fire.Until)]], ", ");
+}
+
+export const ledgerTable = ({ schedule, fires }) =>
+  table(
+    [
+      { title: "Instant", kind: "plain", cell: (fire) => time(fire.Instant) },
+      { title: "Outcome", kind: "text plain", cell: (fire) => h("span", null, fire.Outcome, " ", quiet(fireDetail(fire))) },
+      { title: "Run", kind: "plain", cell: (fire) => fire.Id && runLink(schedule.Name, fire.Id) },
+      { title: "Status", kind: "plain", cell: (fire) => fire.run && status(statusOf(fire.run)) },
+    ],
+    fires,
+    (fire) => fire.Instant,
+    "No instant has come yet.",
+  );

@@ -1,0 +1,39 @@
+// Short messages about the result of an action.
+
+import { ApiError } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { doubtCaller, refresh } from "../lib/service.js";
+import { button, icon } from "./widgets.js";
+
+const SHOWN_MS = 8000;
+const MAX_SHOWN = 3;
+
+/** Shows a message. One about an error stays until it is dismissed. */
+export function toast(content, tone = "good") {
+  const list = document.getElementById("toasts");
+  const dismiss = button("×", () => item.remove(), { kind: "plain", label: "Dismiss" });
+  const item = h("div", { class: "toast" }, h("span", { class: tone }, icon(tone)), h("p", null, content), dismiss);
+  list.append(item);
+  if (list.children.length > MAX_SHOWN) list.firstChild.remove();
+  if (tone !== "bad") setTimeout(() => item.remove(), SHOWN_MS);
+  return item;
+}
+
+const running = new Set();
+
+/** Runs an action unless one with this name is under way, and shows the message that it returns, or its error. */
+export async function perform(name, action) {
+  if (running.has(name)) return;
+  running.add(name);
+  try {
+    const message = await action();
+    if (message) toast(message);
+  } catch (error) {
+    if (!(error instanceof ApiError)) throw error;
+    if (error.isRefusal) doubtCaller();
+    toast(error.message, "bad");
+  } finally {
+    running.delete(name);
+    refresh();
+  }
+}

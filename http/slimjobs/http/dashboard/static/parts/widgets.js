@@ -1,0 +1,147 @@
+// The elements that all views are made of.
+
+import { h, svg } from "../lib/dom.js";
+import { fullTime, relative, shortTime, shorten } from "../lib/format.js";
+import { joinWords } from "../lib/shell.js";
+import { jobUrl, runUrl, scheduleUrl } from "../lib/urls.js";
+
+const ICONS = {
+  good: "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5M5.3 8.2l1.9 1.9 3.5-4",
+  bad: "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5M5.9 5.9l4.2 4.2m0-4.2-4.2 4.2",
+  busy: "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5M6.7 5.7v4.6L10.3 8z",
+  waiting: "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5M8 4.8V8l2.2 1.4",
+  neutral: "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5M5.3 8h5.4",
+  warning: "M8 2.2l6.3 11.3H1.7zM8 6.5v3.2m0 1.8v.1",
+  theme: "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5v12.5M8 5l3.5-2M8 8.5l5.5-3M8 12l6-3.4",
+};
+
+const TONES = {
+  Succeeded: "good",
+  Failed: "bad",
+  ImagePullBackOff: "bad",
+  Running: "busy",
+  Pending: "busy",
+  Queued: "waiting",
+};
+
+export const icon = (name) => svg("svg", { class: "icon", viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path", { d: ICONS[name] }));
+
+/** The status of a run. A cancelled run has the status `Failed`, but nothing went wrong with it. */
+export const statusOf = (run) => (run.Status === "Failed" && run.Reason === "Cancelled" ? "Cancelled" : run.Status);
+
+export const toneOf = (word) => TONES[word] ?? "neutral";
+export const hasEnded = (run) => ["Succeeded", "Failed", "Deleted"].includes(run.Status);
+
+export const status = (word, tone = toneOf(word)) => h("span", { class: `status ${tone}` }, icon(tone), word);
+export const badge = (text, tone = "neutral") => h("span", { class: `badge ${tone}` }, text);
+export const quiet = (...children) => h("span", { class: "quiet" }, children);
+export const hiddenText = (text) => h("span", { class: "visually-hidden" }, text);
+export const note = (...children) => h("p", { class: "note" }, children);
+
+export const link = (href, ...children) => h("a", { href }, children);
+export const jobLink = (job) => h("a", { class: "job", href: jobUrl(job) }, job);
+export const runLink = (job, id) => h("a", { class: "id", href: runUrl(job, id) }, id);
+export const scheduleLink = (job, id, text = id) => h("a", { class: "id", href: scheduleUrl(job, id) }, text);
+
+/** The items with a separator between them. */
+export const joined = (items, separator = " ") => items.filter(Boolean).flatMap((item, index) => (index ? [separator, item] : [item]));
+
+/** Words as a shell would take them. */
+export const command = (words, length = Infinity) => (words?.length ? h("code", null, shorten(joinWords(words), length)) : null);
+
+/** A time, with all of it in a tooltip. */
+export const time = (ms, format = shortTime) =>
+  ms >= 0 ? h("time", { datetime: new Date(ms).toISOString(), "data-tip": fullTime(ms) }, format(ms)) : null;
+
+export const ago = (ms) => time(ms, relative);
+
+export function callerName(caller) {
+  if (!caller) return "";
+  const isRequest = caller.Kind === "Internal" || caller.Kind === "External";
+  if (!isRequest) return joined([caller.Kind, caller.User ?? caller.Name]).join("");
+  const name = caller.User ?? caller.Name ?? caller.Pod ?? caller.ServiceAccount ?? caller.Address;
+  return name ? `${name}${caller.Kind === "External" ? " (external)" : ""}` : caller.Kind;
+}
+
+/** @param {{kind?: string, label?: string, key?: string}} options `label` is the name for screen readers, if the text is ambiguous */
+export const button = (text, click, { kind, label, key = text } = {}) =>
+  h("button", { type: "button", key, class: kind, "aria-label": label, on: { click } }, text);
+
+export const buttons = (...children) => h("div", { class: "buttons" }, children);
+
+/** Links of which one is current. `choices` are `[text, href, isCurrent]`. */
+export const segments = (label, choices) =>
+  h(
+    "div",
+    { class: "segments", role: "group", "aria-label": label },
+    choices.map(([text, href, isCurrent]) => h("a", { href, "aria-current": isCurrent && "true" }, text)),
+  );
+
+/** A `<select>`. `choices` are `[value, text]`; a value that is not among them is added. */
+export function select(attributes, choices, value = "") {
+  const all = choices.some(([each]) => each === value) ? choices : [...choices, [value, value]];
+  const options = all.map(([each, text]) => h("option", { key: each, value: each, selected: each === value }, text));
+  return h("select", { ...attributes, "data-value": value }, options);
+}
+
+export const pageHeader = (title, details, ...controls) =>
+  h(
+    "div",
+    { class: "page-header", key: "page-header" },
+    h("div", null, h("h1", { tabindex: -1 }, title), details && h("div", { class: "details" }, details)),
+    buttons(controls),
+  );
+
+/** A titled section. `aside` stands opposite the title. */
+export const card = (title, aside, ...children) =>
+  h("section", { class: "card", key: title, "aria-label": title }, h("header", null, h("h2", null, title), aside), children);
+
+export const columns = (...cards) => h("div", { class: "columns", key: cards.find(Boolean)?.dataset.key }, cards);
+
+/** Figures in a row. Each is `{label, value, detail, href, tone}`. */
+export const figures = (items) =>
+  h(
+    "div",
+    { class: "figures" },
+    items.map(({ label, value, detail, href, tone }) =>
+      h(href ? "a" : "div", { href }, h("span", null, label), h("strong", { class: tone }, value), h("small", null, detail)),
+    ),
+  );
+
+/** Names and values, without the pairs that have no value. */
+export const facts = (pairs) =>
+  h(
+    "dl",
+    { class: "facts" },
+    pairs.filter(([, value]) => value || value === 0).map(([name, value]) => h("div", { key: name }, h("dt", null, name), h("dd", null, value))),
+  );
+
+/**
+ * A table. On a narrow screen each row becomes a block, in which the cells have their titles as labels.
+ *
+ * A column is `{title, cell, kind, head}`, or false to leave it out. `cell` makes the content for a row; `head` replaces
+ * the title. `kind` has classes: "lead" (first line of the block), "text" (wraps), "number", "plain" (no label),
+ * "controls", and "optional" (left out on a narrow screen).
+ */
+export function table(allColumns, rows, keyOf, emptyText) {
+  if (!rows.length) return note(emptyText);
+  const shown = allColumns.filter(Boolean);
+  const heads = shown.map(({ title, kind, head }) =>
+    h("th", { key: title, class: kind, scope: "col" }, head ?? (kind === "controls" ? hiddenText(title) : title)),
+  );
+  const cells = (row) => shown.map(({ title, kind, cell }) => h("td", { key: title, class: kind, "data-label": title }, cell(row)));
+  return h(
+    "table",
+    null,
+    h("thead", null, h("tr", null, heads)),
+    h("tbody", null, rows.map((row) => h("tr", { key: keyOf(row) }, cells(row)))),
+  );
+}
+
+/** What `show` makes of a source's value, or why there is none yet. */
+export const loaded = (source, show, kind = "") =>
+  source.value === undefined ? h("p", { class: `note ${kind}` }, source.error?.message ?? "Loading…") : show(source.value);
+
+/** A message across the page. */
+export const notice = (key, tone, ...children) =>
+  h("div", { class: `notice ${tone}`, key }, icon(tone === "waiting" ? "warning" : tone), h("div", null, children));

@@ -1,0 +1,54 @@
+// `#events`: the end of the event log.
+
+import { bodyOf, read } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { service } from "../lib/service.js";
+import { Source } from "../lib/source.js";
+import { callerName, jobLink, joined, pageHeader, quiet, runLink, table, time } from "../parts/widgets.js";
+
+const MAX_EVENTS = 100;
+const MAX_RECORDS = 60;
+const MAX_READ_EVENTS = 2000; // one record can have 10,000 events
+const HIDDEN = new Set(["RunBound", "RunsExpired", "KeyUsed", "Checkpoint", "CheckpointAgreed"]);
+const TONES = { RunSucceeded: "good", RunFailed: "bad", AttemptStarted: "busy" };
+
+const recordOf = (event) => parseInt(event.Index);
+
+const COLUMNS = [
+  { title: "Time", kind: "plain", cell: (event) => time(event.At) },
+  { title: "Event", kind: "plain", cell: (event) => h("span", { class: TONES[event.Type] }, event.Type) },
+  { title: "Of", kind: "plain name", cell: (event) => (event.Job ? jobLink(event.Job) : event.Name) },
+  { title: "Run", kind: "plain", cell: (event) => event.Job && event.Id && runLink(event.Job, event.Id) },
+  {
+    title: "Detail",
+    kind: "text plain wide",
+    cell: (event) =>
+      joined([
+        joined([event.Ready && "is ready", event.Reason, event.Detail, event.ExitCode && `exit code ${event.ExitCode}`], ", ").join(""),
+        event.Actor && quiet(`by ${callerName(event.Actor)}`),
+      ]),
+  },
+  { title: "Index", kind: "number optional", cell: (event) => quiet(event.Index) },
+];
+
+export function eventsView() {
+  let seen = 0;
+  const source = new Source(async () => {
+    const end = service.index;
+    const known = end < seen ? [] : (source.value ?? []); // a shorter log is another one
+    if (end === seen) return known;
+    const from = Math.max(end < seen ? 0 : seen, end - MAX_RECORDS) + 1;
+    const response = await read("events", { from, limit: MAX_READ_EVENTS }).catch((error) => (error.status === 410 ? null : Promise.reject(error)));
+    const lines = response ? (await bodyOf(response, "text")).split("\n").filter(Boolean) : [];
+    const fresh = lines.map((line) => JSON.parse(line)).filter((event) => recordOf(event) <= end && !HIDDEN.has(event.Type));
+    seen = end;
+    return [...fresh.reverse(), ...known].slice(0, MAX_EVENTS);
+  }, 900);
+
+  const draw = () => [
+    pageHeader("Events", "The end of the log, as it grows."),
+    h("section", { class: "card", "aria-label": "Latest events" }, table(COLUMNS, source.value, (event) => event.Index, "No recent events.")),
+  ];
+
+  return { title: "Events", section: "Events", required: [source], draw };
+}

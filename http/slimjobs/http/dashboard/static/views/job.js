@@ -1,0 +1,125 @@
+// `#/NAME`: one job with its queue, charts, runs, schedules, definition and changes.
+
+import { durationsChart, durationsLegend } from "../charts/durations.js";
+import { outcomesChart, outcomesLegend } from "../charts/outcomes.js";
+import { slotsChart } from "../charts/slots.js";
+import { openLimit, openPause, removeLimit, resume } from "../dialogs/queues.js";
+import { openAddSchedule } from "../dialogs/schedules.js";
+import { openTrigger } from "../dialogs/trigger.js";
+import { getJson } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { SECOND, count, number, percent } from "../lib/format.js";
+import { isInternal } from "../lib/service.js";
+import { Source } from "../lib/source.js";
+import { changesUrl, runsUrl } from "../lib/urls.js";
+import { changesTable } from "../parts/changes.js";
+import { definitionFacts } from "../parts/definition.js";
+import { describeRestriction, jobBadges, oldestWait } from "../parts/jobs.js";
+import { periodChoice, periodOf, rangeOf, statsSource, totals } from "../parts/period.js";
+import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
+import { ledgerTable, loadInstants, nextList, schedulesTable } from "../parts/schedules.js";
+import { badge, button, card, columns, figures, jobLink, link, loaded, notice, pageHeader, quiet, scheduleLink } from "../parts/widgets.js";
+
+const MAX_RUNS = 10;
+const MAX_QUEUED_RUNS = 5;
+const MAX_TIMELINE_RUNS = 300;
+const MAX_SCHEDULES = 100;
+const MAX_LEDGERS = 2;
+const LEDGER_LENGTH = 4;
+
+function controls(name, job) {
+  const canSteer = isInternal() && job.Name === name;
+  return [
+    canSteer && (job.Pause ? button("Resume queue", () => resume(job), { key: "pause" }) : button("Pause queue", () => openPause(job), { key: "pause" })),
+    canSteer && job.Limit && button("Remove limit", () => removeLimit(job), { key: "limit" }),
+    canSteer && !job.Limit && job.NumberParallelJob > 1 && button("Limit queue", () => openLimit(job), { key: "limit" }),
+    !job.Removed && button("Trigger", () => openTrigger(name, job.Definition), { kind: "primary" }),
+  ];
+}
+
+function summary(name, job, stats, period) {
+  const { succeeded, failed } = totals(stats?.rows ?? []);
+  const list = (status, from) => runsUrl({ job: name, status, from });
+  return figures([
+    { label: "Running", value: number(job.Occupied), detail: `of ${count(job.NumberParallelJob, "slot")}`, href: list(ACTIVE) },
+    { label: "Queued", value: number(job.Queued), detail: job.Queued ? `oldest for ${oldestWait(job)}` : "nothing waits", href: list("Queued") },
+    { label: "Succeeded", value: stats ? number(succeeded) : "…", detail: `in the last ${period.text}`, href: list("Succeeded", stats?.from) },
+    {
+      label: "Failed",
+      value: stats ? number(failed) : "…",
+      detail: failed ? `${percent(failed, failed + succeeded)} of those that ended` : `in the last ${period.text}`,
+      href: list("Failed", stats?.from),
+      tone: failed ? "bad" : null,
+    },
+  ]);
+}
+
+/** The front of the queue, and the latest runs that have left it. However long the queue is, both are shown. */
+async function loadRuns(name) {
+  const [queue, others] = await Promise.all([
+    getJson(`job/${name}`, { status: "Queued", limit: MAX_QUEUED_RUNS }),
+    getJson("runs", { job: name, status: `${ACTIVE},Succeeded,Failed,Deleted`, limit: MAX_RUNS }),
+  ]);
+  const queued = queue.length ? await getJson("runs", { id: queue.map((run) => run.Id).join(), status: "Queued" }) : [];
+  const front = queued.filter((run) => !others.some((other) => other.Id === run.Id));
+  return [...front.sort((one, other) => other.PositionInQueue - one.PositionInQueue), ...others];
+}
+
+async function loadSchedules(name) {
+  const schedules = await getJson(`job-schedules/${name}`);
+  const ledgers = await Promise.all(schedules.slice(0, MAX_LEDGERS).map((each) => loadInstants(each, LEDGER_LENGTH, LEDGER_LENGTH)));
+  return { schedules, ledgers };
+}
+
+function ledgerSection(ledger) {
+  const { Name: job, Id: id, Schedule: expression } = ledger.schedule;
+  const part = (title, content) => h("div", null, h("h3", null, title, scheduleLink(job, id, expression)), content);
+  return h("div", { class: "columns ledger", key: id }, part("Next instants of ", nextList(ledger)), part("Ledger of ", ledgerTable(ledger)));
+}
+
+export function jobView(query, name) {
+  const period = periodOf(query);
+  const state = new Source(async () => (await getJson("jobs/status", { job: name, rows: 0 })).Definitions[0]);
+  const stats = statsSource(period, name);
+  const timeline = new Source(() => getJson("runs", { job: name, started: true, from: rangeOf(period).from, limit: MAX_TIMELINE_RUNS }), 4 * SECOND);
+  const runs = new Source(() => loadRuns(name));
+  const schedules = new Source(() => loadSchedules(name), 4 * SECOND);
+  const changes = new Source(() => getJson("changes", { job: name, limit: 8 }), 4 * SECOND);
+
+  function draw() {
+    const job = state.value;
+    const stepUrl = (from, to) => runsUrl({ job: name, from, to });
+    const chart = (show) => loaded(stats, show, "for-chart");
+    const { run, status, args, caller, triggered, waited, ran } = RUN_COLUMNS;
+    const addSchedule = !job.Removed && button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
+    return [
+      pageHeader(name, [badge(job.Visibility), jobBadges(job)], periodChoice(period), controls(name, job)),
+      job.Name.toLowerCase() !== name.toLowerCase() &&
+        notice("default", "neutral", "This job has no definition of its own. It uses ", jobLink(job.Name), ", and shares its queue and slots."),
+      job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
+      job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
+      columns(summary(name, job, stats.value, period), card("Outcomes", outcomesLegend(), chart((value) => outcomesChart(value, stepUrl)))),
+      columns(
+        card("Wait time", durationsLegend(), chart((value) => durationsChart(value, "WaitMilliseconds", stepUrl))),
+        card("Run time", durationsLegend(), chart((value) => durationsChart(value, "RunMilliseconds", stepUrl))),
+      ),
+      card(
+        "Slots",
+        timeline.value?.length === MAX_TIMELINE_RUNS && quiet(`The last ${MAX_TIMELINE_RUNS} runs`),
+        loaded(timeline, (value) => slotsChart(value, job.NumberParallelJob, rangeOf(period).from)),
+      ),
+      card(
+        "Runs",
+        link(runsUrl({ job: name }), "All runs"),
+        loaded(runs, (value) => runsTable([run, status, args, isInternal() && caller, triggered, waited, ran], value, "No runs.")),
+      ),
+      card("Schedules", addSchedule, loaded(schedules, (value) => [schedulesTable(value.schedules.slice(0, MAX_SCHEDULES)), value.ledgers.map(ledgerSection)])),
+      columns(
+        card("Definition", quiet(`Source: ${job.Source}`), definitionFacts(job.Definition)),
+        card("Changes", link(changesUrl({ job: name }), "All changes"), loaded(changes, changesTable)),
+      ),
+    ];
+  }
+
+  return { title: name, required: [state], optional: [stats, runs, timeline, schedules, changes], draw };
+}

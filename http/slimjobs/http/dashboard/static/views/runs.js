@@ -1,0 +1,108 @@
+// `#runs`: search in all runs, and act on a selection of them.
+
+import { confirmMany } from "../dialogs/runs.js";
+import { getJson, getPage } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { count, fullTime } from "../lib/format.js";
+import { isInternal, redraw, refresh } from "../lib/service.js";
+import { Source } from "../lib/source.js";
+import { runUrl, urlWith } from "../lib/urls.js";
+import { PAGE_SIZE, choiceFilter, csvButton, filterForm, filterOf, jobFilter, jobNamesSource, pager, textFilter, timeFilter } from "../parts/lists.js";
+import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
+import { button, buttons, loaded, pageHeader } from "../parts/widgets.js";
+
+const FILTERS = ["q", "job", "status", "reason", "caller", "from", "to", "schedule", "activeAt", "queuedAt"];
+const STATUSES = [["Queued", "Queued"], [ACTIVE, "Running"], ["Succeeded", "Succeeded"], ["Failed", "Failed"], ["Deleted", "Deleted"]];
+const RUN_ID = /^(?:.*-slimfaas-job-|[\w-]+\/)?([a-z2-7]{16})$/;
+
+/** The filters that only links set, each with a link that removes it. */
+function linkedFilters({ schedule, activeAt, queuedAt }) {
+  const chip = (name, text) => h("a", { class: "button small", href: urlWith({ [name]: null, continue: null }), "aria-label": `Remove the filter: ${text}` }, `${text} ×`);
+  const at = (ms) => (typeof ms === "number" ? fullTime(ms) : ms);
+  const chips = [schedule && chip("schedule", `Schedule ${schedule}`), activeAt && chip("activeAt", `Running at ${at(activeAt)}`), queuedAt && chip("queuedAt", `Queued at ${at(queuedAt)}`)];
+  return chips.some(Boolean) && h("div", { class: "buttons", key: "chips" }, chips);
+}
+
+export function runsView(query) {
+  const filter = filterOf(query, FILTERS);
+  const selected = new Set();
+  let isAllSelected = false;
+
+  /** While runs are selected, the page keeps its rows: only their contents are read again. */
+  async function loadPage() {
+    const before = page.value;
+    if (!selected.size || !before) {
+      const loadedPage = await getPage("runs", { ...filter, limit: PAGE_SIZE, continue: query.continue });
+      return selected.size && before ? before : loadedPage;
+    }
+    return { ...before, items: await getJson("runs", { id: before.items.map((run) => run.Id).join() }) };
+  }
+
+  /** A search for the id of a run finds that run, whatever its arguments. */
+  async function loadSearch() {
+    const id = !page.value?.items.length && !query.continue && filter.q?.match(RUN_ID)?.[1];
+    const [found] = id ? await getJson("runs", { id }) : [];
+    if (found) location.replace(runUrl(found.Job, id));
+    return loadPage();
+  }
+
+  const page = new Source(loadSearch);
+  const names = jobNamesSource();
+
+  function setSelected(runs, isSelected) {
+    for (const run of runs) selected[isSelected ? "add" : "delete"](run.Id);
+    isAllSelected = false;
+    if (selected.size) redraw();
+    else refresh();
+  }
+
+  const checkbox = (label, runs) =>
+    h("input", {
+      type: "checkbox",
+      "aria-label": label,
+      checked: runs.every((run) => selected.has(run.Id)),
+      on: { change: (_, element) => setSelected(runs, element.checked) },
+    });
+
+  function selectionBar({ items, next }) {
+    const clear = () => setSelected([...selected].map((Id) => ({ Id })), false);
+    const act = (action) => () => confirmMany(action, isAllSelected ? filter : { id: [...selected].join() }, clear);
+    const selectAll = () => {
+      isAllSelected = true;
+      redraw();
+    };
+    const canSelectAll = !isAllSelected && selected.size === items.length && (next || query.continue) && Object.keys(filter).length > 0;
+    return h(
+      "div",
+      { class: "selection", key: "selection", role: "region", "aria-label": "Selection" },
+      h("strong", { role: "status" }, isAllSelected ? "All matching runs selected" : `${count(selected.size, "run")} selected`),
+      canSelectAll && button("Select all that match", selectAll, { kind: "plain" }),
+      buttons(button("Retry", act("retry")), button("Cancel", act("cancel")), button("Delete", act("delete")), button("Deselect", clear, { kind: "plain" })),
+    );
+  }
+
+  function list(value) {
+    const { run, job, status, args, caller, triggered, waited, ran } = RUN_COLUMNS;
+    const selection = { title: "Select", kind: "select plain", head: checkbox("Select all runs of this page", value.items), cell: (each) => checkbox(`Select ${each.Id}`, [each]) };
+    const emptyText = Object.keys(filter).length ? "No runs match." : "No runs.";
+    return [runsTable([isInternal() && selection, run, job, status, args, isInternal() && caller, triggered, waited, ran], value.items, emptyText), pager(query.continue, value.next)];
+  }
+
+  const draw = () => [
+    pageHeader("Runs", null, csvButton("runs", filter)),
+    filterForm([
+      textFilter("Arguments or id", "q", query, "Search", "search"),
+      jobFilter(query, names),
+      choiceFilter("Status", "status", query, STATUSES),
+      textFilter("Reason", "reason", query, "Any"),
+      isInternal() && textFilter("Caller", "caller", query, "Anyone"),
+      timeFilter("From", "from", query),
+      timeFilter("To", "to", query),
+    ]),
+    linkedFilters(filter),
+    h("section", { class: "card", "aria-label": "Results" }, loaded(page, list)),
+    selected.size > 0 && page.value && selectionBar(page.value),
+  ];
+
+  return { title: "Runs", section: "Runs", awaited: [page], optional: [names], draw };
+}

@@ -1,0 +1,37 @@
+// `#/NAME/schedules/ID`: one schedule with its next instants and its ledger.
+
+import { scheduleButtons } from "../dialogs/schedules.js";
+import { getJson } from "../lib/api.js";
+import { h } from "../lib/dom.js";
+import { SECOND, duration } from "../lib/format.js";
+import { Source } from "../lib/source.js";
+import { runsUrl } from "../lib/urls.js";
+import { ledgerTable, loadInstants, nextList } from "../parts/schedules.js";
+import { badge, card, columns, command, facts, jobLink, link, note, pageHeader, quiet } from "../parts/widgets.js";
+
+export function scheduleView(_, job, id) {
+  const source = new Source(async () => loadInstants(await getJson(`job-schedules/${job}/${id}`), 8, 50));
+  const runs = () => link(runsUrl({ schedule: id }), "All its runs");
+
+  function draw() {
+    const { schedule } = source.value;
+    const settings = facts([
+      ["Time zone", schedule.TimeZone],
+      ["Arguments", command(schedule.Args, 4000)],
+      ["Image", schedule.Image],
+      ["Variables", schedule.Environments?.map((each) => each.name).join(", ")],
+      ["Priority", schedule.Priority],
+      ["Concurrency", schedule.ConcurrencyPolicy],
+      ["May be late by", duration(schedule.StartingDeadlineSeconds * SECOND)],
+      ["Source", schedule.Source],
+      ["Id", h("code", null, id)],
+    ]);
+    return [
+      pageHeader([jobLink(job), quiet(" / "), h("span", { class: "id" }, schedule.Schedule)], schedule.Paused && badge("Paused", "waiting"), scheduleButtons(schedule)),
+      columns(card("Settings", null, settings), card("Next instants", null, nextList(source.value))),
+      card("Ledger", runs(), ledgerTable(source.value)),
+    ];
+  }
+
+  return { title: `Schedule of ${job}`, section: "Schedules", required: [source], draw, drawMissing: () => note(runs()) };
+}

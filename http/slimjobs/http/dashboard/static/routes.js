@@ -38,7 +38,7 @@ const ROUTES = [
   [/^at$/, momentView],
   [/^changes$/, changesView],
   [/^events$/, eventsView],
-  [/^\/([\w-]+)\/?$/, jobView],
+  [/^\/([\w-]+)\/?$/, (query, name) => jobView(query, name.toLowerCase())],
   [/^\/([\w-]+)\/schedules\/(\w+)$/, scheduleView],
   [/^\/([\w-]+)\/(\w+)\/?$/, runView],
 ];

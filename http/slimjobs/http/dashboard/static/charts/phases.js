@@ -1,7 +1,7 @@
 // Where the time of a run went: one bar from its trigger to its end, and a list of its parts.
 
 import { h, svg } from "../lib/dom.js";
-import { duration, elapsed } from "../lib/format.js";
+import { duration, elapsed, now } from "../lib/format.js";
 import { hasEnded, joined, runLink, time } from "../parts/widgets.js";
 import { span } from "./axes.js";
 
@@ -69,7 +69,7 @@ function phasesOf(run, range) {
 }
 
 export function phasesChart(run) {
-  const end = run.FinishTimestamp >= 0 ? run.FinishTimestamp : Math.max(Date.now(), ...run.Events.map((event) => event.At));
+  const end = run.FinishTimestamp >= 0 ? run.FinishTimestamp : Math.max(now(), ...run.Events.map((event) => event.At));
   const range = { from: run.InQueueTimestamp, to: Math.max(end, run.InQueueTimestamp + 1) };
   const phases = phasesOf(run, range);
   const took = ({ from, to }) => (to === range.to && !hasEnded(run) ? elapsed : duration)(Math.max(0, to - from));

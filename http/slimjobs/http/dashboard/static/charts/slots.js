@@ -1,7 +1,7 @@
 // A timeline of runs with one lane per slot. Slots have no identity, so each run takes the first lane that is free.
 
 import { svg } from "../lib/dom.js";
-import { SECOND, count, duration, shortTime, shorten } from "../lib/format.js";
+import { SECOND, count, duration, now, shortTime, shorten } from "../lib/format.js";
 import { joinWords } from "../lib/shell.js";
 import { runUrl } from "../lib/urls.js";
 import { note, statusOf, toneOf } from "../parts/widgets.js";
@@ -16,7 +16,7 @@ const LABELLED_HEIGHT = 14;
 export function slotsChart(runs, slots, earliest) {
   const started = runs.filter((run) => run.StartTimestamp >= 0).sort((one, other) => one.StartTimestamp - other.StartTimestamp);
   if (!started.length) return note("No run held a slot in this period.");
-  const to = Math.max(Date.now(), ...started.map((run) => run.FinishTimestamp));
+  const to = Math.max(now(), ...started.map((run) => run.FinishTimestamp));
   const range = { from: Math.min(to - 10 * SECOND, Math.max(earliest, started[0].StartTimestamp)), to };
   const endOf = (run) => (run.FinishTimestamp < 0 ? Infinity : run.FinishTimestamp);
   const lanes = Array.from({ length: Math.min(slots, MAX_IDLE_LANES) }, () => []);

@@ -1,7 +1,7 @@
 // The fields for what a trigger or a schedule may override. Those that this caller may not use are left out.
 
 import { h } from "../lib/dom.js";
-import { DAY, SECOND, duration, offset } from "../lib/format.js";
+import { DAY, SECOND, duration, now, offset } from "../lib/format.js";
 import { isInternal } from "../lib/service.js";
 import { joinWords, splitWords } from "../lib/shell.js";
 import { command, joined, select } from "../parts/widgets.js";
@@ -15,7 +15,7 @@ const NUMBERS = ["Priority", "BackoffLimit", "TtlSecondsAfterFinished"];
 export const numberOrText = (text) => (/^\s*-?\d{1,15}\s*$/.test(text) ? Number(text) : text);
 
 /** A field for a time in the viewer's zone. */
-export const timeField = (label, name, hint) => field(label, input(name, { type: "datetime-local" }), `${hint} Your time, now ${offset(Date.now())}.`);
+export const timeField = (label, name, hint) => field(label, input(name, { type: "datetime-local" }), `${hint} Your time, now ${offset(now())}.`);
 
 function argumentsField(definition, args) {
   const { Command: program, Args: usual } = definition;

@@ -7,6 +7,19 @@ export const DAY = 24 * HOUR;
 
 export const ZONE = Intl.DateTimeFormat().resolvedOptions().timeZone;
 
+const NOTICEABLE_SKEW_MS = 5 * SECOND;
+
+let skew = 0;
+
+/** The present by the service's clock, which all timestamps come from. The viewer's own may be wrong. */
+export const now = () => Date.now() + skew;
+
+/** Takes the `Date` header of a response that has just arrived. */
+export function adjustClock(date) {
+  const error = Date.parse(date) - now();
+  if (Math.abs(error) > NOTICEABLE_SKEW_MS) skew += error;
+}
+
 const monthAndDay = new Intl.DateTimeFormat("en", { month: "short", day: "numeric" });
 const weekdays = new Intl.DateTimeFormat("en", { weekday: "short" });
 const pad = (number) => String(number).padStart(2, "0");
@@ -29,9 +42,9 @@ export function offset(ms) {
 
 /** The time, with as much of the date as differs from today's. */
 export function shortTime(ms) {
-  const [at, now] = [new Date(ms), new Date()];
-  if (isoDate(at) === isoDate(now)) return clock(ms);
-  return `${at.getFullYear() === now.getFullYear() ? day(ms) : isoDate(at)} ${clock(ms)}`;
+  const [at, today] = [new Date(ms), new Date(now())];
+  if (isoDate(at) === isoDate(today)) return clock(ms);
+  return `${at.getFullYear() === today.getFullYear() ? day(ms) : isoDate(at)} ${clock(ms)}`;
 }
 
 /** "Mon 2026-03-02 14:05:09 UTC+1" */
@@ -57,14 +70,13 @@ export function duration(ms) {
 /** A duration that is still growing, in whole seconds. */
 export const elapsed = (ms) => (ms < SECOND ? "0 s" : duration(ms - (ms % SECOND)));
 
-/** "5 min ago", "in 2 h" */
+/** "5 min ago", "in 2 h 10 min" */
 export function relative(ms) {
-  const distance = Math.abs(ms - Date.now());
+  const distance = Math.abs(ms - now());
   if (distance < SECOND) return "now";
-  const [size, unit] =
-    distance < MINUTE ? [SECOND, "s"] : distance < 2 * HOUR ? [MINUTE, "min"] : distance < 2 * DAY ? [HOUR, "h"] : [DAY, "d"];
-  const text = `${Math.floor(distance / size)} ${unit}`;
-  return ms < Date.now() ? `${text} ago` : `in ${text}`;
+  const inWhole = (unit) => duration(distance - (distance % unit));
+  if (ms > now()) return `in ${inWhole(distance < MINUTE ? SECOND : MINUTE)}`;
+  return `${inWhole([DAY, HOUR, MINUTE, SECOND].find((unit) => distance >= unit))} ago`;
 }
 
 export const number = (value) => value.toLocaleString("en");

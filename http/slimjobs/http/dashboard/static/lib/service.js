@@ -3,6 +3,7 @@
 // The page polls instead of holding a stream of events: a browser has only six connections for all tabs of an origin.
 
 import { ApiError, allowStaleReads, bodyOf, getJson, request } from "./api.js";
+import { adjustClock, now } from "./format.js";
 import { forgetToken, storedToken } from "./token.js";
 
 const LEADER_TIMEOUT_MS = 3000;
@@ -63,6 +64,7 @@ export function doubtCaller() {
 
 async function logIndex(consistency, timeoutMs) {
   const response = await request("HEAD", "events", { query: { consistency }, signal: AbortSignal.timeout(timeoutMs) });
+  adjustClock(response.headers.get("Date"));
   return Number(response.headers.get("X-SlimFaas-Index"));
 }
 
@@ -88,7 +90,7 @@ export async function pollService() {
       service.index = await logIndex("stale", NODE_TIMEOUT_MS);
       state = await request("HEAD", "ready").then(() => "live", () => "leaderless");
     }
-    service.seenAt = Date.now();
+    service.seenAt = now();
   } catch (error) {
     if (!(error instanceof ApiError)) throw error;
     if (error.status === 429) return;

@@ -1,15 +1,28 @@
 // The state of a job, as `GET /jobs/status` has it.
 
 import { h, svg } from "../lib/dom.js";
-import { count, elapsed, number } from "../lib/format.js";
-import { badge, time } from "./widgets.js";
+import { count, elapsed, now, number, percent } from "../lib/format.js";
+import { runsUrl } from "../lib/urls.js";
+import { totals } from "./period.js";
+import { ACTIVE } from "./runs.js";
+import { badge, figures, time } from "./widgets.js";
 
 const METER_WIDTH = 48;
+
+/** The definition that jobs without one of their own use. */
+export const DEFAULT_JOB = "default";
+
+export const sum = (jobs, key) => jobs.reduce((total, job) => total + job[key], 0);
+
+/** Whether a trigger could be accepted. The built-in default definition has nothing to run. */
+export function canTrigger({ Removed: isRemoved, Definition: { Command, Image, ImagesWhitelist } }) {
+  return !isRemoved && Boolean(Command.length || Image || ImagesWhitelist.length);
+}
 
 /** The job of a row, which may be one without a definition of its own. */
 export const withJob = (row) => ({ ...row, Job: row.Name.slice(0, -`-slimfaas-job-${row.Id}`.length) });
 
-export const oldestWait = (job) => (job.OldestQueuedTimestamp >= 0 ? elapsed(Date.now() - job.OldestQueuedTimestamp) : "");
+export const oldestWait = (job) => (job.OldestQueuedTimestamp >= 0 ? elapsed(now() - job.OldestQueuedTimestamp) : "");
 
 /** When the first of its schedules fires; -1 if none will. */
 export function nextInstant(job) {
@@ -43,3 +56,22 @@ export const describeRestriction = ({ Limit: limit, Since: since, Until: until, 
   until >= 0 && [" until ", time(until)],
   reason ? `: ${reason}` : ".",
 ];
+
+/** The figures of these jobs. With a `name`, they lead to the runs of that job only. */
+export function summary(jobs, stats, period, name) {
+  const { succeeded, failed } = totals(stats?.rows ?? []);
+  const [longest] = jobs.filter((job) => job.Queued).sort((one, other) => one.OldestQueuedTimestamp - other.OldestQueuedTimestamp);
+  const list = (status, from) => runsUrl({ job: name, status, from });
+  return figures([
+    { label: "Running", value: number(sum(jobs, "Occupied")), detail: `of ${count(sum(jobs, "NumberParallelJob"), "slot")}`, href: list(ACTIVE) },
+    { label: "Queued", value: number(sum(jobs, "Queued")), detail: longest ? `oldest for ${oldestWait(longest)}` : "nothing waits", href: list("Queued") },
+    { label: "Succeeded", value: stats ? number(succeeded) : "…", detail: `in the last ${period.text}`, href: list("Succeeded", stats?.from) },
+    {
+      label: "Failed",
+      value: stats ? number(failed) : "…",
+      detail: failed ? `${percent(failed, failed + succeeded)} of those that ended` : `in the last ${period.text}`,
+      href: list("Failed", stats?.from),
+      tone: failed ? "bad" : null,
+    },
+  ]);
+}

@@ -1,7 +1,7 @@
 // The period that charts and figures cover, and the statistics for it.
 
 import { getJson } from "../lib/api.js";
-import { DAY, HOUR, MINUTE, SECOND } from "../lib/format.js";
+import { DAY, HOUR, MINUTE, SECOND, now } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { urlWith } from "../lib/urls.js";
 import { segments } from "./widgets.js";
@@ -20,7 +20,7 @@ export const periodChoice = (current) =>
   segments("Period", PERIODS.map((period) => [period.name, urlWith({ period: period.name }), period === current]));
 
 /** The period in whole steps, the last of which contains `end`. */
-export function rangeOf({ step, steps }, end = Date.now()) {
+export function rangeOf({ step, steps }, end = now()) {
   const to = (Math.floor(end / step) + 1) * step;
   return { from: Math.max(0, to - (steps + 1) * step), to, step };
 }

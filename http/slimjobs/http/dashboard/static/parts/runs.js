@@ -1,7 +1,8 @@
 // Columns for tables of runs, as `GET /runs` and `GET /jobs/status` have them.
 
-import { duration, elapsed, number, shorten } from "../lib/format.js";
-import { callerName, command, jobLink, joined, quiet, runLink, scheduleLink, status, statusOf, table, time } from "./widgets.js";
+import { duration, elapsed, now, number, shorten } from "../lib/format.js";
+import { scheduleUrl } from "../lib/urls.js";
+import { callerName, command, jobLink, joined, link, quiet, runLink, status, statusOf, table, time } from "./widgets.js";
 
 /** The statuses of a run that holds a slot, as a filter. */
 export const ACTIVE = "Pending,Running,ImagePullBackOff";
@@ -9,7 +10,7 @@ export const ACTIVE = "Pending,Running,ImagePullBackOff";
 const MAX_ARGUMENT_CHARACTERS = 120;
 
 /** The time from one timestamp to another, or until now. */
-const between = (from, to) => (from < 0 ? "" : to < 0 ? elapsed(Date.now() - from) : duration(to - from));
+const between = (from, to) => (from < 0 ? "" : to < 0 ? elapsed(now() - from) : duration(to - from));
 
 export const waitedFor = (run) => between(run.InQueueTimestamp, run.StartTimestamp < 0 ? run.FinishTimestamp : run.StartTimestamp);
 export const ranFor = (run) => between(run.StartTimestamp, run.FinishTimestamp);
@@ -30,10 +31,10 @@ export const RUN_COLUMNS = {
   caller: {
     title: "Caller",
     kind: "name",
-    cell: (run) => (run.Schedule && run.Caller?.Kind !== "Internal" ? scheduleLink(run.Job, run.Schedule, "Schedule") : callerName(run.Caller)),
+    cell: (run) => (run.Schedule && run.Caller?.Kind !== "Internal" ? link(scheduleUrl(run.Job, run.Schedule), "Schedule") : callerName(run.Caller)),
   },
   triggered: { title: "Triggered", cell: (run) => time(run.InQueueTimestamp) },
-  waited: { title: "Waited", kind: "number", cell: waitedFor },
+  waited: { title: "Waited", kind: "number optional", cell: waitedFor },
   ran: { title: "Ran", kind: "number", cell: ranFor },
 };
 

@@ -12,7 +12,7 @@ const ICONS = {
   waiting: "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5M8 4.8V8l2.2 1.4",
   neutral: "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5M5.3 8h5.4",
   warning: "M8 2.2l6.3 11.3H1.7zM8 6.5v3.2m0 1.8v.1",
-  theme: "M8 1.75a6.25 6.25 0 1 0 0 12.5 6.25 6.25 0 0 0 0-12.5v12.5M8 5l3.5-2M8 8.5l5.5-3M8 12l6-3.4",
+  theme: "M6.4 2.2a6 6 0 1 0 7.4 7.4 5.6 5.6 0 0 1-7.4-7.4",
 };
 
 const TONES = {
@@ -58,7 +58,7 @@ export const ago = (ms) => time(ms, relative);
 export function callerName(caller) {
   if (!caller) return "";
   const isRequest = caller.Kind === "Internal" || caller.Kind === "External";
-  if (!isRequest) return joined([caller.Kind, caller.User ?? caller.Name]).join("");
+  if (!isRequest) return joined([caller.Kind, caller.Kind === "CronJob" ? caller.Name : caller.User]).join("");
   const name = caller.User ?? caller.Name ?? caller.Pod ?? caller.ServiceAccount ?? caller.Address;
   return name ? `${name}${caller.Kind === "External" ? " (external)" : ""}` : caller.Kind;
 }
@@ -98,6 +98,9 @@ export const card = (title, aside, ...children) =>
 
 export const columns = (...cards) => h("div", { class: "columns", key: cards.find(Boolean)?.dataset.key }, cards);
 
+/** A wide column and a narrow one, each with one card or several. */
+export const withAside = (...both) => h("div", { class: "columns with-aside", key: "with-aside" }, both.map((cards) => h("div", { class: "stack" }, cards)));
+
 /** Figures in a row. Each is `{label, value, detail, href, tone}`. */
 export const figures = (items) =>
   h(
@@ -127,7 +130,7 @@ export function table(allColumns, rows, keyOf, emptyText) {
   if (!rows.length) return note(emptyText);
   const shown = allColumns.filter(Boolean);
   const heads = shown.map(({ title, kind, head }) =>
-    h("th", { key: title, class: kind, scope: "col" }, head ?? (kind === "controls" ? hiddenText(title) : title)),
+    h("th", { key: title, class: kind, scope: "col" }, head ?? (kind?.includes("controls") ? hiddenText(title) : title)),
   );
   const cells = (row) => shown.map(({ title, kind, cell }) => h("td", { key: title, class: kind, "data-label": title }, cell(row)));
   return h(
@@ -144,4 +147,4 @@ export const loaded = (source, show, kind = "") =>
 
 /** A message across the page. */
 export const notice = (key, tone, ...children) =>
-  h("div", { class: `notice ${tone}`, key }, icon(tone === "waiting" ? "warning" : tone), h("div", null, children));
+  h("div", { class: `notice ${tone}`, key }, icon(tone), h("div", null, children));

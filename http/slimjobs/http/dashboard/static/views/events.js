@@ -10,7 +10,7 @@ const MAX_EVENTS = 100;
 const MAX_RECORDS = 60;
 const MAX_READ_EVENTS = 2000; // one record can have 10,000 events
 const HIDDEN = new Set(["RunBound", "RunsExpired", "KeyUsed", "Checkpoint", "CheckpointAgreed"]);
-const TONES = { RunSucceeded: "good", RunFailed: "bad", AttemptStarted: "busy" };
+const TONES = { RunSucceeded: "good", RunFailed: "bad" };
 
 const recordOf = (event) => parseInt(event.Index);
 

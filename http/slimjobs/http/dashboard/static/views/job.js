@@ -8,17 +8,17 @@ import { openAddSchedule } from "../dialogs/schedules.js";
 import { openTrigger } from "../dialogs/trigger.js";
 import { getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { SECOND, count, number, percent } from "../lib/format.js";
+import { SECOND } from "../lib/format.js";
 import { isInternal } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { changesUrl, runsUrl } from "../lib/urls.js";
 import { changesTable } from "../parts/changes.js";
 import { definitionFacts } from "../parts/definition.js";
-import { describeRestriction, jobBadges, oldestWait } from "../parts/jobs.js";
-import { periodChoice, periodOf, rangeOf, statsSource, totals } from "../parts/period.js";
+import { DEFAULT_JOB, canTrigger, describeRestriction, jobBadges, summary } from "../parts/jobs.js";
+import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
 import { ledgerTable, loadInstants, nextList, schedulesTable } from "../parts/schedules.js";
-import { badge, button, card, columns, figures, jobLink, link, loaded, notice, pageHeader, quiet, scheduleLink } from "../parts/widgets.js";
+import { badge, button, buttons, card, columns, jobLink, link, loaded, notice, pageHeader, quiet, scheduleLink, withAside } from "../parts/widgets.js";
 
 const MAX_RUNS = 10;
 const MAX_QUEUED_RUNS = 5;
@@ -33,25 +33,8 @@ function controls(name, job) {
     canSteer && (job.Pause ? button("Resume queue", () => resume(job), { key: "pause" }) : button("Pause queue", () => openPause(job), { key: "pause" })),
     canSteer && job.Limit && button("Remove limit", () => removeLimit(job), { key: "limit" }),
     canSteer && !job.Limit && job.NumberParallelJob > 1 && button("Limit queue", () => openLimit(job), { key: "limit" }),
-    !job.Removed && button("Trigger", () => openTrigger(name, job.Definition), { kind: "primary" }),
+    canTrigger(job) && button("Trigger", () => openTrigger(name, job.Definition), { kind: "primary" }),
   ];
-}
-
-function summary(name, job, stats, period) {
-  const { succeeded, failed } = totals(stats?.rows ?? []);
-  const list = (status, from) => runsUrl({ job: name, status, from });
-  return figures([
-    { label: "Running", value: number(job.Occupied), detail: `of ${count(job.NumberParallelJob, "slot")}`, href: list(ACTIVE) },
-    { label: "Queued", value: number(job.Queued), detail: job.Queued ? `oldest for ${oldestWait(job)}` : "nothing waits", href: list("Queued") },
-    { label: "Succeeded", value: stats ? number(succeeded) : "…", detail: `in the last ${period.text}`, href: list("Succeeded", stats?.from) },
-    {
-      label: "Failed",
-      value: stats ? number(failed) : "…",
-      detail: failed ? `${percent(failed, failed + succeeded)} of those that ended` : `in the last ${period.text}`,
-      href: list("Failed", stats?.from),
-      tone: failed ? "bad" : null,
-    },
-  ]);
 }
 
 /** The front of the queue, and the latest runs that have left it. However long the queue is, both are shown. */
@@ -91,14 +74,16 @@ export function jobView(query, name) {
     const stepUrl = (from, to) => runsUrl({ job: name, from, to });
     const chart = (show) => loaded(stats, show, "for-chart");
     const { run, status, args, caller, triggered, waited, ran } = RUN_COLUMNS;
-    const addSchedule = !job.Removed && button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
+    const addSchedule = canTrigger(job) && button("Add schedule", () => openAddSchedule(name, job.Definition), { kind: "small" });
     return [
-      pageHeader(name, [badge(job.Visibility), jobBadges(job)], periodChoice(period), controls(name, job)),
-      job.Name.toLowerCase() !== name.toLowerCase() &&
+      pageHeader(name, [badge(job.Visibility), jobBadges(job)], periodChoice(period), buttons(controls(name, job))),
+      name === DEFAULT_JOB &&
+        notice("shared", "neutral", "Jobs without a definition of their own use this one. Their runs are under their own names in ", link("#runs", "Runs"), "."),
+      job.Name !== name &&
         notice("default", "neutral", "This job has no definition of its own. It uses ", jobLink(job.Name), ", and shares its queue and slots."),
       job.Pause && notice("pause", "waiting", "The queue ", describeRestriction(job.Pause)),
       job.Limit && notice("limit", "waiting", "The queue ", describeRestriction(job.Limit)),
-      columns(summary(name, job, stats.value, period), card("Outcomes", outcomesLegend(), chart((value) => outcomesChart(value, stepUrl)))),
+      columns(summary([job], stats.value, period, name), card("Outcomes", outcomesLegend(), chart((value) => outcomesChart(value, stepUrl)))),
       columns(
         card("Wait time", durationsLegend(), chart((value) => durationsChart(value, "WaitMilliseconds", stepUrl))),
         card("Run time", durationsLegend(), chart((value) => durationsChart(value, "RunMilliseconds", stepUrl))),
@@ -114,9 +99,9 @@ export function jobView(query, name) {
         loaded(runs, (value) => runsTable([run, status, args, isInternal() && caller, triggered, waited, ran], value, "No runs.")),
       ),
       card("Schedules", addSchedule, loaded(schedules, (value) => [schedulesTable(value.schedules.slice(0, MAX_SCHEDULES)), value.ledgers.map(ledgerSection)])),
-      columns(
-        card("Definition", quiet(`Source: ${job.Source}`), definitionFacts(job.Definition)),
+      withAside(
         card("Changes", link(changesUrl({ job: name }), "All changes"), loaded(changes, changesTable)),
+        card("Definition", quiet(`Source: ${job.Source}`), definitionFacts(job.Definition)),
       ),
     ];
   }

@@ -3,22 +3,22 @@
 import { outcomesChart, outcomesLegend } from "../charts/outcomes.js";
 import { bodyOf, getJson, read } from "../lib/api.js";
 import { h } from "../lib/dom.js";
-import { HOUR, MINUTE, SECOND, elapsed, fullTime, inputTime, number, parseTime, relative } from "../lib/format.js";
+import { HOUR, MINUTE, SECOND, elapsed, fullTime, inputTime, now, number, parseTime, relative } from "../lib/format.js";
 import { Source } from "../lib/source.js";
 import { navigate, runsUrl, urlWith } from "../lib/urls.js";
 import { filterField } from "../parts/lists.js";
 import { periodChoice, periodOf, rangeOf, statsSource } from "../parts/period.js";
 import { RUN_COLUMNS, runsTable } from "../parts/runs.js";
-import { buttons, card, jobLink, link, loaded, notice, pageHeader, segments, table } from "../parts/widgets.js";
+import { buttons, card, jobLink, link, loaded, notice, pageHeader, segments, table, withAside } from "../parts/widgets.js";
 
 const MAX_RUNS = 25;
 const STEPS = [["−1 h", -HOUR], ["−1 min", -MINUTE], ["−10 s", -10 * SECOND], ["+10 s", 10 * SECOND], ["+1 min", MINUTE], ["+1 h", HOUR]];
 
 export function momentView(query) {
   const given = parseTime(query.time);
-  const at = given >= 0 ? given : Date.now();
+  const at = given >= 0 ? given : now();
   const period = periodOf(query);
-  const momentUrl = (time) => urlWith({ time: Math.max(0, Math.min(time, Date.now())) });
+  const momentUrl = (time) => urlWith({ time: Math.max(0, Math.min(time, now())) });
   const counts = new Source(async () => {
     const response = await read("jobs/at", { time: at });
     return { jobs: await bodyOf(response), historyFrom: Number(response.headers.get("X-SlimFaas-History-From")) };
@@ -61,15 +61,11 @@ export function momentView(query) {
     counts.value?.historyFrom > at && notice("early", "waiting", `The history begins at ${fullTime(counts.value.historyFrom)}. Runs that ended before are missing.`),
     picker(),
     card("Outcomes", outcomesLegend(), loaded(stats, (value) => outcomesChart(value, (from, to) => momentUrl((from + to) / 2), at), "for-chart")),
-    h(
-      "div",
-      { class: "columns with-aside", key: "then" },
-      h(
-        "div",
-        { class: "stack" },
+    withAside(
+      [
         runsCard("Running then", running, { count: "Occupied", filter: "activeAt", since: "StartTimestamp", emptyText: "Nothing was running." }),
         runsCard("Queued then", queued, { count: "Queued", filter: "queuedAt", since: "InQueueTimestamp", emptyText: "Nothing was queued." }),
-      ),
+      ],
       card("Jobs then", null, loaded(counts, countsTable)),
     ),
   ];

@@ -10,57 +10,42 @@ import { SECOND, count, number, percent } from "../lib/format.js";
 import { isInternal, redraw } from "../lib/service.js";
 import { Source } from "../lib/source.js";
 import { runsUrl } from "../lib/urls.js";
-import { jobBadges, nextInstant, oldestWait, slotsMeter, withJob } from "../parts/jobs.js";
+import { DEFAULT_JOB, canTrigger, jobBadges, nextInstant, oldestWait, slotsMeter, sum, summary, withJob } from "../parts/jobs.js";
 import { periodChoice, periodOf, rangeOf, statsSource, totals } from "../parts/period.js";
 import { problemList } from "../parts/problems.js";
 import { ACTIVE, RUN_COLUMNS, runsTable } from "../parts/runs.js";
-import { ago, button, card, columns, figures, jobLink, link, loaded, pageHeader, quiet, status, statusOf, table } from "../parts/widgets.js";
+import { ago, button, card, columns, jobLink, link, loaded, pageHeader, quiet, status, statusOf, table } from "../parts/widgets.js";
 
 const MAX_RUNS = 8;
 const MAX_UNFILTERED_JOBS = 10;
 
-const sum = (jobs, key) => jobs.reduce((total, job) => total + job[key], 0);
+/** The name that all runs of a definition have, if there is one. */
+const ownName = (job) => (job.Name === DEFAULT_JOB ? null : job.Name);
 
-function summary(jobs, stats, period) {
-  const { succeeded, failed } = totals(stats?.rows ?? []);
-  const longest = jobs.filter((job) => job.Queued).toSorted((one, other) => one.OldestQueuedTimestamp - other.OldestQueuedTimestamp)[0];
-  const ended = (word) => runsUrl({ status: word, from: stats?.from });
-  return figures([
-    { label: "Running", value: number(sum(jobs, "Occupied")), detail: `of ${count(sum(jobs, "NumberParallelJob"), "slot")}`, href: runsUrl({ status: ACTIVE }) },
-    { label: "Queued", value: number(sum(jobs, "Queued")), detail: longest ? `oldest for ${oldestWait(longest)}` : "nothing waits", href: runsUrl({ status: "Queued" }) },
-    { label: "Succeeded", value: stats ? number(succeeded) : "…", detail: `in the last ${period.text}`, href: ended("Succeeded") },
-    {
-      label: "Failed",
-      value: stats ? number(failed) : "…",
-      detail: failed ? `${percent(failed, failed + succeeded)} of those that ended` : `in the last ${period.text}`,
-      href: ended("Failed"),
-      tone: failed ? "bad" : null,
-    },
-  ]);
-}
+const isInUse = (job) => job.Source !== "BuiltIn" || job.Queued || job.Occupied || job.LastEnded || job.Pause || job.Schedules.length;
 
-function failureRate(job, stats) {
-  const { succeeded, failed } = totals(stats?.rows.filter((row) => row.Job === job.Name) ?? []);
+function failureRate(job, rows, from) {
+  const { succeeded, failed } = totals(rows);
   if (!failed) return succeeded > 0 && quiet("0%");
-  const href = runsUrl({ job: job.Name, status: "Failed", from: stats.from });
+  const href = runsUrl({ job: ownName(job), status: "Failed", from });
   return h("a", { class: "bad", href, "data-tip": `${number(failed)} of ${count(failed + succeeded, "run")}` }, percent(failed, failed + succeeded));
 }
 
-const jobsTable = (jobs, recentOf, stats, period, emptyText) =>
+const jobsTable = (jobs, recentOf, rateOf, period, emptyText) =>
   table(
     [
       { title: "Job", kind: "lead name", cell: (job) => [jobLink(job.Name), jobBadges(job)] },
       { title: "Recent runs", kind: "plain", cell: (job) => outcomeStrip(recentOf(job.Name)) },
-      { title: `Failed, ${period.name}`, kind: "number", cell: (job) => failureRate(job, stats) },
+      { title: `Failed (${period.name})`, kind: "number", cell: rateOf },
       { title: "Slots", cell: slotsMeter },
-      { title: "Queued", kind: "number", cell: (job) => job.Queued > 0 && link(runsUrl({ job: job.Name, status: "Queued" }), number(job.Queued)) },
+      { title: "Queued", kind: "number", cell: (job) => job.Queued > 0 && link(runsUrl({ job: ownName(job), status: "Queued" }), number(job.Queued)) },
       { title: "Oldest wait", kind: "number", cell: oldestWait },
       { title: "Last ended", kind: "number optional", cell: (job) => job.LastEnded && ago(job.LastEnded.FinishTimestamp) },
       { title: "Next", kind: "number", cell: (job) => ago(nextInstant(job)) },
       {
         title: "Actions",
         kind: "controls corner",
-        cell: (job) => !job.Removed && button("Trigger", () => openTrigger(job.Name, job.Definition), { kind: "small", label: `Trigger ${job.Name}` }),
+        cell: (job) => canTrigger(job) && button("Trigger", () => openTrigger(job.Name, job.Definition), { kind: "small", label: `Trigger ${job.Name}` }),
       },
     ],
     jobs,
@@ -106,17 +91,20 @@ export function overview(query) {
   };
 
   function draw() {
-    const jobs = state.value.Definitions;
+    const jobs = state.value.Definitions.filter(isInUse);
     const recentOf = (name) => recent.value?.find((each) => each.Job === name)?.Runs ?? [];
+    const names = new Set(jobs.map((job) => job.Name));
+    const rowsByJob = Map.groupBy(stats.value?.rows ?? [], (row) => (names.has(row.Job) ? row.Job : DEFAULT_JOB));
+    const rateOf = (job) => failureRate(job, rowsByJob.get(job.Name) ?? [], stats.value?.from);
     const problems = problemList(state.value, recentOf);
     const search = jobs.length > MAX_UNFILTERED_JOBS && h("input", { type: "search", placeholder: "Find a job", "aria-label": "Find a job", on: { input: filterByName } });
     const shown = jobs.filter((job) => job.Name.toLowerCase().includes(nameFilter));
     const stepUrl = (from, to) => runsUrl({ from, to });
     return [
-      pageHeader("Overview", !problems && recent.value && h("span", { class: "all-clear" }, status("Nothing needs attention", "good")), periodChoice(period)),
+      pageHeader("Overview", !problems && recent.value && status("Nothing needs attention", "good"), periodChoice(period)),
       problems && card("Needs attention", null, problems),
       columns(summary(jobs, stats.value, period), card("Outcomes", outcomesLegend(), loaded(stats, (value) => outcomesChart(value, stepUrl), "for-chart"))),
-      card("Jobs", search, jobsTable(shown, recentOf, stats.value, period, jobs.length ? "No job has such a name." : "There are no jobs that you may see.")),
+      card("Jobs", search, jobsTable(shown, recentOf, rateOf, period, jobs.length ? "No job has such a name." : "There are no jobs that you may see.")),
       card("Latest failures", link(runsUrl({ status: "Failed" }), "All failed runs"), loaded(failures, (runs) => failuresTable(runs, period))),
       columns(
         oldestCard("Running", jobs, {
@@ -132,7 +120,7 @@ export function overview(query) {
           total: "Queued",
           since: "InQueueTimestamp",
           statuses: "Queued",
-          columns: [RUN_COLUMNS.status, RUN_COLUMNS.waited],
+          columns: [RUN_COLUMNS.status, { ...RUN_COLUMNS.waited, kind: "number" }],
           emptyText: "No queued runs.",
         }),
       ),

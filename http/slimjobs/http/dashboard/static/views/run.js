@@ -13,11 +13,11 @@ import { definitionFacts } from "../parts/definition.js";
 import { OutputReader, TAIL_LINES } from "../parts/output.js";
 import { ranFor, waitedFor } from "../parts/runs.js";
 import { perform } from "../parts/toasts.js";
-import { ago, badge, button, buttons, callerName, card, columns, command, facts, hasEnded, jobLink, joined, note, notice } from "../parts/widgets.js";
-import { pageHeader, quiet, runLink, scheduleLink, segments, status, statusOf, table, time } from "../parts/widgets.js";
+import { ago, badge, button, buttons, callerName, card, command, facts, hasEnded, jobLink, joined, note, notice } from "../parts/widgets.js";
+import { pageHeader, quiet, runLink, scheduleLink, segments, status, statusOf, table, time, withAside } from "../parts/widgets.js";
 
 /** The run from the history, with `live`: what the state has about it, or null once it has left the lists. */
-async function loadRun(id, knownJob, isGone) {
+async function loadRun(id, knownJob) {
   const loadLive = (job) => getJson(`job/${job}/${id}`).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
   let run;
   try {
@@ -28,7 +28,8 @@ async function loadRun(id, knownJob, isGone) {
     if (!live) throw error;
     return { Args: live.Definition.Args, AttemptList: [], Waits: [], LogEvents: [], Retries: [], ...live, live, isFromState: true };
   }
-  return { ...run, live: isGone || run.Status === "Deleted" ? null : await loadLive(run.Job) };
+  const isGone = run.Events.some(({ Type }) => Type === "RunsExpired" || Type === "RunDeleted");
+  return { ...run, live: isGone ? null : await loadLive(run.Job) };
 }
 
 function controls(run) {
@@ -101,7 +102,7 @@ const eventsTable = (run) =>
   );
 
 export function runView(query, job, id) {
-  const source = new Source(() => loadRun(id, job, source.value?.live === null), 900);
+  const source = new Source(() => loadRun(id, job), 900);
   const output = new OutputReader();
   const attemptOf = (run) => (Number.isInteger(Number(query.attempt)) && query.attempt >= 1 ? Math.min(run.Attempts, query.attempt) : run.Attempts);
   const outputPath = (run) => (run.isFromState ? `job/${run.Job}/${id}/logs` : `runs/${id}/logs`);
@@ -128,13 +129,10 @@ export function runView(query, job, id) {
       pageHeader([jobLink(run.Job), quiet(" / "), h("span", { class: "id" }, run.Id)], status(statusOf(run)), controls(run)),
       run.live?.Why.length > 0 && whyNotice(run),
       outcomeNotice(run),
-      h(
-        "div",
-        { class: "columns with-aside", key: "main" },
-        h("div", { class: "stack" }, !run.isFromState && card("Timeline", null, phasesChart(run)), outputCard(run)),
-        card("Details", null, runFacts(run)),
+      withAside(
+        [!run.isFromState && card("Timeline", null, phasesChart(run)), outputCard(run), card("Events", null, eventsTable(run))],
+        [card("Details", null, runFacts(run)), run.Definition && card("Definition", quiet("As this run had it"), definitionFacts(run.Definition))],
       ),
-      columns(card("Events", null, eventsTable(run)), run.Definition && card("Definition", quiet("As this run had it"), definitionFacts(run.Definition))),
     ];
   }
 

@@ -1,13 +1,24 @@
 // `#schedules`: the schedules of all jobs.
 
+import { openAddSchedule } from "../dialogs/schedules.js";
 import { getJson } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { count } from "../lib/format.js";
 import { Source } from "../lib/source.js";
+import { canTrigger } from "../parts/jobs.js";
 import { schedulesTable } from "../parts/schedules.js";
-import { note, pageHeader } from "../parts/widgets.js";
+import { buttons, note, pageHeader, select } from "../parts/widgets.js";
 
 const MAX_ROWS = 500;
+
+function addForm(jobs) {
+  const submit = (_, form) => {
+    const job = jobs.find((each) => each.Name === form.elements.job.value);
+    openAddSchedule(job.Name, job.Definition);
+  };
+  const choice = () => select({ name: "job", "aria-label": "Job of the new schedule" }, jobs.map((job) => [job.Name, job.Name]), jobs[0].Name);
+  return jobs.length > 0 && h("form", { on: { submit } }, buttons(choice(), h("button", { class: "primary" }, "Add schedule")));
+}
 
 export function schedulesView() {
   const state = new Source(() => getJson("jobs/status", { rows: 0 }));
@@ -16,7 +27,7 @@ export function schedulesView() {
     // They stay in the order of their jobs. Sorted by their next instants, they would move under the pointer.
     const schedules = state.value.Definitions.flatMap((job) => job.Schedules);
     return [
-      pageHeader("Schedules", "To add one, open its job."),
+      pageHeader("Schedules", null, addForm(state.value.Definitions.filter(canTrigger))),
       h(
         "section",
         { class: "card", "aria-label": "All schedules" },

@@ -1,0 +1,59 @@
+"""Takes the screenshots of the documentation: `make screenshots`.
+
+With `--all DIRECTORY`, it takes every view and dialog at both widths and in both themes instead, to look at after a
+change of the page.
+"""
+
+import argparse
+import itertools
+import tempfile
+from pathlib import Path
+
+from tests.e2e.dashboard.support.browser import NARROW, WIDE, chromium, keep_signed_in, visit
+from tests.e2e.dashboard.support.dialogs import DIALOGS
+from tests.e2e.dashboard.support.showcase import TOKEN, showcase
+
+IMAGES = Path(__file__).parents[3] / "docs" / "images"
+DOCUMENTED = {
+    "overview": ("light", 1280, 860),
+    "job": ("dark", 1280, 860),
+    "runs": ("light", 1280, 520),
+    "run": ("light", 1280, 690),
+    "time-travel": ("light", 1280, 860),
+    "trigger": ("light", 1280, 900),
+}
+"""The theme and the window's size for each image."""
+
+
+def show(page, views, name):
+    view, open_dialog = DIALOGS.get(name, (name, None))
+    visit(page, views[view])
+    if open_dialog:
+        open_dialog(page)
+        page.get_by_role("dialog").wait_for()
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--all", type=Path, metavar="DIRECTORY")
+    everything = parser.parse_args().all
+    with tempfile.TemporaryDirectory() as directory, showcase(Path(directory)) as shown, chromium() as browser:
+        page, views = browser.new_page(timezone_id="Europe/Paris"), shown.views()
+        keep_signed_in(page, TOKEN)
+        for name in [*views, *DIALOGS] if everything else DOCUMENTED:
+            show(page, views, name)
+            if everything:
+                for theme, size in itertools.product(["light", "dark"], [WIDE, NARROW]):
+                    page.emulate_media(color_scheme=theme)
+                    page.set_viewport_size(size)
+                    page.screenshot(path=everything / f"{name}-{size['width']}-{theme}.png", full_page=name in views)
+                page.set_viewport_size(WIDE)
+            else:
+                theme, width, height = DOCUMENTED[name]
+                page.emulate_media(color_scheme=theme)
+                page.set_viewport_size({"width": width, "height": height})
+                (page if name in views else page.get_by_role("dialog")).screenshot(path=IMAGES / f"{name}.png")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,42 @@
+"""This machine's Chromium."""
+
+import shutil
+from contextlib import contextmanager
+
+from playwright.sync_api import sync_playwright
+
+QUIET = ["--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync"]
+WIDE = {"width": 1440, "height": 900}
+NARROW = {"width": 390, "height": 844}
+
+
+@contextmanager
+def chromium():
+    program = shutil.which("chromium")
+    assert program is not None, "this needs a browser: apt-get install --no-install-recommends chromium"
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=program, args=QUIET)
+        try:
+            yield browser
+        finally:
+            browser.close()
+
+
+def visit(page, url):
+    """Go to a view, and wait until all its parts are shown."""
+    page.goto("about:blank")
+    page.goto(url)
+    page.locator("main[data-loaded]:not(:has-text('Loading…'))").wait_for()
+
+
+def press(scope, name):
+    scope.get_by_role("button", name=name, exact=True).click()
+
+
+def card(page, title):
+    return page.get_by_role("region", name=title, exact=True)
+
+
+def keep_signed_in(page, token):
+    """Store the token whenever the page loads, as if the viewer had signed in."""
+    page.add_init_script(f"if (location.host) sessionStorage.setItem('slimjobs.token /', '{token}')")

@@ -1,5 +1,5 @@
 # Needs only Python 3.11+, pip, make and a C library. Everything else is installed from the lock files, by hash.
-# `make e2e` also needs Debian or a derivative, root, podman, runc, chromium and promtool (package prometheus).
+# `make e2e` also needs Debian or a derivative, root, podman, runc, chromium, npm and promtool (package prometheus).
 #
 #   make demo             run three nodes and kill the leader
 #   make bench            measure the figures of docs/performance.md   (ARGS="SECTION ...")
@@ -10,6 +10,7 @@
 #   make mutants          check that the tests detect deliberate faults   (ARGS="NAME ...", "--check" for stale ones)
 #   make e2e              test the image, and against a real Kubernetes control plane (compiled once, which takes minutes)
 #   make e2e KUBECONFIG=FILE   test against your own cluster, in temporary namespaces
+#   make screenshots      take the images of docs/dashboard.md   (ARGS="--all DIRECTORY" for every view, width and theme)
 #   make image            build the container image   (ENGINE=podman, ARGS="--platform ...")
 #   make format           format the code
 #   make lock             update the lock files
@@ -34,12 +35,14 @@ COMPILED := $(BIN)/python -m compileall -q -x /kubernetes/ $(VENV)/lib
 RESOLVE := $(BIN)/uv pip compile --quiet --universal --python-version 3.11 \
 	--fork-strategy fewest --generate-hashes --no-annotate --no-emit-index-url --no-header --upgrade
 PYTEST := $(BIN)/python -m pytest --numprocesses 2 --dist loadfile
+BROWSER_TESTS := tests/e2e/dashboard
+NPM_FLAGS := --loglevel=error --ignore-scripts --no-audit --no-fund
 
 ENGINE ?= docker
 SEEDS ?= 100
 FIRST ?= 0
 
-.PHONY: help demo test test-slow soak sim mutants e2e image format lock bench clean
+.PHONY: help demo test test-slow soak sim mutants e2e screenshots image format lock bench clean
 
 help:
 	@sed -n 's/^#   make/make/p' Makefile
@@ -73,10 +76,13 @@ ifeq ($(origin KUBECONFIG),command line)
 e2e: $(VENV)/.tools
 	$(BIN)/python -m pytest tests/e2e/test_any_cluster.py --kubeconfig="$(KUBECONFIG)" $(ARGS)
 else
-e2e: $(VENV)/.tools $(VENV)/.go
+e2e: $(VENV)/.tools $(VENV)/.go $(VENV)/.npm
 	$(BIN)/python -m tests.cluster.binary
 	$(BIN)/python -m pytest tests/e2e $(ARGS)
 endif
+
+screenshots: $(VENV)/.tools
+	$(BIN)/python -m tests.e2e.dashboard.screenshots $(ARGS)
 
 image:
 	$(ENGINE) build --file deploy/Dockerfile --tag "$$(sed -n 's/^ *image: //p' deploy/kubernetes/base/nodes.yaml)" $(ARGS) .
@@ -90,6 +96,7 @@ lock: $(VENV)/.tools
 	$(RESOLVE) pyproject.toml --group build --output-file requirements.lock
 	$(RESOLVE) pyproject.toml --group build --group dev --constraint requirements.lock --output-file requirements-dev.lock
 	$(RESOLVE) --group cluster --output-file requirements-cluster.lock
+	cd $(BROWSER_TESTS) && npm install $(NPM_FLAGS) --package-lock-only --omit-lockfile-registry-resolved --save-exact axe-core@latest
 
 # Only the comparison with etcd needs the Go compiler.
 bench: $(VENV)/.tools $(VENV)/.go
@@ -129,4 +136,11 @@ $(VENV)/.tools: $(VENV)/.installed requirements-dev.lock
 
 $(VENV)/.go: $(VENV)/.installed requirements-cluster.lock
 	@$(LOCKED) -r requirements-cluster.lock
+	@touch $@
+
+# axe-core, for the dashboard's tests. It is installed beside the Python packages, so that the sources stay clean.
+$(VENV)/.npm: $(VENV)/.locked $(BROWSER_TESTS)/package-lock.json
+	@mkdir -p $(VENV)/npm
+	@cp $(BROWSER_TESTS)/package.json $(BROWSER_TESTS)/package-lock.json $(VENV)/npm
+	@cd $(VENV)/npm && npm ci $(NPM_FLAGS) --include=dev
 	@touch $@

@@ -1,228 +1,266 @@
-"""The dashboard in a real browser: changes appear by themselves, and the output of a job stays text."""
+"""The page follows the service without disturbing the viewer, and survives the loss of nodes."""
 
-from __future__ import annotations
-
-import shutil
+import re
 import signal
-from collections.abc import Iterator
-from pathlib import Path
-from typing import Final
 
 import pytest
-from playwright.sync_api import Browser, Page, Request, expect, sync_playwright
+from playwright.sync_api import expect
 
-from tests.deploy.cluster.support.machines import free_ports
-from tests.deploy.support.nodes import Definitions, node
+from tests.deploy.cluster.support.machines import cluster, free_ports
+from tests.deploy.support.nodes import node
+from tests.e2e.dashboard.support.browser import NARROW, card, confirm, fact, press, row, visit
+from tests.e2e.dashboard.support.jobs import SLEEPS, SUCCEEDS, WAITS, ended, post
 
-MARKUP: Final = "<img src=x onerror=alert(1)>"
-JOBS: Final[Definitions] = {
-    "greet": {"Command": ["/bin/sh", "-c", f"echo '{MARKUP}'; exec sleep 1000"]},
-    "broken": {"Command": ["/bin/sh", "-c", "exit 3"], "BackoffLimit": 0},
-    "secret": {"Command": ["/bin/true"], "Visibility": "Private"},
+LONG_NAME = "a-very-long-name-of-a-job-0030"
+COUNTS = 'for line in $(seq 3000); do echo "line $line"; [ $line -lt 200 ] || sleep 0.2; done'
+FLOODS = "while true; do head -c 200000 /dev/urandom | base64 -w 0; sleep 0.1; done"
+JOBS = {
+    "greet": SLEEPS,
+    "silent": {"Command": ["/bin/true"]},
+    "counts": {"Command": ["/bin/sh", "-c", COUNTS], "NumberParallelJob": 3},
+    "floods": {"Command": ["/bin/sh", "-c", FLOODS]},
+    "busy": SLEEPS,
+    "waits": WAITS,
+    LONG_NAME: SLEEPS,
+    **{f"job-{number}": WAITS for number in range(40)},
 }
+SET_HIDDEN = "(isHidden) => { window.isHidden = isHidden; document.dispatchEvent(new Event('visibilitychange')) }"
 
 
 @pytest.fixture(scope="module")
-def browser() -> Iterator[Browser]:
-    """This machine's Chromium."""
-    chromium = shutil.which("chromium")
-    assert chromium is not None, "these tests need a browser: apt-get install --no-install-recommends chromium"
-    quiet = ["--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync"]
-    with sync_playwright() as playwright:
-        started = playwright.chromium.launch(executable_path=chromium, args=quiet)
-        yield started
-        started.close()
+def served(tmp_path_factory):
+    with node(tmp_path_factory.mktemp("node"), JOBS) as running:
+        yield running
 
 
 @pytest.fixture
-def page(browser: Browser) -> Iterator[Page]:
-    """A page. The test fails on any error in it, and on any violation of its policy."""
-    opened, wrong = browser.new_page(), list[str]()
-    opened.on("pageerror", lambda error: wrong.append(str(error)))
-    opened.on(
-        "console", lambda message: wrong.append(message.text) if "Content Security Policy" in message.text else None
+def start(served):
+    """Starts runs, which end with the test."""
+    started = []
+
+    def start_run(job, *arguments):
+        started.append(served.trigger(job, *arguments))
+        served.until_status(job, started[-1], "Running")
+        return started[-1]
+
+    yield start_run
+    post(served, f"/runs/delete?id={','.join(started)}")
+
+
+def test_updates_appear_and_link_to_output(page, served):
+    visit(page, served.url)
+    expect(page.get_by_text("No active runs.")).to_be_visible()
+    expect(page.locator("#nodes")).to_contain_text("leader")
+    running, waiting = served.trigger("greet", "first"), served.trigger("greet", "second")
+    card(page, "Queued").get_by_text(waiting).click()
+    expect(page.locator(".notice")).to_contain_text("1 of 1 slots of 'greet' are held")
+    page.get_by_role("link", name="Events").click()
+    card(page, "Latest events").get_by_text(running).first.click()
+    expect(page.get_by_role("log")).to_have_text("started first")
+    post(served, f"/runs/{running}/cancel")
+    expect(page.locator(".page-header")).to_contain_text("Cancelled")
+    page.go_back()
+    page.go_back()
+    expect(page.locator(".page-header")).to_contain_text("Running")
+    expect(page.get_by_role("log")).to_have_text("started second")
+
+
+def test_new_schedule_appears(page, served):
+    visit(page, f"{served.url}/#/greet")
+    expect(card(page, "Schedules")).to_contain_text("No schedules.")
+    post(served, "/job-schedules/greet", {"Schedule": "30 6 * * *", "TimeZone": "Europe/Paris", "Args": ["42"]})
+    expect(card(page, "Schedules")).to_contain_text("30 6 * * *Europe/Paris42")
+
+
+def test_empty_output_is_named(page, served):
+    visit(page, f"{served.url}/#/silent/{ended(served, 'silent')}")
+    expect(card(page, "Output")).to_contain_text("This attempt wrote no output.")
+
+
+def test_updates_keep_focus_selection_and_input(page, served):
+    ahead, chosen = served.trigger("waits", "ahead"), served.trigger("waits", "chosen")
+    visit(page, f"{served.url}/#runs?job=waits")
+    page.get_by_label("Arguments or id").fill("half a wo")
+    page.get_by_role("link", name=chosen).focus()
+    row(page, chosen).locator("code").evaluate("(element) => getSelection().selectAllChildren(element)")
+    served.client.request("DELETE", f"/job/waits/{ahead}")
+    expect(row(page, served.trigger("waits"))).to_be_visible()
+    expect(page.get_by_role("link", name=chosen)).to_be_focused()
+    expect(page.get_by_label("Arguments or id")).to_have_value("half a wo")
+    assert page.evaluate("getSelection().toString()") == "chosen"
+
+
+def test_rows_stay_while_runs_are_selected(page, served):
+    chosen = served.trigger("job-1")
+    visit(page, f"{served.url}/#runs?job=job-1&status=Queued")
+    page.get_by_label(f"Select {chosen}").check()
+    later = served.trigger("job-1")
+    post(served, f"/runs/{chosen}/cancel")
+    expect(page.locator("tbody tr")).to_have_text([re.compile(f"{chosen}.*Cancelled")])
+    expect(page.get_by_label(f"Select {chosen}")).to_be_checked()
+    press(page, "Deselect")
+    expect(page.locator("tbody tr")).to_have_text([re.compile(later)])
+
+
+def test_output_follows_until_scrolled(page, served, start):
+    visit(page, f"{served.url}/#/counts/{start('counts')}")
+    output = page.get_by_role("log")
+    expect(output).to_contain_text("line 203")
+    assert output.evaluate("(pre) => pre.scrollHeight - pre.scrollTop - pre.clientHeight") < 2
+    output.evaluate(
+        "(pre) => { pre.scrollTop = 40; getSelection().setBaseAndExtent(pre.firstChild, 0, pre.firstChild, 6) }"
     )
-    yield opened
-    opened.close()
-    assert wrong == []
+    expect(output).to_contain_text(f"line {len(output.inner_text().splitlines()) + 10}")
+    assert output.evaluate("(pre) => [pre.scrollTop, getSelection().toString()]") == [40, "line 1"]
 
 
-def requests_of(page: Page) -> list[Request]:
-    """All requests that the page makes from now on."""
-    sent: list[Request] = []
-    page.on("request", sent.append)
-    return sent
+def test_navigation_keeps_scroll_position(page, served):
+    served.trigger("job-2")
+    visit(page, served.url)
+    link = card(page, "Queued").locator("a.id").first
+    run = link.inner_text()
+    link.click()
+    expect(page.get_by_role("heading", name=run)).to_be_in_viewport()
+    page.go_back()
+    expect(card(page, "Queued").get_by_role("link", name=run)).to_be_in_viewport()
 
 
-def test_updates_appear_and_link_to_output(page: Page, tmp_path: Path) -> None:
-    with node(tmp_path, JOBS) as served:
-        page.goto(served.url)
-        expect(page.get_by_text("No active runs.")).to_be_visible()
-        expect(page.locator("#nodes")).to_contain_text("leader")
-        running, waiting = served.trigger("greet"), served.trigger("greet")
-        page.locator("#view").get_by_text(f"greet/{waiting}").click()
-        expect(page.locator("#view")).to_contain_text("1 of 1 slots of 'greet' are held")
-        page.locator("#news").get_by_text(f"greet/{running}").first.click()
-        expect(page.locator("#output pre")).to_have_text(MARKUP)
-        served.client.request("DELETE", f"/job/greet/{running}")
-        expect(page.locator("#view")).to_contain_text("It was deleted at")
-        page.go_back()
-        expect(page.locator("#view")).to_contain_text("Running")
-        expect(page.locator("#output pre")).to_have_text(MARKUP)
+def test_long_queue_hides_neither_oldest_nor_running(page, served, start):
+    running, oldest = start("busy"), served.trigger("job-39")
+    post(served, "/jobs", [{"Name": name} for name in ("busy", "job-3", "job-4") for _ in range(200)])
+    visit(page, served.url)
+    expect(card(page, "Queued")).to_contain_text(oldest)
+    expect(card(page, "Queued").get_by_role("link", name=re.compile(r"All 6\d\d"))).to_be_visible()
+    page.get_by_label("Find a job").fill("bus")
+    expect(card(page, "Jobs").locator("a.job")).to_have_text(["busy"])
+    card(page, "Jobs").get_by_role("link", name="busy").click()
+    expect(row(card(page, "Runs"), running)).to_contain_text("Running")
+    expect(row(card(page, "Runs"), "#1")).to_be_visible()
+    post(served, "/runs/delete?job=busy&status=Queued")
 
 
-def test_job_shows_schedules(page: Page, tmp_path: Path) -> None:
-    with node(tmp_path, JOBS) as served:
-        page.goto(f"{served.url}/#/greet")
-        expect(page.locator("#view")).to_contain_text("No schedules.")
-        body = {"Schedule": "30 6 * * *", "TimeZone": "Europe/Paris", "Args": ["42"]}
-        served.client.request("POST", "/job-schedules/greet", body)
-        expect(page.locator("#view")).to_contain_text("30 6 * * *Europe/Paris")
+def test_long_texts_fit_narrow_screen(page, served, start):
+    run = start(LONG_NAME, "x" * 500)
+    page.set_viewport_size({**NARROW, "width": 360})
+    for view in ("/", f"/{LONG_NAME}", f"runs?job={LONG_NAME}", f"/{LONG_NAME}/{run}"):
+        visit(page, f"{served.url}/#{view}")
+        status = page.locator(".status").get_by_text("Running").first
+        status.scroll_into_view_if_needed()
+        expect(status).to_be_in_viewport(ratio=0.95)
+        assert page.evaluate("[scrollX, document.documentElement.scrollWidth]") == [0, 360]
 
 
-def test_failed_run_shows_reason_and_is_listed(page: Page, tmp_path: Path) -> None:
-    with node(tmp_path, JOBS) as served:
-        failed = served.trigger("broken", "an argument")
-        served.until_status("broken", failed, "Failed")
-        page.goto(served.url)
-        page.get_by_role("link", name="Failed").click()
-        expect(page.locator("#view")).to_contain_text("/bin/sh -c exit 3 an argument")
-        expect(page.locator("#view")).to_contain_text("the only attempt failed: Error with exit code 3")
-        expect(page.locator("#output pre")).to_have_text("(no output)")
-        page.locator("#view").get_by_role("link", name="broken", exact=True).click()
-        page.get_by_role("link", name="Succeeded").click()
-        expect(page.get_by_text("No runs.")).to_be_visible()
-        page.get_by_role("link", name="Failed").click()
-        expect(page.locator("#view table")).to_contain_text(failed)
+def test_endless_output_does_not_block_page(page, served, start):
+    page.goto(f"{served.url}/#/floods/{start('floods')}")
+    expect(card(page, "Output")).to_contain_text("This is the end of the output")
+    page.wait_for_timeout(2000)
+    page.get_by_role("link", name="slimjobs").click(timeout=3000)
+    expect(page.get_by_role("heading", name="Overview")).to_be_visible()
 
 
-def test_page_reconnects_after_restart(page: Page, tmp_path: Path) -> None:
-    [port] = free_ports(1)
-    with node(tmp_path, JOBS, SlimFaas__HttpPort=str(port)) as first:
-        page.goto(first.url)
-        expect(page.get_by_text("No active runs.")).to_be_visible()
+def test_hidden_tab_makes_no_requests(page, served, start):
+    page.add_init_script("window.isHidden = true; Object.defineProperty(document, 'hidden', { get: () => isHidden })")
+    sent, closed = [], []
+    page.on("request", lambda request: request.resource_type == "fetch" and sent.append(request))
+    page.on("requestfailed", lambda request: closed.append(request))
+    page.on("requestfinished", lambda request: closed.append(request))
+    page.goto(f"{served.url}/#/counts/{start('counts')}")
+    page.wait_for_timeout(1500)
+    assert sent == []
+    page.evaluate(SET_HIDDEN, False)
+    expect(page.get_by_role("log")).to_contain_text("line 201")
+    page.evaluate(SET_HIDDEN, True)
+    page.wait_for_timeout(1000)
+    before = len(sent)
+    page.wait_for_timeout(2500)
+    assert (sent[before:], [request for request in sent if request not in closed]) == ([], [])
+    lines = len(page.get_by_role("log").inner_text().splitlines())
+    page.evaluate(SET_HIDDEN, False)
+    expect(page.get_by_role("log")).to_contain_text(f"line {lines + 5}")
+
+
+def test_ten_windows_share_six_connections(context, served, start):
+    # Playwright gives every page the focus. On a desktop, only one window has it.
+    context.add_init_script("document.hasFocus = () => window.hasFocus === true")
+    run, pages = start("counts"), [context.new_page() for _ in range(10)]
+    for page in pages:
+        page.goto(f"{served.url}/#/counts/{run}")
+    with pages[0].expect_request("**/logs?*follow=true*"):
+        pages[0].evaluate("window.hasFocus = true")
+    lines = len(b"".join(served.client.stream(f"/runs/{run}/logs")).splitlines()) + 10
+    for page in pages:
+        expect(page.get_by_role("log")).to_contain_text(f"line {lines}")
+    post(served, f"/runs/{run}/cancel")
+    for page in pages:
+        expect(page.locator(".page-header")).to_contain_text("Cancelled")
+
+
+def test_only_end_of_log_is_read(page, served):
+    latest = [served.trigger("job-5") for _ in range(70)][-1]
+    with page.expect_response("**/events?*from=*") as received:
+        page.goto(f"{served.url}/#events")
+    expect(page.get_by_role("link", name=latest)).to_be_visible()
+    assert latest in received.value.text()
+    assert "DefinitionDeclared" not in received.value.text()
+
+
+@pytest.mark.usefixtures("failing_requests")
+def test_page_works_without_history(page, served, start):
+    run = start("counts")
+    problem = {"detail": "The history is being rebuilt."}
+    page.route(
+        re.compile(r"\d/(runs|stats|changes|jobs/recent)"), lambda route: route.fulfill(status=503, json=problem)
+    )
+    visit(page, served.url)
+    expect(card(page, "Outcomes")).to_contain_text("being rebuilt")
+    card(page, "Running").get_by_role("link", name=run).click()
+    expect(page.get_by_role("log")).to_contain_text("line 1")
+    expect(fact(page, "Started")).to_be_visible()
+
+
+@pytest.mark.usefixtures("failing_requests")
+def test_suspended_node_shows_alert_until_resumed(page, served):
+    visit(page, served.url)
+    served.signal(signal.SIGSTOP)
+    try:
+        expect(page.get_by_role("alert")).to_contain_text("does not respond")
+    finally:
+        served.signal(signal.SIGCONT)
+    expect(page.get_by_role("alert")).to_be_hidden()
+
+
+@pytest.mark.usefixtures("failing_requests")
+def test_page_reconnects_after_restart(page, tmp_path):
+    jobs, [port] = {"greet": SLEEPS}, free_ports(1)
+    with node(tmp_path, jobs, SlimFaas__HttpPort=str(port)) as first:
+        visit(page, first.url)
         first.kill()
         expect(page.get_by_role("alert")).to_contain_text("does not respond")
-    with node(tmp_path, JOBS, SlimFaas__HttpPort=str(port)) as second:
-        run = second.trigger("greet")
-        expect(page.locator("#view")).to_contain_text(run, timeout=15_000)
+        expect(card(page, "Jobs")).to_contain_text("greet")
+    with node(tmp_path, jobs, SlimFaas__HttpPort=str(port)) as second:
+        expect(card(page, "Running")).to_contain_text(second.trigger("greet"))
         expect(page.get_by_role("alert")).to_be_hidden()
-        expect(page.locator("#news")).to_contain_text(run)
 
 
-def test_external_caller_sees_public_jobs_only(page: Page, tmp_path: Path) -> None:
-    with node(tmp_path, JOBS, SlimFaas__TrustedNetworks="192.0.2.0/24") as served:
-        page.goto(served.url)
-        expect(page.locator("#view")).to_contain_text("greet")
-        expect(page.locator("#view")).not_to_contain_text("secret")
-        expect(page.locator("#nodes")).to_be_empty()
-        page.wait_for_timeout(3500)
-        assert len([sent for sent in served.logged("request") if sent["path"] == "/cluster"]) == 1
-        page.goto(f"{served.url}/#/secret")
-        expect(page.locator("#view")).to_contain_text("private")
-
-
-def test_hidden_tab_makes_no_requests(page: Page, tmp_path: Path) -> None:
-    page.add_init_script("Object.defineProperty(document, 'hidden', { get: () => !window.isSeen })")
-    sent = requests_of(page)
-    with node(tmp_path, JOBS) as served:
-        page.goto(served.url)
-        page.wait_for_timeout(1500)
-        assert [request.resource_type for request in sent] == ["document"]
-        page.evaluate("window.isSeen = true; document.dispatchEvent(new Event('visibilitychange'))")
-        expect(page.get_by_text("No active runs.")).to_be_visible()
-        page.evaluate("window.isSeen = false; document.dispatchEvent(new Event('visibilitychange'))")
-        page.wait_for_timeout(500)
-        assert all(request.timing["responseEnd"] >= 0 for request in sent)
-
-
-def test_only_end_of_log_is_read(page: Page, tmp_path: Path) -> None:
-    with node(tmp_path, JOBS) as first:
-        latest = [first.trigger("greet") for _ in range(60)][-1]
-    with node(tmp_path, JOBS) as second, page.expect_response("**/events?*from=*") as received:
-        page.goto(second.url)
-        assert latest in received.value.text()
-        assert "DefinitionDeclared" not in received.value.text()
-
-
-def test_reads_are_stale_without_leader(page: Page, tmp_path: Path) -> None:
-    page.route("**/cluster?*", lambda route: route.fulfill(json={"Leader": "", "Members": []}))
-    with node(tmp_path, JOBS) as served:
-        page.goto(served.url)
-        expect(page.locator("#nodes")).to_contain_text("There is no leader")
-        with page.expect_request("**/job/greet?*") as sent:
-            page.locator("#view").get_by_role("link", name="greet").click()
+@pytest.mark.usefixtures("failing_requests")
+def test_page_survives_leader_kill_and_loss_of_quorum(page, tmp_path):
+    with cluster(tmp_path, {"greet": SUCCEEDS}) as nodes:
+        leader = nodes.until_ready()
+        shown, other = nodes.followers()
+        visit(page, f"{shown.node.url}/#/greet")
+        expect(page.locator("#nodes")).to_contain_text(f"{leader.name} leader")
+        press(page, "Trigger")
+        page.get_by_label("Arguments").fill("typed before")
+        leader.kill()
+        expect(page.locator("#nodes")).to_contain_text(f"{leader.name} unreachable", timeout=30_000)
+        confirm(page, "Trigger")
+        expect(row(card(page, "Runs"), "typed before")).to_contain_text("Succeeded")
+        other.kill()
+        expect(page.get_by_role("alert")).to_contain_text("There is no leader", timeout=30_000)
+        with page.expect_request("**/jobs/status?*") as sent:
+            page.get_by_role("link", name="Overview").click()
         assert "consistency=stale" in sent.value.url
-
-
-def test_suspended_node_shows_alert_until_resumed(page: Page, tmp_path: Path) -> None:
-    with node(tmp_path, JOBS) as served:
-        page.goto(f"{served.url}/#/greet/{'a' * 16}")
-        expect(page.locator("#view")).to_contain_text("No run aaaaaaaaaaaaaaaa")
-        served.signal(signal.SIGSTOP)
-        expect(page.get_by_role("alert")).to_contain_text("does not respond", timeout=15_000)
-        served.signal(signal.SIGCONT)
-        expect(page.get_by_role("alert")).to_be_hidden()
-
-
-def test_focus_survives_updates(page: Page, tmp_path: Path) -> None:
-    with node(tmp_path, JOBS) as served:
-        first, ahead, chosen = [served.trigger("greet") for _ in range(3)]
-        page.goto(served.url)
-        for location in ("#view", "#news"):
-            page.locator(location).get_by_role("link", name=chosen).first.focus()
-            served.client.request("DELETE", f"/job/greet/{ahead}")
-            ahead = served.trigger("greet")
-            expect(page.locator("#view")).to_contain_text(ahead)
-            expect(page.locator(f"{location} a:focus")).to_contain_text(chosen)
-        assert served.row("greet", first)["Status"] == "Running"
-
-
-def test_navigation_keeps_scroll_position(page: Page, tmp_path: Path) -> None:
-    with node(tmp_path, {**JOBS, **{f"job-{number}": {} for number in range(100)}}) as served:
-        waiting = [served.trigger("greet") for _ in range(2)][-1]
-        page.goto(served.url)
-        page.locator("#view").get_by_role("link", name=waiting).click()
-        expect(page.get_by_role("heading", name=waiting)).to_be_in_viewport()
-        page.go_back()
-        expect(page.locator("#view").get_by_role("link", name=waiting)).to_be_in_viewport()
-
-
-def test_long_queue_shows_oldest_runs(page: Page, tmp_path: Path) -> None:
-    jobs = {f"job-{number}": {"Command": ["true"], "DependsOn": ["nobody"]} for number in range(20)}
-    with node(tmp_path, jobs) as served:
-        oldest = served.trigger("job-19")
-        served.client.request("POST", "/jobs", [{"Name": name} for name in jobs for _ in range(10)])
-        page.goto(served.url)
-        expect(page.get_by_text("Only the oldest 100 are shown.")).to_be_visible()
-        expect(page.locator("#view")).to_contain_text(oldest)
-
-
-def test_narrow_screen_shows_status(page: Page, tmp_path: Path) -> None:
-    name = "a-very-long-name-of-a-job-0030"
-    page.set_viewport_size({"width": 360, "height": 740})
-    with node(tmp_path, {name: JOBS["greet"]}) as served:
-        served.trigger(name)
-        for location in ("", f"#/{name}"):
-            page.goto(f"{served.url}/{location}")
-            status = page.locator("td").get_by_text("Running")
-            expect(status).to_be_in_viewport(ratio=1)
-
-
-def test_endless_output_does_not_block_page(page: Page, tmp_path: Path) -> None:
-    writes = "while true; do head -c 200000 /dev/urandom | base64 -w 0; sleep 0.1; done"
-    with node(tmp_path, {"writes": {"Command": ["/bin/sh", "-c", writes]}}) as served:
-        run = served.trigger("writes")
-        served.until_status("writes", run, "Running")
-        page.goto(f"{served.url}/#/writes/{run}")
-        expect(page.locator("#output")).to_be_visible()
-        page.wait_for_timeout(3000)
-        page.get_by_role("link", name="slimjobs").click(timeout=3000)
-        expect(page.get_by_role("heading", name="Active runs")).to_be_visible()
-
-
-def test_page_renders_without_events(page: Page, tmp_path: Path) -> None:
-    page.route("**/events?*from=*", lambda _: None)
-    with node(tmp_path, JOBS) as served:
-        page.goto(served.url)
-        expect(page.get_by_text("No active runs.")).to_be_visible()
+        expect(row(card(page, "Jobs"), "greet")).to_be_visible()
+        other.start()
+        expect(page.get_by_role("alert")).to_be_hidden(timeout=30_000)
+        expect(card(page, "Needs attention")).to_contain_text(leader.name)

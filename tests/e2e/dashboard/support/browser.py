@@ -24,7 +24,7 @@ def chromium():
 
 def visit(page, url):
     """Go to a view, and wait until all its parts are shown."""
-    page.goto("about:blank")
+    page.goto("about:blank")  # otherwise only the fragment changes, and the previous view counts as loaded
     page.goto(url)
     page.locator("main[data-loaded]:not(:has-text('Loading…'))").wait_for()
 
@@ -40,3 +40,18 @@ def card(page, title):
 def keep_signed_in(page, token):
     """Store the token whenever the page loads, as if the viewer had signed in."""
     page.add_init_script(f"if (location.host) sessionStorage.setItem('slimjobs.token /', '{token}')")
+
+
+def fact(scope, name):
+    """The value beside this name in a list of details."""
+    return scope.locator(f"dt:text-is('{name}') + dd")
+
+
+def row(scope, text):
+    return scope.get_by_role("row").filter(has_text=text)
+
+
+def confirm(page, name):
+    """Press this button of the open dialog, and wait until that has closed."""
+    press(page.get_by_role("dialog"), name)
+    page.get_by_role("dialog").wait_for(state="detached")

@@ -46,7 +46,7 @@ IN_THE_PAST = (
 )
 WORKS = 'for part in $(seq 600); do echo "$0: part $part of 600 done"; sleep 1; done'
 FAILS = 'echo "exporting $*"; echo "error: the ledger is locked by another export" >&2; exit 3'
-KEPT_OUTPUT = b"""connecting to ledger.internal:5432
+KEPT_OUTPUT = b"""connecting to the ledger, attempt %d
 exporting invoices of 'North & West'
   1200 of 4810 rows
   2400 of 4810 rows
@@ -66,6 +66,21 @@ JOBS = {
         "AllowedOverrides": ["Args", "Resources"],
     },
 }
+VIEWS = {
+    "overview": "/",
+    "job": "/transcode",
+    "scheduled-job": "/backup",
+    "runs": "runs",
+    "run": "/export-invoices/{failed}",
+    "running-run": "/transcode/{running}",
+    "queued-run": "/transcode/{queued}",
+    "schedules": "schedules",
+    "schedule": "/backup/schedules/{schedule}",
+    "time-travel": "at?time={busy_at}",
+    "changes": "changes",
+    "events": "events",
+    "missing-run": "/backup/aaaaaaaaaaaaaaaa",
+}
 WEB = Actor(ActorKind.INTERNAL, "10.42.0.17", pod="web-0")
 BILLING = Actor(ActorKind.INTERNAL, "10.42.0.23", pod="billing-1")
 
@@ -83,22 +98,11 @@ class Showcase:
 
     def views(self):
         """The URL of each view, by a name for it."""
-        fragments = {
-            "overview": "/",
-            "job": "/transcode",
-            "scheduled-job": "/backup",
-            "runs": "runs",
-            "run": f"/export-invoices/{self.failed}",
-            "running-run": f"/transcode/{self.running}",
-            "queued-run": f"/transcode/{self.queued}",
-            "schedules": "schedules",
-            "schedule": f"/backup/schedules/{self.schedule}",
-            "time-travel": f"at?time={self.busy_at}",
-            "changes": "changes",
-            "events": "events",
-            "missing-run": f"/backup/{'a' * 16}",
-        }
-        return {name: f"{self.node.url}/#{fragment}" for name, fragment in fragments.items()}
+        return {name: f"{self.node.url}/#{fragment.format_map(vars(self))}" for name, fragment in VIEWS.items()}
+
+    def call(self, method, path, body=None):
+        """The JSON of a request by an internal caller."""
+        return self.node.client.request(method, path, body, {"Authorization": f"Bearer {TOKEN}"}).body
 
 
 class PastDay:
@@ -109,7 +113,7 @@ class PastDay:
         self._free_at = {job: [0] * each.get("NumberParallelJob", 1) for job, each in JOBS.items()}
 
     def add(self, at, *events, actor=None):
-        cause = "schedule" if actor and actor.kind is ActorKind.SCHEDULE else "internal"
+        cause = "orchestrator" if actor is None else actor.kind.lower()
         self.records.append(Record(at, cause, events, ((0, actor),) if actor else ()))
 
     def run(self, job, at, args, actor, took, *, failures=0, pull_ms=0):
@@ -128,7 +132,7 @@ class PastDay:
             at += int(took * self._random.uniform(0.6, 1.4))
             self.add(at, AttemptEnded(run, attempt, at, *((3, "Error") if failures else (0, "Completed"))))
             if failures:
-                self.add(at, OutputKept(run, job, attempt, KEPT_OUTPUT))
+                self.add(at, OutputKept(run, job, attempt, KEPT_OUTPUT % attempt))
         detail = f"attempt {failures} failed: Error with exit code 3"
         self.add(at, RunFailed(run, "BackoffLimitExceeded", detail) if failures else RunSucceeded(run))
         self.add(at + MINUTE, RunsExpired((run,)))
@@ -140,9 +144,13 @@ class PastDay:
         chance, first = self._random, (now - PAST_MS) // HOUR * HOUR + HOUR
         schedule, busy_at = chance.randbytes(RUN_ID_BYTES), now - 6 * HOUR
         plan = Plan("0 * * * *", "UTC", Overrides(args=("--incremental",)))
-        self.add(first - 1, ScheduleAdded(schedule, "backup", Source.API, plan, first, author=Author.INTERNAL), actor=WEB)
+        self.add(
+            first - 1, ScheduleAdded(schedule, "backup", Source.API, plan, first, author=Author.INTERNAL), actor=WEB
+        )
         for at in range(first, now - 2 * MINUTE, HOUR):
-            self.run("backup", at, plan.overrides.args, Actor(ActorKind.SCHEDULE, schedule=schedule, instant=at), 30 * SECOND)
+            self.run(
+                "backup", at, plan.overrides.args, Actor(ActorKind.SCHEDULE, schedule=schedule, instant=at), 30 * SECOND
+            )
 
         def triggers(count):
             return [int(chance.triangular(first, now - 40 * MINUTE, now - 5 * HOUR)) for _ in range(count)]
@@ -189,24 +197,31 @@ def showcase(directory):
         "SlimFaas__AccessTokenFile": str(directory / "tokens"),
         "SlimFaas__TrustedNetworks": "192.0.2.0/24",
     }
-    earlier = {**JOBS, "transcode": {**JOBS["transcode"], "Resources": {**RESOURCES, "Limits": {"cpu": "1", "memory": "1Gi"}}}}
-    founder = Node({**settings, "SlimFaas__JobsConfiguration": json.dumps({"Configurations": earlier})}, program=IN_THE_PAST)
+    earlier = {
+        **JOBS,
+        "transcode": {**JOBS["transcode"], "Resources": {**RESOURCES, "Limits": {"cpu": "1", "memory": "1Gi"}}},
+    }
+    founder = Node(
+        {**settings, "SlimFaas__JobsConfiguration": json.dumps({"Configurations": earlier})}, program=IN_THE_PAST
+    )
     try:
         founder.ready().stop()
     finally:
         founder.kill()
     fields = append_past_day(directory / "data")
-    schedules = {"send-digest": [{"Schedule": "30 6 * * MON-FRI", "TimeZone": "Europe/Paris", "Args": ["--list", "daily"]}]}
+    schedules = {
+        "send-digest": [{"Schedule": "30 6 * * MON-FRI", "TimeZone": "Europe/Paris", "Args": ["--list", "daily"]}]
+    }
     configuration = json.dumps({"Configurations": JOBS, "Schedules": schedules})
     shown = Showcase(Node({**settings, "SlimFaas__JobsConfiguration": configuration}), *fields)
     try:
-
-        def call(method, path, body=None):
-            return shown.node.client.request(method, path, body, {"Authorization": f"Bearer {TOKEN}"}).body
-
+        call = shown.call
         call("POST", "/queues/reindex/pause", {"Reason": "the search cluster is being upgraded"})
         call("POST", "/jobs", [{"Name": "reindex", "Args": [index]} for index in ("products", "orders")])
-        runs = [call("POST", "/job/transcode", {"Args": [f"uploads/{5120 + n}.mov", "--height", "1080"]})["Id"] for n in range(7)]
+        runs = [
+            call("POST", "/job/transcode", {"Args": [f"uploads/{5120 + n}.mov", "--height", "1080"]})["Id"]
+            for n in range(7)
+        ]
         shown.running, shown.queued = runs[0], runs[-1]
         call("POST", "/job/export-invoices?wait=30", {"Args": ["--region", "North & West"]})
         until(lambda: call("GET", f"/runs/{shown.running}")["Status"] == "Running", "the history has the running run")

@@ -1,0 +1,40 @@
+"""A browser for each module, and a page for each test that must stay free of errors."""
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.e2e.dashboard.support.browser import WIDE, chromium
+
+# The page polls, and a failover takes seconds.
+expect.set_options(timeout=15_000)
+
+
+@pytest.fixture(scope="module")
+def browser():
+    with chromium() as started:
+        yield started
+
+
+@pytest.fixture
+def context(browser, request):
+    """The test fails on an exception in any page, and on any warning or error in a console.
+
+    Chromium logs each failed request there, so a test that provokes one asks for `failing_requests`.
+    """
+    opened, wrong = browser.new_context(viewport=WIDE, timezone_id="Asia/Kolkata"), []
+    opened.on("weberror", lambda error: wrong.append(str(error.error)))
+    opened.on("console", lambda message: message.type in ("warning", "error") and wrong.append(message.text))
+    yield opened
+    opened.close()
+    may_fail = "failing_requests" in request.fixturenames
+    assert [text for text in wrong if not (may_fail and text.startswith("Failed to load resource"))] == []
+
+
+@pytest.fixture
+def failing_requests():
+    """Lets the requests of this test's pages fail."""
+
+
+@pytest.fixture
+def page(context):
+    return context.new_page()

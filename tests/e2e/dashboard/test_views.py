@@ -1,0 +1,261 @@
+"""What each view shows of a day of history, at both widths and in both themes. No test here changes anything."""
+
+import csv
+import re
+import sys
+from datetime import datetime
+from pathlib import Path
+from zoneinfo import ZoneInfo
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.e2e.dashboard.support.browser import NARROW, WIDE, card, fact, keep_signed_in, press, row, visit
+from tests.e2e.dashboard.support.dialogs import DIALOGS
+from tests.e2e.dashboard.support.showcase import KEPT_OUTPUT, TOKEN, VIEWS, showcase
+
+AXE = Path(sys.prefix) / "npm" / "node_modules" / "axe-core" / "axe.min.js"
+VIOLATIONS = """async () => (await axe.run({ resultTypes: ["violations"] })).violations
+    .map((each) => `${each.id}: ${each.nodes[0].html} ${each.nodes[0].failureSummary}`)"""
+OVERFLOWING = """() => [document.documentElement, ...document.querySelectorAll(".card, dialog")]
+    .filter((each) => each.scrollWidth > each.clientWidth).map((each) => each.ariaLabel ?? each.localName)"""
+ZONE = ZoneInfo("Asia/Kolkata")
+
+
+@pytest.fixture(scope="module")
+def shown(tmp_path_factory):
+    with showcase(tmp_path_factory.mktemp("showcase")) as running:
+        yield running
+
+
+@pytest.fixture
+def page(page):
+    keep_signed_in(page, TOKEN)
+    return page
+
+
+def local(ms, form):
+    return datetime.fromtimestamp(ms / 1000, ZONE).strftime(form)
+
+
+def listed_ids(scope):
+    return scope.locator("td.lead a.id")
+
+
+@pytest.mark.parametrize("name", [*VIEWS, *DIALOGS])
+def test_accessible_and_fits(page, shown, name, request):
+    assert AXE.exists(), "`make e2e` installs axe-core"
+    if name in ("missing-run", "trigger"):
+        request.getfixturevalue("failing_requests")
+    view, open_dialog = DIALOGS.get(name, (name, None))
+    visit(page, shown.views()[view])
+    if open_dialog:
+        open_dialog(page)
+        expect(page.get_by_role("dialog")).to_be_visible()
+    page.evaluate(f"() => {{ {AXE.read_text()} }}")
+    for theme, size in (("light", WIDE), ("dark", NARROW)):
+        page.emulate_media(color_scheme=theme)
+        page.set_viewport_size(size)
+        assert (theme, page.evaluate(VIOLATIONS), page.evaluate(OVERFLOWING)) == (theme, [], [])
+
+
+def test_overview_shows_problems_and_jobs(page, shown):
+    visit(page, shown.views()["overview"])
+    expect(page.get_by_role("heading", level=2).first).to_have_text("Needs attention")
+    expect(card(page, "Needs attention")).to_contain_text(re.compile(r"export-invoices failed in \d+ of its last 20"))
+    expect(card(page, "Needs attention")).to_contain_text("the search cluster is being upgraded")
+    jobs = card(page, "Jobs")
+    expect(row(jobs, "transcode").locator("[data-label=Slots]")).to_have_text("4 of 4")
+    expect(row(jobs, "transcode").locator("[data-label=Queued]")).to_have_text("3")
+    expect(row(jobs, "transcode").locator("[data-label='Oldest wait']")).to_have_text(re.compile(r"\d+ (s|min)"))
+    expect(row(jobs, "send-digest").locator("[data-label=Next]")).to_have_text(re.compile(r"in \d"))
+    steps = shown.call("GET", "/stats?job=export-invoices")
+    failed, succeeded = (sum(step[key] for step in steps) for key in ("Failed", "Succeeded"))
+    expect(row(jobs, "export-invoices").locator("a.bad")).to_have_text(
+        f"{int(100 * failed / (failed + succeeded) + 0.5)}%"
+    )
+    recent = next(job["Runs"] for job in shown.call("GET", "/jobs/recent") if job["Job"] == "export-invoices")
+    strip = row(jobs, "export-invoices").locator(".strip")
+    expect(strip.locator(".mark.bad")).to_have_count(sum(run["Status"] == "Failed" for run in recent))
+    strip.locator(".mark").first.click()
+    expect(page.get_by_role("heading", level=1)).to_contain_text(recent[0]["Id"])
+
+
+def test_period_changes_chart_and_figures(page, shown):
+    visit(page, shown.views()["overview"])
+    page.get_by_role("link", name="7d").click()
+    total = len(shown.call("GET", "/runs?status=Failed"))
+    expect(card(page, "Outcomes")).to_contain_text(f"succeeded, {total} failed.")
+    page.reload()
+    expect(page.get_by_role("link", name="7d")).to_have_attribute("aria-current", "true")
+    expect(page.locator(".figures .bad")).to_have_text(str(total))
+    card(page, "Outcomes").locator(".mark.good").first.hover()
+    expect(page.locator("#tooltip")).to_contain_text("succeeded")
+    card(page, "Outcomes").locator(".mark.good").first.click()
+    expect(page.get_by_label("From")).not_to_have_value("")
+    expect(listed_ids(page).first).to_be_visible()
+
+
+def test_job_shows_definition_charts_and_changes(page, shown):
+    visit(page, shown.views()["job"])
+    expect(fact(page, "Limits")).to_have_text("cpu 2, memory 1Gi")
+    expect(fact(page, "Visibility")).to_have_text("Public")
+    expect(card(page, "Changes")).to_contain_text("Resources.Limits.cpu 1 → 2")
+    expect(card(page, "Run time")).to_contain_text(re.compile(r"Latest median \d+ min"))
+    expect(card(page, "Wait time").locator(".mark").first).to_be_visible()
+    lanes = card(page, "Slots").locator(".lane")
+    expect(lanes).to_have_count(4)
+    for lane in lanes.all():
+        expect(lane.locator(".mark.busy")).to_have_count(1)
+
+
+def test_schedule_shows_instants_and_ledger(page, shown):
+    visit(page, shown.views()["scheduled-job"])
+    expect(card(page, "Schedules").locator(".instants li")).to_have_count(4)
+    expect(row(card(page, "Schedules"), "Fired").first).to_contain_text("Succeeded")
+    page.get_by_role("link", name="0 * * * *").first.click()
+    expect(card(page, "Next instants").get_by_role("listitem").first).to_contain_text(":30:00 UTC+5:30")
+    listed = row(card(page, "Ledger"), "Fired").first.get_by_role("link")
+    listed.click()
+    fact(page, "Schedule").get_by_role("link").click()
+    expect(page).to_have_url(shown.views()["schedule"])
+    page.get_by_role("link", name="All its runs").click()
+    expect(listed_ids(page).first).to_be_visible()
+    assert set(page.locator("td a.job").all_inner_texts()) == {"backup"}
+
+
+def test_runs_are_filtered(page, shown):
+    visit(page, shown.views()["runs"])
+    page.get_by_label("Status").select_option("Failed")
+    page.get_by_label("Caller").fill("billing-1")
+    page.get_by_label("Arguments or id").fill("north & west")
+    page.keyboard.press("Enter")
+    expected = [run["Id"] for run in shown.call("GET", "/runs?status=Failed&caller=billing-1&q=north%20%26%20west")]
+    expect(listed_ids(page)).to_have_text(expected)
+    expect(page.get_by_label("Arguments or id")).to_be_focused()
+    expect(row(page, shown.failed)).to_contain_text("--region 'North & West'billing-1")
+    page.get_by_label("From").fill(local(shown.busy_at, "%Y-%m-%dT%H:%M"))
+    page.get_by_label("To", exact=True).fill(local(shown.busy_at + 60_000, "%Y-%m-%dT%H:%M"))
+    press(page, "Search")
+    page.reload()
+    expect(listed_ids(page).filter(has_text=shown.failed)).to_be_visible()
+    minute = shown.busy_at // 60_000 * 60_000
+    assert f"from={minute}&to={minute + 60_000}" in page.url
+    page.get_by_role("link", name="Clear").click()
+    expect(listed_ids(page)).to_have_count(50)
+    expect(page.get_by_label("Caller")).to_have_value("")
+    expect(page.get_by_label("Status")).to_have_value("")
+
+
+def test_search_for_id_opens_run(page, shown):
+    visit(page, shown.views()["runs"])
+    page.get_by_label("Arguments or id").fill(f"export-invoices-slimfaas-job-{shown.failed}")
+    page.keyboard.press("Enter")
+    expect(page).to_have_url(shown.views()["run"])
+
+
+def test_runs_are_paged_and_exported(page, shown):
+    ids = [run["Id"] for run in shown.call("GET", "/runs?job=transcode&limit=1000")]
+    visit(page, f"{shown.views()['runs']}?job=transcode")
+    for name, first in (("Older", 50), ("Older", 100), ("Newer", 50), ("Newest", 0)):
+        page.get_by_role("link", name=name).click()
+        expect(listed_ids(page)).to_have_text(ids[first : first + 50])
+        expect(listed_ids(page).first).to_be_in_viewport()
+    with page.expect_download() as saved:
+        press(page, "Download CSV")
+    assert [each["Id"] for each in csv.DictReader(saved.value.path().read_text().splitlines())] == ids
+
+
+def test_expired_run_shows_phases_and_output(page, shown):
+    visit(page, shown.views()["run"])
+    expect(card(page, "Timeline").locator("li > :first-child")).to_have_text(
+        [
+            "Waiting for a slot",
+            "Starting",
+            "Pulling the image",
+            "Starting",
+            "Attempt 1",
+            "Waiting to retry",
+            "Attempt 2",
+        ]
+    )
+    expect(card(page, "Timeline").get_by_role("listitem").nth(2)).to_contain_text("24 s")
+    expect(fact(page, "Triggered")).to_have_text(local(shown.busy_at, "%a %Y-%m-%d %H:%M:%S UTC+5:30"))
+    expect(page.get_by_role("banner")).to_contain_text("UTC+5:30")
+    expect(page.get_by_role("button", name="Delete")).to_have_count(0)
+    expect(page.get_by_role("log")).to_contain_text("attempt 2")
+    page.get_by_role("link", name="Attempt 1").click()
+    expect(page.get_by_role("log")).to_contain_text("attempt 1")
+    with page.expect_download() as saved:
+        press(page, "Download")
+    assert saved.value.path().read_bytes() == KEPT_OUTPUT % 1
+
+
+def test_queued_run_shows_why_and_estimate(page, shown):
+    visit(page, shown.views()["queued-run"])
+    why = page.locator(".notice")
+    expect(why).to_contain_text("Waiting at position 3")
+    expect(why).to_contain_text("4 of 4 slots of 'transcode' are held")
+    expect(why).to_contain_text("Estimated start:")
+    why.get_by_role("link", name=shown.running).click()
+    expect(page.get_by_role("log")).to_contain_text("part 1 of 600 done")
+
+
+def test_time_travel_shows_past_runs(page, shown):
+    moment = shown.busy_at // 1000 * 1000 + 2000
+    visit(page, f"{shown.node.url}/#at")
+    expect(card(page, "Running then")).to_contain_text(shown.running)
+    page.get_by_label("Moment").fill(local(moment, "%Y-%m-%dT%H:%M:%S").removesuffix(":00"))
+    press(page, "Show")
+    expect(row(card(page, "Queued then"), shown.failed)).to_contain_text("Failed")
+    running = [run["Id"] for run in shown.call("GET", f"/runs?activeAt={moment}")]
+    expect(listed_ids(card(page, "Running then"))).to_have_text(running)
+    expect(row(card(page, "Jobs then"), "export-invoices").locator("[data-label=Running]")).to_have_text("2")
+    page.get_by_role("link", name="\N{MINUS SIGN}10 s").click()
+    expect(page).to_have_url(re.compile(f"time={moment - 10_000}$"))
+    expect(card(page, "Queued then")).not_to_contain_text(shown.failed)
+
+
+def test_changes_are_filtered(page, shown):
+    visit(page, shown.views()["changes"])
+    page.get_by_label("Kind").select_option("Queue")
+    expect(page.locator("tbody tr")).to_have_text([re.compile("Queue paused.*reindex.*on-call")])
+
+
+def test_released_urls_work(page, shown):
+    visit(page, f"{shown.node.url}/#/transcode?Queued")
+    expect(page.locator("td .status")).to_have_text(["Queued"] * 3)
+    expect(page.get_by_label("Job")).to_have_value("transcode")
+    page.goto(f"{shown.node.url}/#/runs")
+    expect(page.locator(".notice")).to_contain_text("This job has no definition of its own")
+
+
+@pytest.mark.usefixtures("failing_requests")
+@pytest.mark.parametrize(
+    ("fragment", "message"),
+    [
+        (f"/backup/{'a' * 16}", f"no run {'a' * 16}"),
+        ("/../cluster", "No view has this address"),
+        ("runs?from=yesterday", "the parameter 'from'"),
+        ("at?time=soon", "cannot be read"),
+    ],
+)
+def test_wrong_url_is_explained(page, shown, fragment, message):
+    visit(page, f"{shown.node.url}/#{fragment}")
+    expect(page.get_by_role("main")).to_contain_text(message)
+
+
+def test_theme_is_remembered(page, shown):
+    visit(page, shown.views()["schedules"])
+    press(page, "Switch to the dark theme")
+    page.reload()
+    expect(page.locator("html")).to_have_css("color-scheme", "dark")
+    press(page, "Switch to the light theme")
+    expect(page.locator("html")).to_have_css("color-scheme", "light dark")
+
+
+def test_wrong_clock_of_viewer_is_ignored(page, shown):
+    page.clock.set_system_time(datetime(2020, 1, 1, tzinfo=ZONE))
+    visit(page, shown.views()["run"])
+    page.get_by_role("link", name="Overview").click()
+    expect(row(card(page, "Latest failures"), shown.failed)).to_contain_text(re.compile("[56] h ago"))

@@ -86,8 +86,8 @@ class _AddedField(NamedTuple):
 class _Layout(NamedTuple):
     """The added fields of a struct, in order, and the positions of the fields that may hold additions.
 
-    `released` is the number of the other fields, and `defaults` has those of the added ones. `head` is what precedes the
-    fields in an array: the tag, if any. It is None for a struct that is encoded as a map.
+    `released` is the number of the other fields, and `defaults` has those of the added ones. `head` is what precedes
+    the fields in an array: the tag, if any. It is None for a struct that is encoded as a map.
     """
 
     added: tuple[_AddedField, ...]

@@ -85,6 +85,11 @@ def test_wheel_has_all_packages_and_runs(tmp_path: Path) -> None:
     zipfile.ZipFile(wheel).extractall(unpacked)
     assert sorted(path.name for path in (unpacked / "slimjobs").iterdir()) == sorted(["__main__.py", "client", *ROOTS])
     assert (unpacked / "slimjobs" / "client" / "py.typed").is_file()
+    static = Path("slimjobs/http/dashboard/static")
+    shipped, written = (
+        {path.relative_to(root) for path in (root / static).rglob("*")} for root in (unpacked, REPOSITORY / "http")
+    )
+    assert static / "index.html" in shipped == written
     # Libraries on a path that is set by hand do not load their .pth files, so no editable install is found either.
     program = f"""
 import importlib, runpy, sys

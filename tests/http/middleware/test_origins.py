@@ -56,7 +56,8 @@ def test_origin_is_judged_as_the_browser_does(headers, expected):
 def test_only_released_routes_are_open_to_other_origins():
     paths = json.loads(RELEASED.read_text())["paths"]
     released = {(method.upper(), path) for path in paths for method in paths[path] if method in ("post", "delete")}
-    assert {(method, path) for method, path in released if not path.startswith("/cluster")} == OPEN_TO_OTHER_ORIGINS
+    changing = {(method, path) for method, path in OPEN_TO_OTHER_ORIGINS if not path.startswith("/dry-run/")}
+    assert {(method, path) for method, path in released if not path.startswith("/cluster")} == changing
 
 
 @pytest.mark.parametrize("page", OTHER_PAGES)
@@ -70,7 +71,7 @@ async def test_other_origin_cannot_act_even_on_public_jobs(tmp_path, page):
         guarded = [
             each for each in ROUTES if each.method != "GET" and (each.method, each.path) not in OPEN_TO_OTHER_ORIGINS
         ]
-        assert "/runs/{id}/cancel" in [each.path for each in guarded]
+        assert {"/runs/{id}/cancel", "/runs/cancel", "/queues/{name}/pause"} <= {each.path for each in guarded}
         for route in guarded:
             target = re.sub(r"\{\w+\}", "open", route.path.replace("{id}", run))
             response = await client.request(route.method, f"{target}?job=open", headers=headers)

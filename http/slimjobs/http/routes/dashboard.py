@@ -6,7 +6,6 @@ from typing import Final
 
 from slimjobs.http.context import ApiContext, RequestContext
 from slimjobs.http.dashboard import files
-from slimjobs.http.dashboard.page import dashboard
 from slimjobs.http.problems import DETAILS, plain_problem
 from slimjobs.http.responses import NOT_MODIFIED, HttpResponse
 from slimjobs.http.routes.declaration import ResponseSpec, RouteGroup
@@ -38,13 +37,15 @@ _FILE: Final = ResponseSpec(
     "GET /",
     "showDashboard",
     "Show the dashboard",
-    ResponseSpec(200, "A web page that uses the other routes.", {"text/html": ({"type": "string"}, "<!doctype html>")}),
+    ResponseSpec(
+        200, "A web page that uses the other routes.", {"text/html": ({"type": "string"}, "<!doctype html>")}, ("ETag",)
+    ),
     _UNCHANGED,
     refusals=(404, 429),
     parameters=(IF_NONE_MATCH,),
 )
 async def show_dashboard(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    return files.index_response(arguments[IF_NONE_MATCH]) or dashboard()
+    return files.index_response(arguments[IF_NONE_MATCH]) or plain_problem(404, DETAILS[404], context.path)
 
 
 @group.add(

@@ -1,0 +1,114 @@
+"""The dashboard in Chromium, in front of a node with a long queue and a long history.
+
+python -m tests.bench.dashboard [HISTORY QUEUED]      other sizes than those of `make bench`
+"""
+
+import statistics
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from tests.bench.cpu_time import processor_seconds
+from tests.bench.history import rebuild
+from tests.bench.table import Row, print_table
+from tests.core.history.support.month import JOBS, NODE, write_month
+from tests.deploy.support.nodes import node
+
+TABS, LOADS = 10, 5
+CPU_SECONDS = 30
+BATCH = 1000
+QUICK, *BLOCKED = JOBS
+DEFINITIONS = {QUICK: {"Command": ["true"]}} | {job: {"Command": ["sleep", "3600"]} for job in BLOCKED}
+
+# The time from the start of navigation to the frame after the overview's jobs were inserted.
+PAINTED = """window.painted = new Promise((resolve) => new MutationObserver(() => {
+  if (document.querySelector("main[data-loaded]")) {
+    requestAnimationFrame(() => setTimeout(() => resolve(performance.now())));
+  }
+}).observe(document, { subtree: true, attributeFilter: ["data-loaded"] }))"""
+
+
+def fill_queues(served, queued):
+    """The first run of each blocked job holds its only slot."""
+    triggers = [{"Name": BLOCKED[number % len(BLOCKED)]} for number in range(queued + len(BLOCKED))]
+    for start in range(0, len(triggers), BATCH):
+        served.client.request("POST", "/jobs", triggers[start : start + BATCH])
+    return sum(each["Queued"] for each in served.client.request("GET", "/jobs/status").body["Definitions"])
+
+
+def request_ms(served, target):
+    taken = []
+    for _ in range(LOADS):
+        began = time.perf_counter()
+        served.client.request("GET", target)
+        taken.append(1000 * (time.perf_counter() - began))
+    return f"{statistics.median(taken):.0f} ms"
+
+
+def open_tab(browser, url):
+    """A tab with an empty cache, and the ms until its first useful paint."""
+    page = browser.new_page()
+    page.add_init_script(PAINTED)
+    page.goto(url)
+    page.get_by_role("link", name=QUICK).first.wait_for()
+    return page, page.evaluate("window.painted")
+
+
+def cpu_share(served, *, busy):
+    """The node's share of a core. If `busy`, a run starts and ends every second, so that every tab keeps reading."""
+    used, began = processor_seconds(served.pid), time.monotonic()
+    for _ in range(CPU_SECONDS):
+        if busy:
+            served.trigger(QUICK)
+        time.sleep(1)
+    return (processor_seconds(served.pid) - used) / (time.monotonic() - began)
+
+
+def main(history=1_000_000, queued=50_000):
+    from tests.e2e.dashboard.support.browser import chromium  # the other parts need no Playwright
+
+    settings = {
+        "SlimData__Name": NODE,
+        "SlimData__RetentionBytes": "100Gi",
+        "SlimFaas__MaxQueuedJobs": f"{queued + BATCH}",
+    }
+    with tempfile.TemporaryDirectory(dir=".") as folder:
+        directory = Path(folder).absolute()
+        write_month(directory, history)
+        rebuild(directory)
+        with node(directory, DEFINITIONS, **settings) as served, chromium() as browser:
+            queued = fill_queues(served, queued)
+            ended = sum(
+                each["Succeeded"] + each["Failed"]
+                for each in served.client.request("GET", "/stats?from=0&step=1d").body
+            )
+            now = time.time_ns() // 1_000_000
+            rows = [Row("runs", f"{queued:,} queued, {ended:,} in the history", "")]
+            for name, target in {
+                "/jobs/status?rows=5": "/jobs/status?rows=5",
+                "/jobs/recent": "/jobs/recent",
+                "/jobs/at, now": f"/jobs/at?time={now}",
+                "/jobs/at, two weeks ago": f"/jobs/at?time={now - 14 * 86_400_000}",
+                "/runs for a slot timeline": f"/runs?job={BLOCKED[0]}&started=true&from={now - 86_400_000}",
+            }.items():
+                rows.append(Row(name, request_ms(served, target), ""))
+            paints = []
+            for _ in range(LOADS):
+                page, ms = open_tab(browser, served.url)
+                page.close()
+                paints.append(ms)
+            rows.append(Row("first useful paint, empty cache", f"{statistics.median(paints):.0f} ms", "under 1000 ms"))
+            alone = {busy: cpu_share(served, busy=busy) for busy in (False, True)}
+            for _ in range(TABS):
+                open_tab(browser, served.url)
+            for busy, name in ((False, "nothing changes"), (True, "a run every second")):
+                share = cpu_share(served, busy=busy)
+                measured = f"{share - alone[busy]:.1%} of a core, besides {alone[busy]:.1%} without them"
+                rows.append(Row(f"{TABS} visible tabs, {name}", measured, "under 5 %"))
+            served.stop()
+    return rows
+
+
+if __name__ == "__main__":
+    print_table("The dashboard", main(*map(int, sys.argv[1:])))

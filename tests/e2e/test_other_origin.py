@@ -1,0 +1,46 @@
+"""A page of another origin in a real browser, whose user is an internal caller."""
+
+import threading
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from tests.deploy.support.nodes import node, until
+from tests.e2e.dashboard.support.browser import chromium
+
+JOBS = {"open": {"Command": ["sleep", "600"]}, "secret": {"Command": ["true"], "Visibility": "Private"}}
+SEND = "([url, options]) => fetch(url, options).then((response) => response.type, () => 'blocked')"
+
+
+@pytest.fixture
+def other_port(tmp_path):
+    (tmp_path / "site").mkdir()
+    with ThreadingHTTPServer(
+        ("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path / "site")
+    ) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield server.server_port
+        server.shutdown()
+
+
+def test_other_origin_neither_reads_nor_acts(tmp_path, other_port):
+    with node(tmp_path / "data", JOBS) as served, chromium() as browser:
+        run = served.trigger("open")
+        served.until_status("open", run, "Running")
+        actions = [f"/runs/{run}/cancel", "/runs/cancel?job=open", "/queues/open/pause", "/job/secret"]
+        for host in ("127.0.0.1", "localhost"):  # the same site as the node, and another one
+            page, logged = browser.new_page(), len(served.logged("request"))
+            page.goto(f"http://{host}:{other_port}/")
+            for path in actions:
+                assert page.evaluate(SEND, [served.url + path, {"method": "POST", "mode": "no-cors"}]) == "opaque"
+            assert page.evaluate(SEND, [f"{served.url}/jobs/status", {}]) == "blocked"
+            assert page.evaluate(SEND, [f"{served.url}/job/open/{run}", {"method": "DELETE"}]) == "blocked"
+            until(lambda start=logged: len(served.logged("request")) == start + len(actions), "all are refused")
+        assert {each["status"] for each in served.logged("request")} == {403}
+        assert [(each["Id"], each["Status"]) for each in served.client.request("GET", "/runs").body] == [
+            (run, "Running")
+        ]
+        page.goto(served.url)
+        page.evaluate(SEND, [served.url + actions[0], {"method": "POST"}])
+        served.until_status("open", run, "Failed")

@@ -216,6 +216,7 @@ REQUESTS = {
         problems=PROBLEMS,
         repeated=True,
     ),
+    "Trigger/short-lived-key": Trigger((RunRequest(RUN, "fib"),), True, IdempotencyKey(b"k" * 16, b"b" * 16, True)),
     "Trigger/defaults": Trigger(runs=(RunRequest(run=RUN, job="fib"),), internal=True),
     "DeleteRun": DeleteRun(job="fib", run=RUN, internal=False, repeated=True),
     "Configure": Configure(

@@ -41,11 +41,16 @@ class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
 DIGEST_BYTES: Final = 16
 
 
+@added(2, "is_short_lived", optional=True)
 class IdempotencyKey(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Digests (`DIGEST_BYTES` each) of the key with its scope, and of the parsed body that came with it."""
+    """Digests (`DIGEST_BYTES` each) of the key with its scope, and of the parsed body that came with it.
+
+    A short-lived key only covers a client's automatic retries of one call, and is forgotten early.
+    """
 
     key: bytes
     body: bytes
+    is_short_lived: bool = False
 
 
 class Trigger(msgspec.Struct, frozen=True, array_like=True, tag="Trigger", gc=False):

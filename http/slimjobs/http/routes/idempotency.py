@@ -14,6 +14,9 @@ from slimjobs.eventlog.events.levels import canonical
 from slimjobs.http.context import RequestContext
 from slimjobs.http.responses import Header
 
+SHORT_LIVED_PREFIX: Final = b"slimjobs-retry-"
+"""Marks the keys that a client generates for its own retries."""
+
 _VISIBLE: Final = re.compile(rb"[\x21-\x7e]{1,255}")
 _NORMALISED: Final = msgspec.msgpack.Encoder(order="deterministic")
 _REPLAYED: Final[Header] = (b"idempotent-replayed", b"true")
@@ -31,7 +34,8 @@ def idempotency_key(key: bytes | None, path: str, context: RequestContext, reque
     if key is None:
         return None
     scope = _NORMALISED.encode(("POST", path, context.caller.internal, key))
-    return IdempotencyKey(_digest(scope), _digest(_NORMALISED.encode(canonical(request))))
+    body = _NORMALISED.encode(canonical(request))
+    return IdempotencyKey(_digest(scope), _digest(body), key.startswith(SHORT_LIVED_PREFIX))
 
 
 def replayed(is_replayed: bool) -> tuple[Header, ...]:

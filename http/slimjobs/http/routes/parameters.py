@@ -167,7 +167,7 @@ KEY: Final[Parameter[bytes | None]] = Parameter(
     {"type": "string", "pattern": "^[\\x21-\\x7e]{1,255}$"},
     "order-7",
     "If a request is repeated with the same key and body within 24 hours, it has no further effect and gets the first "
-    "response again.",
+    "response again. A key that begins with `slimjobs-retry-` lives 10 minutes.",
     lambda text: text.encode("latin-1"),  # checked with the body, so that all errors are reported together
     None,
 )

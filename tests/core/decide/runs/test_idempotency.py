@@ -123,3 +123,13 @@ def test_lowered_lifetime_shortens_no_key_in_use(from_snapshot):
         log.trigger("fib")
         assert len(log.state.keys) == len(kept)
         assert all(use(log, number) == "replayed" for number in kept)
+
+
+@pytest.mark.parametrize(("level", "lifetime"), [(1, 24 * HOUR), (2, 600_000)])
+def test_short_lived_key_expires_early_at_level_2(level, lifetime):
+    log, key = log_at(level), IdempotencyKey(b"s" * 16, bytes(16), is_short_lived=True)
+    log.trigger("fib", key=key)
+    log.now += lifetime - 1
+    assert log.trigger("fib", key=key).result.replayed
+    log.now += 1
+    assert not log.trigger("fib", key=key).result.replayed

@@ -16,6 +16,7 @@ from slimjobs.eventlog.events.runs import DEFAULT_KEY_LIFETIME_MS, KeyUsed
 from slimjobs.projections.state import State
 
 WARNING_PERCENT = 80
+SHORT_KEY_LIFETIME_MS = 600_000
 
 
 def previous_result(state: State, key: IdempotencyKey | None, at: int) -> bytes | KeyReused | None:
@@ -29,7 +30,8 @@ def key_used(state: State, key: IdempotencyKey, runs: bytes, definition: str, li
     """The event that records a new key and its result."""
     if state.level == FIRST_LEVEL:
         return KeyUsed(key.key, key.body, runs)
-    return KeyUsed(key.key, key.body, runs, definition, limits.key_lifetime_ms)
+    lifetime_ms = SHORT_KEY_LIFETIME_MS if key.is_short_lived else limits.key_lifetime_ms
+    return KeyUsed(key.key, key.body, runs, definition, lifetime_ms)
 
 
 def too_many_keys(state: State, definition: str, limits: Limits, wall_ms: int) -> TooManyKeys | None:

@@ -1,0 +1,295 @@
+"""The Python client against a real node, with a relay that loses its responses."""
+
+import doctest
+import inspect
+import json
+import pickle
+import re
+import subprocess
+import sys
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from datetime import UTC, datetime, timedelta
+from itertools import islice
+
+import pytest
+
+import slimjobs.client
+from slimjobs.client import (
+    Client,
+    ClientError,
+    Conflict,
+    InvalidArgument,
+    JobRun,
+    LimitReached,
+    NotFound,
+    RequestInvalid,
+    RequestRefused,
+    ResponseLost,
+    ServiceUnreachable,
+    WaitTimeout,
+)
+from slimjobs.client.client import MAX_KEYED_RETRY_SECONDS
+from slimjobs.core.decide.runs.idempotency import SHORT_KEY_LIFETIME_MS
+from tests.client.support.relay import BAD_GATEWAY, PASS, cut_after, problem, refuse_with, relay, replace_with
+from tests.deploy.cluster.support.machines import free_ports
+from tests.deploy.support.nodes import node, until
+from tests.test_documents import blocks, table
+
+PAGE = "docs/python-client.md"
+DEFINITIONS = {
+    **json.loads(next(blocks(PAGE, "json")))["Configurations"],
+    "echo": {"Command": ["sh", "-c", 'echo "$0" "$@" $TONE $SLIMFAAS_JOB_PATH']},
+    "sleep": {"Command": ["sleep", "600"]},
+    "many": {"Command": ["sleep", "600"]},
+    "brief": {"Command": ["sh", "-c", "echo gone; exit 1"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 0},
+}
+
+
+@pytest.fixture(scope="module")
+def served(tmp_path_factory):
+    with node(tmp_path_factory.mktemp("client") / "data", DEFINITIONS, SlimFaas__GraceSeconds="1") as running:
+        yield running.ready()
+
+
+@pytest.fixture
+def client(served):
+    return Client(served.url)
+
+
+@pytest.fixture
+def closed_url():
+    return f"http://127.0.0.1:{free_ports(1)[0]}"
+
+
+def count(client, marker):
+    return len(list(client.runs(search=marker)))
+
+
+def test_documented_examples_run(served, monkeypatch):
+    monkeypatch.setenv("SLIMJOBS_URL", served.url)
+    examples = doctest.DocTestParser().get_doctest("\n".join(blocks(PAGE, "pycon")), {}, PAGE, PAGE, 0)
+    report = []
+    result = doctest.DocTestRunner(optionflags=doctest.ELLIPSIS).run(examples, out=report.append)
+    assert result.attempted > 25
+    assert not result.failed, "".join(report)
+
+
+def test_page_lists_exceptions_settings_and_attributes():
+    exported = {name: getattr(slimjobs.client, name) for name in slimjobs.client.__all__}
+    errors = {name for name, each in exported.items() if inspect.isclass(each) and issubclass(each, ClientError)}
+    assert {name for name, _ in table(PAGE, "exception", "cause")} == errors
+    settings = [name for name, *_ in table(PAGE, "argument", "default", "meaning")]
+    assert settings == list(inspect.signature(Client).parameters)
+    for name, listed in table(PAGE, "class", "attributes"):
+        assert set(re.findall(r"\w+", listed)) == {each for each in vars(exported[name]) if each[0] != "_"}
+
+
+def test_import_loads_only_the_standard_library():
+    code = "import sys; before = {*sys.modules}; import slimjobs.client; print(*sys.modules.keys() - before)"
+    loaded = subprocess.run([sys.executable, "-c", code], check=True, capture_output=True, text=True).stdout.split()
+    foreign = {name for name in loaded if name.partition(".")[0] not in sys.stdlib_module_names}
+    assert {name for name in foreign if not name.startswith("slimjobs.client")} == {"slimjobs"}
+
+
+# Runs -----------------------------------------------------------------------------------------------------------------
+
+
+def test_trigger_passes_text_unchanged(client):
+    before = datetime.now(UTC) - timedelta(seconds=1)
+    run = client.wait(client.trigger("echo", ["a b", "é&?"], env={"TONE": "warm"}, path="in/a b?#%"))
+    assert client.logs(run) == "a b é&? warm in/a b?#%\n"
+    assert (run.succeeded, run.failure, run.args, run.position) == (True, None, ("a b", "é&?"), None)
+    assert before <= run.queued_at <= run.started_at <= run.finished_at <= datetime.now(UTC)
+    assert {client.get(each).ref for each in (run, run.ref, str(run.ref), run.id)} == {run.ref}
+
+
+def test_expired_run_comes_from_the_history(client):
+    run = client.trigger("brief")
+    until(lambda: not list(client.current_runs("brief")), "it has expired")
+    ended = client.wait(run)
+    assert (ended.status, ended.failure.partition(":")[0]) == ("Failed", "BackoffLimitExceeded")
+    assert client.logs(run) == "gone\n"
+    with pytest.raises(NotFound):
+        client.wait(f"brief/{'a' * 16}")
+
+
+def test_wait_times_out_and_ends_at_deletion(client):
+    run, seen = client.trigger("sleep"), []
+    with pytest.raises(WaitTimeout, match=f"{run} has not ended"):
+        client.wait(run, 0.2, on_status=seen.append)
+    assert seen
+    with pytest.raises(Conflict):
+        client.retry(run)
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(client.wait, run, 30)
+        client.delete(run)
+        assert waiting.result().status == "Deleted"
+
+
+def test_lists_read_all_pages(client):
+    ids = [each["Id"] for each in client.request("POST", "/jobs", [{"Name": "many"}] * 1100).body]
+    assert [run.id for run in client.runs(job="many")] == ids[::-1]
+    assert [len(list(client.runs(job="many", limit=limit))) for limit in (0, 501)] == [0, 501]
+    assert [run.ref for run in client.current_runs("many", status="Queued")] == [("many", each) for each in ids[1:]]
+
+
+def test_bulk_action_never_widens_its_filters(client):
+    run = client.trigger("sleep")
+    for filters in ({}, {"job": None}, {"job": "sleep", "ids": []}, {"job": "sleep", "status": []}, {"job": ""}):
+        with pytest.raises(RequestInvalid):
+            client.delete_runs(**filters)
+    with pytest.raises(TypeError, match="'statuss'"):
+        client.delete_runs(job="sleep", statuss="Failed")
+    assert client.delete_runs(ids=[run]) == 1
+
+
+def test_results_tolerate_unknown_and_missing_fields():
+    run = JobRun({"Id": "x", "Status": "Hibernating", "Colour": "red", "StartTimestamp": -1})
+    assert (run.has_ended, run.priority, run.started_at, run.follow_ups, run.why) == (False, 0, None, (), ())
+    assert (run.raw["Colour"], repr(run)) == ("red", "JobRun(job='', id='x', status='Hibernating')")
+    assert pickle.loads(pickle.dumps(run)) == run
+
+
+@pytest.mark.parametrize(
+    ("call", "message"),
+    [
+        (lambda client: client.trigger("echo", "Ada"), "args must be a list"),
+        (lambda client: client.trigger("echo/x"), "expected a name alone"),
+        (lambda client: client.trigger("echo", not_before=datetime.fromisoformat("2030-01-01")), "needs a time zone"),
+        (lambda client: client.trigger("echo", key="two\nlines"), "one line of ASCII"),
+        (lambda client: client.cancel("echo/"), "neither NAME/ID nor"),
+        (lambda _: Client([]), "url must be"),
+        (lambda _: Client("http://a b"), "url must be"),
+        (lambda client: Client(client.url, token="a\nb"), "not a valid token"),
+        (lambda client: Client(client.url, timeout=0), "timeout must be"),
+    ],
+)
+def test_unusable_argument_is_named(client, call, message):
+    with pytest.raises(InvalidArgument, match=message):
+        call(client)
+
+
+def test_refusal_has_field_errors_and_pickles(client):
+    with pytest.raises(RequestInvalid) as caught:
+        client.trigger("echo", overrides={"Argz": [], "BackoffLimit": -1})
+    for error in (caught.value, pickle.loads(pickle.dumps(caught.value))):
+        assert (error.status, error.kind, error.is_temporary) == (400, "invalid", False)
+        assert {each.pointer for each in error.errors} == {"/Argz", "/BackoffLimit"}
+        assert "\n  /Argz: unknown key" in str(error)
+
+
+def test_token_function_is_called_for_each_request(served):
+    tokens = iter(["one", "two"])
+    with relay(served, *[refuse_with(problem(503, "no-leader"))] * 2) as proxy:
+        client = Client([proxy.url, proxy.url], token=lambda: next(tokens), retry_seconds=0)
+        with pytest.raises(RequestRefused):
+            client.request("GET", "/jobs/status")
+    assert [each["Authorization"] for each in proxy.requests] == ["Bearer one", "Bearer two"]
+
+
+# Failover and retries -------------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("marker", "fault"),
+    [
+        ("no-response", cut_after(b"")),
+        ("half-a-body", cut_after(b'{"Id')),
+        ("proxy", replace_with(BAD_GATEWAY)),
+        ("timed-out", replace_with(problem(504, "outcome-unknown"))),
+    ],
+)
+def test_trigger_is_repeated_and_enqueues_once(served, client, closed_url, marker, fault):
+    with relay(served, fault) as proxy:
+        run = Client([closed_url, proxy.url]).trigger("echo", [marker])
+    assert len(proxy.requests) == 2
+    assert [each.ref for each in client.runs(search=marker)] == [run]
+
+
+def test_write_without_key_is_not_repeated(served, client):
+    with relay(served, cut_after(b"")) as proxy, pytest.raises(ResponseLost) as caught:
+        Client([proxy.url, served.url], generate_keys=False).trigger("echo", ["keyless"])
+    assert (caught.value.outcome_unknown, caught.value.idempotency_key, count(client, "keyless")) == (True, None, 1)
+
+
+@pytest.mark.parametrize("later", [problem(503, "no-leader"), problem(429, "too-many-keys")], ids=["503", "429"])
+def test_later_refusal_keeps_the_outcome_unknown(served, client, later):
+    marker = f"uncertain-{later[9:12].decode()}"
+    with relay(served, cut_after(b""), refuse_with(later)) as proxy, pytest.raises(ResponseLost) as caught:
+        Client([proxy.url, proxy.url], retry_seconds=0).trigger("echo", [marker])
+    assert caught.value.outcome_unknown
+    client.trigger("echo", [marker], key=caught.value.idempotency_key)
+    assert count(client, marker) == 1
+
+
+def test_retries_end_after_their_time(closed_url):
+    errors, started = [], time.monotonic()
+    with pytest.raises(ServiceUnreachable) as caught:
+        Client(closed_url, retry_seconds=0.2, on_retry=errors.append).trigger("echo")
+    assert time.monotonic() - started >= 0.2
+    assert 1 <= len(errors) <= 4
+    assert (caught.value.outcome_unknown, list(caught.value.reasons)) == (False, [closed_url])
+    with pytest.raises(WaitTimeout, match="no service answers"):
+        Client(closed_url).wait("echo/x", 0.05)
+
+
+def test_generated_key_outlives_its_retries_only(client):
+    run = client.trigger("echo")
+    [used] = (each for each in client.events(types="KeyUsed") if run.id in each.raw["Ids"])
+    assert used.raw["LifetimeMs"] == SHORT_KEY_LIFETIME_MS >= 2000 * MAX_KEYED_RETRY_SECONDS
+
+
+@pytest.mark.slow
+def test_trigger_needs_no_free_key(tmp_path):
+    with node(tmp_path, DEFINITIONS, SlimFaas__MaxIdempotencyKeys="1") as served:
+        client = Client(served.url)
+        assert len({client.trigger("echo") for _ in range(3)}) == 3
+        with pytest.raises(LimitReached) as caught:
+            client.trigger("echo", key="mine")
+        assert 0 < caught.value.retry_after <= 600
+
+
+def test_events_resume_in_the_middle_of_an_event(served, client):
+    run = client.wait(client.trigger("echo"))
+    expected = list(client.events(run=run))
+    with relay(served, cut_after(b'"Type":"RunAdm'), cut_after(b'"Type":"RunSucc')) as proxy:
+        assert list(Client(proxy.url).events(run=run)) == expected
+    assert len(proxy.requests) == 3
+
+
+@pytest.mark.slow
+def test_followed_events_resume_between_id_and_data(served, client):
+    run = client.wait(client.trigger("echo"))
+    first, *expected = client.events(run=run)
+    with (
+        relay(served, cut_after(b"id: %b\ndata" % expected[1].cursor.encode()), refuse_with(BAD_GATEWAY)) as proxy,
+        closing(Client(proxy.url, retry_seconds=0).events(follow=True, after=first.cursor, run=run)) as events,
+    ):
+        assert list(islice(events, len(expected))) == expected
+
+
+@pytest.mark.slow
+def test_followed_output_has_each_byte_once(served, client):
+    run = client.wait(client.trigger("echo", ["first", "second"]))
+    with relay(served, PASS, cut_after(b"first")) as proxy:
+        assert b"".join(Client(proxy.url).follow_logs(run)) == b"first second\n"
+    assert len(proxy.requests) == 4
+
+
+@pytest.mark.slow
+def test_calls_outlast_a_killed_node(tmp_path):
+    jobs = {"patient": {"Command": ["sh", "-c", f"while ! [ -e {tmp_path}/go ]; do sleep 0.02; done"]}}
+    settings = {"SlimFaas__HttpPort": str(free_ports(1)[0]), "SlimFaas__BackoffSeconds": "0.01"}
+    retries = []
+    with ThreadPoolExecutor() as pool, node(tmp_path / "data", jobs, **settings) as first:
+        client = Client(first.url, on_retry=retries.append)
+        waiting = pool.submit(client.wait, client.trigger("patient"), 30)
+        first.kill()
+        triggering = pool.submit(client.trigger, "patient")
+        until(lambda: len(retries) > 1, "the client retries")
+        with node(tmp_path / "data", jobs, **settings):
+            (tmp_path / "go").touch()
+            assert waiting.result().succeeded
+            assert client.wait(triggering.result(), 30).succeeded

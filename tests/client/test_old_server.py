@@ -1,0 +1,67 @@
+"""The Python client and the commands against a node of release 0.1.0."""
+
+import time
+from datetime import timedelta
+
+import pytest
+
+from slimjobs.client import Client, NotFound, RequestInvalid, ServerTooOld
+from tests.compatibility.mixed_versions.builds import extract_release
+from tests.deploy.support.nodes import Node, configuration, slimjobs
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def client(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("release")
+    (folder / "tree").mkdir()
+    settings = {
+        "SlimData__Directory": str(folder / "data"),
+        "SlimFaas__JobsConfiguration": configuration({"greet": {"Command": ["echo", "hello"]}}),
+    }
+    build = extract_release(folder / "tree")
+    settings["PYTHONPATH"] = build.environment({})["PYTHONPATH"]
+    old = Node(settings, program=build.command(folder / "imports"))
+    try:
+        yield Client(old.url)
+    finally:
+        old.kill()
+
+
+def test_released_routes_work(client):
+    client.wait(client.trigger("greet"))
+    run = client.wait(client.trigger("greet", ["Ada"]))
+    assert (run.succeeded, run.priority, run.retry_of, run.follow_ups) == (True, 0, None, ())
+    assert (client.logs(run), b"".join(client.follow_logs(run))) == ("hello Ada\n", b"hello Ada\n")
+    assert next(client.current_runs("greet")).ref == run.ref
+    assert [each.run_id for each in client.events(run=run, types="runsucceeded")] == [run.id]
+    assert list(client.events(since=int(time.time() * 1000) + 60_000)) == []
+    assert client.delete(run)
+    for read in (client.wait, client.logs):
+        with pytest.raises(NotFound, match="deleted"):
+            read(run)
+
+
+def test_newer_features_are_refused_and_run_nothing(client):
+    run = client.wait(client.trigger("greet"))
+    before = list(client.current_runs("greet"))
+    for call in (
+        lambda: client.dry_run("greet"),
+        lambda: client.retry(run),
+        lambda: client.cancel(run),
+        lambda: client.get(run.id),
+        lambda: list(client.runs()),
+        lambda: client.delete_runs(job="greet"),
+        lambda: client.pause_queue("greet"),
+        lambda: client.limit_queue("greet", 1),
+    ):
+        with pytest.raises(ServerTooOld):
+            call()
+    with pytest.raises(RequestInvalid, match="NotBefore"):
+        client.trigger("greet", not_before=timedelta(hours=1))
+    schedule = client.request("POST", "/job-schedules/greet", {"Schedule": "0 0 1 1 *"}).body["Id"]
+    for command in ("run --dry-run greet", f"schedule run greet/{schedule} --for 2026-01-01"):
+        result = slimjobs(*command.split(), SLIMJOBS_URL=client.url)
+        assert (result.returncode, "too old" in result.stderr) == (1, True), result.stderr
+    assert list(client.current_runs("greet")) == before

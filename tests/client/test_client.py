@@ -43,7 +43,7 @@ DEFINITIONS = {
     "echo": {"Command": ["sh", "-c", 'echo "$0" "$@" $TONE $SLIMFAAS_JOB_PATH']},
     "sleep": {"Command": ["sleep", "600"]},
     "many": {"Command": ["sleep", "600"]},
-    "brief": {"Command": ["sh", "-c", "echo gone; exit 1"], "BackoffLimit": 0, "TtlSecondsAfterFinished": 0},
+    "brief": {"Command": ["sh", "-c", "echo gone; exit 1"], "BackoffLimit": 0},
 }
 
 
@@ -105,9 +105,11 @@ def test_trigger_passes_text_unchanged(client):
     assert {client.get(each).ref for each in (run, run.ref, str(run.ref), run.id)} == {run.ref}
 
 
-def test_expired_run_comes_from_the_history(client):
+def test_deleted_run_comes_from_the_history(client):
     run = client.trigger("brief")
-    until(lambda: not list(client.current_runs("brief")), "it has expired")
+    client.wait(run)
+    until(lambda: any(client.events(run=run, types="OutputKept")), "its output is kept")
+    client.delete(run)
     ended = client.wait(run)
     assert (ended.status, ended.failure.partition(":")[0]) == ("Failed", "BackoffLimitExceeded")
     assert client.logs(run) == "gone\n"

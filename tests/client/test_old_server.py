@@ -1,6 +1,5 @@
 """The Python client and the commands against a node of release 0.1.0."""
 
-import time
 from datetime import timedelta
 
 import pytest
@@ -35,8 +34,9 @@ def test_released_routes_work(client):
     assert (run.succeeded, run.priority, run.retry_of, run.follow_ups) == (True, 0, None, ())
     assert (client.logs(run), b"".join(client.follow_logs(run))) == ("hello Ada\n", b"hello Ada\n")
     assert next(client.current_runs("greet")).ref == run.ref
-    assert [each.run_id for each in client.events(run=run, types="runsucceeded")] == [run.id]
-    assert list(client.events(since=int(time.time() * 1000) + 60_000)) == []
+    *_, previous, last = client.events(job="greet")
+    assert (last.type, last.run_id) == ("RunSucceeded", run.id)
+    assert list(client.events(job="greet", after=previous.cursor)) == [last]
     assert client.delete(run)
     for read in (client.wait, client.logs):
         with pytest.raises(NotFound, match="deleted"):

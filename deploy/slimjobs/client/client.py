@@ -6,7 +6,7 @@ import itertools
 import os
 import urllib.parse
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 from typing import Final, Unpack
 
 from slimjobs.client.arguments import (
@@ -267,22 +267,16 @@ class Client:
         `follow` with the next new one, and never end. If older events are missing, `on_gap` gets the index from which
         on they are complete. By default that is logged.
         """
-        names, run_id = comma_separated(types), None if run is None else split_run(run)[1]
-        first, last = unix_ms("since", since, ago=True), unix_ms("until", until, ago=True)
-        query = {"from": start, "job": job, "type": names, "run": run_id, "since": first, "until": last}
-        wanted_types = {name.strip().lower() for name in names.split(",")} if names else None
+        query = {
+            "from": start,
+            "job": job,
+            "type": comma_separated(types),
+            "run": None if run is None else split_run(run)[1],
+            "since": unix_ms("since", since, ago=True),
+            "until": unix_ms("until", until, ago=True),
+        }
         on_gap = on_gap or (lambda index: _log_warning(f"events before index {index} are missing"))
-        path = with_query("/events", query)
-        with closing(read_events(self.transport, path, after, follow=follow, on_gap=on_gap)) as events:
-            for event in events:
-                # Release 0.1.0 ignores these four filters.
-                if (
-                    (wanted_types is None or event["Type"].lower() in wanted_types)
-                    and (run_id is None or run_id == event.get("Id") or run_id in event.get("Ids", ()))
-                    and (first is None or event["At"] >= first)
-                    and (last is None or event["At"] < last)
-                ):
-                    yield LogEvent(event)
+        return read_events(self.transport, with_query("/events", query), after, follow=follow, on_gap=on_gap)
 
     # Any other route --------------------------------------------------------------------------------------------------
 

@@ -11,6 +11,7 @@ from email.message import Message
 from typing import Final
 
 from slimjobs.client.errors import ClientError, refusal
+from slimjobs.client.results import LogEvent
 from slimjobs.client.transport import Backoff, HttpTransport, JsonObject
 
 COMPLETE_FROM: Final = "X-SlimFaas-Complete-From"
@@ -23,7 +24,7 @@ RECONNECT_SECONDS: Final = 1.0
 
 def read_events(
     transport: HttpTransport, path: str, after: str | None, *, follow: bool, on_gap: Callable[[int], None]
-) -> Generator[JsonObject, None, None]:
+) -> Generator[LogEvent, None, None]:
     """Every event once and in order. A live stream that has begun outlasts any outage."""
 
     def on_headers(headers: Message) -> None:
@@ -43,7 +44,7 @@ def read_events(
                     after = cursor or after
                     backoff = Backoff(math.inf, transport.on_retry, RECONNECT_SECONDS) if follow else None
                     if event is not None:
-                        yield event
+                        yield LogEvent(event)
         except ClientError as error:
             backoff = backoff or Backoff(transport.retry_seconds, transport.on_retry)
             if not backoff.pause(error):

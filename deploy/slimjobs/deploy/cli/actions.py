@@ -121,8 +121,8 @@ def _target(argument: str | None, options: RunOptions, dry_run: bool) -> str | H
             raise click.UsageError("--dry-run needs filters, not one run.")
         return run
     if argument is not None:
-        if "/" in argument or where.job is not None:
-            raise click.UsageError("Give either one run or filters.")
+        if "/" in argument or RUN_ID.fullmatch(argument) or where.job is not None:
+            raise click.UsageError("Give either one run or filters; --job names a job that looks like an id.")
         where = run_filter({**options, "job": argument})
     return where
 

@@ -61,7 +61,10 @@ def test_newer_features_are_refused_and_run_nothing(client):
     with pytest.raises(RequestInvalid, match="NotBefore"):
         client.trigger("greet", not_before=timedelta(hours=1))
     schedule = client.request("POST", "/job-schedules/greet", {"Schedule": "0 0 1 1 *"}).body["Id"]
-    for command in ("run --dry-run greet", f"schedule run greet/{schedule} --for 2026-01-01"):
+    for command, code, message in (
+        ("run --dry-run greet", 1, "too old to make a dry run; upgrade it"),
+        (f"schedule run greet/{schedule} --for 2026-01-01", 2, "unknown parameter 'for'"),
+    ):
         result = slimjobs(*command.split(), SLIMJOBS_URL=client.url)
-        assert (result.returncode, "too old" in result.stderr) == (1, True), result.stderr
+        assert (result.returncode, message in result.stderr) == (code, True), result.stderr
     assert list(client.current_runs("greet")) == before

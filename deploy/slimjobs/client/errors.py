@@ -122,11 +122,14 @@ class RequestRefused(ClientError):
         return int(seconds) if seconds.isdecimal() else None
 
     def __str__(self) -> str:
-        lines = [f"{self.status} {self.title}: {self.detail}".strip()]
-        # A single error about a top-level value only repeats the detail.
-        if [each.detail for each in self.errors] != [self.detail] or self.errors[0].pointer.count("/") > 1:
-            lines += (f"  {each.pointer or '/'}: {each.detail}" for each in self.errors)
-        return "\n".join(lines)
+        detail, errors = self.detail, self.errors
+        # A single error about a top-level value only repeats the detail, which may lack its subject.
+        if [each.detail for each in errors] == [detail] and errors[0].pointer.count("/") <= 1:
+            if detail.startswith("must "):
+                detail = f"{errors[0].pointer[1:]} {detail}".strip()
+            errors = ()
+        lines = (f"  {each.pointer or '/'}: {each.detail}" for each in errors)
+        return "\n".join((f"{self.status} {self.title}: {detail}".strip(), *lines))
 
 
 class RequestInvalid(RequestRefused):

@@ -81,7 +81,7 @@ def test_filters_need_yes_without_a_terminal(served, command):
 
 @contextmanager
 def question(served, *arguments):
-    """A command at a terminal. Yields what it asks, and a function that answers and returns its exit code and stdout."""
+    """A command at a terminal. Yields its question, and a function that answers and returns exit code and stdout."""
     ours, theirs = os.openpty()
     with (
         open(ours, "wb", buffering=0) as keyboard,
@@ -145,7 +145,8 @@ def test_confirmation_spares_later_runs(served):
         (["run", "--in", "1h", "--key", "k", "echo"], "use --at"),
         (["queue", "limit", "wide"], "Give SLOTS, or --remove"),
         (["queue", "limit", "wide", "1", "--remove"], "--remove takes no"),
-        (["queue", "limit", "wide", "3"], "2"),
+        (["queue", "limit", "wide", "3"], "from 1 to 2"),
+        (["queue", "pause", "wide", "--reason", "two\nlines"], "Reason must be one line"),
         (["queue", "pause", "wide", "--until", "2020-01-01"], "future"),
     ],
 )
@@ -157,9 +158,9 @@ def test_wrong_usage_exits_2(command, arguments, message):
 def test_queue_commands_show_everywhere(served, command):
     assert "NOTE" not in command("list", "wide").out
     assert command("queue", "limit", "wide", "2").out == "wide is limited to 2\n"
-    paused, _ = command("queue", "pause", "wide", "--for", "2h", "--reason", "new\x1b[31m disk").out.splitlines()
+    paused, _ = command("queue", "pause", "wide", "--for", "2h", "--reason", "new disk").out.splitlines()
     assert paused.startswith("wide is paused until ")
-    assert paused.endswith(": new\\u001b[31m disk")
+    assert paused.endswith(": new disk")
     assert f"{paused.removeprefix('wide is ')}; limited to 2" in command("list").out
     run = served.client.trigger("wide")
     assert "waiting (Paused)" in command("show", run).out
@@ -230,4 +231,4 @@ def test_schedule_takes_a_priority_and_an_instant(served, command):
     made_up = command("schedule", "run", schedule, "--for", "2025-01-01T01:00+01:00").out
     assert command("schedule", "run", schedule, "--for", "2025-01-01").out == made_up
     assert served.client.get(made_up.strip()).priority == 4
-    assert "2025-01-01" in command("schedule", "run", schedule, "--for", "2025-01-02", code=2).err
+    assert "must be an instant of" in command("schedule", "run", schedule, "--for", "2025-01-02", code=2).err

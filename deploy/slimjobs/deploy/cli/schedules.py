@@ -9,7 +9,6 @@ from typing import Final
 
 import click
 
-from slimjobs.client import ServerTooOld
 from slimjobs.client.json_reader import JsonReader
 from slimjobs.client.transport import quote_segment, with_query
 from slimjobs.deploy.cli.client import Row, connect
@@ -126,11 +125,7 @@ def run_schedule(url: str, schedule: str, instant: int | None, as_json: bool) ->
     """
     name, schedule_id = _name_and_id(schedule)
     path = f"/job-schedules/{quote_segment(name)}/{quote_segment(schedule_id)}/run"
-    client = connect(url)
-    # Release 0.1.0 would ignore the parameter and start an ordinary run.
-    if instant is not None and "EventLevel" not in client.request("GET", "/cluster").body:
-        raise ServerTooOld(client.url, "make up for an instant")
-    created = client.request("POST", with_query(path, {"for": instant})).body
+    created = connect(url).request("POST", with_query(path, {"for": instant})).body
     click.echo(json.dumps(created) if as_json else f"{name}/{created['Id']}")
 
 

@@ -36,7 +36,9 @@ Operation = Mapping[str, Any]
 
 def as_documented(rule: str) -> str:
     """The document's path for a routing rule. The rest of a trigger's path is called `{id}` there."""
-    return rule.replace("<path:path>", "<id>").replace("<", "{").replace(">", "}").rstrip("/") or "/"
+    return (
+        rule.replace("<path:path>", "<id>").replace("<run:", "<").replace("<", "{").replace(">", "}").rstrip("/") or "/"
+    )
 
 
 def operations() -> Iterator[tuple[str, str, Operation]]:

@@ -3,63 +3,78 @@
 from __future__ import annotations
 
 import json
+import ssl
 import tempfile
 import time
+from contextlib import contextmanager
 from pathlib import Path
 
+from slimjobs.core.machine.settings import MachineSettings
 from tests.bench.table import Row
 from tests.core.notifications.support.receiver import SECRET, receiver
 from tests.deploy.support.nodes import node, until
 from tests.eventlog.transport.support.certificates import Authority
 
-RUNS = 4000
+BACKLOG = MachineSettings().max_pending_notifications
 
 
-def anonymous_mib(served):
-    time.sleep(1.5)
-    return int(Path(f"/proc/{served.pid}/status").read_text().partition("RssAnon:")[2].split()[0]) / 1024
+def memory_mib(served):
+    """Anonymous and resident memory, once the node has returned its free heap."""
+    time.sleep(2.5)
+    status = Path(f"/proc/{served.pid}/status").read_text()
+    return [int(status.partition(key)[2].split()[0]) / 1024 for key in ("RssAnon:", "VmRSS:")]
 
 
-def end_runs(served, job, count):
+def growth(before, after):
+    return f"{after[0] - before[0]:+.1f} MiB anonymous, {after[1] - before[1]:+.1f} resident"
+
+
+def end_runs(served, count):
     """A job with only an image fails at once, without a process."""
     for _ in range(count):
-        last = served.trigger(job)
-    served.until_status(job, last, "Failed")
+        last = served.trigger("job")
+    until(lambda: served.row("job", last)["Status"] == "Failed", "the runs have ended", 120)
+
+
+@contextmanager
+def notifying(bundle):
+    """A node after its first delivery, and what that added. It trusts the system's directory, and this bundle."""
+    with tempfile.TemporaryDirectory() as temporary:
+        directory = Path(temporary)
+        files = Authority(directory).files("localhost")
+        file, url, trusted = directory / "jobs.json", directory / "url", directory / "trusted.pem"
+        trusted.write_text(files.authority.read_text() + bundle)
+        settings = {"SlimFaas__JobsConfigurationFile": str(file), "SlimFaas__JobsConfiguration": ""}
+        job = {"Image": "none", "NumberParallelJob": 50}
+        file.write_text(json.dumps({"Configurations": {"job": job}}))
+        with receiver(files) as ops, node(directory / "data", SSL_CERT_FILE=str(trusted), **settings) as served:
+            end_runs(served, 1)
+            without = memory_mib(served)
+            url.write_text(ops.url)
+            webhooks = {"ops": {"UrlFile": str(url), "Secret": SECRET}}
+            file.write_text(json.dumps({"Configurations": {"job": job | {"Notify": ["ops"]}}, "Webhooks": webhooks}))
+            until(lambda: len(served.logged("new configuration active")) == 2, "the webhook is configured")
+            end_runs(served, 1)
+            until(lambda: ops.requests, "the first notification has arrived")
+            yield served, ops, url, growth(without, memory_mib(served))
 
 
 def main() -> list[Row]:
-    with tempfile.TemporaryDirectory() as temporary:
-        directory = Path(temporary)
-        files, file, url = Authority(directory).files("localhost"), directory / "jobs.json", directory / "url"
-        settings = {"SlimFaas__JobsConfigurationFile": str(file), "SlimFaas__JobsConfiguration": ""}
-        jobs = {"plain": {"Image": "none", "NumberParallelJob": 50}}
-        file.write_text(json.dumps({"Configurations": jobs}))
-        with receiver(files) as ops, node(directory / "data", SSL_CERT_FILE=str(files.authority), **settings) as served:
-            end_runs(served, "plain", 1)
-            without = anonymous_mib(served)
-            url.write_text(ops.url)
-            jobs["plain"]["Notify"] = ["ops"]
-            file.write_text(
-                json.dumps({"Configurations": jobs, "Webhooks": {"ops": {"UrlFile": str(url), "Secret": SECRET}}})
-            )
-            until(lambda: len(served.logged("new configuration active")) == 2, "the webhook is configured")
-            configured = anonymous_mib(served)
-            end_runs(served, "plain", 1)
-            until(lambda: ops.requests, "the first notification has arrived")
-            first = anonymous_mib(served)
-
-            url.write_text("")
-            time.sleep(1.5)
-            end_runs(served, "plain", RUNS)
-            backlog = anonymous_mib(served)
-            url.write_text(ops.url)
-            until(lambda: len(ops.requests) > 1, "the back-off has ended", 90)
-            started = time.monotonic()
-            until(lambda: len(ops.requests) > RUNS, "the backlog is delivered", 120)
-            rate = RUNS / (time.monotonic() - started)
-            drained = anonymous_mib(served)
+    with notifying(Path(ssl.get_default_verify_paths().cafile).read_text()) as (*_, with_bundle):
+        pass
+    with notifying("") as (served, ops, url, with_directory):
+        url.write_text("")
+        time.sleep(1.5)
+        end_runs(served, BACKLOG)
+        before = memory_mib(served)
+        url.write_text(ops.url)
+        until(lambda: len(ops.requests) > 1, "the back-off has ended", 90)
+        started = time.monotonic()
+        until(lambda: len(ops.requests) > BACKLOG, "the backlog is delivered", 120)
+        rate = BACKLOG / (time.monotonic() - started)
+        drained = growth(before, memory_mib(served))
     return [
-        Row("a configured webhook", f"+{configured - without:.1f} MiB", ""),
-        Row("its first request over HTTPS", f"+{first - configured:.1f} MiB", ""),
-        Row(f"delivering a backlog of {RUNS:,}", f"{rate:,.0f} a second, +{drained - backlog:.1f} MiB", ""),
+        Row("a webhook and its first request over HTTPS", with_directory, ""),
+        Row("the same if the system's whole bundle is loaded", with_bundle, ""),
+        Row(f"delivering a backlog of {BACKLOG:,}", f"{rate:,.0f} a second; {drained}", ""),
     ]

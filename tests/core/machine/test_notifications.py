@@ -5,6 +5,9 @@ from itertools import count, pairwise
 import msgspec
 import pytest
 
+from slimjobs.core.event_feed.cursor import EventQuery
+from slimjobs.core.event_feed.filter import EventFilter, StateResolver
+from slimjobs.eventlog.events.notifications import WebhookFailing
 from slimjobs.core.decide.commands import (
     AddSchedule,
     CancelRun,
@@ -292,3 +295,18 @@ def test_snapshot_keeps_pending_notifications():
     state = world.machine.state
     assert [len(queue.pending) for queue in state.notifications.queues.values()] == [70, 70]
     assert restore(snapshot_frames(state)).notifications.queues == state.notifications.queues
+
+
+def test_external_callers_see_no_event_of_a_private_job():
+    world = notifying()
+    end_runs(world)
+    for error in ("refused", "refused", ""):
+        respond(world, world.deliveries[0], error)
+        wait(world, 2)
+    [failing], [delivered] = logged(world, WebhookFailing), logged(world, NotificationDelivered)
+    of_forgotten_run = msgspec.structs.replace(delivered, run=RunId(b"forgotten!"))
+    events = (failing, delivered, of_forgotten_run, msgspec.structs.replace(delivered, run=None))
+    resolver = StateResolver(world.machine.state)
+    internal, external = (EventFilter(resolver, EventQuery(internal=each)) for each in (True, False))
+    assert [internal.select(event).job for event in events] == [None, "job", "job", "job"]
+    assert not any(map(external.select, events))

@@ -5,9 +5,6 @@ from itertools import count, pairwise
 import msgspec
 import pytest
 
-from slimjobs.core.event_feed.cursor import EventQuery
-from slimjobs.core.event_feed.filter import EventFilter, StateResolver
-from slimjobs.eventlog.events.notifications import WebhookFailing
 from slimjobs.core.decide.commands import (
     AddSchedule,
     CancelRun,
@@ -16,11 +13,18 @@ from slimjobs.core.decide.commands import (
     RunRequest,
     Trigger,
 )
+from slimjobs.core.event_feed.cursor import EventQuery
+from slimjobs.core.event_feed.filter import EventFilter, StateResolver
 from slimjobs.core.machine.inputs import DeliveryEnded, Now, WebhooksLoaded
 from slimjobs.core.machine.leader.notifier import REQUESTS_PER_WEBHOOK, SHARED_REQUESTS
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import NotifyOutcome, Subscription
-from slimjobs.eventlog.events.notifications import GiveUpReason, NotificationDelivered, NotificationGivenUp
+from slimjobs.eventlog.events.notifications import (
+    GiveUpReason,
+    NotificationDelivered,
+    NotificationGivenUp,
+    WebhookFailing,
+)
 from slimjobs.eventlog.events.record import decode_record
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan, ScheduleId, ScheduleSkipped

@@ -113,7 +113,7 @@ def test_definition_keys_are_case_insensitive() -> None:
       "visibility": "Public", "numberparalleljob": 3, "ttlsecondsafterfinished": 0, "restartpolicy": "OnFailure",
       "args": ["x", ""], "command": ["/bin/run", "-v"], "podtemplate": {"spec": {"b": 1, "a": [true, null, 0.5]}},
       "maxqueuedjobs": 7, "activedeadlineseconds": 60, "imagepulldeadlineseconds": 30, "allowreferenceoverrides": true,
-      "allowedoverrides": ["args"], "keepfailedoutputbytes": 100
+      "allowedoverrides": ["args"], "keepfailedoutputbytes": 100, "notify": []
     }"""
     assert {key.casefold() for key in json.loads(body)} == set(DEFINITION_KEYS)
     assert definition(body) == Definition(
@@ -316,7 +316,7 @@ def test_invalid_job_name_is_refused(name: str) -> None:
         (
             '{"fib": {"Command": ["fib"]}}',
             "$.fib",
-            "unknown key 'fib' (known: Configurations, Schedules, Dependencies)",
+            "unknown key 'fib' (known: Configurations, Schedules, Dependencies, Webhooks)",
         ),
         ('{"Dependencies": {"Db": {"Command": [], "ReadyPort": 1}}}', "$.Dependencies.Db.Command", "needs a program"),
         ('{"Dependencies": {"db": {"Command": ["x"]}}}', "$.Dependencies.db", "'ReadyPort' is missing"),

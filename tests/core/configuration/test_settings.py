@@ -71,6 +71,7 @@ def test_defaults_on_a_laptop() -> None:
         max_idempotency_keys=None,
         max_idempotency_keys_per_job=None,
         idempotency_key_seconds=86_400,
+        notification_deadline_seconds=86_400,
         max_finished_jobs=1000,
         max_schedules=10_000,
         max_schedules_per_job=1000,

@@ -311,6 +311,6 @@ def test_external_callers_see_no_event_of_a_private_job():
     of_forgotten_run = msgspec.structs.replace(delivered, run=RunId(b"forgotten!"))
     events = (failing, delivered, of_forgotten_run, msgspec.structs.replace(delivered, run=None))
     resolver = StateResolver(world.machine.state)
-    internal, external = (EventFilter(resolver, EventQuery(internal=each)) for each in (True, False))
+    internal, external = (EventFilter(resolver, EventQuery(None, each)) for each in (True, False))
     assert [internal.select(event).job for event in events] == [None, "job", "job", "job"]
     assert not any(map(external.select, events))

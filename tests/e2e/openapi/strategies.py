@@ -6,6 +6,7 @@ These are the meaning of our formats' names, how NDJSON is written, and addition
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
@@ -14,7 +15,7 @@ from typing import Any, Final
 import schemathesis
 from hypothesis import strategies as st
 
-from slimjobs.core.configuration.readers import MAX_INSTANT_MS, MIN_INSTANT_MS
+from slimjobs.core.configuration.readers import MAX_INSTANT_MS, MAX_INTEGER, MIN_INSTANT_MS
 from slimjobs.core.history.filters import parse_time
 from slimjobs.http.routes.history_lists import LIMIT
 from slimjobs.http.routes.runs import MAX_ROWS, MAX_WAIT_SECONDS
@@ -54,7 +55,8 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], __: M
     if case.operation.path in ("/runs", "/stats", "/changes"):
         _fit_history_filters(case.query)
     with suppress(KeyError, TypeError, ValueError):
-        if SHORTLY < float(case.query["wait"]) <= MAX_WAIT_SECONDS:
+        seconds = float(case.query["wait"])
+        if seconds > SHORTLY and (seconds <= MAX_WAIT_SECONDS or case.operation.method.upper() == "POST"):
             case.query["wait"] = SHORTLY
     if (key := case.headers.get("Idempotency-Key")) is not None:
         if key in _used_keys:
@@ -66,6 +68,10 @@ def before_call(_: schemathesis.HookContext, case: schemathesis.Case[Any], __: M
             each["Environments"] = _without_repeated_names(each["Environments"])
         if isinstance(each, dict) and _is_instant(each.get("NotBefore")):
             each["NotBefore"] = MIN_INSTANT_MS  # a schema cannot say "at most 366 days from now"
+        if isinstance(each, dict) and _is_instant(each.get("Until")):
+            each["Until"] = int(time.time() + 5) * 1000
+    if isinstance(body, dict) and type(body.get("Limit")) is int and 1 < body["Limit"] <= MAX_INTEGER:
+        body["Limit"] = 1  # nor "below the job's NumberParallelJob"
 
 
 # Otherwise a schedule of "Job" that was deleted at its `Location`, under "job", seems to be lost.

@@ -27,6 +27,7 @@ OPEN: Final = {
     "Image": "any/image",
     "ImagesWhitelist": ["*"],
     "Command": ["/bin/true"],
+    "NumberParallelJob": 2,
     "Resources": {"Requests": ONE, "Limits": ONE},
 }
 

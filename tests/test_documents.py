@@ -22,6 +22,7 @@ from slimjobs.core.configuration.settings import SETTINGS
 from slimjobs.core.orchestrators.process.states import STAGES
 from slimjobs.deploy.cli.main import LazyCommand, slimjobs
 from slimjobs.deploy.exits import ExitCode
+from slimjobs.eventlog.events.runs import CANCELLED
 from slimjobs.eventlog.events.schedules import SkipReason
 from slimjobs.http.metrics.table import LIMITS, METRICS, PREFIX, Origin
 from slimjobs.http.routes.table import ROUTES
@@ -295,7 +296,7 @@ def test_cli_page_lists_commands_and_exit_codes() -> None:
 @pytest.mark.parametrize(
     ("header", "reasons"),
     [
-        (("run failed with", "cause", "what to do"), REASONS),
+        (("run failed with", "cause", "what to do"), REASONS | {CANCELLED}),
         (("`Kind` in `Why`", "cause"), WhyKind),
         (("instant skipped with", "cause"), SkipReason),
     ],

@@ -407,8 +407,8 @@ def _end(state: State, run: Run, status: RunStatus, reason: str, detail: str) ->
         queue.counters.ran.add(state.at - run.admitted_at)
     failure = reason if is_cancelled or reason in REASONS else OTHER
     _count(queue.counters.outcomes, SUCCEEDED if status is RunStatus.SUCCEEDED else failure)
-    state.schedules.finished(run.run)
     notify_of_end(state, run)
+    state.schedules.finished(run.run)
     enter_finished(state, run)
 
 

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 import time
 from contextlib import contextmanager
@@ -165,7 +166,9 @@ def test_queue_commands_show_everywhere(served, command):
     run = served.client.trigger("wide")
     assert "waiting (Paused)" in command("show", run).out
     assert "paused" in command("explain", run, "--url", served.url).out
-    assert "queue wide: Paused by " in command("changes", "wide", "--kind", "queue").out
+    changes = command("changes", "wide", "--kind", "queue").out
+    assert "queue wide: Paused by " in changes
+    assert re.search(r"Until: \d{4}-", changes)
     assert json.loads(command("queue", "resume", "wide", "--json").out)["Pause"] is None
     assert command("queue", "limit", "wide", "--remove").out == "wide is not paused or limited\n"
     assert "404" in command("queue", "pause", "nobody", code=1).err
@@ -179,7 +182,8 @@ def test_priority_and_delay_are_shown(served, command):
     assert before - 1 <= run.not_before.timestamp() - 5400 <= time.time()
     due = run.raw["NotBeforeTimestamp"]
     assert printed.err == f"{run.ref} is due at {local_time(due, dated=True)}\n"
-    assert f"priority -3, due {local_time(due)}" in command("list", "echo").out
+    for listing in ("list", "history"):
+        assert f"priority -3, due {local_time(due)}" in command(listing, "echo").out
     assert f"  priority -3\n  due {local_time(due)}\n" in command("show", run.ref).out
     assert command("run", "--at", "2020-01-01", "echo").err.endswith(", which has passed\n")
 

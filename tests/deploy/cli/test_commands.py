@@ -563,8 +563,7 @@ def test_check_warns_of_dependency_on_a_job() -> None:
     site = '"Dependencies": {"site": {"Command": ["true"], "ReadyPort": 8081}}'
     [_, warning] = slimjobs("check", "-", stdin=f'{{"Configurations": {{{jobs}}}, {site}}}').stdout.splitlines()
     assert warning == (
-        "warning: two would wait for a service named 'one', not for the job; to chain jobs, let the first one trigger "
-        "the next"
+        "warning: two would wait for a service named 'one', not for the job; to chain jobs, use OnSuccess"
     )
 
 

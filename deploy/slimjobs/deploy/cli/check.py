@@ -82,7 +82,7 @@ def _job_dependencies(configuration: Configuration) -> Iterator[str]:
         for dependency in definition.depends_on:
             if dependency in jobs:
                 message = f"{name} would wait for a service named {dependency!r}, not for the job"
-                yield f"{message}; to chain jobs, let the first one trigger the next"
+                yield f"{message}; to chain jobs, use OnSuccess"
 
 
 def _unrestricted_jobs(configuration: Configuration) -> Iterator[str]:

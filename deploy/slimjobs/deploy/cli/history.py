@@ -12,6 +12,7 @@ from typing import Final, TypeVar, Unpack
 
 import click
 
+from slimjobs.client import JobRun
 from slimjobs.deploy.cli.client import Row
 from slimjobs.deploy.cli.filters import TIMES, HistoryFilter, RunOptions, period_options, run_filter, run_options
 from slimjobs.deploy.cli.history_source import (
@@ -24,7 +25,7 @@ from slimjobs.deploy.cli.history_source import (
 from slimjobs.deploy.cli.json_stream import print_array
 from slimjobs.deploy.cli.options import history_options
 from slimjobs.deploy.cli.output import write_output
-from slimjobs.deploy.cli.run_text import actor_text, origin_text
+from slimjobs.deploy.cli.run_text import actor_text, run_notes
 from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
 from slimjobs.deploy.exits import CommandError, ExitCode
 from slimjobs.deploy.streams import print_stderr, printable, progress
@@ -214,7 +215,7 @@ def _run_columns(run: Row) -> tuple[str, ...]:
         run["Reason"] + (f" (exit {run['ExitCode']})" if run["ExitCode"] else ""),
         actor_text(run),
         truncate(shlex.join(run["Args"]), 60),
-        origin_text(run),
+        ", ".join(run_notes(run)),
     )
 
 
@@ -230,13 +231,17 @@ def _duration(from_ms: int, to_ms: int) -> str:
 
 def _failure(source: HistorySource, run: Row, tail: int) -> list[str]:
     """A failed run with its reason, its caller and the end of its output."""
-    events = (source.run(run["Id"]) or {"Events": []})["Events"]
-    reason = next((event["Detail"] for event in events if event["Type"] == "RunFailed"), run["Reason"])
+    detail = JobRun(source.run(run["Id"]) or run)
     ran = _duration(run["StartTimestamp"], run["FinishTimestamp"])
     ended = local_time(run["FinishTimestamp"], dated=True)
     lines = [f"{run['Job']}/{run['Id']} failed at {ended}{ran and f', after {ran}'}"]
-    fields = {"reason": reason, "caller": actor_text(run), "image": run["Image"], "args": shlex.join(run["Args"])}
-    fields["origin"] = origin_text(run)
+    fields = {
+        "reason": detail.failure,
+        "caller": actor_text(run),
+        "image": run["Image"],
+        "args": shlex.join(run["Args"]),
+    }
+    fields["about"] = ", ".join(run_notes(detail.raw))
     lines += (f"  {f'{name}:':7} {truncate(text)}" for name, text in fields.items() if text)
     if tail and run["Attempts"]:
         try:
@@ -269,7 +274,7 @@ def _change(change: Row) -> list[str]:
     subject = " ".join(filter(None, (change["Kind"].lower(), name)))
     lines = [f"{local_time(change['At'], dated=True)}  {subject}: {change['Action']}{by}"]
     for field in change["Fields"]:
-        before, after = (truncate(json.dumps(field[key], ensure_ascii=False)) for key in ("From", "To"))
+        before, after = (_value_text(change, field["Field"], field[key]) for key in ("From", "To"))
         if change["Action"] == "Removed":
             values = before
         elif field["From"] is None and change["Action"] != "Changed":
@@ -278,3 +283,9 @@ def _change(change: Row) -> list[str]:
             values = f"{'(unknown)' if change['Partial'] else before} -> {after}"
         lines.append(f"  {field['Field']}: {values}")
     return lines
+
+
+def _value_text(change: Row, field: str, value: object) -> str:
+    if (change["Kind"], field) == ("Queue", "Until") and isinstance(value, int) and value >= 0:
+        return local_time(value, dated=True)
+    return truncate(json.dumps(value, ensure_ascii=False))

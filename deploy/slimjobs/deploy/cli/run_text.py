@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Iterator
 
 from slimjobs.client import JobRun
 from slimjobs.deploy.cli.client import Row
@@ -30,11 +31,18 @@ def command_text(definition: Row) -> str:
     return " ".join(filter(None, (definition["Image"], shlex.join(words))))
 
 
-def origin_text(run: Row) -> str:
-    """The run that this one retries or follows; empty if there is none."""
-    if run.get("RetryOf"):
-        return f"retry of {run['RetryOf']}"
-    return f"follow-up of {run['Parent']}" if run.get("Parent") else ""
+def run_notes(run: Row) -> Iterator[str]:
+    """The fields that only some runs have."""
+    if priority := run.get("Priority"):
+        yield f"priority {priority}"
+    if due := local_time(run.get("NotBeforeTimestamp", -1)):
+        yield f"due {due}"
+    if estimate := local_time(run.get("EstimatedStartTimestamp", -1)):
+        yield f"estimated start {estimate}"
+    if original := run.get("RetryOf"):
+        yield f"retry of {original}"
+    if parent := run.get("Parent"):
+        yield f"follow-up of {parent}"
 
 
 def restriction_text(restriction: Row | None) -> str:

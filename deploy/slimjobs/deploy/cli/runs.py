@@ -20,9 +20,9 @@ from slimjobs.deploy.cli.options import client_options, history_options, split_n
 from slimjobs.deploy.cli.run_text import (
     actor_text,
     command_text,
-    origin_text,
     outcome_text,
     restriction_text,
+    run_notes,
     warn_if_partial,
 )
 from slimjobs.deploy.cli.tables import local_time, print_line, print_table, truncate
@@ -94,20 +94,8 @@ def _columns(row: Row) -> tuple[str, ...]:
         *map(local_time, times),
         attempts,
         row["Reason"],
-        ", ".join(_notes(row)),
+        ", ".join(run_notes(row)),
     )
-
-
-def _notes(row: Row) -> Iterator[str]:
-    """The fields that only some runs have."""
-    if priority := row.get("Priority"):
-        yield f"priority {priority}"
-    if due := local_time(row.get("NotBeforeTimestamp", -1)):
-        yield f"due {due}"
-    if estimate := local_time(row.get("EstimatedStartTimestamp", -1)):
-        yield f"estimated start {estimate}"
-    if origin := origin_text(row):
-        yield origin
 
 
 def print_status(reader: JsonReader, as_json: bool) -> None:
@@ -190,7 +178,7 @@ def print_run(detail: Row, as_json: bool) -> None:
 
 def _details(run: JobRun) -> Iterator[str]:
     """The lines that only some runs have."""
-    yield from _notes(run.raw)
+    yield from run_notes(run.raw)
     if retries := run.raw.get("Retries"):
         yield f"retried as {' '.join(retries)}"
     for each in run.follow_ups:

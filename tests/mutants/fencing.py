@@ -61,9 +61,9 @@ MUTANTS: Final[Sequence[Mutant]] = (
     Mutant(
         "run-is-released-before-its-binding-is-committed",
         "core/machine/leader/reconciler.py",
-        '        if not self._journal.record(all_events, "orchestrator", now.wall_ms):\n'
+        '        if not self._follow_ups.record(all_events, "orchestrator", dependencies_seen, now):\n'
         "            self._supervisor.requeue(run)",
-        '        if not self._journal.record(all_events, "orchestrator", now.wall_ms):\n'
+        '        if not self._follow_ups.record(all_events, "orchestrator", dependencies_seen, now):\n'
         "            self._supervisor.requeue(run)\n"
         "        else:\n"
         "            from slimjobs.eventlog.events.record import Record\n"

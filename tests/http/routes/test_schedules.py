@@ -336,6 +336,28 @@ async def test_run_now_adds_an_extra_run(client: Client) -> None:
     assert keyed[0].json == keyed[1].json
 
 
+async def test_run_for_makes_up_for_an_instant(client: Client, wall: WallClock) -> None:
+    location = await add_schedule(client, {"Schedule": "0 0 * * SUN#1"})
+    first, again = [await client.post(f"{location}/run?for={each}") for each in ("2026-02-01", 1_769_904_000_000)]
+    assert (first.status, again.status, again.headers["idempotent-replayed"]) == (202, 202, "true")
+    assert first.json == again.json
+    wall.advance_to_midnight()
+    fired, made_up = await fires(client, location, 2)
+    assert (made_up["Outcome"], made_up["Instant"], made_up["Id"]) == ("MadeUp", 1_769_904_000_000, first.json["Id"])
+    for instant, status, text in (
+        (MIDNIGHT, 409, fired["Id"]),
+        (0, 400, "is 1970-01-04T00:00:00Z"),
+        ("9999-12-31", 400, "in the past"),
+        ("yesterday", 400, "ISO 8601"),
+        ("", 400, "ISO 8601"),
+    ):
+        response = await client.post(f"{location}/run?for={instant}")
+        assert (response.status, text in response.json["detail"]) == (status, True), response.json
+    key = {"idempotency-key": "once"}
+    keyed = [await client.post(f"{location}/run?for={each}", headers=key) for each in ("2026-01-04", "2025-12-07")]
+    assert [each.status for each in keyed] == [202, 422]
+
+
 @pytest.mark.parametrize("what", ["run", "pause", "resume"])
 async def test_unexpected_body_is_400(client: Client, what: str) -> None:
     location = await add_schedule(client, {"Schedule": "@yearly"})

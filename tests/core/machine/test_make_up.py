@@ -12,11 +12,14 @@ from slimjobs.core.decide.commands import (
     Configure,
     PauseSchedule,
     RestoreBackup,
+    RunRequest,
     RunsAccepted,
     RunSchedule,
+    Trigger,
 )
 from slimjobs.core.decide.definitions import decide_discovery
 from slimjobs.core.decide.errors import Forbidden, Invalid, NotPossible
+from slimjobs.core.machine.cluster.messages import validate_request
 from slimjobs.core.machine.leader.timetable_cache import TimetableCache
 from slimjobs.core.machine.requests.queries import ListFires
 from slimjobs.core.machine.settings import MachineSettings
@@ -144,3 +147,9 @@ def test_level_1_refuses_make_ups_and_calendar_days():
     found = FoundDefinition("monthly", Definition(image="a"), (declared,))
     [refused] = decide_discovery(world.machine.state, [found], (), TimetableCache(), "UTC", world.now.wall_ms)
     assert "level 2 is required for L and # in a schedule" in refused.problems[0]
+
+
+def test_forwarded_request_with_an_impossible_instant_is_invalid():
+    assert "invalid instant" in validate_request(RunSchedule("fib", ID, run_of(1), True, instant=-1))
+    assert "invalid instant" in validate_request(Trigger((RunRequest(run_of(1), "fib", scheduled_at=10**18),), True))
+    assert not validate_request(RunSchedule("fib", ID, run_of(1), True, instant=FIRST))

@@ -10,6 +10,7 @@ from typing import Final
 import msgspec
 
 from slimjobs.core.configuration.cron import CronError, is_time_zone, parse_cron
+from slimjobs.core.configuration.cron.instants import LAST_SECOND
 from slimjobs.core.configuration.names import dependency_name_error
 from slimjobs.core.configuration.quantities import QuantityError, parse_quantity
 from slimjobs.core.decide.commands import (
@@ -218,6 +219,8 @@ def _validate_schedule_request(request: ScheduleCommand | ListFires) -> str:
         return "a request with an invalid job name or schedule id"
     if isinstance(request, RunSchedule) and not _is_valid_run(request.job, request.run):
         return "a request with an invalid job name or run id"
+    if isinstance(request, RunSchedule) and (request.instant or 0) < 0:
+        return "a request with an invalid instant"
     error = _validate_key(request.key) if isinstance(request, RunSchedule | AddSchedule) else ""
     if isinstance(request, AddSchedule):
         return (
@@ -247,6 +250,8 @@ def _validate_trigger(request: Trigger) -> str:
     for each in runs:
         if not _is_valid_run(each.job, each.run) or (each.retry_of is not None and len(each.retry_of) != RUN_ID_BYTES):
             return "a trigger with an invalid job name or run id"
+        if each.scheduled_at is not None and not 0 <= each.scheduled_at <= 1000 * LAST_SECOND:
+            return "a trigger with an invalid instant"
         if each.overrides != _NO_OVERRIDES and (error := _validate_overrides(each.overrides, bool(request.problems))):
             return error
         if each.path and not request.problems and (error := _validate_text(each.path, "path", MAX_PATH_CHARACTERS)):

@@ -15,7 +15,8 @@ import trio
 from slimjobs.core.orchestrators.ports import NullAuthenticator
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
 from slimjobs.http.context import ApiSettings
-from slimjobs.http.middleware.trust import UNKNOWN_TOKEN
+from slimjobs.http.middleware.origins import OPEN_TO_OTHER_ORIGINS
+from slimjobs.http.middleware.trust import OTHER_ORIGIN, UNKNOWN_TOKEN
 from slimjobs.http.routes.table import ROUTES
 from tests.http.support.client import Client, Response, running
 from tests.http.support.live_node import FakeOrchestrator, node_with_history
@@ -198,6 +199,13 @@ async def test_access_matrix(internal_client: Client, who: str, job: str) -> Non
     shown = set[str]()
     for case in ROUTE_CASES:
         response = await send_case(client, case, caller, names)
+        if (
+            "origin" in caller.headers
+            and case.method != "GET"
+            and tuple(case.route.split()) not in OPEN_TO_OTHER_ORIGINS
+        ):
+            assert (response.status, OTHER_ORIGIN in response.json["detail"]) == (403, True), case
+            continue
         assert response.status == (case.status if may else case.denied), (case, response.body)
         if response.status == 403:
             shown.add(response.json["detail"])

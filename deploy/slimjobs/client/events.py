@@ -31,13 +31,14 @@ def read_events(
         if (index := headers.get(COMPLETE_FROM)) is not None:
             on_gap(int(index))
 
+    timeout = IDLE_TIMEOUT_SECONDS if follow else None
     backoff: Backoff | None = None
     while True:
         headers = {"Accept": "text/event-stream"} if follow else {}
         if after is not None:
             headers["Last-Event-ID"] = after
         try:
-            with closing(transport.stream(path, headers, IDLE_TIMEOUT_SECONDS if follow else None, on_headers)) as body:
+            with closing(transport.stream(path, headers, timeout, on_headers, retry_seconds=0)) as body:
                 for cursor, event in (_server_sent_events if follow else _json_lines)(_lines(body)):
                     if event is not None and "Index" not in event:  # a problem document ends the stream
                         raise refusal(event["status"], event)

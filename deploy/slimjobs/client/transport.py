@@ -177,9 +177,11 @@ class HttpTransport:
         headers: Mapping[str, str] | None = None,
         timeout: float | None = None,
         on_headers: OnHeaders | None = None,
+        retry_seconds: float | None = None,
     ) -> Generator[bytes, None, None]:
         """The body of a GET response, as it arrives. `timeout` is the idle timeout in seconds; None for no limit."""
-        head = self._send_with_retries(_Request("GET", path, None, _checked(headers), timeout, False), lambda x: x)
+        request = _Request("GET", path, None, _checked(headers), timeout, False)
+        head = self._send_with_retries(request, lambda head: head, retry_seconds)
         with closing(head.connection):
             if on_headers is not None:
                 on_headers(head.response.headers)
@@ -188,7 +190,7 @@ class HttpTransport:
     @contextmanager
     def read_json(self, path: str) -> Iterator[JsonReader]:
         """A streaming reader of the JSON body of a GET response."""
-        head = self._send_with_retries(_Request("GET", path, None, {}, self.timeout, False), lambda x: x)
+        head = self._send_with_retries(_Request("GET", path, None, {}, self.timeout, False), lambda head: head)
         with closing(head.connection):
             if head.response.headers.get_content_type() != "application/json":
                 raise UnexpectedServer(head.url, head.response.status)

@@ -82,12 +82,13 @@ class RunWatch:
 
     def _attempt_output(self, attempt: int, on_gap: Callable[[int, ClientError | None], None]) -> Iterator[bytes]:
         """Each byte once, even if the output has to be requested again from its beginning."""
+        path = f"{run_path(self._run)}/logs?follow=true&attempt={attempt}"
         delivered, has_ended = 0, False
         backoff = Backoff(math.inf, self._transport.on_retry, FIRST_DELAY_SECONDS)
         while True:
             position = 0
             try:
-                for block in self._transport.stream(f"{run_path(self._run)}/logs?follow=true&attempt={attempt}"):
+                for block in self._transport.stream(path, retry_seconds=0):
                     if new := block[max(0, delivered - position) :]:
                         yield new
                     position += len(block)

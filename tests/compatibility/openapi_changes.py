@@ -1,7 +1,8 @@
 """Finds the changes to an OpenAPI document that break a client written against an earlier one.
 
 A request schema may only accept more. A response schema keeps its types and required keys, and may gain keys and enum
-values. Descriptions and examples are free. Two patterns cannot be ordered by inspection, so a changed one is reported.
+values. Descriptions and examples are free. Two patterns cannot be ordered by inspection, so a changed one is reported,
+unless that of a request only gains an alternative.
 """
 
 _ANNOTATIONS = {"description", "title", "example", "examples", "deprecated"}
@@ -119,6 +120,8 @@ class _Comparison:
     def _keyword(self, keyword, old_schema, new_schema, where, is_request):
         old, new = old_schema.get(keyword), new_schema.get(keyword)
         changed = f"{where}: {keyword} changed from {old} to {new}"
+        if keyword == "pattern" and is_request and old and (new or "").startswith(f"{old}|"):
+            return
         if keyword == "properties":
             for name, schema in (old or {}).items():
                 if name in (new or {}):

@@ -1,5 +1,8 @@
 """The comparison of OpenAPI documents reports what shrinks or narrows, and allows growth."""
 
+from functools import reduce
+from operator import getitem
+
 import pytest
 
 from tests.compatibility.openapi_changes import breaking_changes
@@ -72,3 +75,10 @@ def test_breaking_change_is_reported(path, value, reported):
 )
 def test_growth_is_allowed(path, value):
     assert changes_after(path, value) == []
+
+
+def test_request_pattern_may_gain_an_alternative():
+    path = (*ARGS, "anyOf", 0, "items", "pattern")
+    old = reduce(getitem, path, FIRST_RELEASE.load("openapi.json"))
+    assert changes_after(path, f"{old}|^a$") == []
+    assert changes_after(path, f"{old}a") != []

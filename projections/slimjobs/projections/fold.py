@@ -276,7 +276,14 @@ def _foreign_jobs_changed(state: State, event: ForeignJobsChanged) -> None:
 def _enqueued(state: State, event: RunEnqueued) -> None:
     if (known := state.run_state(event.run)) is not None:
         raise _broken(state, event, f"is of a run that is {known}")
-    queued = QueuedRun(event.job, event.overrides, event.path, retry_of=event.retry_of, scheduled_at=event.scheduled_at)
+    queued = QueuedRun(
+        event.job,
+        event.overrides,
+        event.path,
+        retry_of=event.retry_of,
+        scheduled_at=event.scheduled_at,
+        declared=event.declared,
+    )
     version = state.versions[event.definition]
     queue = state.queues[version.name]
     queue.counters.accepted += 1

@@ -47,7 +47,7 @@ class Version(msgspec.Struct):
 
 
 @added(2, "retry_of", "due")
-@added(2, "scheduled_at", optional=True)
+@added(2, "scheduled_at", "declared", optional=True)
 class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     """A queued run, except for the fixed numbers at the start of its packed form.
 
@@ -60,10 +60,13 @@ class QueuedRun(msgspec.Struct, array_like=True, gc=False):
     retry_of: RunId | None = None
     scheduled_at: int | None = None
     due: tuple[int, int] | None = None
+    declared: bool = False
 
     def enqueued(self, run: RunId, definition: int) -> RunEnqueued:
         """The event that enqueued it."""
-        return RunEnqueued(run, self.job, definition, self.overrides, self.path, self.retry_of, self.scheduled_at)
+        return RunEnqueued(
+            run, self.job, definition, self.overrides, self.path, self.retry_of, self.scheduled_at, self.declared
+        )
 
     @property
     def is_delayed(self) -> bool:
@@ -164,6 +167,12 @@ class Run(msgspec.Struct, array_like=True):
         """The instant of a schedule that the run is for."""
         enqueued = self.history[0].event
         return enqueued.scheduled_at if type(enqueued) is RunEnqueued else None
+
+    @property
+    def declared(self) -> bool:
+        """Whether its overrides are those of a declared schedule."""
+        enqueued = self.history[0].event
+        return type(enqueued) is RunEnqueued and enqueued.declared
 
     @property
     def retry_of(self) -> RunId | None:

@@ -250,6 +250,11 @@ REQUESTS = {
     "Trigger/retry": Trigger((RunRequest(RUN, "fib", retry_of=RUN, untrusted=True),), internal=True),
     "ResetClock": ResetClock(),
     "RunSchedule/for": RunSchedule("fib", SCHEDULE, RUN, internal=True, instant=AT),
+    "Trigger/declared": Trigger((RunRequest(RUN, "fib", declared=True),), internal=True),
+    "Configure/job-template": Configure(
+        {"a_b": DeclaredDefinition(Definition(job_metadata=b"{}", pod_failure_policy=b"{}"), Source.CONFIGURATION)},
+        {"a_b": (Plan("@daily", "UTC", catches_up=True),)},
+    ),
     "Trigger/scheduled": Trigger((RunRequest(RUN, "fib", scheduled_at=AT),), internal=True),
     "Configure/start-deadline": Configure(
         {"fib": DeclaredDefinition(Definition(start_deadline_seconds=60, stop_sidecars=True), Source.CONFIGURATION)},

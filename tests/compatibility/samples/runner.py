@@ -1,5 +1,7 @@
 """Samples of the shared runner's messages and of a runner's files, by the label of their golden line."""
 
+from msgspec.structs import replace
+
 from slimjobs.core.configuration.cron import parse_cron
 from slimjobs.core.configuration.schedules import DeclaredSchedule
 from slimjobs.core.configuration.services import Service
@@ -70,6 +72,7 @@ from tests.compatibility.samples.common import (
 TARGET = {"run": RUN, "name": "fib-1", "uid": "uid"}
 IDENTITY = {**TARGET, "cluster": "c1"}
 
+JOB_TEMPLATE = Definition(job_metadata=b"{}", pod_failure_policy=b"{}")
 EFFECTS = {
     "Create": Create(
         Job(name="fib-1", cluster="c1", run=RUN, job="fib", path="a/path", definition=DEFINITION, chosen=OVERRIDES)
@@ -97,6 +100,7 @@ EFFECTS = {
             context=(("A", "1"),),
         )
     ),
+    "Create/job-template": Create(Job("fib-1", "c1", RUN, "fib", "", JOB_TEMPLATE)),
     "Scale": Scale(name="db", version="v7", replicas=2),
 }
 
@@ -203,6 +207,9 @@ REPLIES = {
     ),
     "DefinitionsFound/kept-output": DefinitionsFound((FoundDefinition("fib", WITHOUT_KEPT_OUTPUT),)),
     "DefinitionsFound/follow-ups": DefinitionsFound((FoundDefinition("fib", CHAINED),)),
+    "DefinitionsFound/adopted": DefinitionsFound(
+        (FoundDefinition("a.b", JOB_TEMPLATE, (replace(DECLARED[0], catches_up=True),), is_suspended=False),)
+    ),
     "DefinitionsFound/notify": DefinitionsFound((FoundDefinition("fib", NOTIFYING),)),
     "DefinitionsFound/start-deadline": DefinitionsFound(
         (FoundDefinition("fib", Definition(start_deadline_seconds=60, stop_sidecars=True)),)

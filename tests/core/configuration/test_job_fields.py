@@ -57,6 +57,8 @@ SAMPLES = {
     "StopSidecars": True,
     "MaxPriority": 5,
     "MaxDelaySeconds": 60,
+    "JobMetadata": {"labels": {"team": "confidential"}},
+    "PodFailurePolicy": {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "confidential"}]}]},
     "Priority": -3,
     "NotBefore": 1_800_000_000_000,
 }
@@ -109,7 +111,7 @@ def test_definition_round_trips():
 
 def test_definition_is_redacted_for_external_callers():
     hidden = {"Args": [], "PodTemplate": None, "Environments": [{"name": "A"}, {"name": "B"}]}
-    hidden |= {"OnSuccess": [], "OnFailure": []}
+    hidden |= {"OnSuccess": [], "OnFailure": [], "JobMetadata": None, "PodFailurePolicy": None}
     rendered = as_json(render_definition(full_definition(), internal=False))
     assert rendered == samples(DEFINITION_FIELDS) | hidden
     assert "confidential" not in json.dumps(rendered)

@@ -113,7 +113,8 @@ def test_definition_keys_are_case_insensitive() -> None:
       "visibility": "Public", "numberparalleljob": 3, "ttlsecondsafterfinished": 0, "restartpolicy": "OnFailure",
       "args": ["x", ""], "command": ["/bin/run", "-v"], "podtemplate": {"spec": {"b": 1, "a": [true, null, 0.5]}},
       "maxqueuedjobs": 7, "activedeadlineseconds": 60, "imagepulldeadlineseconds": 30, "allowreferenceoverrides": true,
-      "allowedoverrides": ["args"], "keepfailedoutputbytes": 100, "notify": []
+      "allowedoverrides": ["args"], "keepfailedoutputbytes": 100, "notify": [], "jobmetadata": {},
+      "podfailurepolicy": null
     }"""
     assert {key.casefold() for key in json.loads(body)} == set(DEFINITION_KEYS)
     assert definition(body) == Definition(
@@ -273,12 +274,12 @@ def test_definition_error_has_its_path(body: str, path: str, words: str) -> None
     assert words in text
 
 
-@pytest.mark.parametrize("name", ["ab", "a" * 31, "my_job", "-job", "job-", "jöb", "a.b", "job ", "\\u0130job"])
+@pytest.mark.parametrize("name", ["", "a" * 53, "_job", "-job", "job-", "jöb", "..", "job ", "\\u0130job"])
 def test_invalid_job_name_is_refused(name: str) -> None:
     for section, value in (("Configurations", "{}"), ("Schedules", "[]")):
         ((_, line, column, text),) = errors_of(f'{{"{section}": {{"{name}": {value}}}}}')
         assert (line, column) == (1, len(section) + 7)
-        assert "3 to 30 characters of a-z, 0-9 and '-'" in text
+        assert "1 to 52 characters of a-z, 0-9, '-', '_' and '.'" in text
 
 
 @pytest.mark.parametrize(
@@ -343,7 +344,7 @@ def test_problems_are_listed_in_text_order() -> None:
       "Args": ["a" "b"],
       "Image": oops,
     },
-    "x": {},
+    "-": {},
   },
   "Schedules": {"fib": [{"Schedule": "0 0 W * *"}, {"Schedule": "61 * * * *"}]}
 }"""
@@ -353,7 +354,7 @@ def test_problems_are_listed_in_text_order() -> None:
         ("$.Configurations.fib.Resources.Requests.cpu", 6, 41),
         ("$.Configurations.fib.Args", 7, 20),
         ("$.Configurations.fib.Image", 8, 16),
-        ("$.Configurations.x", 10, 5),
+        ('$.Configurations["-"]', 10, 5),
         ("$.Schedules.fib[0].Schedule", 12, 38),
         ("$.Schedules.fib[1].Schedule", 12, 65),
     ]

@@ -134,7 +134,7 @@ async def test_future_cursor_is_empty_and_invalid_is_400(client: Client) -> None
         ("/events?from=1.", {}),
         ("/events?limit=0", {}),
         ("/events?jobs=fib", {}),
-        ("/events?job=a_b", {}),
+        ("/events?job=_ab", {}),
         ("/events?job=", {}),
         ("/events", {"Last-Event-ID": "yesterday"}),
         ("/events?from=1000000", {"Accept": "text/event-stream"}),

@@ -308,7 +308,7 @@ async def test_bad_input_names_the_accepted_forms(client):
         "/runs?status=Broken": "Succeeded, Failed",
         "/runs?schedule=nightly": "the id of a schedule",
         "/runs?job=": "the name of a job",
-        "/runs?job=ab": "3 to 30 characters",
+        "/runs?job=-ab": "1 to 52 characters",
         "/runs?q=": "a text of 1 to",
         "/runs?q=%00": "without NUL",
         "/runs?limit=1001": "from 1 to 1000",

@@ -127,7 +127,7 @@ async def test_invalid_job_name_is_400(internal_client: Client, target: str) -> 
         await internal_client.get(target),
     ):
         assert response.status == 400
-        assert "3 to 30 characters" in response.json["detail"]
+        assert ("1 to 52" if target in ("/job/-abc", "/job/f%00o") else "3 to 30") in response.json["detail"]
 
 
 @pytest.mark.parametrize("chunked", [False, True], ids=["short", "chunked"])

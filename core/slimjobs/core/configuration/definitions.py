@@ -7,6 +7,7 @@ from typing import Annotated, Final
 import msgspec
 
 from slimjobs.core.configuration.job_fields import DEFINITION_FIELDS, DEFINITION_KEYS, read_fields
+from slimjobs.core.configuration.job_template import pod_failure_policy_error
 from slimjobs.core.configuration.json_tree import JsonLocation
 from slimjobs.core.configuration.names import DEFAULT
 from slimjobs.core.configuration.readers import JsonObject
@@ -22,13 +23,17 @@ BUILT_IN_DEFAULT: Final = Definition(resources=Resources(requests=_CONSERVATIVE,
 
 def read_definition(location: JsonLocation) -> Definition:
     """The complete definition. `Default` takes the values of omitted keys from the built-in one."""
-    values = read_fields(JsonObject(location, DEFINITION_KEYS), DEFINITION_FIELDS)
+    source = JsonObject(location, DEFINITION_KEYS)
+    values = read_fields(source, DEFINITION_FIELDS)
     if "pod_template" in values:
         # A trigger can replace or remove only the definition's arguments, so those of the template are moved there.
         values["pod_template"], args = _extract_args(values["pod_template"])
         values.setdefault("args", args)
     is_default = location.parent is not None and str(location.path[-1]).lower() == DEFAULT
-    return msgspec.structs.replace(BUILT_IN_DEFAULT if is_default else Definition(), **values)
+    definition = msgspec.structs.replace(BUILT_IN_DEFAULT if is_default else Definition(), **values)
+    if error := pod_failure_policy_error(definition):
+        source.members["PodFailurePolicy"].error(error)
+    return definition
 
 
 def _extract_args(template: bytes) -> tuple[bytes, tuple[str, ...]]:

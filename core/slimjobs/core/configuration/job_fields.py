@@ -16,6 +16,7 @@ import msgspec
 
 from slimjobs.core.configuration.environments import read_environments
 from slimjobs.core.configuration.follow_ups import read_follow_ups
+from slimjobs.core.configuration.job_template import read_job_metadata, read_pod_failure_policy
 from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, printable, to_builtins
 from slimjobs.core.configuration.names import DEPENDENCY_NAME, DEPENDENCY_NAME_RULE
 from slimjobs.core.configuration.nearest import did_you_mean
@@ -52,6 +53,7 @@ ALL_VARIABLES: Final = "Environments"
 VARIABLE_PREFIX: Final = f"{ALL_VARIABLES}/"
 
 ANNOTATION_PREFIX: Final = "SlimFaas/"
+JOB_METADATA: Final = "spec.jobTemplate.metadata"
 JOB_SPEC: Final = "spec.jobTemplate.spec"
 _POD: Final = f"{JOB_SPEC}.template"
 _CONTAINER: Final = f"{_POD}.spec.containers[0]"
@@ -169,6 +171,8 @@ JOB_FIELDS: Final = (
     JobField("StopSidecars", read_boolean, "SlimFaas/StopSidecars"),
     JobField("MaxPriority", IntegerReader(0, MAX_PRIORITY), "SlimFaas/MaxPriority"),
     JobField("MaxDelaySeconds", IntegerReader(0, MAX_DELAY_SECONDS), "SlimFaas/MaxDelaySeconds"),
+    JobField("JobMetadata", read_job_metadata, JOB_METADATA, redact=lambda _: None),
+    JobField("PodFailurePolicy", read_pod_failure_policy, f"{JOB_SPEC}.podFailurePolicy", redact=lambda _: None),
     JobField("Priority", IntegerReader(MIN_PRIORITY, MAX_PRIORITY)),
     JobField("NotBefore", read_instant),
 )

@@ -43,7 +43,7 @@ _WORDS: Final = {"true": True, "false": False, "null": None}
 _ESCAPES: Final = {'"': '"', "\\": "\\", "/": "/", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t"}
 _UNREADABLE: Final = UnreadableJson()
 _IDENTIFIER: Final = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
-_PLAIN_KEY: Final = r"(?:[A-Za-z0-9_-]{1,24}|[a-z0-9-]{1,40})"  # a known key or a name, but hardly a secret
+_PLAIN_KEY: Final = r"(?:[A-Za-z0-9_-]{1,24}|[a-z0-9._-]{1,40})"  # a known key or a name, but hardly a secret
 _CREDENTIAL: Final = r"""(https?://|whsec_)[^\s"']+"""
 
 

@@ -19,6 +19,7 @@ from slimjobs.core.configuration.readers import (
     read_string,
 )
 from slimjobs.eventlog.events.definitions import Overrides
+from slimjobs.eventlog.events.levels import added
 from slimjobs.eventlog.events.schedules import ConcurrencyPolicy, Plan
 
 KEYS: Final = known_keys(
@@ -28,6 +29,7 @@ KEYS: Final = known_keys(
 STARTING_DEADLINE_SECONDS: Final = 200
 
 
+@added(2, "catches_up")
 class DeclaredSchedule(msgspec.Struct, frozen=True):
     """One entry under a job's name. Without `time_zone`, the setting JobDefaultTimeZone applies."""
 
@@ -36,12 +38,15 @@ class DeclaredSchedule(msgspec.Struct, frozen=True):
     time_zone: str | None = None
     concurrency_policy: ConcurrencyPolicy = ConcurrencyPolicy.ALLOW
     starting_deadline_seconds: int = STARTING_DEADLINE_SECONDS
+    catches_up: bool = False
 
     def plan(self, time_zone: str) -> Plan:
         """The schedule as events contain it. `time_zone` is for one that names none."""
         zone, policy = self.time_zone or time_zone, self.concurrency_policy
         day = "" if self.expression.calendar_day is None else self.expression.calendar_day.text
-        return Plan(self.expression.text, zone, self.overrides, policy, self.starting_deadline_seconds, day)
+        return Plan(
+            self.expression.text, zone, self.overrides, policy, self.starting_deadline_seconds, day, self.catches_up
+        )
 
 
 def read_schedule(fields: JsonObject) -> DeclaredSchedule | None:

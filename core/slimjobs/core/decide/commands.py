@@ -21,11 +21,12 @@ MAX_PATH_CHARACTERS: Final = 4096
 
 
 @added(2, "retry_of", "untrusted", name="retrying a run")
-@added(2, "scheduled_at", optional=True)
+@added(2, "scheduled_at", "declared", optional=True)
 class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One run of a trigger. `job` is a valid name; `pointer` is its JSON pointer in the body ("" or "/3").
 
     `untrusted`: the overrides are checked as those of an external caller, who may have written them.
+    `declared`: see `RunEnqueued`.
     """
 
     run: RunId
@@ -36,6 +37,7 @@ class RunRequest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     retry_of: RunId | None = None
     untrusted: bool = False
     scheduled_at: int | None = None
+    declared: bool = False
 
 
 DIGEST_BYTES: Final = 16

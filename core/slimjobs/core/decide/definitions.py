@@ -22,6 +22,7 @@ from slimjobs.core.orchestrators.ports import FoundDefinition
 from slimjobs.eventlog.events.cluster import DefinitionDeclared, DefinitionRemoved, DiscoveryRefused
 from slimjobs.eventlog.events.definitions import Definition, Source
 from slimjobs.eventlog.events.levels import blocking, needs_level
+from slimjobs.eventlog.events.names import name_additions
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.schedules import Plan
 from slimjobs.projections.state import DEFAULT_DEFINITION, State
@@ -79,7 +80,10 @@ def decide_discovery(
 
 def _within_level(found: FoundDefinition, level: int, time_zone: str) -> FoundDefinition:
     """Treat a CronJob that needs a higher event level as invalid, until the level has risen."""
-    missing = blocking((found.definition, [schedule.plan(time_zone) for schedule in found.schedules]), level)
+    if found.definition is None:
+        return found
+    plans = [schedule.plan(time_zone) for schedule in found.schedules]
+    missing = name_additions((found.name,), level) + blocking((found.definition, plans), level)
     if not missing:
         return found
     problem = f"{needs_level(missing, level)}; it takes effect once all nodes are upgraded and the level has risen"

@@ -165,6 +165,8 @@ _RENDERERS: Final[Mapping[str, _Renderer]] = {
     "schedule": _id,
     "retry_of": _id,
     "pod_template": _document,
+    "job_metadata": _document,
+    "pod_failure_policy": _document,
     "detail": redacted,
     "error": redacted,
     "note": lambda note, internal: note if internal else None,

@@ -218,7 +218,7 @@ class HistoryReader:
             triggers = {each.seq: each for each in self.tables.at(StoredTrigger, "triggers", seqs)}
             for row in sorted(self.tables.at(StoredRun, "runs", seqs), key=lambda row: row.seq):
                 trigger = triggers.get(row.seq, _NO_TRIGGER)
-                origin = row.instant, row.cause == OUTSIDE, row.trusted
+                origin = row.instant, row.cause == OUTSIDE, row.trusted, trigger.declared
                 sources.append(
                     RetrySource(row.id, row.job, row.status, row.reason, trigger.overrides, trigger.path, *origin)
                 )

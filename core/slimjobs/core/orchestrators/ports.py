@@ -24,9 +24,9 @@ from slimjobs.eventlog.events.runs import RunId
 
 @added(2, "context", optional=True)
 class Job(msgspec.Struct, frozen=True):
-    """What to create for one run. `definition` has the run's overrides merged in. `chosen` are these overrides: their
-    text is taken literally, without expansion. `context` are variables that it gets unless it defines them itself.
-    A shared runner of release 0.1.0 ignores them.
+    """What to create for one run. `definition` has the run's overrides merged in. `chosen` are those that a caller
+    wrote: their text is taken literally, without expansion. `context` are variables that it gets unless it defines them
+    itself. A shared runner of release 0.1.0 ignores them.
     """
 
     name: str
@@ -247,17 +247,19 @@ class ServiceVanished(msgspec.Struct, frozen=True, tag="ServiceVanished"):
     name: str
 
 
+@added(2, "is_suspended")
 class FoundDefinition(msgspec.Struct, frozen=True):
     """A job that a Kubernetes object declares. `name` is the object's name, which need not be a valid job name.
 
     Without a `definition` the declaration is invalid, for the reasons in `problems`, and the last valid one stays in
-    force.
+    force. With one, `problems` are warnings. Unless it `is_suspended`, Kubernetes starts Jobs from the object itself.
     """
 
     name: str
     definition: Definition | None
     schedules: tuple[DeclaredSchedule, ...] = ()
     problems: tuple[str, ...] = ()
+    is_suspended: bool = True
 
 
 class DefinitionsFound(msgspec.Struct, frozen=True, tag="DefinitionsFound"):

@@ -81,6 +81,7 @@ class Subscription(msgspec.Struct, frozen=True, array_like=True):
 @added(2, "notify")
 @added(2, "start_deadline_seconds", "stop_sidecars")
 @added(2, "max_priority", "max_delay_seconds")
+@added(2, "job_metadata", "pod_failure_policy")
 class Definition(msgspec.Struct, frozen=True, array_like=True):
     """Everything about a job that may be run. It is complete: no default is defined elsewhere.
 
@@ -114,6 +115,8 @@ class Definition(msgspec.Struct, frozen=True, array_like=True):
     stop_sidecars: bool = False
     max_priority: int = 0
     max_delay_seconds: int = 0
+    job_metadata: bytes | None = None
+    pod_failure_policy: bytes | None = None
 
 
 @added(2, "priority", "not_before")

@@ -1,18 +1,31 @@
-"""The rule for job names, wherever they come from: requests, configuration, schedules, annotations."""
+"""The rules for job names, wherever they come from: requests, configuration, schedules, annotations.
+
+A declared job may have any name that a CronJob can have, and `_`. Every such name is a valid label value and path
+segment. A name that falls back to `Default` must be *basic*, and so must every name at event level 1.
+"""
 
 from __future__ import annotations
 
+import hashlib
 import re
+from collections.abc import Iterable
 from typing import Final
 
-MAX_JOB_NAME: Final = 30  # with `-slimfaas-job-` and a run's id, it fits the 63 characters of a Kubernetes Job's name
+from slimjobs.eventlog.events.levels import FIRST_LEVEL, Addition
+
+MAX_JOB_NAME: Final = 52  # the limit for the name of a CronJob
 
 JOB_NAME_RULE: Final = (
-    f"a job's name has 3 to {MAX_JOB_NAME} characters of a-z, 0-9 and '-', and begins and ends with a letter or digit "
-    "(upper case is converted to lower case)"
+    f"a job's name has 1 to {MAX_JOB_NAME} characters of a-z, 0-9, '-', '_' and '.', and begins and ends with a letter "
+    "or digit (upper case is converted to lower case)"
 )
+BASIC_NAME_RULE: Final = "3 to 30 characters of a-z, 0-9 and '-'"
 
-_JOB_NAME: Final = re.compile(r"[a-z0-9][a-z0-9-]{1,28}[a-z0-9]")
+_JOB_NAME: Final = re.compile(r"[a-z0-9](?:[a-z0-9._-]{0,50}[a-z0-9])?")
+_BASIC_NAME: Final = re.compile(r"[a-z0-9][a-z0-9-]{1,28}[a-z0-9]")
+
+_MAX_PREFIX: Final = 33  # with `-slimfaas-job-` and a run's id, it fits the 63 characters of a Kubernetes Job's name
+_DIGEST_BYTES: Final = 4
 
 
 def job_name(text: str) -> str | None:
@@ -29,3 +42,24 @@ def lower_case(text: str) -> str:
 def is_job_name(text: str) -> bool:
     """Whether the text is a valid name that is already in lower case."""
     return _JOB_NAME.fullmatch(text) is not None
+
+
+def is_basic_name(name: str) -> bool:
+    """Whether a name may fall back to `Default`, and is valid at event level 1."""
+    return _BASIC_NAME.fullmatch(name) is not None
+
+
+def name_additions(names: Iterable[str], level: int) -> list[Addition]:
+    """Like `levels.blocking`, for the first of these names that this event level does not allow."""
+    name = next((name for name in names if not is_basic_name(name)), None) if level == FIRST_LEVEL else None
+    return [] if name is None else [Addition(2, f"the job name '{name}' (other than {BASIC_NAME_RULE})")]
+
+
+# Existing objects are found by their names, so this mapping must never change.
+def object_prefix(job: str) -> str:
+    """The job's name as a short DNS label. If that changes it, a digest keeps it apart from similar names."""
+    if len(job) <= _MAX_PREFIX and "_" not in job and "." not in job:
+        return job
+    digest = hashlib.blake2b(job.encode(), digest_size=_DIGEST_BYTES).hexdigest()
+    readable = job[: _MAX_PREFIX - len(digest) - 1].replace("_", "-").replace(".", "-")
+    return f"{readable.rstrip('-')}-{digest}"

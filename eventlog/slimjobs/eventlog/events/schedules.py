@@ -55,10 +55,13 @@ class Author(enum.StrEnum):
 
 
 @added(2, "calendar_day", name="L and # in a schedule")
+@added(2, "catches_up", name="SlimFaas/UseCronJobSchedule with the policy Forbid")
 class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """When a schedule is due and what its runs override. `expression` is as written, `time_zone` is never empty.
 
     `calendar_day` repeats the expression's field with `L` or `#`, if it has one: release 0.1.0 cannot parse that.
+    `catches_up`: when a run ends, the latest instant is made up for if it was skipped because of that run and its
+    starting deadline has not passed. That is what `Forbid` means in a CronJob.
     """
 
     expression: str
@@ -67,6 +70,7 @@ class Plan(msgspec.Struct, frozen=True, array_like=True, gc=False):
     concurrency: ConcurrencyPolicy = ConcurrencyPolicy.ALLOW
     starting_deadline_seconds: int = 200
     calendar_day: str = ""
+    catches_up: bool = False
 
 
 @added(2, "author", optional=True)
@@ -145,7 +149,9 @@ class ScheduleSkipped(msgspec.Struct, frozen=True, array_like=True, tag=45, gc=F
 
 @added(2, name="making up for an instant")
 class ScheduleMadeUp(msgspec.Struct, frozen=True, array_like=True, tag=71, gc=False):
-    """A caller made up for a past instant that had not fired. The same record enqueues its run."""
+    """A caller, or a schedule that `catches_up`, made up for an instant that had not fired. The same record enqueues
+    its run.
+    """
 
     schedule: ScheduleId
     instant: int

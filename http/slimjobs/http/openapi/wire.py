@@ -42,7 +42,8 @@ from slimjobs.http.schemas.responses import DefinitionJson, QueueLimitJson, Queu
 from slimjobs.projections.history.views import HistoryStatus
 from slimjobs.projections.views import Fire
 
-JOB_NAME: Final = "^[A-Za-z0-9][A-Za-z0-9-]{1,28}[A-Za-z0-9]$"
+JOB_NAME: Final = "^[A-Za-z0-9][A-Za-z0-9-]{1,28}[A-Za-z0-9]$|^[A-Za-z0-9]([A-Za-z0-9._-]{0,50}[A-Za-z0-9])?$"
+"""Two alternatives: a name that may fall back to Default, and that of a declared job."""
 ID: Final = "^[a-z2-7]{16}$"
 CURSOR: Final = "^[0-9]{1,15}(\\.[0-9]{1,9})?$"
 WITHOUT_NUL: Final = "^[^\\u0000]*$"

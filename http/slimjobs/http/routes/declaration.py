@@ -13,6 +13,7 @@ from slimjobs.core.decide.errors import (
     Invalid,
     KeyReused,
     NoLeader,
+    NotPossible,
     OutcomeUnknown,
     QueueFull,
     Refusal,
@@ -42,7 +43,7 @@ RefusalKind = type[Refusal] | int
 
 READ: Final[tuple[RefusalKind, ...]] = (Invalid, Forbidden, 429, NoLeader)
 WRITE: Final[tuple[RefusalKind, ...]] = (*READ, OutcomeUnknown, DiskFull)
-ENQUEUE: Final[tuple[RefusalKind, ...]] = (*WRITE, KeyReused, QueueFull, TooManyKeys)
+ENQUEUE: Final[tuple[RefusalKind, ...]] = (*WRITE, KeyReused, QueueFull, TooManyKeys, NotPossible)
 
 Handler = Callable[[ApiContext, RequestContext, RouteArguments], Awaitable[HttpResponse | StreamingResponse]]
 """May raise BadRequest and HistoryError."""

@@ -12,7 +12,7 @@ from slimjobs.core.configuration.json_tree import printable
 from slimjobs.core.configuration.nearest import did_you_mean
 from slimjobs.core.decide.errors import FieldError, Invalid
 from slimjobs.core.history.filters import TIME_FORMS, parse_time
-from slimjobs.eventlog.events.names import MAX_JOB_NAME, job_name
+from slimjobs.eventlog.events.names import BASIC_NAME_RULE, MAX_JOB_NAME, job_name
 from slimjobs.http.context import BadRequest, parse_job_name
 from slimjobs.http.openapi.examples import ID as EXAMPLE_ID
 from slimjobs.http.openapi.wire import ID, JOB_NAME
@@ -147,7 +147,7 @@ def instant(name: str, description: str) -> Parameter[int | None]:
 def job_filter(description: str) -> Parameter[str | None]:
     """The query parameter `job`."""
     schema = {"type": "string", "pattern": JOB_NAME}
-    expected = f"the name of a job: 3 to {MAX_JOB_NAME} characters of a-z, 0-9 and '-'"
+    expected = f"the name of a job: 1 to {MAX_JOB_NAME} characters of a-z, 0-9, '-', '_' and '.'"
     return Parameter("job", "query", schema, "fibonacci", description, job_name, None, expected)
 
 
@@ -156,7 +156,7 @@ JOB: Final = msgspec.structs.replace(
         "name",
         JOB_NAME,
         "fibonacci",
-        "A job's name: 3 to 30 letters, digits and '-'; upper case is converted to lower case.",
+        f"A job's name; upper case is converted to lower case. One without a definition has {BASIC_NAME_RULE}.",
     ),
     parse=parse_job_name,
 )

@@ -78,7 +78,7 @@ bulk_group: Final = RouteGroup("runs", external_error="Only internal callers may
     "retryRun",
     "Run an ended run again",
     ResponseSpec(202, "The new run was enqueued.", {JSON_TYPE: (CreatedJson, CreatedJson(examples.ID))}, REPLAYABLE),
-    refusals=(*ENQUEUE, UnknownRun, WrongState, NotPossible, 503),
+    refusals=(*ENQUEUE, UnknownRun, WrongState, 503),
     parameters=(RUN, KEY),
     description="The new run has the same overrides and path, without `NotBefore`, and today's definition. An external "
     "caller may retry only runs that were triggered externally.",
@@ -143,7 +143,7 @@ async def cancel_run(api: ApiContext, context: RequestContext, arguments: RouteA
     "retryRuns",
     "Retry the ended runs that match a filter, all or none",
     msgspec.structs.replace(_COUNTED, headers=("Idempotent-Replayed",)),
-    refusals=(*ENQUEUE, NotPossible, 503),
+    refusals=(*ENQUEUE, 503),
     parameters=(*RUN_FILTERS, DRY_RUN, KEY),
     description=f"{_FILTERED} At most {MAX_BATCH} runs. The `pointer` of an error begins with the id of its run.",
 )
@@ -307,6 +307,7 @@ def _retry_request(source: RetrySource, new: RunId, pointer: str) -> RunRequest:
         retry_of=source.id,
         untrusted=not source.trusted,
         scheduled_at=source.instant if source.instant >= 0 else None,
+        declared=source.declared,
     )
 
 

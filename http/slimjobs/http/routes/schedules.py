@@ -19,7 +19,6 @@ from slimjobs.core.decide.errors import (
     DeclaredElsewhere,
     Invalid,
     KeyReused,
-    NotPossible,
     QueueFull,
     TooManyKeys,
     UnknownSchedule,
@@ -218,7 +217,7 @@ async def _set_paused(
     "runSchedule",
     "Trigger a run of a schedule now, in addition to its regular ones or for a missed one",
     ENQUEUED,
-    refusals=(*ENQUEUE, UnknownSchedule, NotPossible),
+    refusals=(*ENQUEUE, UnknownSchedule),
     parameters=(JOB, SCHEDULE, FOR, KEY),
 )
 async def run_now(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:

@@ -13,7 +13,7 @@ import msgspec
 import trio
 
 from slimjobs.core.decide.commands import MAX_PATH_CHARACTERS, IdempotencyKey, RunRequest, RunsAccepted, Trigger
-from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, NotPossible, OutcomeUnknown
+from slimjobs.core.decide.errors import FieldError, Invalid, NoLeader, OutcomeUnknown
 from slimjobs.core.machine.requests.queries import CheckTrigger
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Overrides
@@ -69,7 +69,7 @@ ENQUEUED: Final = ResponseSpec(
 CHECKED: Final = json_spec(
     200, "The trigger would be accepted.", DryRunJson("fibonacci", "fibonacci", "", True, examples.DEFINITION)
 )
-DRY_RUN_REFUSALS: Final = tuple(each for each in (*ENQUEUE, NotPossible) if each is not OutcomeUnknown)
+DRY_RUN_REFUSALS: Final = tuple(each for each in ENQUEUE if each is not OutcomeUnknown)
 OVERRIDES: Final = BodySpec(
     {JSON_TYPE: (TriggerRequest, {"Args": ["42"], "Environments": [{"name": "LEVEL", "value": "info"}]})}
 )

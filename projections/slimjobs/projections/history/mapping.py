@@ -272,7 +272,7 @@ class RowMapper:
         else:
             row.trusted = record.cause not in ("", "external")  # a run from a snapshot has no cause
         if event.path or event.overrides != _NO_OVERRIDES:
-            self._rows.triggers.append(StoredTrigger(seq, event.overrides, event.path))
+            self._rows.triggers.append(StoredTrigger(seq, event.overrides, event.path, event.declared))
 
     def _has_trusted_author(self, schedule: ScheduleId) -> bool:
         known = self._subject(subject_key(ChangeSubject.SCHEDULE, schedule_id_text(schedule)))

@@ -120,6 +120,7 @@ class StoredTrigger(msgspec.Struct, array_like=True, gc=False):
     seq: int
     overrides: Overrides
     path: str
+    declared: bool = False
 
 
 class StoredDependency(msgspec.Struct, array_like=True, gc=False):

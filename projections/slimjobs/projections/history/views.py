@@ -113,7 +113,7 @@ class HistoryRun(msgspec.Struct, frozen=True):
 class RetrySource(msgspec.Struct, frozen=True, gc=False):
     """What a retry needs of a run. `external`: an external caller is known to have triggered it.
 
-    `trusted`: its overrides are known not to be written by an external caller.
+    `trusted`: its overrides are known not to be written by an external caller. `declared`: see `RunEnqueued`.
     """
 
     id: RunId
@@ -125,6 +125,7 @@ class RetrySource(msgspec.Struct, frozen=True, gc=False):
     instant: int
     external: bool
     trusted: bool
+    declared: bool = False
 
 
 class HistoryRunEvent(msgspec.Struct, frozen=True):

@@ -123,6 +123,11 @@ class Schedule(msgspec.Struct, array_like=True, gc=False):
         return NEVER
 
     @property
+    def declares_overrides(self) -> bool:
+        """Whether it has overrides that come from the configuration or a CronJob."""
+        return self.source is not Source.API and self.plan.overrides != _NO_OVERRIDES
+
+    @property
     def overrides_author(self) -> Author | None:
         """Who wrote the overrides; None if that was not recorded. A declared schedule is the operator's."""
         return self.author if self.source is Source.API else Author.INTERNAL

@@ -167,8 +167,7 @@ def test_schedules_come_only_from_the_annotation() -> None:
 @pytest.mark.parametrize(
     ("path", "value", "expected"),
     [
-        ("metadata|name", "ab", "metadata.name: a job's name has 3 to 30"),
-        ("metadata|name", "a.b.c", "metadata.name: a job's name has 3 to 30"),
+        ("metadata|name", "a" * 53, "metadata.name: a job's name has 1 to 52"),
         ("spec|suspend", None, "spec.suspend: expected true"),
         ("spec|suspend", False, "spec.suspend: expected true"),
         ("spec|suspend", "yes", "spec: Expected `bool`"),
@@ -180,7 +179,7 @@ def test_schedules_come_only_from_the_annotation() -> None:
         (f"{NOTE}|SlimFaas/Schedules", "[1]", "the annotation SlimFaas/Schedules, line 1, column "),
         (f"{JOB}|completions", 3, "spec.jobTemplate.spec.completions: expected 1"),
         (f"{JOB}|parallelism", 0, "spec.jobTemplate.spec.parallelism: expected 1"),
-        (f"{JOB}|podFailurePolicy", {"rules": []}, "spec.jobTemplate.spec.podFailurePolicy: not supported"),
+        (f"{JOB}|podFailurePolicy", {"rules": 1}, "spec.jobTemplate.spec.podFailurePolicy: not a Kubernetes"),
         (f"{JOB}|successPolicy", {"rules": []}, "spec.jobTemplate.spec.successPolicy: not supported"),
         (f"{JOB}|completionMode", "Indexed", "spec.jobTemplate.spec.completionMode: expected NonIndexed"),
         (f"{JOB}|managedBy", "example.com/queue", "spec.jobTemplate.spec.managedBy: not supported"),
@@ -203,7 +202,7 @@ def test_error_names_its_path(path: str, value: object, expected: str) -> None:
 
 def test_all_errors_are_reported() -> None:
     written = changed("spec|suspend", False)
-    written["metadata"] |= {"name": "x", "annotations": {"SlimFaas/Job": "true", "SlimFaas/NumberParallelJob": "x"}}
+    written["metadata"] |= {"name": "-", "annotations": {"SlimFaas/Job": "true", "SlimFaas/NumberParallelJob": "x"}}
     assert len(found_definition(read(written)).problems) == 3
 
 

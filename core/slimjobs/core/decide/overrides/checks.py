@@ -35,11 +35,12 @@ from slimjobs.core.decide.overrides.violations import (
     ReferenceNotAllowed,
     RequestAboveLimit,
     ResourceAboveCeiling,
+    RestartNotAllowed,
     UnboundedLimit,
     UnknownResource,
     Violation,
 )
-from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources
+from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Resources, RestartPolicy
 from slimjobs.projections.runs.effective import merged_resources
 
 _INTEGER_FIELDS: Final = tuple(
@@ -82,6 +83,8 @@ def check(
         number = getattr(overrides, field.name)
         if number is not None and not bounds.minimum <= number <= bounds.maximum:
             invalid.append(NumberOutOfRange(f"{pointer}/{field.key}", number, bounds.maximum, bounds.minimum))
+    if overrides.restart_policy is RestartPolicy.ON_FAILURE and definition.pod_failure_policy is not None:
+        invalid.append(RestartNotAllowed(f"{pointer}/RestartPolicy"))
     delay_seconds = 0 if overrides.not_before is None else -((wall_ms - overrides.not_before) // 1000)
     if delay_seconds > MAX_DELAY_SECONDS:
         invalid.append(DelayTooLong(f"{pointer}/NotBefore", MAX_DELAY_SECONDS // (24 * 3600)))

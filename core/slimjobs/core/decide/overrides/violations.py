@@ -205,6 +205,16 @@ class VariableNotAllowed(msgspec.Struct, frozen=True):
         return f"external callers may not set variable {_quoted(self.variable)}: {self.rule.value}"
 
 
+class RestartNotAllowed(msgspec.Struct, frozen=True):
+    """Kubernetes rejects a Job that has both a pod failure policy and restarts within its pod."""
+
+    pointer: str
+
+    @property
+    def detail(self) -> str:
+        return "must be Never, because the job's definition has a PodFailurePolicy"
+
+
 Violation = (
     ImageNotAllowed
     | NoImage
@@ -219,6 +229,7 @@ Violation = (
     | PriorityNotAllowed
     | DelayNotAllowed
     | DelayTooLong
+    | RestartNotAllowed
 )
 
 

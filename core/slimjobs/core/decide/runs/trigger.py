@@ -1,14 +1,15 @@
 """Decides whether the runs of a trigger are accepted, all or none.
 
-The checks, in order: the job's visibility, an earlier result of the same request, the overrides, the queue limits.
+The checks, in order: the job's visibility, an earlier result of the same request, a refused CronJob of that name, the
+overrides, the queue limits.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
-from slimjobs.core.configuration.nearest import nearest
+from slimjobs.core.configuration.nearest import did_you_mean, nearest
 from slimjobs.core.decide.commands import RunRequest, RunsAccepted, Trigger
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import (
@@ -17,6 +18,7 @@ from slimjobs.core.decide.errors import (
     Invalid,
     KeyReused,
     NoLeader,
+    NotPossible,
     OutcomeUnknown,
     QueueFull,
     QueueLimit,
@@ -27,6 +29,7 @@ from slimjobs.core.decide.overrides.violations import Violation
 from slimjobs.core.decide.runs.admission import startable
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
 from slimjobs.eventlog.events.definitions import Visibility
+from slimjobs.eventlog.events.names import BASIC_NAME_RULE, is_basic_name
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunAdmitted, RunDue, RunEnqueued, pack_ids, unpack_ids
 from slimjobs.eventlog.events.schedules import Author
@@ -74,6 +77,7 @@ def decide_trigger(
     refused = (
         _forbid_private_jobs(state, command)
         or previous_outcome(state, command, at)
+        or (refuse_undeclared(state, [each.job for each in command.runs]) if state.refused else None)
         or validate_runs(resolved, command.problems, image_required, names, internal=is_trusted, wall_ms=wall_ms)
         or _over_limits(state, command, resolved, limits.of(command.internal), wall_ms)
     )
@@ -100,9 +104,18 @@ def is_public(state: State, job: str) -> bool:
     if version is None or version.definition.visibility is not Visibility.PUBLIC:
         return False
     return job in state.current or not (
-        any(each.definition.visibility is Visibility.PRIVATE for each in state.versions.values() if each.name == job)
+        job in state.refused
+        or any(each.definition.visibility is Visibility.PRIVATE for each in state.versions.values() if each.name == job)
         or state.schedules.has_private(job)
     )
+
+
+def refuse_undeclared(state: State, jobs: Iterable[str]) -> NotPossible | None:
+    """Refuse a name whose CronJob is invalid and has no earlier definition: Default would run another program."""
+    job = next((job for job in jobs if job in state.refused and job not in state.current), None)
+    if job is None:
+        return None
+    return NotPossible(f"The CronJob '{job}' declares no job yet: {'; '.join(state.refused[job])}")
 
 
 def _forbid_private_jobs(state: State, command: Trigger) -> Forbidden | None:
@@ -151,6 +164,9 @@ def validate_runs(
     invalid: list[FieldError] = [*problems]
     forbidden: list[FieldError] = []
     for requested, version in resolved:
+        if requested.job != version.name and not is_basic_name(requested.job):
+            invalid.append(undefined_name(requested.job, requested.pointer, names if len(resolved) == 1 else ()))
+            continue
         found = check(
             version.definition,
             requested.overrides,
@@ -169,6 +185,12 @@ def validate_runs(
     if invalid:
         return Invalid(tuple(sorted(invalid, key=_batch_index)))
     return Forbidden(forbidden[0].detail, tuple(forbidden)) if forbidden else None
+
+
+def undefined_name(job: str, pointer: str = "", names: Collection[str] = ()) -> FieldError:
+    """The error for a name that has no definition and may not fall back to Default."""
+    rule = f"a name that uses the definition 'default' has {BASIC_NAME_RULE}"
+    return FieldError(pointer, f"'{job}' is not defined, and {rule}{did_you_mean(job, names)}")
 
 
 def _field_error(job: str, version: Version, violation: Violation, suggestion: str | None) -> FieldError:
@@ -256,6 +278,7 @@ def _enqueue(state: State, resolved: ResolvedRequest, observed: Collection[str],
                 requested.path,
                 requested.retry_of,
                 requested.scheduled_at,
+                requested.declared,
             )
         )
         if (not_before := requested.overrides.not_before) is not None:

@@ -32,7 +32,13 @@ from slimjobs.core.decide.errors import (
     UnknownSchedule,
 )
 from slimjobs.core.decide.runs.idempotency import key_used, previous_result, too_many_keys
-from slimjobs.core.decide.runs.trigger import REPEATED_WITHIN_MS, forbid_if_private, previous_outcome, validate_runs
+from slimjobs.core.decide.runs.trigger import (
+    REPEATED_WITHIN_MS,
+    forbid_if_private,
+    previous_outcome,
+    refuse_undeclared,
+    validate_runs,
+)
 from slimjobs.eventlog.events.definitions import Overrides, Source
 from slimjobs.eventlog.events.levels import encode
 from slimjobs.eventlog.events.record import Event
@@ -75,6 +81,8 @@ def decide_add_schedule(
     # An earlier delivery may have added the schedule, and another caller removed it since. It must stay removed.
     if command.repeated and state.schedules.removed_at > at - REPEATED_WITHIN_MS:
         return OutcomeUnknown()
+    if (undeclared := refuse_undeclared(state, (command.job,))) is not None:
+        return undeclared
     version = state.definition_for(command.job)
     if version is None:
         return NoLeader("no configuration is active yet")
@@ -187,7 +195,8 @@ def trigger_of(state: State, command: RunSchedule, wall_ms: int) -> Trigger | De
     if not isinstance(found, Schedule | UnknownSchedule):
         return found
     overrides = found.plan.overrides if isinstance(found, Schedule) else Overrides()
-    request = RunRequest(command.run, command.job, overrides, scheduled_at=command.instant)
+    declared = isinstance(found, Schedule) and found.declares_overrides
+    request = RunRequest(command.run, command.job, overrides, scheduled_at=command.instant, declared=declared)
     trigger = Trigger((request,), command.internal, command.key, repeated=command.repeated)
     if isinstance(found, Schedule):
         return trigger

@@ -7,8 +7,10 @@ accepts the new one. Until then, any node can be replaced by an older version.
 
 from __future__ import annotations
 
-from slimjobs.core.decide.commands import Command
-from slimjobs.core.decide.errors import NotPossible
+from collections.abc import Iterable
+
+from slimjobs.core.decide.commands import Command, Configure, RestoreBackup, Trigger
+from slimjobs.core.decide.errors import FieldError, Invalid, NotPossible
 from slimjobs.core.machine.cluster.members import Members
 from slimjobs.core.machine.cluster.messages import MemberReport
 from slimjobs.core.machine.journal import Journal
@@ -16,6 +18,7 @@ from slimjobs.core.machine.requests.queries import Query
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.actors import Actor
 from slimjobs.eventlog.events.levels import EVENT_LEVEL, FIRST_LEVEL, additions, blocking, needs_level
+from slimjobs.eventlog.events.names import name_additions
 from slimjobs.eventlog.raft import NodeId, Raft
 
 
@@ -61,19 +64,25 @@ class LevelGate:
         if self._has_caught_up or level >= EVENT_LEVEL:
             return False
         may_lose_actor = any(each.level <= self._members.supported_level for each in additions(actor, level))
-        if not may_lose_actor and not any(additions(request, level)):
+        if not may_lose_actor and not any(additions(request, level)) and not name_additions(_job_names(request), level):
             return False
         self._has_caught_up = self._raft.is_caught_up and self._journal.applied_index >= self._raft.commit
         return not self._has_caught_up
 
-    def refusal(self, request: Command | Query, level: int, events: object = ()) -> NotPossible | None:
+    def refusal(self, request: Command | Query, level: int, events: object = ()) -> NotPossible | Invalid | None:
         """Refuse a request if it, or the events that it leads to, need more than this level."""
-        missing = blocking(request, level) or blocking(events, level)
+        if level >= EVENT_LEVEL:
+            return None
+        names = name_additions(_job_names(request), level)
+        missing = names or blocking(request, level) or blocking(events, level)
         if not missing:
             return None
         is_internal = getattr(request, "internal", True)  # node names are for operators only
         advice = self._advice(max(each.level for each in missing)) if is_internal else "Try again after its upgrade."
-        return NotPossible(f"{needs_level(missing, level)}; nothing was changed. {advice}")
+        detail = f"{needs_level(missing, level)}; nothing was changed. {advice}"
+        if names and not isinstance(request, Configure | RestoreBackup):  # a node of release 0.1.0 responds alike
+            return Invalid((FieldError("", detail),))
+        return NotPossible(detail)
 
     def _advice(self, needed: int) -> str:
         levels = self._members.supported_levels()
@@ -83,3 +92,15 @@ class LevelGate:
         if absent:
             steps.append(f"Nodes that must be connected and upgraded, or removed: {absent}.")
         return " ".join(steps) or "All nodes are upgraded; the level rises once none has SlimData__HoldEventLevel set."
+
+
+def _job_names(request: Command | Query) -> Iterable[str]:
+    match request:
+        case Trigger(runs):
+            return (each.job for each in runs)
+        case Configure(definitions, schedules):
+            return (*definitions, *schedules)
+        case RestoreBackup(backup):
+            return (each.job for each in backup.schedules)
+        case _:
+            return (request.job,) if hasattr(request, "job") else ()

@@ -20,6 +20,7 @@ from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.supervisor.supervisor import Supervisor
 from slimjobs.eventlog.events.foreign_jobs import ForeignJobsChanged, HeldSlots
 from slimjobs.eventlog.events.levels import blocking
+from slimjobs.eventlog.events.names import object_prefix
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunId
 from slimjobs.projections.runs.why import why_held_back
@@ -73,7 +74,10 @@ class Predecessors:
     def _held_slots(self) -> dict[str, int]:
         """The running Jobs of predecessors by definition. Names without a definition count for Default."""
         state, held = self._journal.state, Counter[str]()
-        for job, count in self._supervisor.foreign.running.items():
+        running = self._supervisor.foreign.running
+        jobs = {object_prefix(name): name for name in state.queues} if running else {}
+        for prefix, count in running.items():
+            job = jobs.get(prefix, prefix)
             if (version := state.definition_for(job)) is not None:
                 held[version.name] += count
             if job in state.queues and job not in state.current:  # removed, but runs accepted under it go on

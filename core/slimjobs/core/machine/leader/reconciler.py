@@ -22,6 +22,7 @@ from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.core.orchestrators.ports import Job
 from slimjobs.core.supervisor.plan import Step
 from slimjobs.core.supervisor.supervisor import RunLookup, Supervisor
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunFailed, RunId, job_object_name
 from slimjobs.projections.runs.effective import effective
@@ -187,7 +188,8 @@ def lookup_in(journal: Journal, service_variables: Variables) -> RunLookup:
         definition = effective(state.versions[active.definition].definition, active.overrides)
         name = job_object_name(active.job, run)
         context = run_context(active.job, active.scheduled_at, service_variables)
-        return Job(name, state.cluster, run, active.job, active.path, definition, active.overrides, context)
+        chosen = Overrides() if active.declared else active.overrides
+        return Job(name, state.cluster, run, active.job, active.path, definition, chosen, context)
 
     def ttl(run: RunId) -> int | None:
         state = journal.state

@@ -7,7 +7,7 @@ from functools import partial
 
 from slimjobs.core.decide.errors import FieldError, Invalid, Refusal, UnknownSchedule
 from slimjobs.core.decide.runs.deletion import unknown_run
-from slimjobs.core.decide.runs.trigger import forbid_if_private, is_public
+from slimjobs.core.decide.runs.trigger import forbid_if_private, is_public, undefined_name
 from slimjobs.core.machine.requests.queries import (
     ListFires,
     ListRuns,
@@ -18,6 +18,7 @@ from slimjobs.core.machine.requests.queries import (
     ShowStatus,
     View,
 )
+from slimjobs.eventlog.events.names import is_basic_name
 from slimjobs.projections.metrics.gauges import gauges_of
 from slimjobs.projections.runs.listing import (
     BadCursor,
@@ -54,6 +55,8 @@ def read(
         return gauges_of(state, internal=query.internal, problems=len(problems(state)))
     if (refusal := forbid_if_private(state, query.job, query.internal)) is not None:
         return refusal
+    if isinstance(query, ListRuns | ListSchedules) and not (is_basic_name(query.job) or _is_in_use(state, query.job)):
+        return Invalid((undefined_name(query.job, names=state.current if query.internal else ()),))
     match query:
         case ListRuns():
             try:
@@ -74,3 +77,8 @@ def read(
             if schedule is None or schedule.job != query.job:
                 return UnknownSchedule(query.job, query.schedule)
             return fires_of(schedule, query.from_ms, query.to_ms, query.limit)
+
+
+def _is_in_use(state: State, job: str) -> bool:
+    """Whether a definition, a CronJob, a run or a schedule has this name."""
+    return any(job in table for table in (state.current, state.refused, state.jobs, state.schedules.by_job))

@@ -63,7 +63,6 @@ class _JobSpec(msgspec.Struct, rename="camel"):
     completions: int = 1
     parallelism: int = 1
     completion_mode: object = None
-    pod_failure_policy: object = None
     success_policy: object = None
     managed_by: object = None
 
@@ -105,8 +104,6 @@ def _unsupported(job: _JobSpec) -> Iterator[tuple[str, str]]:
     for field, count in (("completions", job.completions), ("parallelism", job.parallelism)):
         if count != 1:
             yield field, "expected 1, because a run has one pod at a time"
-    if job.pod_failure_policy is not None:
-        yield "podFailurePolicy", "not supported; to prevent retries, use 'backoffLimit: 0'"
     if job.success_policy is not None:
         yield "successPolicy", "not supported; a run succeeds when its pod does"
     if job.completion_mode not in (None, "NonIndexed"):
@@ -120,6 +117,7 @@ def _read_definition(annotations: Mapping[str, str], manifest: object, problems:
         key: _from_annotation(field, annotations) if _is_annotation(field) else _at_path(manifest, field.cron_job)
         for key, field in _FIELDS.items()
     }
+    values["JobMetadata"] = None
     values["PodTemplate"] = values["PodTemplate"] or {}
     if isinstance(resources := values["Resources"], dict):
         values["Resources"] = {key: resources.get(key) for key in ("requests", "limits")}  # without `claims`

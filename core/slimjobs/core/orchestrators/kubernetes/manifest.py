@@ -12,6 +12,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from slimjobs.core.configuration.job_template import KUEUE_QUEUE
 from slimjobs.core.orchestrators.kubernetes.objects import (
     CLUSTER,
     INSTALLATION,
@@ -24,6 +25,7 @@ from slimjobs.core.orchestrators.kubernetes.objects import (
 )
 from slimjobs.core.orchestrators.ports import Job
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, RestartPolicy, Visibility
+from slimjobs.eventlog.events.names import object_prefix
 from slimjobs.eventlog.events.runs import run_id_text
 
 JsonObject = dict[str, object]
@@ -51,12 +53,17 @@ def manifest(job: Job, installation: str = "") -> JsonObject:
     }
     if definition.active_deadline_seconds is not None:
         spec["activeDeadlineSeconds"] = definition.active_deadline_seconds
+    if definition.pod_failure_policy is not None:
+        spec["podFailurePolicy"] = msgspec.Raw(definition.pod_failure_policy)
     # Admission policies often require labels on every workload, so the Job gets the labels of its pods.
-    metadata = {"name": job.name, "labels": {**labels, **_recommended_labels(job)}}
+    own = msgspec.json.decode(definition.job_metadata or b"{}", type=dict[str, JsonObject])
+    labels = {**labels, **_recommended_labels(job), **own.get("labels", {})}
+    labels = {key: value for key, value in labels.items() if key not in (KUEUE_QUEUE, INSTALLATION)}
+    metadata = {"name": job.name, **own, "labels": {**labels, **_identity_labels(job, installation)}}
     return {"apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec}
 
 
-# All of these are valid label values: a job's name is a DNS label, and an object's name has at most 63 characters.
+# The names of jobs and of objects are valid label values as they are.
 def _identity_labels(job: Job, installation: str) -> dict[str, str]:
     """The labels by which we find the Job and its pods."""
     labels = {JOB_NAME: job.job, RUN: run_id_text(job.run), CLUSTER: job.cluster}
@@ -104,7 +111,7 @@ def _template(definition: Definition) -> JsonObject:
 
 def _container(job: Job, container: JsonObject) -> JsonObject:
     definition, where = job.definition, "PodTemplate.spec.containers[0]"
-    container = {"name": job.job, **container}
+    container = {"name": object_prefix(job.job), **container}
     if definition.image:
         container["image"] = definition.image
     if definition.command:

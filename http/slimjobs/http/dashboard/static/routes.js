@@ -38,9 +38,9 @@ const ROUTES = [
   [/^at$/, momentView],
   [/^changes$/, changesView],
   [/^events$/, eventsView],
-  [/^\/([\w-]+)\/?$/, (query, name) => jobView(query, name.toLowerCase())],
-  [/^\/([\w-]+)\/schedules\/(\w+)$/, scheduleView],
-  [/^\/([\w-]+)\/(\w+)\/?$/, runView],
+  [/^\/(\w[\w.-]*)\/?$/, (query, name) => jobView(query, name.toLowerCase())],
+  [/^\/(\w[\w.-]*)\/schedules\/(\w+)$/, scheduleView],
+  [/^\/(\w[\w.-]*)\/(\w+)\/?$/, runView],
 ];
 
 const unknownView = () => ({
@@ -50,7 +50,7 @@ const unknownView = () => ({
 
 /** Release 0.1.0 lists the runs of a job with one status at `#/NAME?STATUS`. */
 export function replaceReleasedUrl() {
-  const [, job, status] = location.hash.match(/^#\/([\w-]+)\?(\w+)$/) ?? [];
+  const [, job, status] = location.hash.match(/^#\/(\w[\w.-]*)\?(\w+)$/) ?? [];
   if (STATUSES.includes(status)) history.replaceState(null, "", runsUrl({ job, status }));
 }
 

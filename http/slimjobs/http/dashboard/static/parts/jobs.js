@@ -19,8 +19,8 @@ export function canTrigger({ Removed: isRemoved, Definition: { Command, Image, I
   return !isRemoved && Boolean(Command.length || Image || ImagesWhitelist.length);
 }
 
-/** The job of a row, which may be one without a definition of its own. */
-export const withJob = (row) => ({ ...row, Job: row.Name.slice(0, -`-slimfaas-job-${row.Id}`.length) });
+/** A row of a definition's queue, with its job. A name that falls back to Default is never shortened in an object's name. */
+export const withJob = (row, { Name }) => ({ ...row, Job: Name === DEFAULT_JOB ? row.Name.slice(0, -`-slimfaas-job-${row.Id}`.length) : Name });
 
 export const oldestWait = (job) => (job.OldestQueuedTimestamp >= 0 ? elapsed(now() - job.OldestQueuedTimestamp) : "");
 

@@ -73,7 +73,7 @@ function failuresTable(runs, period) {
 
 /** The runs that have been active or queued for the longest time. */
 function oldestCard(title, jobs, { rows, total, since, statuses, columns: shown, emptyText }) {
-  const runs = jobs.flatMap((job) => job[rows]).sort((one, other) => one[since] - other[since]).slice(0, MAX_RUNS).map(withJob);
+  const runs = jobs.flatMap((job) => job[rows].map((row) => withJob(row, job))).sort((one, other) => one[since] - other[since]).slice(0, MAX_RUNS);
   const all = sum(jobs, total) > runs.length && link(runsUrl({ status: statuses }), `All ${number(sum(jobs, total))}`);
   return card(title, all, runsTable([RUN_COLUMNS.run, RUN_COLUMNS.job, ...shown], runs, emptyText));
 }

@@ -13,7 +13,7 @@ import { button, buttons, loaded, pageHeader } from "../parts/widgets.js";
 
 const FILTERS = ["q", "job", "status", "reason", "caller", "from", "to", "schedule", "activeAt", "queuedAt"];
 const STATUSES = [["Queued", "Queued"], [ACTIVE, "Running"], ["Succeeded", "Succeeded"], ["Failed", "Failed"], ["Deleted", "Deleted"]];
-const RUN_ID = /^(?:.*-slimfaas-job-|[\w-]+\/)?([a-z2-7]{16})$/;
+const RUN_ID = /^(?:.*-slimfaas-job-|[\w.-]+\/)?([a-z2-7]{16})$/;
 
 /** The filters that only links set, each with a link that removes it. */
 function linkedFilters({ schedule, activeAt, queuedAt }) {

@@ -1,0 +1,85 @@
+"""Reads what a definition sets on its Kubernetes Jobs rather than on their pods: metadata and a pod failure policy."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+import msgspec
+
+from slimjobs.core.configuration.json_tree import JsonLocation, JsonMembers, printable, to_builtins
+from slimjobs.core.configuration.readers import JsonObject, known_keys, read_string
+from slimjobs.eventlog.events.definitions import Definition, RestartPolicy
+
+KUEUE_QUEUE: Final = "kueue.x-k8s.io/queue-name"
+"""Kueue starts a Job with this label or annotation by clearing `spec.suspend`, possibly before its run is bound."""
+
+_KINDS: Final = known_keys("labels", "annotations")
+_NAME: Final = "[A-Za-z0-9]([A-Za-z0-9._-]{0,61}[A-Za-z0-9])?"
+_PREFIX: Final = "[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?"
+
+
+def metadata_error(kind: str, key: str, value: str) -> str:
+    """Why a Job cannot have this entry of `labels` or `annotations`; empty if it can."""
+    if key == KUEUE_QUEUE:
+        return "Kueue would write spec.suspend, which decides when a run may start; limit runs with NumberParallelJob"
+    if key.startswith("SlimFaas/"):
+        return "on a Job, names that begin with SlimFaas/ are reserved"
+    if not re.fullmatch(f"({_PREFIX}/)?{_NAME}", key if kind == "labels" else key.lower()):
+        return "Kubernetes accepts names of at most 63 letters, digits, '-', '_' and '.', after an optional 'domain/'"
+    if kind == "labels" and not re.fullmatch(f"({_NAME})?", value):
+        return "Kubernetes accepts values of at most 63 letters, digits, '-', '_' and '.', with none of these at an end"
+    return ""
+
+
+def read_job_metadata(location: JsonLocation) -> bytes | None:
+    """Labels and annotations as canonical JSON; None if there are none."""
+    metadata: dict[str, dict[str, str]] = {}
+    for kind, entries in JsonObject(location, _KINDS).members.items():
+        for key, member in () if entries.value is None else entries.members():
+            if (value := read_string(member)) is None:
+                continue
+            if error := metadata_error(kind, key, value):
+                member.error(f"a Job cannot have '{printable(key)}': {error}")
+            else:
+                metadata.setdefault(kind, {})[key] = value
+    return msgspec.json.encode(metadata, order="sorted") if metadata else None
+
+
+class _ExitCodes(msgspec.Struct, rename="camel"):
+    container_name: str | None = None
+
+
+class _Rule(msgspec.Struct, rename="camel"):
+    on_exit_codes: _ExitCodes | None = None
+
+
+class _Policy(msgspec.Struct):
+    rules: list[_Rule] | None = None
+
+
+def read_pod_failure_policy(location: JsonLocation) -> bytes | None:
+    """A PodFailurePolicy as canonical JSON. The API server validates its content."""
+    if not isinstance(location.value, JsonMembers):
+        location.expected("an object, a Kubernetes PodFailurePolicy")
+        return None
+    policy = to_builtins(location.value)
+    try:
+        msgspec.convert(policy, _Policy)
+    except msgspec.ValidationError as error:
+        location.error(f"not a Kubernetes PodFailurePolicy: {error}")
+        return None
+    return msgspec.json.encode(policy, order="sorted")
+
+
+def pod_failure_policy_error(definition: Definition) -> str:
+    """Why the definition's pod failure policy contradicts its other fields; empty if it does not."""
+    if definition.pod_failure_policy is None:
+        return ""
+    if not definition.stop_sidecars:  # which implies Never
+        is_never = definition.restart_policy is RestartPolicy.NEVER
+        return "" if is_never else "Kubernetes accepts it only with the restart policy Never"
+    rules = msgspec.json.decode(definition.pod_failure_policy, type=_Policy).rules or ()
+    if any(rule.on_exit_codes and not rule.on_exit_codes.container_name for rule in rules):
+        return "with StopSidecars, set containerName in each onExitCodes, or the exit of a stopped sidecar would match"
+    return ""

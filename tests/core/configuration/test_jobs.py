@@ -114,7 +114,7 @@ def test_definition_keys_are_case_insensitive() -> None:
       "args": ["x", ""], "command": ["/bin/run", "-v"], "podtemplate": {"spec": {"b": 1, "a": [true, null, 0.5]}},
       "maxqueuedjobs": 7, "activedeadlineseconds": 60, "imagepulldeadlineseconds": 30, "allowreferenceoverrides": true,
       "allowedoverrides": ["args"], "keepfailedoutputbytes": 100, "notify": [], "jobmetadata": {},
-      "podfailurepolicy": null
+      "podfailurepolicy": null, "maxpriority": 0, "maxdelayseconds": 0
     }"""
     assert {key.casefold() for key in json.loads(body)} == set(DEFINITION_KEYS)
     assert definition(body) == Definition(
@@ -354,7 +354,7 @@ def test_problems_are_listed_in_text_order() -> None:
         ("$.Configurations.fib.Resources.Requests.cpu", 6, 41),
         ("$.Configurations.fib.Args", 7, 20),
         ("$.Configurations.fib.Image", 8, 16),
-        ('$.Configurations["-"]', 10, 5),
+        ("$.Configurations['-']", 10, 5),
         ("$.Schedules.fib[0].Schedule", 12, 38),
         ("$.Schedules.fib[1].Schedule", 12, 65),
     ]

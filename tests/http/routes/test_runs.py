@@ -119,7 +119,7 @@ async def test_invalid_body_lists_errors_and_enqueues_nothing(
     assert not service.enqueued
 
 
-@pytest.mark.parametrize("target", ["/job/a_b", "/job/ab", "/job/-abc", "/job/" + "x" * 31, "/job/f%00o"])
+@pytest.mark.parametrize("target", ["/job/_ab", "/job/%2e%2e", "/job/-abc", "/job/" + "x" * 53, "/job/f%00o"])
 async def test_invalid_job_name_is_400(internal_client: Client, target: str) -> None:
     for response in (
         await internal_client.post(target),
@@ -127,7 +127,7 @@ async def test_invalid_job_name_is_400(internal_client: Client, target: str) -> 
         await internal_client.get(target),
     ):
         assert response.status == 400
-        assert ("1 to 52" if target in ("/job/-abc", "/job/f%00o") else "3 to 30") in response.json["detail"]
+        assert "1 to 52 characters" in response.json["detail"]
 
 
 @pytest.mark.parametrize("chunked", [False, True], ids=["short", "chunked"])
@@ -366,7 +366,7 @@ async def test_batch_is_one_command_and_keeps_its_format(
 
 
 async def test_batch_with_invalid_lines_is_rejected_whole(service: MemoryService, internal_client: Client) -> None:
-    response = await internal_client.post("/jobs", b'{"Name": "fibonacci"}\n\n{"Name": "x"}\n{')
+    response = await internal_client.post("/jobs", b'{"Name": "fibonacci"}\n\n{"Name": "-"}\n{')
     assert is_problem(response, 400, "/jobs")
     assert [(error["pointer"], error["line"]) for error in response.json["errors"]] == [("/1/Name", 3), ("/2", 4)]
     assert not service.enqueued

@@ -103,4 +103,4 @@ def _job_names(request: Command | Query) -> Iterable[str]:
         case RestoreBackup(backup):
             return (each.job for each in backup.schedules)
         case _:
-            return (request.job,) if hasattr(request, "job") else ()
+            return filter(None, (getattr(request, "job", ""),))

@@ -55,7 +55,7 @@ def read(
         return gauges_of(state, internal=query.internal, problems=len(problems(state)))
     if (refusal := forbid_if_private(state, query.job, query.internal)) is not None:
         return refusal
-    if isinstance(query, ListRuns | ListSchedules) and not (is_basic_name(query.job) or _is_in_use(state, query.job)):
+    if isinstance(query, ListRuns | ListSchedules) and _is_undefined(state, query.job):
         return Invalid((undefined_name(query.job, names=state.current if query.internal else ()),))
     match query:
         case ListRuns():
@@ -79,6 +79,8 @@ def read(
             return fires_of(schedule, query.from_ms, query.to_ms, query.limit)
 
 
-def _is_in_use(state: State, job: str) -> bool:
-    """Whether a definition, a CronJob, a run or a schedule has this name."""
-    return any(job in table for table in (state.current, state.refused, state.jobs, state.schedules.by_job))
+# The history lists the empty name to get a read index.
+def _is_undefined(state: State, job: str) -> bool:
+    """Whether a name may not fall back to Default, and no definition, CronJob, run or schedule has it."""
+    tables = (state.current, state.refused, state.jobs, state.schedules.by_job)
+    return bool(job) and not is_basic_name(job) and not any(job in table for table in tables)

@@ -97,7 +97,7 @@ async def test_lookup_returns_service_and_replicas(namespace: PeersNamespace) ->
     namespace.create(3)
     namespace.grant_role()
     found = await namespace.found()
-    assert found == StatefulSet("slimjobs", namespace.name, "nodes", 3)
+    assert found == StatefulSet("slimjobs", namespace.name, "nodes", 3, is_ordered=True)
     assert [peer.host for peer in peers_of(found, 0, 3262)] == [
         f"slimjobs-{ordinal}.nodes.{namespace.name}.svc" for ordinal in range(3)
     ]
@@ -107,15 +107,15 @@ async def test_lookup_follows_scaling(namespace: PeersNamespace) -> None:
     namespace.create(3, ordinals={"start": 2})
     namespace.grant_role()
     namespace.scale(5)
-    assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "nodes", 5, first=2)
+    assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "nodes", 5, first=2, is_ordered=True)
     namespace.scale(0)
-    assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "nodes", 0, first=2)
+    assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "nodes", 0, first=2, is_ordered=True)
 
 
 async def test_stateful_set_may_have_no_service(namespace: PeersNamespace) -> None:
     namespace.create(3, serviceName="")
     namespace.grant_role()
-    assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "", 3)
+    assert await namespace.found() == StatefulSet("slimjobs", namespace.name, "", 3, is_ordered=True)
 
 
 async def test_missing_stateful_set_is_none(namespace: PeersNamespace) -> None:
@@ -144,7 +144,7 @@ async def test_lookup_waits_for_permission(namespace: PeersNamespace) -> None:
         await trio.sleep(0.5)
         assert found == []
         await trio.to_thread.run_sync(namespace.grant_role)
-    assert found == [StatefulSet("slimjobs", namespace.name, "nodes", 1)]
+    assert found == [StatefulSet("slimjobs", namespace.name, "nodes", 1, is_ordered=True)]
 
 
 async def test_invalid_token_times_out(namespace: PeersNamespace) -> None:

@@ -6,6 +6,7 @@ Triggers are the hot path, and Quart would cost more than all their other work. 
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 from urllib.parse import parse_qs
 
@@ -52,13 +53,15 @@ def create_app(
     stop: trio.Event | None = None,
     metrics: ProcessMetrics | None = None,
     authenticator: Authenticator | None = None,
+    awaits_pods: Callable[[], bool] = lambda: False,
 ) -> ASGIFramework:
     """The REST API of a node, as an ASGI application for `server.serve`.
 
     It shares `stop` and `metrics` with the server. `authenticator` recognises internal callers besides those of trusted
-    networks.
+    networks. While `awaits_pods` holds, `/ready` is 200 although the node cannot serve.
     """
     api = ApiContext(service, settings, trio.Event() if stop is None else stop, metrics or ProcessMetrics())
+    api.awaits_pods = awaits_pods
     return Application(api, authenticator or NullAuthenticator())
 
 

@@ -139,6 +139,7 @@ class ApiContext:
         self.settings = settings
         self.metrics = metrics
         self._stop = stop
+        self.awaits_pods: Callable[[], bool] = lambda: False
         self.newest_index = 0
         self.counted_until = 0
         self.metrics_lock = trio.Lock()

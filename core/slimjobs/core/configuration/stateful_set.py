@@ -21,13 +21,17 @@ _STATEFUL_SET_POD: Final = re.compile(r"(?P<of>.+)-(?P<ordinal>0|[1-9][0-9]{0,8}
 
 
 class StatefulSet(msgspec.Struct, frozen=True):
-    """The fields of a StatefulSet that name its pods: the headless service, the replicas, and the first ordinal."""
+    """The fields of a StatefulSet that name its pods: the headless service, the replicas, and the first ordinal.
+
+    `is_ordered`: its `podManagementPolicy` is `OrderedReady`, so a pod is created only when all before it are ready.
+    """
 
     name: str
     namespace: str
     service: str
     replicas: int
     first: int = 0
+    is_ordered: bool = False
 
 
 class PodOrdinal(NamedTuple):
@@ -60,6 +64,12 @@ def is_scaled_away(stateful_set: StatefulSet, ordinal: int) -> bool:
     """Whether the StatefulSet has been scaled so that this ordinal is no longer in it, though others are."""
     first, replicas = stateful_set.first, stateful_set.replicas
     return replicas > 0 and ordinal not in range(first, first + replicas)
+
+
+def pods_after(stateful_set: StatefulSet, ordinal: int) -> tuple[str, ...]:
+    """The pods that Kubernetes does not create while the pod of this ordinal is unready."""
+    later = range(ordinal + 1, stateful_set.first + stateful_set.replicas) if stateful_set.is_ordered else ()
+    return tuple(f"{stateful_set.name}-{each}" for each in later)
 
 
 def peers_of(stateful_set: StatefulSet, ordinal: int, port: int) -> tuple[Peer, ...]:

@@ -204,6 +204,12 @@ class Machine:
             return self._members.unavailable_reason() or "this node is taking over as leader"
         return "" if self.state.configured else "no configuration is active yet"
 
+    @property
+    def needs_more_nodes(self) -> bool:
+        """Whether there is no leader, or this node leads too few voters to accept requests."""
+        raft = self._raft
+        return not raft.leader or (raft.leader == raft.id and not self._members.has_enough_voters)
+
     def problems(self, now: Now) -> tuple[str, ...]:
         """This node's problems at this time, as in the status."""
         self._dispatcher.problems.wall_ms = now.wall_ms

@@ -405,6 +405,12 @@ class Authenticator(Protocol):
     def is_address_of(self, pod: str, address: str) -> bool:
         """Whether this address, written in the same way, certainly belongs to the pod of this name now."""
 
+    def address_of(self, pod: str) -> str:
+        """An address that certainly belongs to the pod of this name now; empty if none is known."""
+
+    def is_missing(self, pod: str) -> bool:
+        """Whether it is certain that no pod of this name runs now."""
+
     async def has_token(self, token: str, address: str) -> bool:
         """Whether this bearer token was issued to an internal caller for this service. Takes a few seconds at most.
 
@@ -426,6 +432,14 @@ class NullAuthenticator:
         return False
 
     def is_address_of(self, pod: str, address: str) -> bool:
+        """See the port."""
+        return False
+
+    def address_of(self, pod: str) -> str:
+        """See the port."""
+        return ""
+
+    def is_missing(self, pod: str) -> bool:
         """See the port."""
         return False
 

@@ -127,8 +127,8 @@ async def run_node(
             node, opened.machine, opened.log_source(files), storage_options(settings).retention
         )
         stateful_set = _stateful_set_peers(pod, settings, backend.api)
+        watches_peers = pod is not None and pod.stateful_set.namespace == settings.namespace
         if peer_listeners:
-            watches_peers = pod is not None and pod.stateful_set.namespace == settings.namespace
             peer_transport = create_transport(node, settings, backend.authenticator if watches_peers else None)
             await nursery.start(peer_transport.run, peer_listeners)
             backfill = Backfill(history, node.hello.node, lambda: opened.machine.backfill_peers, peer_transport.send)
@@ -156,7 +156,8 @@ async def run_node(
         metrics = ProcessMetrics(
             machine_options.limits, opened.syncs, backend.calls, settings.directory, volume, memory
         )
-        app = create_app(node, api_options, closing, metrics, backend.authenticator)
+        awaits_pods = partial(_awaits_pods, opened, stateful_set if watches_peers else None, backend.authenticator)
+        app = create_app(node, api_options, closing, metrics, backend.authenticator, awaits_pods)
         await serve(app, listeners, api_options.connections, closing, metrics, certificate)
         nursery.cancel_scope.cancel()
     running.ended.set()
@@ -189,6 +190,13 @@ def _stateful_set_peers(pod: OwnPod | None, settings: Settings, api: Api | None)
     from slimjobs.deploy.server.scaling import StatefulSetPeers
 
     return StatefulSetPeers(pod, settings, api)
+
+
+# A rolling update replaces the pods from the last to the first. So all later ones run when this one starts, and the
+# update waits until it has really rejoined.
+def _awaits_pods(opened: OpenedNode, stateful_set: StatefulSetPeers | None, pods: Authenticator) -> bool:
+    """Whether the cluster cannot serve before Kubernetes creates more pods, which it does once this one is ready."""
+    return stateful_set is not None and opened.machine.needs_more_nodes and stateful_set.holds_back_pods(pods)
 
 
 # Keep serving until leadership is transferred and, if this pod is scaled away, until it is no longer a voter. Clients

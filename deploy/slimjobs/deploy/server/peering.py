@@ -73,7 +73,8 @@ def _is_loopback(host: str) -> bool:
 def create_transport(node: Node, settings: Settings, pods: Authenticator | None) -> Transport[PeerMessage]:
     """Create the transport between this node and its peers. Raises `TlsUnusable`.
 
-    `pods` watches the namespace of the node's StatefulSet, if the peers are its pods.
+    `pods` watches the namespace of the node's StatefulSet, if the peers are its pods. They are then dialed at their
+    own addresses, since DNS may keep the old one of a restarted pod for 30 s, and has none without a headless Service.
     """
     certificate, key, authority = settings.tls_certificate, settings.tls_key, settings.tls_authority
     tls = None if certificate is None or key is None or authority is None else TlsFiles(certificate, key, authority)
@@ -88,6 +89,7 @@ def create_transport(node: Node, settings: Settings, pods: Authenticator | None)
         tls,
         allow_plaintext=settings.allow_plaintext_peers,
         check_address=check.verify,
+        address_of=None if pods is None else pods.address_of,
     )
     if settings.allow_plaintext_peers and settings.tls_certificate is not None:
         _log.warning("peers need no certificate; unset SlimData__AllowPlaintextPeers once all nodes have one")

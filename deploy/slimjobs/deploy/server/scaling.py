@@ -14,7 +14,7 @@ import trio
 
 from slimjobs.core.configuration.setting_types import Peer
 from slimjobs.core.configuration.settings import Settings
-from slimjobs.core.configuration.stateful_set import StatefulSet, is_scaled_away, why_no_peers
+from slimjobs.core.configuration.stateful_set import StatefulSet, is_scaled_away, pods_after, why_no_peers
 from slimjobs.core.machine.requests.queries import ClusterView, ShowCluster
 from slimjobs.core.node.service import NodeService
 from slimjobs.core.orchestrators.kubernetes.api import Api
@@ -24,6 +24,7 @@ from slimjobs.core.orchestrators.kubernetes.stateful_sets import (
     find_stateful_set,
     follow_stateful_set,
 )
+from slimjobs.core.orchestrators.ports import Authenticator
 from slimjobs.deploy.server.peer_discovery import OwnPod, peers_in
 
 REMOVAL_TIMEOUT_SECONDS: Final = 3.0
@@ -40,6 +41,10 @@ class StatefulSetPeers:
     def __init__(self, pod: OwnPod, settings: Settings, api: Api) -> None:
         self._pod, self._settings, self._api = pod, settings, api
 
+    def holds_back_pods(self, pods: Authenticator) -> bool:
+        """Whether a pod is missing that Kubernetes creates only when this one is ready."""
+        return any(map(pods.is_missing, pods_after(self._pod.stateful_set, self._pod.ordinal)))
+
     async def watch(self, on_change: Callable[[tuple[Peer, ...]], None]) -> None:
         """Call `on_change` with the new peers whenever the StatefulSet was scaled, until cancelled.
 
@@ -49,6 +54,7 @@ class StatefulSetPeers:
 
         def on_update(stateful_set: StatefulSet) -> None:
             nonlocal known
+            self._pod = self._pod._replace(stateful_set=stateful_set)
             peers = peers_in(OwnPod(stateful_set, self._pod.ordinal), self._settings)
             if peers != known and not why_no_peers(stateful_set):
                 known = peers

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import logging
 import random
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Final, Generic
 
+import msgspec
 import trio
 
 from slimjobs.eventlog.transport.connection_warnings import ConnectionWarnings
@@ -31,7 +32,9 @@ class OutboundConnection(Generic[M]):
         router: MessageRouter[M],
         warnings: ConnectionWarnings,
         limits: TransportLimits,
+        address_of: Callable[[str], str] | None = None,
     ) -> None:
+        self._address_of = address_of
         self._peer, self._handshake, self._router = peer, handshake, router
         self._warnings, self._limits = warnings, limits
         self._last_hello: Hello | None = None
@@ -42,6 +45,8 @@ class OutboundConnection(Generic[M]):
         delay = self._limits.initial_redial_seconds
         while True:
             self._peer = peers.get(self._peer.name, self._peer)
+            if self._address_of is not None and (address := self._address_of(self._peer.name)):
+                self._peer = msgspec.structs.replace(self._peer, host=address)
             if await self._connect(nursery) >= self._limits.max_redial_seconds:
                 delay = self._limits.initial_redial_seconds
                 continue  # at once: a refusal now shows that the process has ended, long before a timeout would

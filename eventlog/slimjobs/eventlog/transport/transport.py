@@ -28,7 +28,8 @@ class Transport(Generic[M]):
     `peers` are the initial peers; the one called `own_name` is skipped. `own_hello` is called for every connection.
     `check_peer` returns why a node with this `Hello` is rejected, or an empty string. `deliver` gets the messages of
     one read together. With `tls` and `allow_plaintext`, connections without TLS are made and accepted too.
-    `check_address` checks the source address of accepted connections without TLS. Raises `TlsUnusable`.
+    `check_address` checks the source address of accepted connections without TLS. `address_of` returns the address at
+    which to dial the peer of a name, or an empty string if its host must be resolved. Raises `TlsUnusable`.
     """
 
     def __init__(
@@ -44,8 +45,9 @@ class Transport(Generic[M]):
         *,
         allow_plaintext: bool = False,
         check_address: AddressCheck | None = None,
+        address_of: Callable[[str], str] | None = None,
     ) -> None:
-        self._own_name, self._limits = own_name, limits
+        self._own_name, self._limits, self._address_of = own_name, limits, address_of
         self._peers: dict[str, PeerAddress] = {}
         self._dialed: set[str] = set()
         self._peers_changed = trio.lowlevel.ParkingLot()
@@ -94,7 +96,9 @@ class Transport(Generic[M]):
                 await self._peers_changed.park()
 
     async def _dial(self, peer: PeerAddress, nursery: trio.Nursery) -> None:
-        connection = OutboundConnection(peer, self._handshake, self._router, self._warnings, self._limits)
+        connection = OutboundConnection(
+            peer, self._handshake, self._router, self._warnings, self._limits, self._address_of
+        )
         try:
             await connection.run(nursery, self._peers)
         finally:

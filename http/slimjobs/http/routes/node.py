@@ -28,9 +28,11 @@ async def health(api: ApiContext, context: RequestContext, arguments: RouteArgum
     "Check that the node can serve requests",
     json_spec(200, "It is ready.", HealthJson("ready")),
     refusals=(503,),
+    description="In a StatefulSet with `OrderedReady`, it is also 200 while there is no leader and a later pod is "
+    "missing, so that Kubernetes creates that pod. Requests then still get 503.",
 )
 async def ready(api: ApiContext, context: RequestContext, arguments: RouteArguments) -> HttpResponse:
-    if why := api.service.not_ready:
+    if (why := api.service.not_ready) and not api.awaits_pods():
         return plain_problem(503, f"This node is not ready: {why}.", context.path, ((b"retry-after", b"1"),))
     return json_response(200, HealthJson("ready"), api.newest_index)
 

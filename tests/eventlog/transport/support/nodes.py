@@ -54,6 +54,7 @@ class TransportNode:
         limits: TransportLimits = SHORT_TIMEOUTS,
         allow_plaintext: bool = False,
         check_address: AddressCheck | None = None,
+        address_of: Callable[[str], str] | None = None,
     ) -> None:
         self.node = NodeId(node)
         self.hello = Hello(protocol, cluster, name, self.node, False, False, 1, "1")
@@ -71,6 +72,7 @@ class TransportNode:
             limits,
             allow_plaintext=allow_plaintext,
             check_address=check_address,
+            address_of=address_of,
         )
 
     def _check_peer(self, hello: Hello) -> str:

@@ -44,6 +44,14 @@ class KubernetesAuthenticator:
         """Whether the pod of this name has this address. See the port."""
         return self._namespace_pods.is_address_of(pod, address, trio.current_time())
 
+    def address_of(self, pod: str) -> str:
+        """An address of the pod of this name. See the port."""
+        return self._namespace_pods.address_of(pod, trio.current_time())
+
+    def is_missing(self, pod: str) -> bool:
+        """Whether no pod of this name runs. See the port."""
+        return self._namespace_pods.is_missing(pod, trio.current_time())
+
     async def has_token(self, token: str, address: str) -> bool:
         """Whether this token is for us, and of a service account of the namespace. See the port."""
         return await self._reviewer.accept(token, address)

@@ -110,6 +110,15 @@ class NamespacePods:
         holder = self.holder(address, now)
         return holder is not None and holder.name == name
 
+    def address_of(self, name: str, now: float) -> str:
+        """An address that certainly belongs to the pod of this name; empty if none is known."""
+        addresses = self._pods[name].addresses if name in self._pods else ()
+        return next((each for each in addresses if self.is_address_of(name, each, now)), "")
+
+    def is_missing(self, name: str, now: float) -> bool:
+        """Whether the watch is alive, and reports no running pod of this name."""
+        return name not in self._pods and now - self._confirmed_at < MAX_STALE_SECONDS
+
     def holder(self, address: str, now: float) -> NamespacePod | None:
         """The pod that certainly has this address, trusted or not."""
         return self._holders.get(address) if now - self._confirmed_at < MAX_STALE_SECONDS else None

@@ -42,6 +42,7 @@ class _Ordinals(msgspec.Struct):
 class _Spec(msgspec.Struct, rename="camel"):
     service_name: str = ""
     replicas: int = 1
+    pod_management_policy: str = ""
     ordinals: _Ordinals = msgspec.field(default_factory=_Ordinals)
 
 
@@ -49,8 +50,8 @@ class _StatefulSetObject(msgspec.Struct, tag_field="kind", tag="StatefulSet"):
     spec: _Spec
 
     def to_stateful_set(self, namespace: str, name: str) -> StatefulSet:
-        spec = self.spec
-        return StatefulSet(name, namespace, spec.service_name, spec.replicas, spec.ordinals.start)
+        spec, is_ordered = self.spec, self.spec.pod_management_policy == "OrderedReady"
+        return StatefulSet(name, namespace, spec.service_name, spec.replicas, spec.ordinals.start, is_ordered)
 
 
 class _Details(msgspec.Struct):

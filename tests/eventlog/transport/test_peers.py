@@ -296,11 +296,11 @@ async def test_host_is_resolved_at_each_dial() -> None:
 
 async def test_known_address_is_dialed_instead_of_a_stale_host(caplog) -> None:
     caplog.set_level("INFO")
-    listener, known = await new_listener("b"), {}
-    peers = [(await new_listener("a")).address, PeerAddress("b", "127.0.0.9", listener.address.port)]
+    own, listener, known = await new_listener("a"), await new_listener("b"), {}
+    peers = [own.address, PeerAddress("b", "127.0.0.9", listener.address.port)]
     a, b = TransportNode("a", 1, peers, address_of=lambda name: known.get(name, "")), TransportNode("b", 2, peers)
     with trio.fail_after(5):
-        async with running((a, []), (b, listener.listeners)):
+        async with running((a, own.listeners), (b, listener.listeners)):
             await logged(caplog, "b at 127.0.0.9")
             known["b"] = "127.0.0.1"
             await a.connected(b)

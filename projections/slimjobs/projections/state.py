@@ -20,7 +20,7 @@ from slimjobs.eventlog.events.definitions import Definition, Overrides, Source
 from slimjobs.eventlog.events.foreign_jobs import ForeignCluster
 from slimjobs.eventlog.events.levels import FIRST_LEVEL, added, encode
 from slimjobs.eventlog.events.record import CHAIN_START, Event
-from slimjobs.eventlog.events.runs import RunDue, RunEnqueued, RunId, RunStopping
+from slimjobs.eventlog.events.runs import CANCELLED, RunDue, RunEnqueued, RunId, RunStopping
 from slimjobs.eventlog.raft.types import Index, NodeId
 from slimjobs.projections.metrics.counters import Counters, DefinitionCounters
 from slimjobs.projections.notifications.tables import Notifications
@@ -161,6 +161,11 @@ class Run(msgspec.Struct, array_like=True):
     given_up: bool = False
     stop: RunStopping | None = None
     awaits_start_since: int = -1
+
+    @property
+    def is_cancelled(self) -> bool:
+        """Whether it is being stopped because it was cancelled."""
+        return self.stop is not None and self.stop.reason == CANCELLED
 
     @property
     def scheduled_at(self) -> int | None:

@@ -206,7 +206,7 @@ EVENTS: tuple[Event, ...] = (
     ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC"), AT, author=Author.INTERNAL),
     ScheduleAdded(SCHEDULE, "fib", Source.API, Plan("@daily", "UTC"), AT, author=Author.EXTERNAL),
     RunStopping(RUN, "Cancelled"),
-    RunStopping(RUN, "ContainersBeside", "why", succeeded=True),
+    RunStopping(RUN, "StartDeadlineExceeded", "why"),
     RunEnqueued(RUN, "fib", 1, retry_of=RunId(b"9876543210")),
     LeaderTransferRequested("a", "b"),
     ScheduleMadeUp(SCHEDULE, AT, RUN, "fib"),

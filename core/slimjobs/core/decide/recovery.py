@@ -9,7 +9,7 @@ from __future__ import annotations
 from slimjobs.core.decide.runs.follow_ups import due_follow_ups
 from slimjobs.eventlog.events.cluster import ClusterFounded, MemberDropped, MemberNamed
 from slimjobs.eventlog.events.record import Event
-from slimjobs.eventlog.events.runs import FollowUpDropped, RunFailed, RunGone
+from slimjobs.eventlog.events.runs import CANCELLED, FollowUpDropped, RunFailed, RunGone
 from slimjobs.eventlog.raft.types import NodeId
 from slimjobs.projections.state import State
 
@@ -21,7 +21,7 @@ _OUTCOME_UNKNOWN = "the cluster was recovered, and the parent may still be runni
 
 def recover(state: State, cluster: str, name: str, node: NodeId) -> tuple[Event, ...]:
     """The events that make this node the only member of a new cluster. Queued runs stay queued."""
-    failed = [RunFailed(run, REASON, _DETAIL) for run in state.active]
+    failed = [RunFailed(run.run, CANCELLED if run.is_cancelled else REASON, _DETAIL) for run in state.active.values()]
     return (
         *failed,
         *(FollowUpDropped(each.parent, each.target, _OUTCOME_UNKNOWN) for each in due_follow_ups(state, failed)),

@@ -171,12 +171,11 @@ class ImageGivenUp(msgspec.Struct, frozen=True, array_like=True, tag=32, gc=Fals
 
 @added(2)
 class RunStopping(msgspec.Struct, frozen=True, array_like=True, tag=55, gc=False):
-    """The run's object is to be stopped. Once nothing of it runs, the run ends as stated here, however it exits."""
+    """The run's object is to be stopped. Once nothing of it runs, the run fails for this reason, however it exits."""
 
     run: RunId
     reason: str
     detail: str = ""
-    succeeded: bool = False
 
 
 class RunSucceeded(msgspec.Struct, frozen=True, array_like=True, tag=26, gc=False):

@@ -7,6 +7,7 @@ import pytest
 from slimjobs.core.decide.commands import Deleted, EndRuns, RunsEnded
 from slimjobs.core.decide.decision import Decision, Limits
 from slimjobs.core.decide.errors import WrongState
+from slimjobs.core.decide.recovery import REASON, recover
 from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.eventlog.events.cluster import LevelRaised
 from slimjobs.eventlog.events.runs import CANCELLED, RunAdmitted, RunFailed
@@ -48,6 +49,14 @@ def test_stopped_run_has_no_image_deadline():
     builder.cancel(run)
     builder.observe(run, Phase.WAITING_FOR_IMAGE)
     assert not builder.state.without_image
+
+
+def test_recovery_keeps_a_cancellation():
+    builder, (cancelled, other) = with_runs(2)
+    builder.observe(cancelled, Phase.RUNNING)
+    builder.cancel(cancelled)
+    failed = [each for each in recover(builder.state, "c2", "a", 1) if isinstance(each, RunFailed)]
+    assert [(each.run, each.reason) for each in failed] == [(cancelled, CANCELLED), (other, REASON)]
 
 
 def test_only_repeated_cancellation_of_cancelled_run_succeeds():

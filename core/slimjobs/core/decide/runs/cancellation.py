@@ -75,7 +75,7 @@ def _cancel(state: State, runs: Sequence[RunId], observed: Collection[str], limi
             events.append(RunFailed(run, CANCELLED))
             version = queued_numbers(state.queued[run]).definition if active is None else active.definition
             ending.setdefault(state.versions[version].name, []).append(run)
-        elif active.stop is None or active.stop.reason != CANCELLED:
+        elif not active.is_cancelled:
             events.append(RunStopping(run, CANCELLED))
     events += _admissions(state, runs, observed)
     # A batch may be longer than a list of ended runs, so some of its own runs may have to leave.

@@ -107,8 +107,8 @@ def _end_events(run: Run, job: ObservedJob, gone: bool) -> tuple[Event, ...]:
     return (_vanished(run.run),) if gone else ()
 
 
-def _stopped(stop: RunStopping) -> RunSucceeded | RunFailed:
-    return RunSucceeded(stop.run) if stop.succeeded else RunFailed(stop.run, stop.reason, stop.detail)
+def _stopped(stop: RunStopping) -> RunFailed:
+    return RunFailed(stop.run, stop.reason, stop.detail)
 
 
 def _vanished(run: RunId) -> RunFailed:

@@ -6,7 +6,15 @@ import pytest
 from slimjobs.core.machine.inputs import JobObserved
 from slimjobs.core.machine.requests.queries import ShowRun
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import Changed, Listed, ObservedAttempt, Phase, Unavailable, Unobserved
+from slimjobs.core.orchestrators.ports import (
+    SIDECARS_TO_STOP,
+    Changed,
+    Listed,
+    ObservedAttempt,
+    Phase,
+    Unavailable,
+    Unobserved,
+)
 from slimjobs.http.schemas.responses import run_json
 from slimjobs.projections.views import RunStatus
 from tests.core.machine.support.world import World, definition
@@ -113,6 +121,17 @@ def test_later_pod_has_the_deadline_after_its_backoff():
     assert not is_stopping(world)
     pass_seconds(world, 12)  # the stop waits for the output of the failed attempts
     assert failure(world) == "attempt 3 did not start within 30 s: FailedCreate: exceeded quota"
+
+
+@pytest.mark.parametrize("fields", [{"phase": Phase.RUNNING}, {"reason": SIDECARS_TO_STOP}])
+def test_pod_that_outlives_its_container_has_no_deadline(fields):
+    world = new_world()
+    release(world)
+    change(world, attempts=(ObservedAttempt(1, 1, 2, 0, "Completed"),), **fields)
+    pass_seconds(world, 10 + 2 * DEADLINE)
+    assert not is_stopping(world)
+    change(world, phase=Phase.SUCCEEDED, reason="")
+    assert status_of(world, 1) is RunStatus.SUCCEEDED
 
 
 def test_later_process_has_no_deadline():

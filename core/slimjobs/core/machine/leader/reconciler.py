@@ -19,7 +19,7 @@ from slimjobs.core.machine.outputs import StartEffect
 from slimjobs.core.machine.problems.known import KnownProblems
 from slimjobs.core.machine.requests.responses import PendingResponses
 from slimjobs.core.machine.settings import MachineSettings
-from slimjobs.core.orchestrators.ports import Job
+from slimjobs.core.orchestrators.ports import SIDECARS_TO_STOP, Job, Phase
 from slimjobs.core.supervisor.plan import Step
 from slimjobs.core.supervisor.supervisor import RunLookup, Supervisor
 from slimjobs.eventlog.events.definitions import Overrides
@@ -95,9 +95,13 @@ class RunReconciler:
         return ((deadline, run) for deadline, run in deadlines if deadline is not None)
 
     # While the watch is down, a bound run may have started unnoticed. One that is not bound cannot have.
+    # A pod outlives its attempt while its sidecars shut down, and the run may be about to succeed.
     def _start_deadline(self, state: State, run: RunId) -> int | None:
         active = state.active[run]
         if active.uid and (not self.is_synced or self._supervisor.cache.still_runs(run)):
+            return None
+        job = self._supervisor.cache.get(run).job
+        if active.attempt and job is not None and (job.phase is Phase.RUNNING or job.reason == SIDECARS_TO_STOP):
             return None
         return start_deadline(state, active, on_kubernetes=self._on_kubernetes)
 

@@ -258,6 +258,13 @@ async def test_bulk_never_widens_filter(client, external, path):
     assert (await client.get("/runs?status=Queued,Failed")).json == before
 
 
+async def test_bulk_for_runs_that_never_started_spares_others(client):
+    running, queued = await started(client), await trigger(client)
+    assert await count(client, "/runs/cancel?job=slow&started=false") == 1
+    assert [each["Id"] for each in (await client.get("/runs?started=false")).json] == [queued]
+    assert (await client.get(f"/runs/{running}")).json["Status"] == "Running"
+
+
 @pytest.mark.parametrize(("action", "status"), [("cancel", "Failed"), ("delete", "Deleted")])
 async def test_bulk_admits_none_of_its_own_runs(client, monkeypatch, action, status):
     monkeypatch.setattr(run_actions, "MAX_RUNS_TO_END", 2)

@@ -57,10 +57,10 @@ from slimjobs.http.routes.parameters import (
     Parameter,
     RouteArguments,
     bad_request,
+    boolean_filter,
     instant,
     job_filter,
     one_of,
-    switch,
 )
 from slimjobs.http.routes.runs import (
     ATTEMPT,
@@ -112,7 +112,7 @@ FROM: Final = instant("from", "Start of the period, inclusive.")
 TO: Final = instant("to", "End of the period, exclusive.")
 ACTIVE_AT: Final = instant("activeAt", "Only runs that held a slot at this time.")
 QUEUED_AT: Final = instant("queuedAt", "Only runs that were queued at this time.")
-STARTED: Final = switch("started", "Only runs that have or had a slot.")
+STARTED: Final = boolean_filter("started", "Only runs that have or had a slot; with `false`, only the others.")
 REASON: Final = _text("reason", "BackoffLimitExceeded", "Only runs with this `Reason`.")
 TEXT_IN_ARGS: Final = _text("q", "42", "Only runs with this text in their arguments, ignoring case. No wildcards.")
 CALLER: Final = _text(

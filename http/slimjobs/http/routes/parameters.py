@@ -133,9 +133,16 @@ def one_of(name: str, values: Sequence[_T], example: str, description: str) -> P
 def switch(name: str, description: str) -> Parameter[bool]:
     """On or off; the bare name means on."""
     schema = {"type": "boolean", "default": False}
-    return Parameter(
-        name, "query", schema, False, description, lambda text: _SWITCH.get(text.lower()), False, "true or false"
-    )
+    return Parameter(name, "query", schema, False, description, _parse_switch, False, "true or false")
+
+
+def boolean_filter(name: str, description: str) -> Parameter[bool | None]:
+    """A switch for which off selects the opposite, unlike its absence."""
+    return Parameter(name, "query", {"type": "boolean"}, True, description, _parse_switch, None, "true or false")
+
+
+def _parse_switch(text: str) -> bool | None:
+    return _SWITCH.get(text.lower())
 
 
 def instant(name: str, description: str) -> Parameter[int | None]:

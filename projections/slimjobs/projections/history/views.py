@@ -59,7 +59,7 @@ class RunFilter(msgspec.Struct, frozen=True):
 
     - `from_ms` (inclusive), `to_ms` (exclusive): the time from the run's trigger to its end overlaps this range
     - `active_at`: the run held a slot at this time
-    - `queued_at`: the run was queued at this time; `started`: it got a slot at some time
+    - `queued_at`: the run was queued at this time; `started`: whether it got a slot at some time
     - `caller`: equals the kind, address, pod, service account, user or name of its actor
     - `text`: occurs in its arguments, literally and ignoring case
     """
@@ -74,7 +74,7 @@ class RunFilter(msgspec.Struct, frozen=True):
     caller: str | None = None
     text: str | None = None
     queued_at: int | None = None
-    started: bool = False
+    started: bool | None = None
     ids: tuple[RunId, ...] = ()
 
 

@@ -70,7 +70,11 @@ def main():
             f"{seconds:.1f} s",
             with_result("under 2 s", seconds < 2, "each run is listed as ended, and then expires"),
         ),
-        Row("longest other trigger meanwhile", f"{longest_ms:.0f} ms", "under 100 ms"),
+        Row(
+            "longest other trigger meanwhile",
+            f"{longest_ms:.0f} ms",
+            with_result("under 100 ms", longest_ms < 100, "it waits for a batch, and shares the CPU with the history"),
+        ),
         Row(
             f"retrying {RETRIED:,} runs", f"{retry_seconds:.1f} s, longest other trigger {retry_longest_ms:.0f} ms", ""
         ),

@@ -9,8 +9,11 @@ NAME_VARIABLE: Final = "SLIMFAAS_JOB_NAME"
 ATTEMPT_VARIABLE: Final = "SLIMFAAS_JOB_ATTEMPT"
 SCHEDULED_AT_VARIABLE: Final = "SLIMFAAS_SCHEDULED_AT"
 URL_VARIABLE: Final = "SLIMJOBS_URL"
+CERTIFICATE_VARIABLE: Final = "SlimFaas__HttpTlsCertificate"
 
-CONTEXT_VARIABLES: Final = frozenset({NAME_VARIABLE, ATTEMPT_VARIABLE, SCHEDULED_AT_VARIABLE, "SLIMFAAS_PARENT_JOB_ID"})
+CONTEXT_VARIABLES: Final = frozenset(
+    {NAME_VARIABLE, ATTEMPT_VARIABLE, SCHEDULED_AT_VARIABLE, CERTIFICATE_VARIABLE.upper(), "SLIMFAAS_PARENT_JOB_ID"}
+)
 """What a job must be able to believe about its run, so external callers may not set it."""
 
 Variables = tuple[tuple[str, str], ...]

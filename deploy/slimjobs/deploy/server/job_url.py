@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from slimjobs.core.configuration.settings import OrchestratorKind, Settings
 from slimjobs.core.configuration.stateful_set import StatefulSet
-from slimjobs.core.job_context import URL_VARIABLE, Variables
+from slimjobs.core.job_context import CERTIFICATE_VARIABLE, URL_VARIABLE, Variables
 
 
 def service_variables(settings: Settings, port: int, stateful_set: StatefulSet | None) -> Variables:
@@ -18,7 +18,7 @@ def service_variables(settings: Settings, port: int, stateful_set: StatefulSet |
     host = {None: "127.0.0.1", "0.0.0.0": "127.0.0.1", "::": "::1"}.get(settings.http_host, settings.http_host or "")
     url = URL_VARIABLE, f"{scheme}://{f'[{host}]' if ':' in host else host}:{port}"
     # A certificate is rarely issued for this address. Commands accept the one of a local node under any name.
-    return (url,) if certificate is None else (url, ("SlimFaas__HttpTlsCertificate", str(certificate.absolute())))
+    return (url,) if certificate is None else (url, (CERTIFICATE_VARIABLE, str(certificate.absolute())))
 
 
 # The manifests and the chart have a Service NAME for clients beside the headless NAME-nodes, which also lists pods that

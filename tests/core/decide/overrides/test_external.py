@@ -70,10 +70,12 @@ HARMLESS_NAMES = """
 """
 
 
-@pytest.mark.parametrize("name", ["SLIMFAAS_JOB_NAME", "SLIMFAAS_JOB_ATTEMPT", "SLIMFAAS_SCHEDULED_AT"])
+@pytest.mark.parametrize(
+    "name", ["SLIMFAAS_JOB_NAME", "SLIMFAAS_JOB_ATTEMPT", "SLIMFAAS_SCHEDULED_AT", "SlimFaas__HttpTlsCertificate"]
+)
 def test_context_variables_need_their_exact_name(name):
     assert rule(name) is rule(name.lower()) is VariableRule.CONTEXT
-    assert rule(name, AllowedOverrides=["Environments/SLIMFAAS_*"]) is VariableRule.CONTEXT
+    assert rule(name, AllowedOverrides=[f"Environments/{name[:9]}*"]) is VariableRule.CONTEXT
     assert rule(name, AllowedOverrides=[f"Environments/{name}"]) is rule(name, internal=True) is None
 
 

@@ -287,7 +287,7 @@ RESULTS = {
     "Configured": Configured(True),
     "Transferred": Transferred("node-2"),
     "Removed": Removed("node-2"),
-    "RunsEnded": RunsEnded(2, (RUN,)),
+    "RunsEnded": RunsEnded(2, (RUN,), (RUN,)),
     "ClockResetResult": ClockResetResult(True, AT + 86_400_000, AT),
 }
 

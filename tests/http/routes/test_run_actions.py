@@ -310,6 +310,14 @@ async def test_bulk_continues_after_caller_hangs_up(node, client, monkeypatch):
     await in_status(client, last, "Failed")
 
 
+async def test_bulk_sends_again_what_a_batch_leaves(client):
+    await started(client)
+    for _ in range(4):
+        await trigger(client, body={"Args": ["x" * 75_000] * 2})
+    assert await count(client, "/runs/cancel?job=slow") == 5
+    assert (await client.get("/runs?status=Queued")).json == []
+
+
 async def test_bulk_above_limit_does_nothing(client, monkeypatch):
     monkeypatch.setattr(run_actions, "MAX_SELECTED", 2)
     await queue(client, 4)

@@ -243,10 +243,14 @@ class Deleted(msgspec.Struct, frozen=True, tag="Deleted", gc=False):
 
 @added(2)
 class RunsEnded(msgspec.Struct, frozen=True, tag="RunsEnded", gc=False):
-    """How many runs were cancelled or deleted, and which were left alone because they hold a slot."""
+    """How many runs were cancelled or deleted, and which were left alone because they hold a slot.
+
+    `rest`: the runs for which the record had no room. They need another command.
+    """
 
     count: int
     holders: tuple[RunId, ...] = ()
+    rest: tuple[RunId, ...] = ()
 
 
 class ScheduleCreated(msgspec.Struct, frozen=True, tag="ScheduleMade", gc=False):

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from functools import partial
+from itertools import islice
 from typing import Final
 
 import msgspec
@@ -216,9 +217,10 @@ async def _end_runs(
         )
         if arguments[DRY_RUN]:
             return json_response(200, CountJson(len(found.value) // RUN_ID_BYTES), found.index)
-        count, index, holders = 0, found.index, bytearray()
+        count, index, holders, rest = 0, found.index, bytearray(), tuple[RunId, ...]()
         for ids, keep_slots in ((found.value, True), (holders, False)):
-            for batch in _batches(ids):
+            selected = _unpacked(ids)
+            while batch := rest + tuple(islice(selected, MAX_RUNS_TO_END - len(rest))):
                 reply = None
                 # Shielded, so that a caller who hangs up does not leave the request half done.
                 with trio.move_on_after(BATCH_SECONDS, shield=True):
@@ -226,16 +228,13 @@ async def _end_runs(
                 reply = reply or Reply(Index(index), OutcomeUnknown())
                 if not isinstance(reply.value, RunsEnded):
                     return _interrupted(api, context, reply, count, "deleted" if delete else "cancelled")
-                count, index = count + reply.value.count, reply.index
+                count, index, rest = count + reply.value.count, reply.index, reply.value.rest
                 holders += b"".join(reply.value.holders)
     return json_response(200, CountJson(count), index)
 
 
-def _batches(ids: bytearray) -> Iterator[tuple[RunId, ...]]:
-    size = MAX_RUNS_TO_END * RUN_ID_BYTES
-    for start in range(0, len(ids), size):
-        batch = bytes(ids[start : start + size])
-        yield tuple(RunId(batch[at : at + RUN_ID_BYTES]) for at in range(0, len(batch), RUN_ID_BYTES))
+def _unpacked(ids: bytearray) -> Iterator[RunId]:
+    return (RunId(bytes(ids[at : at + RUN_ID_BYTES])) for at in range(0, len(ids), RUN_ID_BYTES))
 
 
 def _interrupted(api: ApiContext, context: RequestContext, reply: Reply, count: int, done: str) -> HttpResponse:

@@ -10,6 +10,7 @@ from slimjobs.core.decide.errors import WrongState
 from slimjobs.core.decide.recovery import REASON, recover
 from slimjobs.core.orchestrators.ports import Phase
 from slimjobs.eventlog.events.cluster import LevelRaised
+from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.eventlog.events.runs import CANCELLED, RunAdmitted, RunFailed
 from slimjobs.projections.runs.desired import Desired, desired_of
 from slimjobs.projections.runs.states import RunState
@@ -82,6 +83,18 @@ def test_batch_keeps_list_of_ended_runs_within_limit():
     builder, runs = with_runs(10, Limits(finished_jobs=3))
     builder.end_runs(EndRuns(tuple(runs), False, True))
     assert list(builder.state.finished) == runs[-3:]
+
+
+def test_batch_keeps_ended_runs_near_their_byte_limit():
+    (builder, _), rng = with_runs(2, Limits(finished_bytes=1 << 20)), random.Random(0)
+    runs = tuple(builder.enqueue("fib", Overrides(args=(rng.randbytes(50_000).hex(),))) for _ in range(20))
+    while runs:
+        ended = builder.end_runs(EndRuns(runs, False, True)).result
+        assert builder.state.queues["fib"].finished_bytes < 3 << 19
+        assert ended.count > 0
+        assert ended.rest == runs[ended.count :]
+        runs = ended.rest
+    assert not builder.state.queued
 
 
 @pytest.mark.parametrize("seed", range(8))

@@ -186,11 +186,11 @@ class ClientChecker:
             case CancelRun(run), WrongState(status=status):
                 assert run in log.outcomes, f"{response} about a run that has not ended"
                 assert self._consistency.status_at(run, response.index) == status, f"{response} names another status"
-            case EndRuns(runs), RunsEnded(_, holders):
+            case EndRuns(runs), RunsEnded(_, holders, rest):
                 self._checked.count(Invariant.CANCELLED)
                 for run in runs:
                     is_listed = self._consistency.status_at(run, caller.floor) is not None
-                    is_done = run in log.outcomes or run in log.cancelled or run in holders
+                    is_done = run in log.outcomes or run in log.cancelled or run in holders + rest
                     assert is_done or not is_listed, f"{response} has skipped {run.hex()}"
             case DeleteRun(run=run), Deleted(promised=True):
                 self._orchestrator.forbidden.add(run)

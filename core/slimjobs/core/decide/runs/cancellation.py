@@ -24,6 +24,10 @@ from slimjobs.projections.state import State, queued_numbers
 
 CANCEL_RULE: Final = "only a run that has not ended can be cancelled"
 
+MAX_BYTES_TO_END: Final = 256 * 1024
+"""A batch ends with the queued run that reaches this size. An ended run takes up to twice as much, and counts towards
+`Limits.finished_bytes` only from the next record on."""
+
 
 def decide_cancellation(
     state: State, command: CancelRun, observed: Collection[str], limits: Limits
@@ -42,11 +46,16 @@ def decide_cancellation(
 
 def decide_ending(state: State, command: EndRuns, observed: Collection[str], limits: Limits) -> Decision:
     """Cancel or delete those runs of a batch to which that applies."""
-    runs, holders, done = list[RunId](), list[RunId](), 0
+    runs, holders, rest, done, size = list[RunId](), list[RunId](), list[RunId](), 0, 0
     for run in dict.fromkeys(command.runs):
-        if run in state.active:
+        if size >= MAX_BYTES_TO_END:
+            rest.append(run)
+        elif run in state.active:
             (holders if command.keep_slots else runs).append(run)
-        elif run in state.queued or (command.delete and run in state.finished):
+        elif (packed := state.queued.get(run)) is not None:
+            runs.append(run)
+            size += len(packed)
+        elif command.delete and run in state.finished:
             runs.append(run)
         elif command.repeated:
             done += _was_ended(state, run, command.delete)
@@ -54,7 +63,7 @@ def decide_ending(state: State, command: EndRuns, observed: Collection[str], lim
         events = (*map(RunDeleted, runs), *_admissions(state, runs, observed))
     else:
         events = _cancel(state, runs, observed, limits)
-    return Decision(RunsEnded(len(runs) + done, tuple(holders)), events)
+    return Decision(RunsEnded(len(runs) + done, tuple(holders), tuple(rest)), events)
 
 
 def _was_ended(state: State, run: RunId, deleted: bool) -> bool:

@@ -86,3 +86,17 @@ def test_copy_leaves_out_runs_beyond_the_own_retention(log):
         assert (runs, start.at > 0) == (8, True)
         assert copy(log, peer, max_age_ms=7 * HOUR_MS + 1000) == 1
     assert checked(log) == (start, runs)
+
+
+def test_copy_tells_who_wrote_the_overrides_of_a_run_from_a_snapshot(tmp_path):
+    builder = LogBuilder()
+    builder.configure({})
+    builder.enqueue("default")
+    with closing(LoggedDirectory(tmp_path, builder)) as log:
+        log.snapshot()
+        log.first = log.snapshots[-1] + 1
+        log.store.catch_up(log.write())
+        with peer_from(log, 1) as peer:
+            copy(log, peer)
+        with log.history() as reader:
+            assert [each.trusted for each in reader.retry_sources(RunFilter(), 1, 0).value] == [True]

@@ -177,6 +177,7 @@ def _merged_runs(tables: Tables, mapper: RowMapper, chunk: _Chunk) -> NewRows:
                 theirs.schedule,
                 theirs.instant,
             )
+            row.trusted, row.parent = theirs.trusted, theirs.parent or row.parent
             row.ahead, row.taken, row.partial = theirs.ahead, theirs.taken, theirs.partial
             if row.admitted_at >= 0 and theirs.admitted_at >= 0:
                 row.overtaken = theirs.overtaken

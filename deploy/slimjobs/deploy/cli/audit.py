@@ -60,7 +60,8 @@ def audit(directory: Path, from_ms: int, to_ms: int, job: str | None, as_json: b
             show(_read_part(directory, part, indices).lines(from_ms, to_ms, TimetableCache()))
     except LOG_ERRORS as error:
         raise CommandError(ExitCode.DAMAGE, str(error)) from None
-    summary = ", ".join(f"{counts[verdict]} {verdict.lower()}" for verdict in InstantOutcome if counts[verdict])
+    words = {verdict: verdict.name.lower().replace("_", " ") for verdict in InstantOutcome}
+    summary = ", ".join(f"{counts[verdict]} {word}" for verdict, word in words.items() if counts[verdict])
     if gaps:
         raise CommandError(
             ExitCode.FAILED, f"this period cannot be audited in full ({summary or 'no instant is known'})", *gaps

@@ -66,6 +66,8 @@ class Desired:
             if type(event) not in _RELEVANT_EVENTS:
                 continue
             match event:
+                case RunFailed(run) | RunDeleted(run) if run not in self.runs:
+                    continue  # it has no object, like the thousands of a queue that is cleared
                 case RunAdmitted(run):
                     self.runs[run] = DesiredRun(DesiredPhase.EXISTS)
                 case RunBound(run, uid):
@@ -81,9 +83,7 @@ class Desired:
                 case RunGone(run):
                     self.runs.pop(run, None)
                 case RunsExpired(runs):
-                    for each in runs:
-                        self.runs.pop(each, None)
-                    changed.extend(runs)
+                    changed += [each for each in runs if self.runs.pop(each, None) is not None]
                     continue
                 case ClusterFounded():
                     changed.extend(self.runs)

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import enum
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from functools import cache
+from functools import cache, partial
 from typing import Final, NamedTuple, TypeVar, cast, get_args
 
 import msgspec
@@ -119,18 +119,42 @@ def _layout(kind: type[msgspec.Struct]) -> _Layout | None:
 
 def canonical(value: object) -> object:
     """An equivalent of the value for an encoder, without the added fields that have their default."""
-    if isinstance(value, msgspec.Struct):
-        layout = _layout(type(value))
-        return value if layout is None else _canonical_struct(value, layout)
-    if isinstance(value, (tuple, list)):  # building a union would take longer than the test
-        return list(map(canonical, value))
-    if isinstance(value, dict):
-        return {key: canonical(each) for key, each in value.items()}
-    return value
+    convert = _converters[type(value)]
+    return value if convert is None else convert(value)
 
 
-# Every trigger passes here several times, and mostly uses no addition.
-def _canonical_struct(struct: msgspec.Struct, layout: _Layout) -> object:
+# Every trigger passes here several times, and mostly uses no addition. So each type is examined only once, and plain
+# values cost no call of a Python function.
+class _Converters(dict[type, Callable[..., object] | None]):
+    """What makes the values of each type canonical; None if they are already."""
+
+    def __missing__(self, kind: type) -> Callable[..., object] | None:
+        if issubclass(kind, msgspec.Struct):
+            layout = _layout(kind)
+            self[kind] = None if layout is None else partial(_canonical_struct, layout)
+        elif issubclass(kind, tuple | list):
+            self[kind] = _canonical_items
+        else:
+            self[kind] = _canonical_dict if issubclass(kind, dict) else None
+        return self[kind]
+
+
+_converters: Final = _Converters()
+
+
+def _canonical_items(items: Sequence[object]) -> list[object]:
+    values = []
+    for each in items:
+        convert = _converters[type(each)]
+        values.append(each if convert is None else convert(each))
+    return values
+
+
+def _canonical_dict(items: Mapping[object, object]) -> dict[object, object]:
+    return {key: canonical(each) for key, each in items.items()}
+
+
+def _canonical_struct(layout: _Layout, struct: msgspec.Struct) -> object:
     _, nested, _, end, defaults, head = layout
     fields = msgspec.structs.astuple(struct)
     if fields[end:] != defaults:
@@ -139,8 +163,8 @@ def _canonical_struct(struct: msgspec.Struct, layout: _Layout) -> object:
         return head + fields[:end]
     values = list(fields[:end])
     for at in nested:
-        if at < end:
-            values[at] = canonical(values[at])
+        if at < end and (convert := _converters[type(values[at])]) is not None:
+            values[at] = convert(values[at])
     if head is not None:
         return [*head, *values]
     config = struct.__struct_config__

@@ -146,7 +146,7 @@ class ApiContext:
         self.metrics_pages: dict[bool, tuple[float, bytes]] = {}
         self.streams = Counter[bool]()
         self.exports = Counter[bool]()
-        self.waiting_triggers = Counter[bool]()
+        self.waiting_triggers, self.waiting_bytes = Counter[bool](), Counter[bool]()
         self.long_batches = {True: trio.Lock(), False: trio.Lock()}
         self.previews = {True: trio.Lock(), False: trio.Lock()}
         self.bulk_lock = trio.Lock()

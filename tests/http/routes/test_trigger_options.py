@@ -8,6 +8,7 @@ from slimjobs.core.decide.errors import NoLeader
 from slimjobs.core.node.service import Reply
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Visibility
 from slimjobs.eventlog.events.runs import parse_run_id
+from slimjobs.http.routes import trigger_wait
 from slimjobs.http.server import ConnectionLimits
 from tests.http.routes.test_history import TRUSTING, until
 from tests.http.support.client import Client, running
@@ -80,12 +81,45 @@ async def test_wait_ends_when_the_time_is_up(client):
     assert trio.current_time() - began >= 0.1
 
 
+async def test_wait_ends_with_the_present_status_if_its_poll_is_lost(client, node, monkeypatch):
+    """A new leader starts a long poll again, and misses the changes before that."""
+    query, polling = node.query, trio.Event()
+
+    async def lose_polls(asked, stale=False):
+        if getattr(asked, "wait_seconds", 0):
+            polling.set()
+            await trio.sleep_forever()
+        return await query(asked, stale)
+
+    async def resume():
+        await polling.wait()
+        await client.post("/queues/open/resume")
+
+    monkeypatch.setattr(node, "query", lose_polls)
+    await client.post("/queues/open/pause")
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(resume)
+        assert (await client.post("/job/open?wait=0.5")).json["Status"] in ("Pending", "Running")
+
+
 async def test_wait_above_the_limit_responds_at_once(client):
     async def wait_too(run):
         assert (await client.post("/job/open?wait=60")).json["Status"] == "Queued"
         await client.delete(f"/job/open/{run}")
 
     await wait_during(client, wait_too)
+
+
+async def test_waiting_triggers_leave_room_for_other_bodies(node, monkeypatch):
+    monkeypatch.setattr(trigger_wait, "BODY_BUDGET_BYTES", 40_000)
+    long = {"Args": ["x" * 6000]}
+    async with running(node, TRUSTING) as client:
+        with trio.fail_after(10):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(client.post, "/job/open?wait=60", long)
+                [row] = (await until(client, "/job/open?status=Running", lambda response: response.json)).json
+                assert (await client.post("/job/open?wait=60", long)).json["Status"] == "Queued"
+                await client.delete(f"/job/open/{row['Id']}")
 
 
 async def test_wait_without_a_leader_keeps_the_id(client, node, monkeypatch):

@@ -19,12 +19,13 @@ from slimjobs.eventlog.events.runs import RunId, run_id_text
 from slimjobs.http.context import ApiContext
 from slimjobs.http.openapi.wire import CreatedJson
 from slimjobs.http.routes.parameters import Parameter
+from slimjobs.http.server.budgets import BODY_BUDGET_BYTES, SHORT_BYTES
 from slimjobs.projections.history.views import HistoryStatus
 from slimjobs.projections.views import RunDetail
 
-CONNECTION_SHARE: Final = 4
-"""Internal callers may wait on a quarter of the connections, and external ones too. Unlike a GET, a waiting trigger is
-never evicted for a new connection, since its caller would lose the id."""
+WAITING_SHARE: Final = 4
+"""Internal callers may wait on a quarter of the connections and of their budget for bodies, and external ones too.
+Unlike a GET, a waiting trigger is never evicted for a new connection, since its caller would lose the id."""
 
 GRACE_SECONDS: Final = 1.0
 """How long the last read may take after the time is up."""
@@ -44,40 +45,55 @@ TRIGGER_WAIT: Final[Parameter[float]] = Parameter(
 )
 
 
-async def wait_for_end(api: ApiContext, job: str, run: RunId, internal: bool, seconds: float) -> CreatedJson:
+async def wait_for_end(
+    api: ApiContext, job: str, run: RunId, internal: bool, seconds: float, body_bytes: int
+) -> CreatedJson:
     """The run's id with its last known status, once it has ended, the time is up, or waiting is not possible."""
     known = CreatedJson(run_id_text(run))
-    may_wait = api.waiting_triggers[internal] < api.settings.connections.total // CONNECTION_SHARE
+    charged_bytes = body_bytes if body_bytes > SHORT_BYTES else 0
+    may_wait = api.waiting_triggers[internal] < api.settings.connections.total // WAITING_SHARE and (
+        not charged_bytes or api.waiting_bytes[internal] + charged_bytes <= BODY_BUDGET_BYTES // WAITING_SHARE
+    )
     deadline = trio.current_time() + (seconds if may_wait else 0.0)
 
-    async def follow() -> None:
+    async def update(wait_seconds: float = 0.0) -> bool:
+        """Read the status, at once or after its next change. Returns whether to go on."""
         nonlocal known
-        remaining = 0.0  # the first read is at once, so that a status is known if a later one fails
-        while True:
-            query = ShowRun(job, run, internal, remaining)
-            value = api.observe(await api.service.query(query) if remaining else await api.view(query, False)).value
-            if isinstance(value, UnknownRun):
-                known = await _from_history(api, run, internal)
-            if not isinstance(value, RunDetail):
-                return
-            known = CreatedJson(known.id, HistoryStatus(value.row.status), value.row.reason)
-            remaining = deadline - trio.current_time()
-            if value.row.finish_timestamp >= 0 or remaining <= 0:
-                return
+        query = ShowRun(job, run, internal, wait_seconds)
+        value = api.observe(await api.service.query(query) if wait_seconds else await api.view(query, False)).value
+        if isinstance(value, UnknownRun):
+            known = CreatedJson(known.id)
+            known = await _from_history(api, run, internal) or known
+        if not isinstance(value, RunDetail):
+            return False
+        known = CreatedJson(known.id, HistoryStatus(value.row.status), value.row.reason)
+        return value.row.finish_timestamp < 0
+
+    # The first read gives a status in case the others fail. The deadline is kept here and not by the leader: a new
+    # leader starts a long poll again, and does not report the changes before that.
+    async def follow() -> None:
+        if await update() and may_wait:
+            with trio.move_on_at(deadline) as timeout:
+                while await update(seconds):
+                    pass
+            if timeout.cancelled_caught:
+                await update()
 
     api.waiting_triggers[internal] += 1
+    api.waiting_bytes[internal] += charged_bytes
     try:
         with trio.move_on_at(deadline + GRACE_SECONDS):
             await api.unless_stopped(follow)
     finally:
         api.waiting_triggers[internal] -= 1
+        api.waiting_bytes[internal] -= charged_bytes
     return known
 
 
-async def _from_history(api: ApiContext, run: RunId, internal: bool) -> CreatedJson:
+async def _from_history(api: ApiContext, run: RunId, internal: bool) -> CreatedJson | None:
     """The outcome of a run that was deleted, or has expired before its request was repeated."""
     with suppress(HistoryError):
-        past = await api.service.history.read(lambda history: history.run(run).value, internal=internal, wait=False)
+        past = await api.service.history.read(lambda history: history.run(run).value, internal=internal)
         if past is not None:
             return CreatedJson(run_id_text(run), past.run.status, past.run.reason)
-    return CreatedJson(run_id_text(run))
+    return None

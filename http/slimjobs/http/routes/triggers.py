@@ -132,7 +132,8 @@ async def trigger(api: ApiContext, context: RequestContext, arguments: RouteArgu
     response = created(202, f"/job/{job}", reply.value.runs[0], reply.value.replayed, reply.index)
     if not arguments[TRIGGER_WAIT]:
         return response
-    outcome = await wait_for_end(api, job, reply.value.runs[0], context.caller.internal, arguments[TRIGGER_WAIT])
+    [run], body_bytes = reply.value.runs, len(arguments.request.body)
+    outcome = await wait_for_end(api, job, run, context.caller.internal, arguments[TRIGGER_WAIT], body_bytes)
     return msgspec.structs.replace(response, body=msgspec.json.encode(outcome), index=api.newest_index)
 
 

@@ -206,6 +206,8 @@ def test_services_are_read() -> None:
     ("body", "path", "words"),
     [
         ('{"Imge": "a"}', ".Imge", "unknown key 'Imge'; did you mean 'Image'?"),
+        ('{"Priority": 1}', ".Priority", "only a trigger or a schedule takes it"),
+        ('{"notBefore": 1}', ".notBefore", "only a trigger takes it"),
         ('{"Xyzzy": 1}', ".Xyzzy", "unknown key 'Xyzzy'"),
         ('{"Image": "a", "image": "b"}', ".image", "'Image' is given twice"),
         ('{"Image": 1}', ".Image", "expected a string, found the number 1"),

@@ -32,6 +32,12 @@ _SHORT_NUMBER: Final = re.compile(r"-?[0-9]{1,19}(\.[0-9]{1,19})?([eE][+-]?[0-9]
 MIN_INSTANT_MS: Final = 10**11  # March 1973. As seconds it would be the year 5138, so smaller numbers are seconds
 MAX_INSTANT_MS: Final = 253_402_300_799_999  # the end of the year 9999
 
+_KEYS_OF_RUNS: Final = {
+    "notbefore": "; only a trigger takes it, since it delays a single run",
+    "priority": "; only a trigger or a schedule takes it",
+}
+"""Hints for keys that are easily put into a definition or a schedule, where they have no meaning."""
+
 T = TypeVar("T")
 E = TypeVar("E", bound=StrEnum)
 Reader = Callable[[JsonLocation], T | None]
@@ -82,8 +88,8 @@ class JsonObject:
 
 def report_unknown(member: JsonLocation, noun: str, key: str, known: Collection[str]) -> None:
     """Report an unknown key, with the most similar known one, or with all of them if they are few."""
-    hint = ""
-    if member.document.suggestions_left:
+    hint = _KEYS_OF_RUNS.get(key.lower(), "") if noun == "key" else ""
+    if not hint and member.document.suggestions_left:
         member.document.suggestions_left -= 1
         hint = did_you_mean(key, known) or (f" (known: {', '.join(known)})" if len(known) <= 5 else "")
     member.error(f"unknown {noun} '{printable(key)}'{hint}", at_key=True)

@@ -209,6 +209,15 @@ def test_deadline_gives_up_on_record():
     assert not world.deliveries
 
 
+def test_overdue_request_in_flight_sets_no_timer():
+    world = notifying(notification_deadline_seconds=100)
+    end_runs(world)
+    wait(world, 101)
+    assert world.machine._parts.leader.notifier.next_due_ms is None
+    respond(world, world.deliveries[0], "no response")
+    assert len(logged(world, NotificationGivenUp)) == 1
+
+
 def test_overflow_hits_only_the_longest_queue():
     world = notifying("dead", "ops", max_pending_notifications=10)
     runs = []

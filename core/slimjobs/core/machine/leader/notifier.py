@@ -184,12 +184,13 @@ class Notifier:
 
     @property
     def next_due_ms(self) -> int | None:
-        """When the next notification expires or is released (Unix ms)."""
+        """When the next notification expires or is released (Unix ms). One in flight expires once its request ends."""
         due: list[int] = []
         for queue in self._journal.state.notifications.queues.values():
             due += (queue.windows[definition] + SKIP_WINDOW_MS for definition in queue.held)
-            if queue.pending:
-                due.append(queue.oldest_since + self._deadline_ms)
+            in_flight = self._receivers[queue.name].in_flight if queue.name in self._receivers else ()
+            if oldest := next((packed for key, packed in queue.pending.items() if key not in in_flight), None):
+                due.append(unpack_notification(oldest).pending_since + self._deadline_ms)
         return min(due, default=None)
 
     def next_retry_ns(self, now: Now) -> int | None:

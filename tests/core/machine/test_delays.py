@@ -3,6 +3,7 @@
 import pytest
 
 from slimjobs.core.decide.errors import NotPossible
+from slimjobs.core.machine.cluster.messages import validate_request
 from slimjobs.core.machine.settings import MachineSettings
 from slimjobs.eventlog.events.definitions import Overrides
 from slimjobs.projections.views import RunStatus
@@ -61,3 +62,8 @@ def test_level_1_refuses_priorities_and_delays(overrides):
     refusal = world.request(trigger(1, overrides=overrides))
     assert isinstance(refusal, NotPossible)
     assert ("Priority" if overrides.priority else "NotBefore") in refusal.detail
+
+
+def test_forwarded_instant_must_fit_the_queue():
+    assert validate_request(trigger(1, overrides=Overrides(not_before=0))) == ""
+    assert "invalid instant" in validate_request(trigger(1, overrides=Overrides(not_before=-1)))

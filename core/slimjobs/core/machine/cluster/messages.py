@@ -273,6 +273,8 @@ def _validate_overrides(overrides: Overrides, refused: bool) -> str:
         return error
     if refused:
         return ""
+    if (overrides.not_before or 0) < 0:
+        return "a run with an invalid instant"
     if overrides.depends_on and any(map(dependency_name_error, overrides.depends_on)):
         return "a run with an invalid dependency name"
     names = () if resources is None else (*resources.requests, *resources.limits)

@@ -7,13 +7,15 @@ from slimjobs.core.decide.commands import Configure, DeclaredDefinition, QueueRe
 from slimjobs.core.decide.errors import Invalid, NotPossible, OutcomeUnknown, UnknownQueue
 from slimjobs.core.machine.inputs import Now
 from slimjobs.core.machine.requests.queries import CheckTrigger, ShowGauges
+from slimjobs.core.orchestrators.ports import Unavailable
 from slimjobs.eventlog.events.definitions import Source
 from slimjobs.eventlog.events.queues import QueueLimitChanged, QueuePaused, QueueResumed
+from slimjobs.eventlog.events.runs import run_id_text
 from slimjobs.projections.snapshot import restore, snapshot_frames
-from slimjobs.projections.views import WhyKind
+from slimjobs.projections.views import RunStatus, WhyKind
 from tests.core.machine.support.world import DEFAULT, World, definition
 from tests.core.machine.test_cluster_scenarios import OLDER, followers, leader_of, three_nodes
-from tests.core.machine.test_machine import SECOND, delete, run_of, show, trigger
+from tests.core.machine.test_machine import SECOND, delete, run_of, run_until, show, trigger
 from tests.core.machine.test_services import ASLEEP, ON_CACHE
 
 PAUSE, RESUME = QueuePaused("fib"), QueueResumed("fib")
@@ -54,6 +56,20 @@ def test_pause_holds_queued_runs_only(world):
     assert active(world) == [2, 3, 4]
     world.settle()
     world.check()
+
+
+def test_limit_names_the_holder_that_cannot_be_deleted(world):
+    change(world, QueueLimitChanged("fib", 1))
+    world.request(trigger(1, 2))
+    run_until(world, 1, RunStatus.RUNNING)
+    world.call(delete(1))
+    world.settle_node()
+    world.reply(world.in_flight[-1], Unavailable("the API server is down"))
+    holder = (run_id_text(run_of(1)),)
+    assert [(why.kind, why.ids) for why in world.request(show(2)).why] == [
+        (WhyKind.LIMIT, holder),
+        (WhyKind.RETRY, holder),
+    ]
 
 
 def test_limit_admits_only_below_it(world):

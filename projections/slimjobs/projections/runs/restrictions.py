@@ -80,11 +80,12 @@ def needed_now(state: State) -> Collection[str]:
     return needed
 
 
-def why_restricted(state: State, queue: Queue, enqueued_at: int) -> Iterator[Why]:
-    """The pause and the limit, as far as they hold back the runs of a queue."""
+def why_restricted(state: State, queue: Queue, enqueued_at: int, holders: tuple[str, ...]) -> Iterator[Why]:
+    """The pause and the limit, as far as they hold back the runs of a queue. A limit names the slots' `holders`."""
     for kind, table in ((WhyKind.PAUSED, state.restrictions.pauses), (WhyKind.LIMIT, state.restrictions.limits)):
         if (each := table.get(queue.name)) is not None and each.slots <= queue.taken and each.slots < queue.slots:
-            yield Why(kind, describe_restriction(queue.name, each), max(each.since, enqueued_at))
+            ids = holders if kind is WhyKind.LIMIT else ()
+            yield Why(kind, describe_restriction(queue.name, each), max(each.since, enqueued_at), ids)
 
 
 def describe_restriction(name: str, restriction: Restriction) -> str:

@@ -36,9 +36,11 @@ def why_queued(state: State, run: RunId, observed: Collection[str]) -> tuple[Why
     reasons = [_dependency_reason(state, name, since, name in observed) for name in waits_for]
     if not waits_for:
         reasons += _ahead_reason(state, queue, place_of(numbers.ordinal, queued.overrides), since, observed)
-    reasons[:0] = why_restricted(state, queue, since)
-    if queue.taken >= queue.slots:
-        reasons.append(_cap_reason(state, queue))
+    if queue.free <= 0:
+        cap = _cap_reason(state, queue)
+        reasons[:0] = why_restricted(state, queue, since, cap.ids)
+        if queue.taken >= queue.slots:
+            reasons.append(cap)
     return tuple(reasons)
 
 

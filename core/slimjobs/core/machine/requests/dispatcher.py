@@ -378,7 +378,7 @@ class RequestDispatcher:
         if (held_back := self._supervisor.held_back.get(run)) is not None:
             yield held_back
         subjects: list[tuple[RunId, tuple[str, ...]]] = [(run, ())]
-        for text in (text for why in view.why if why.kind is WhyKind.CAP for text in why.ids):
+        for text in next((why.ids for why in view.why if why.kind in (WhyKind.CAP, WhyKind.LIMIT)), ()):
             holder = parse_run_id(text)
             if holder is not None and holder in self._journal.state.deleted:
                 subjects.append((holder, (text,)))

@@ -8,6 +8,7 @@ for it. So no run waits that could start, and the cap is never exceeded.
 from __future__ import annotations
 
 import heapq
+from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from itertools import islice
 
@@ -16,7 +17,7 @@ from slimjobs.eventlog.events.cluster import DependencyChanged
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import RunAdmitted, RunFailed, RunGone, RunId, RunsExpired, RunSucceeded
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import Queue, State
+from slimjobs.projections.state import Queue, State, queued_numbers
 
 
 def startable(state: State, queue: Queue, observed: Collection[str]) -> Iterator[int]:
@@ -47,26 +48,30 @@ def without_slot(state: State, queue: Queue, predecessors: int) -> list[RunId]:
     return unbound[max(queue.slots - predecessors - bound, 0) :]
 
 
+def freed_slots(state: State, events: Sequence[Event]) -> Counter[str]:
+    """For each queue whose slots these events free or take, how many more are free afterwards."""
+    freed = Counter[str]()
+    for event in events:
+        match event:
+            case RunSucceeded(run) | RunFailed(run):
+                freed[state.queue_of(state.active[run].definition).name] += 1
+            case RunGone(run) if state.deleted[run].holds_slot:
+                freed[state.deleted[run].queue] += 1
+            case RunAdmitted(run):
+                freed[state.queue_of(queued_numbers(state.queued[run]).definition).name] -= 1
+            case _:
+                pass
+    return freed
+
+
 def with_consequences(
     state: State, events: tuple[Event, ...], observed: Collection[str], limits: Limits
 ) -> tuple[Event, ...]:
     """Add what follows when runs end or leave: the next are admitted, and the oldest ended runs leave full lists."""
-    freed: dict[str, int] = {}
-    ended: dict[str, int] = {}
-    for event in events:
-        match event:
-            case RunSucceeded(run) | RunFailed(run):
-                queue = state.queue_of(state.active[run].definition).name
-                freed[queue] = freed.get(queue, 0) + 1
-                ended[queue] = ended.get(queue, 0) + 1
-            case RunGone(run) if state.deleted[run].holds_slot:
-                queue = state.deleted[run].queue
-                freed[queue] = freed.get(queue, 0) + 1
-            case _:
-                pass
-    for name, count in freed.items():
-        queue_freed = state.queues[name]
-        events += admit_next(state, queue_freed, observed, queue_freed.free + count)
+    ends = (event for event in events if isinstance(event, RunSucceeded | RunFailed))
+    ended = Counter(state.queue_of(state.active[end.run].definition).name for end in ends)
+    for name, count in freed_slots(state, events).items():
+        events += admit_next(state, state.queues[name], observed, state.queues[name].free + count)
     surplus = [each for name, count in ended.items() for each in _surplus(state.queues[name], limits, count)]
     return events + _expired(surplus + over_byte_limit(state, limits, surplus) if ended else surplus)
 

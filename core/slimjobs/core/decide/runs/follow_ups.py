@@ -10,7 +10,6 @@ the targets are checked as they are now.
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Callable, Collection, Sequence
 from typing import Final, NamedTuple
 
@@ -18,7 +17,7 @@ from slimjobs.core.configuration.follow_ups import visibility_error
 from slimjobs.core.decide.commands import RunRequest, Trigger
 from slimjobs.core.decide.decision import Decision
 from slimjobs.core.decide.errors import Refusal
-from slimjobs.core.decide.runs.admission import startable
+from slimjobs.core.decide.runs.admission import freed_slots, startable
 from slimjobs.eventlog.events.definitions import Definition, EnvironmentVariable, Overrides, Visibility
 from slimjobs.eventlog.events.record import Event
 from slimjobs.eventlog.events.runs import (
@@ -28,14 +27,13 @@ from slimjobs.eventlog.events.runs import (
     RunAdmitted,
     RunEnqueued,
     RunFailed,
-    RunGone,
     RunId,
     RunSucceeded,
     run_id_text,
 )
 from slimjobs.projections.runs.follow_ups import PARENT_VARIABLE, follow_up_id
 from slimjobs.projections.runs.why import not_ready
-from slimjobs.projections.state import State, queued_numbers
+from slimjobs.projections.state import State
 
 MAX_DETAIL_LENGTH: Final = 300
 
@@ -68,7 +66,7 @@ def decide_follow_ups(
     """What to append to a record that ends runs. `events` are not applied yet, and include their admissions."""
     decided: list[Event] = []
     accepted: list[RunRequest] = []
-    freed = _freed_slots(state, events)
+    freed = freed_slots(state, events)
     for due in due_follow_ups(state, events):
         overrides = Overrides(environments=(EnvironmentVariable(PARENT_VARIABLE, run_id_text(due.parent)),))
         request = RunRequest(follow_up_id(state.cluster, due.parent, due.target), due.target, overrides)
@@ -99,19 +97,3 @@ def _refusal(state: State, due: DueFollowUp, requests: tuple[RunRequest, ...], d
     decision = decide(Trigger(requests, internal=True), due.definition.visibility is Visibility.PRIVATE)
     # The rest of a refusal tells a caller to try again.
     return "" if isinstance(decision, Decision) else decision.detail.partition(". ")[0]
-
-
-def _freed_slots(state: State, events: Sequence[Event]) -> Counter[str]:
-    """For each queue whose slots these events free or take, how many more are free afterwards."""
-    freed = Counter[str]()
-    for event in events:
-        match event:
-            case RunSucceeded(run) | RunFailed(run) if run in state.active:
-                freed[state.queue_of(state.active[run].definition).name] += 1
-            case RunGone(run) if state.deleted[run].holds_slot:
-                freed[state.deleted[run].queue] += 1
-            case RunAdmitted(run):
-                freed[state.queue_of(queued_numbers(state.queued[run]).definition).name] -= 1
-            case _:
-                pass
-    return freed

@@ -35,7 +35,8 @@ def decide_restriction(
     current = _restrictions_of(state, change.job)
     is_limit = isinstance(change, QueueLimitChanged)
     before, after = current.limit if is_limit else current.pause, restriction_of(change, at)
-    if after is None if before is None else event_of(change.job, before) == change:
+    is_unchanged = (after is None) if before is None else (event_of(change.job, before) == change)
+    if is_unchanged:
         return Decision(current)
     # An earlier delivery may have been applied, and another caller reverted it since. Do not overwrite that.
     if command.repeated and state.restrictions.changed_at > at - REPEATED_WITHIN_MS:

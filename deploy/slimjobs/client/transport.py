@@ -309,7 +309,7 @@ def _parse_url(url: str) -> _Node:
     try:
         split = urllib.parse.urlsplit(url)
         if split.scheme in ("http", "https") and split.hostname and split.hostname.encode("idna"):
-            path = urllib.parse.quote(split.path.rstrip("/"), safe="/%:@!$&'()*+;=")
+            path = urllib.parse.quote(split.path.rstrip("/"), safe="/%:@!$&'*+;=()")
             http.client.HTTPConnection(split.hostname, 1)  # rejects blanks and control characters
             return _Node(url.rstrip("/"), split.scheme == "https", split.hostname, split.port, path)
     except (ValueError, http.client.InvalidURL):

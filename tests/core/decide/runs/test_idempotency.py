@@ -88,8 +88,8 @@ def test_busy_job_leaves_keys_for_others():
 
 def test_undefined_names_share_the_keys_of_default():
     log = log_at(2, idempotency_keys_per_job=2)
-    assert [use(log, 1, "a"), use(log, 2, "b")] == ["new", "new"]
-    assert use(log, 3, "c").definition == "default"
+    assert [use(log, 1, "one"), use(log, 2, "two")] == ["new", "new"]
+    assert use(log, 3, "three").definition == "default"
 
 
 def test_external_callers_leave_a_tenth_of_a_jobs_keys():
